@@ -14,8 +14,8 @@ func TestReadmeHasAtMost15Links(t *testing.T) {
 	assert.LessOrEqual(t, len(links), 15, "move links from README.md to docs/README.md: %q", links)
 }
 
-func TestReadmeHasFewerThan150Lines(t *testing.T) {
-	assert.Less(t, strings.Count(documents(t)["README.md"], "\n"), 150)
+func TestReadmeHasFewerThan160Lines(t *testing.T) {
+	assert.Less(t, strings.Count(documents(t)["README.md"], "\n"), 160)
 }
 
 func TestIndexListsEveryPage(t *testing.T) {

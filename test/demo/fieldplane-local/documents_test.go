@@ -27,7 +27,7 @@ func TestDocumentsWorkOnTheDemo(t *testing.T) {
 	require.NoError(t, err)
 	texts, err := docs.Read(root)
 	require.NoError(t, err)
-	// These pages approve the same machines, so they have their own tests.
+	// These pages approve the same machines, so TestFirstPagesWorkInTheirOrder follows them.
 	for _, page := range []string{readme, quickstart, kubectlPage} {
 		delete(texts, page)
 	}

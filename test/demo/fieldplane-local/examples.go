@@ -47,6 +47,9 @@ func applyExamples(ctx context.Context, paths localPaths, cluster *localcluster.
 	if err != nil {
 		return err
 	}
+	if err := deleteSimulatedCluster(ctx, client.TalosV1alpha1()); err != nil {
+		fmt.Printf("  The simulated machines are not reset: %v\n", err)
+	}
 	output, err := server.Kubectl(ctx, "apply", "-f", examples)
 	if err != nil && unlockUnits(ctx, client.PhysicalV1alpha1().Units(exampleNamespace)) == nil {
 		// Units of the previous demo may still be active, and differ from the examples.

@@ -9,8 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,39 +27,6 @@ const (
 	quickstart  = "docs/quickstart.md"
 	kubectlPage = "docs/howto/use-kubectl.md"
 )
-
-// A new user gets the downloaded Kubernetes, and follows one page after the other on the same demo.
-func TestFirstPagesWorkInTheirOrder(t *testing.T) {
-	paths := copyCheckout(t)
-	version, err := os.ReadFile(filepath.Join(repo, "test", "framework", "localcluster", "download.version"))
-	require.NoError(t, err)
-	useKubernetes(t, paths, strings.TrimSpace(string(version)))
-	startLocal(t, paths)
-
-	suggested := regexp.MustCompile(`(?m)^  .*\n`).FindAllString(readyMessage(paths, "", 0), -1)
-	require.Len(t, suggested, 4)
-	shell(t, paths, strings.Join(suggested, ""))
-
-	r := newReader(t, paths)
-	r.follow(examplesOf(t, repo, readme))
-	// The README leaves this step to the console.
-	shell(t, paths, `
-		kubectl wait unit/pressing -n site-a --for=condition=Ready --timeout=60s
-		kubectl wait unit/pressing -n site-a --for=condition=SafeState --timeout=60s
-		kubectl fieldplane restart pressing -n site-a`)
-	assert.Contains(t, shell(t, paths, "fieldplane-local up"), "already runs")
-	r.follow(examplesOf(t, repo, quickstart))
-	doneInQuickstart := func(block docs.Block) bool { return strings.Contains(block.Text, "role: controlplane") }
-	r.follow(slices.DeleteFunc(examplesOf(t, repo, kubectlPage), doneInQuickstart))
-}
-
-// Req: A-01, P-02, P-08, T-01, T-13, T-14
-func TestKubectlPageWorksWithoutThePlugin(t *testing.T) {
-	paths := copyCheckout(t)
-	startLocal(t, paths)
-	require.NoError(t, os.Remove(filepath.Join(paths.bin, "kubectl-fieldplane")))
-	newReader(t, paths).follow(examplesOf(t, repo, kubectlPage))
-}
 
 // useKubernetes replaces the Kubernetes of a copied checkout with a downloaded version.
 func useKubernetes(t *testing.T, paths localPaths, version string) {

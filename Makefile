@@ -4,7 +4,10 @@
 ifeq ($(wildcard hack/preflight.sh),)
 $(error Run make in the checkout, or use make -C)
 endif
+# Personal settings must not change the targets: cd's search path, a go.work in a parent directory, and kubectl preferences.
 unexport CDPATH
+export GOWORK := off
+export KUBERC := off
 
 PREFLIGHT := sh hack/preflight.sh
 # Expands to a quoted absolute path for the shell, or to "" without an argument.
@@ -92,8 +95,9 @@ test-talos: ## Test machines against real Talos in containers. Needs root.
 	@$(PREFLIGHT) linux git plain-path
 	@hack/run-tests.sh talos
 
-test-acceptance: ## ERASE four machines, and take them through the life of a cluster: MACHINES=A,B,C,D DISK=/dev/sda
+test-acceptance: ## ERASE four machines, and take them through the life of a cluster: see docs/howto/test-your-hardware.md
 	@$(PREFLIGHT) linux plain-path
+	$(if $(MACHINES),$(if $(PATCH)$(findstring -registry,$(FLAGS)),,$(error The machines need your images: add FLAGS=-registry=HOST/PATH)))
 	@hack/prerequisites.sh acceptance
 	@$(DEV) test/build.sh
 	@$(DEV) go -C test test -tags extended -count=1 -timeout 8h -v -run TestClusterLivesThroughEveryStep ./talos/acceptance \

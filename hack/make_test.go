@@ -146,6 +146,7 @@ func TestFileArgumentsMayContainSpaces(t *testing.T) {
 func TestTargetsNameAMissingPrerequisite(t *testing.T) {
 	c := newCheckout(t, "checkout")
 	c.assertRefuses("images", "git")
+	c.assertRefuses("test-acceptance MACHINES=127.0.0.2", "-registry")
 	c.run("chmod -x hack/*.sh")
 	c.assertRefuses("test", "not executable")
 	c.fake("uname", "echo Darwin")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 )
 
@@ -43,6 +44,73 @@ func TestLibraryAcceptsNoConnectionOrContext(t *testing.T) {
 	}
 }
 
+func TestLibraryConfusesWrongSlotAndBusyDevice(t *testing.T) {
+	connect := func(extendedStatus uint16) error {
+		client, controller := libraryClient(t)
+		controller.RefuseForwardOpen(0x01, extendedStatus)
+		return client.Connect()
+	}
+	wrongSlot := connect(0x0312)
+	require.Error(t, wrongSlot)
+	assert.Equal(t, wrongSlot, connect(0x0113))
+}
+
+func TestLibraryWaitsTwiceForSilentDevice(t *testing.T) {
+	client, controller := libraryClient(t)
+	require.NoError(t, client.Connect())
+	controller.Blackhole(true)
+	client.SocketTimeout = 100 * time.Millisecond
+	start := time.Now()
+	require.Error(t, client.Read("Level", new(float32)))
+	assert.GreaterOrEqual(t, time.Since(start), 2*client.SocketTimeout)
+}
+
+func TestLibraryIdentityNeedsForwardOpen(t *testing.T) {
+	client, controller := libraryClient(t)
+	controller.RefuseForwardOpen(0x08)
+	assert.Error(t, client.Connect())
+
+	unconnected, _ := libraryClient(t)
+	assert.Panics(t, func() { _, _ = unconnected.ListIdentity() })
+}
+
+func TestLibraryListsSamePageWithoutEnd(t *testing.T) {
+	client, controller := libraryClient(t)
+	require.NoError(t, client.Connect())
+	controller.EndlessList(true)
+	result := make(chan error, 1)
+	go func() { result <- client.ListAllTags(0) }()
+	assert.Eventually(t, func() bool { return controller.Requests() > 200 }, 30*time.Second, time.Millisecond)
+	controller.EndlessList(false)
+	assert.NoError(t, <-result)
+}
+
+func TestLibraryPanicsOnReplyWithoutItems(t *testing.T) {
+	client, controller := libraryClient(t)
+	require.NoError(t, client.Connect())
+	controller.Malform(ethernetiptest.NoItems)
+	assert.Panics(t, func() { _ = client.ListAllTags(2) })
+}
+
+func TestLibraryTruncatesStructureNames(t *testing.T) {
+	client, controller := libraryClient(t)
+	controller.Add("Mixer", controller.Define("Motor", ethernetiptest.Member{Name: "Speed", Type: ethernetiptest.REAL}))
+	require.NoError(t, client.Connect())
+	require.NoError(t, client.ListAllTags(0))
+	assert.Contains(t, client.KnownTypes, "Moto")
+}
+
+func TestLibraryPathBuilderMisencodesLargeIndex(t *testing.T) {
+	assert.Equal(t, address.Logical(nil, address.SegmentElement, 65535), gologix.NewPathBuilder().Element(65535).Bytes())
+	assert.NotEqual(t, address.Logical(nil, address.SegmentElement, 65536), gologix.NewPathBuilder().Element(65536).Bytes())
+}
+
+func TestLibraryDoesNotPadRoutes(t *testing.T) {
+	route, err := gologix.ParsePath("2,192.0.2.1,1,0")
+	require.NoError(t, err)
+	assert.Equal(t, 1, route.Len()%2, "a valid route consists of whole words")
+}
+
 func TestLibraryFailsWholeListForUnknownTag(t *testing.T) {
 	client, controller := libraryClient(t)
 	controller.Add("Speed", ethernetiptest.REAL)
@@ -57,15 +125,4 @@ func TestLibraryFailsWholeListForUnknownTag(t *testing.T) {
 	values, err = readLevelAnd("Sped")
 	require.Error(t, err)
 	assert.Empty(t, values)
-}
-
-func TestLibraryListsSamePageWithoutEnd(t *testing.T) {
-	client, controller := libraryClient(t)
-	require.NoError(t, client.Connect())
-	controller.EndlessList(true)
-	result := make(chan error, 1)
-	go func() { result <- client.ListAllTags(0) }()
-	assert.Eventually(t, func() bool { return controller.Requests() > 200 }, 30*time.Second, time.Millisecond)
-	controller.EndlessList(false)
-	assert.NoError(t, <-result)
 }

@@ -8,17 +8,23 @@ package opcua
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"net"
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
 	gopcua "github.com/gopcua/opcua"
 	"github.com/gopcua/opcua/ua"
+	"github.com/gopcua/opcua/uacp"
+	"github.com/gopcua/opcua/uasc"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 )
 
 // crashOutput runs the test again in a subprocess, and returns its output. There, crash must end the process despite a recover.
@@ -109,6 +115,44 @@ func TestLibraryChannelBlocksWritesDuringRenewal(t *testing.T) {
 	assert.Equal(t, server.tokens.Load(), server.requests.Load(), "the write was sent")
 }
 
+func TestLibraryChannelRenewsShortTokenWithoutPause(t *testing.T) {
+	server := socketFixture(t).serve()
+	libraryClient(t, server.endpoint(), gopcua.Lifetime(time.Second))
+	// At the right pace, these tokens would last for 75 s.
+	assert.Eventually(t, func() bool { return server.tokens.Load() > 100 }, 30*time.Second, time.Millisecond)
+}
+
+func TestLibraryChannelBreaksAfterCanceledRequest(t *testing.T) {
+	server, err := opcuatest.New(opcuatest.Options{Address: "127.0.0.1:0"})
+	require.NoError(t, err)
+	require.NoError(t, server.Start())
+	defer server.Stop()
+	client := libraryClient(t, server.Endpoint())
+	_, err = client.GetEndpoints(t.Context())
+	require.NoError(t, err)
+
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, _ = client.GetEndpoints(canceled)
+	_, err = client.GetEndpoints(t.Context())
+	assert.Error(t, err, "no sequence number is missing")
+}
+
+func TestLibraryLoginRefusesFlawedCertificate(t *testing.T) {
+	s := encrypted(t)
+	config := &uasc.Config{SecurityPolicyURI: s.policy.uri(), SecurityMode: ua.MessageSecurityModeSign, LocalKey: s.local.key}
+	library, err := uasc.NewSecureChannel("", &uacp.Conn{}, config, make(chan error))
+	require.NoError(t, err)
+	_, _, err = library.NewSessionSignature(flawed(t, s.remote.Raw), nil)
+	require.NoError(t, err)
+	_, _, err = library.NewSessionSignature(flawed(t, s.remote.Raw, flaws["underscore in a PrintableString"]), nil)
+	assert.Error(t, err)
+}
+
+func arrayHeader(t ua.TypeID, length uint32) []byte {
+	return binary.LittleEndian.AppendUint32([]byte{ua.VariantArrayValues | byte(t)}, length)
+}
+
 func TestLibraryValueAllocatesClaimedLengths(t *testing.T) {
 	nested := bytes.Repeat(arrayHeader(ua.TypeIDVariant, 0xFFFF), 5)
 	var before, after runtime.MemStats
@@ -117,4 +161,56 @@ func TestLibraryValueAllocatesClaimedLengths(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	require.Error(t, err)
 	assert.Greater(t, after.TotalAlloc-before.TotalAlloc, uint64(len(nested))*500_000)
+}
+
+func TestLibraryValueSpoilsWholeResponse(t *testing.T) {
+	for name, value := range map[string][]byte{
+		"long array":   append(arrayHeader(ua.TypeIDByte, 1<<16), make([]byte, 1<<16)...),
+		"empty matrix": slices.Concat(arrayHeader(ua.TypeIDByte|ua.VariantArrayDimensions, 0), []byte{2, 0, 0, 0}, make([]byte, 8)),
+	} {
+		var results []*ua.DataValue
+		_, err := ua.Decode(append([]byte{2, 0, 0, 0, 0, ua.DataValueValue}, value...), &results)
+		require.Error(t, err, name)
+		assert.Empty(t, results, name)
+
+		ours := decoder{b: value}
+		ours.variant(0)
+		assert.NoError(t, ours.err, name)
+	}
+}
+
+func TestLibraryDropsUnknownStructures(t *testing.T) {
+	encoded := appendText([]byte{1, 2, 7, 0, ua.ExtensionObjectBinary}, "members")
+	var object ua.ExtensionObject
+	_, err := object.Decode(encoded)
+	require.NoError(t, err)
+	assert.Nil(t, object.Value)
+	// A server chooses the ID that would have to be registered for the whole process.
+	assert.Panics(t, func() { ua.RegisterExtensionObject(ua.NewNumericNodeID(0, encodingRange), new([]byte)) })
+}
+
+func TestLibraryEncoderAllocatesForEachNode(t *testing.T) {
+	const nodes = 1000
+	var ours readRequest
+	var theirs ua.ReadRequest
+	for n := range uint32(nodes) {
+		ours.attributes = append(ours.attributes, attribute{node: numeric(n)})
+		theirs.NodesToRead = append(theirs.NodesToRead, &ua.ReadValueID{NodeID: encodable(numeric(n)), DataEncoding: &ua.QualifiedName{}})
+	}
+	allocationsPerNode := func(request any) float64 {
+		return testing.AllocsPerRun(1, func() { _, _ = encode(request, nil, 0, 0) }) / nodes
+	}
+	assert.Greater(t, allocationsPerNode(&theirs), 10.0)
+	assert.Less(t, allocationsPerNode(ours), 1.0)
+}
+
+func TestLibraryEncoderDropsByteStringElements(t *testing.T) {
+	encoded, err := ua.MustVariant([][]byte{[]byte("value")}).Encode()
+	require.NoError(t, err)
+	assert.NotContains(t, string(encoded), "value")
+}
+
+func TestLibraryParsesNamespaceURIOnlyWithServer(t *testing.T) {
+	_, err := ua.ParseExpandedNodeID("nsu=urn:plant;s=Pressure", nil)
+	assert.Error(t, err)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -21,17 +22,16 @@ const unitsLimit = time.Minute
 // startReason is the reason of the commands and writes that start the Units.
 const startReason = "start of the demo"
 
-// unlockUnits lets the administrator edit all Units for a short time.
+// runningExamples returns the names of the Units that the demo starts.
+func runningExamples() []string { return []string{"conveying", "cooling", "packing", "pressing"} }
+
+// unlockUnits lets the administrator edit the example Units for a short time. Other Units may have real equipment, and stay locked.
 func unlockUnits(ctx context.Context, units typed.UnitInterface) error {
-	all, err := units.List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return err
-	}
 	unlock := &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{
 		Type: v1alpha1.OverrideUnlock, Duration: &metav1.Duration{Duration: 30 * time.Second}, Reason: startReason,
 	}}
-	for _, unit := range all.Items {
-		if _, err := units.Override(ctx, unit.Name, unlock, metav1.CreateOptions{}); err != nil {
+	for _, name := range append(runningExamples(), exampleUnit) {
+		if _, err := units.Override(ctx, name, unlock, metav1.CreateOptions{}); err != nil && !apierrors.IsNotFound(err) {
 			return err
 		}
 	}
@@ -44,7 +44,7 @@ func startUnits(ctx context.Context, units typed.UnitInterface) {
 	ctx, cancel := context.WithTimeout(ctx, unitsLimit)
 	defer cancel()
 	var started sync.WaitGroup
-	for _, name := range []string{"conveying", "cooling", "packing", "pressing"} {
+	for _, name := range runningExamples() {
 		started.Go(func() {
 			if err := startUnit(ctx, units, name); err != nil {
 				fmt.Printf("  Unit %s did not start. To see why: kubectl fieldplane status %s -n %s\n", name, name, exampleNamespace)

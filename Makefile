@@ -1,4 +1,4 @@
-# make help lists the targets. Each target does all the set-up that it needs.
+# make help lists the targets. Each target names its missing prerequisites.
 
 # Recipes use relative paths, because make splits the checkout's path at spaces.
 ifeq ($(wildcard hack/preflight.sh),)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs and builds what suites of tests need, and runs them. They run one after the other, because the product rightly reacts to
+# Prepares test suites, and runs them. They run one after the other, because the product rightly reacts to
 # the delays of an overloaded machine. The time of each test is in _local/log/SUITE.json.
 #
 #   hack/run-tests.sh SUITE...
@@ -20,19 +20,23 @@ suite_unit() {
 }
 
 unit_tests() {
-	local product others package cached=() uncached=()
-	# Without -find, Go would download the dependencies of all packages.
-	product=$(go list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) || return
-	others=$(go -C test list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) || return
-	mapfile -t cached <<<"$product"
-	for package in $others; do
-		# These packages start clusters.
-		[[ ! $package =~ /(bench|integration|node)$ ]] || continue
+	local directory cached=() uncached=()
+	for directory in $(unit_directories); do
 		# Go's cache does not see files outside the module, so tests that read them always run.
-		if grep -qF '"../..' "${package#"$module"/}"/*.go; then uncached+=("$package"); else cached+=("$package"); fi
+		if [[ $directory = test/* ]] && grep -qF '"../..' "$directory"/*.go; then
+			uncached+=("$module/$directory")
+		else
+			cached+=("$module/$directory")
+		fi
 	done
 	without_clusters -skip "$(marked_names)" "${cached[@]}" || failed=1
 	without_clusters -skip "$(marked_names)" -count=1 "${uncached[@]}"
+}
+
+# unit_directories lists the packages that have tests without a build tag. go list ./... would download 400 MB that they do not need.
+unit_directories() {
+	# hack/release is another module, and the others start clusters.
+	grep_tests -LE '^//go:build .*(extended|robustness)' | xargs dirname | sort -u | grep -vxE 'hack/release|test/(bench|integration|node)'
 }
 
 suite_integration() {
@@ -59,7 +63,7 @@ extended_tests() {
 
 	# Run three packages at a time. With four clusters on two cores, a server can be so slow that START expires.
 	local flags=(-timeout 45m -p 3 -parallel 4 -tags extended -exec "$repo/hack/unless-passed.sh")
-	# No request may end the server, so these tests of make test run again with all their cases.
+	# No request may end the server, so these tests run again with all their cases.
 	local hostile='^(FuzzRequests|TestLimitsHoldOnEveryRoute)$'
 	mapfile -t packages < <(extended_packages .)
 	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)|$hostile" "${packages[@]}" || failed=1
@@ -174,6 +178,8 @@ build_with_newest_kubernetes() { KUBERNETES=source test/build.sh; }
 
 build_release() { go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"; }
 
+grep_tests() { grep -r --include='*_test.go' --exclude-dir={_local,node_modules,testdata} "$@" -- */; }
+
 # These functions find the tests of a module that have the build tag "extended".
 extended_files() (cd "$1" && grep -rl --include='*_test.go' --exclude-dir={test,_local,node_modules} '^//go:build extended' . | sort)
 extended_packages() { extended_files "$1" | xargs dirname | sort -u; }
@@ -181,7 +187,6 @@ extended_names() { echo "^($(extended_files "$1" | (cd "$1" && xargs grep -ohP '
 
 # These functions find the slow tests, which have the line //test:extended above them. make test-extended runs them instead of make test.
 # go test selects by name, so both targets treat all tests with such a name alike.
-grep_tests() { grep -r --include='*_test.go' --exclude-dir=node_modules "$@" apis cmd hack pkg test; }
 marked() { grep_tests -hx -A1 //test:extended | grep -oP '^func \K\w+' | sort -u | paste -sd'|'; }
 marked_names() { echo "^($(marked))\$"; }
 marked_packages() { grep_tests -lE "^func ($(marked))\(" | xargs dirname | sort -u | sed "s|^|$module/|"; }

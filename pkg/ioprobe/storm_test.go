@@ -47,6 +47,8 @@ func answerModbus(conn net.Conn) {
 }
 
 // Req: P-16 (device back → Online ≤ 15 s, beside any number of silent devices)
+//
+//test:extended
 func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
 	const returning = 10
 	for _, silent := range testkit.Cases([]int{0, 200}, []int{0, 300, 1000 - returning}) {

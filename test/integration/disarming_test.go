@@ -157,6 +157,8 @@ func TestDisarmingActiveUnitNeedsUnlockOnEveryPath(t *testing.T) {
 }
 
 // Req: P-16a, A-13
+//
+//test:extended
 func TestDeletingEquipmentOfActiveUnitNeedsUnlock(t *testing.T) {
 	t.Parallel()
 	for _, d := range []disarming{

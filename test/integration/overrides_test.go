@@ -20,6 +20,8 @@ import (
 )
 
 // Req: A-13
+//
+//test:extended
 func TestOnlyTheSubresourceChangesTimedOverrides(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)

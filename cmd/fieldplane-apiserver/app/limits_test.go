@@ -209,6 +209,8 @@ func (o subject) checkSize(t testing.TB, object metav1.Object, what string) {
 }
 
 // Req: I-12
+//
+//test:extended
 func FuzzRequests(f *testing.F) {
 	server := startServer(f)
 	scheme := apiserver.NewScheme()

@@ -222,6 +222,8 @@ func TestAdoptReplacesNothing(t *testing.T) {
 }
 
 // Req: L-05
+//
+//test:extended
 func TestAdoptReportsMachinesThatAreNotAdopted(t *testing.T) {
 	configured := metav1.Condition{Type: v1alpha1.ConditionConfigured, Status: metav1.ConditionTrue}
 	for name, tc := range map[string]struct {

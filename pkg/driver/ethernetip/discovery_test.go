@@ -272,6 +272,8 @@ func TestRecursiveStructure(t *testing.T) {
 }
 
 // Req: P-13 (a hostile device)
+//
+//test:extended
 func TestDefinitionsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := ethernetiptest.New("127.0.0.1:0").Route(1, 0)

@@ -51,6 +51,8 @@ func (f *fixture) flood(bytes int) (peak int64) {
 // openrun#100
 //
 // Req: R-04
+//
+//test:extended
 func TestFilesStayBoundedBesideStalledExport(t *testing.T) {
 	withFile(t, MinBytes, func(f *fixture) {
 		f.flood(1 << 20)
@@ -99,6 +101,8 @@ func TestJournalLeavesReserveOfTheDisk(t *testing.T) {
 // omni#2628
 //
 // Req: R-04
+//
+//test:extended
 func TestRecordsArriveWhileLowerLimitIsApplied(t *testing.T) {
 	withFile(t, DefaultMaxBytes, func(f *fixture) {
 		f.flood(MinBytes + 4<<20)

@@ -77,6 +77,8 @@ func sampleMedia() []sampleMedium {
 }
 
 // Req: L-13
+//
+//test:extended
 func TestEachMediumGetsFittingInstallerOrBlocker(t *testing.T) {
 	vanilla := "factory.talos.dev/metal-installer/" + vanillaSchematic
 	signed := "factory.talos.dev/metal-installer-secureboot/" + vanillaSchematic + ":v1.14.1"

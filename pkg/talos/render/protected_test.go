@@ -177,6 +177,8 @@ func TestKubeletFlagsCannotOverrideApproval(t *testing.T) {
 }
 
 // Req: L-13
+//
+//test:extended
 func TestMachineGetsOnlyWhatItsTalosKnows(t *testing.T) {
 	for _, entry := range kinds.Entries() {
 		// The error for a protected field names its source.

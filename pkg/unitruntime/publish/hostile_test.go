@@ -104,6 +104,8 @@ func TestHostileBrokerOnlyFailsItsConnection(t *testing.T) {
 }
 
 // Req: R-03
+//
+//test:extended
 func TestGeneratedGarbageLosesNoValue(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		var seed atomic.Uint64

@@ -149,6 +149,8 @@ func TestJSONServesLateSubscribers(t *testing.T) {
 // All values arrive after a link has dropped its packets for ten minutes without an error.
 //
 // Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#76: "connected" with the cable pulled)
+//
+//test:extended
 func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		tags := manyTags(10, testkit.Cases(10, 100))
@@ -195,6 +197,8 @@ func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
 // A full queue drops its oldest values, and leaves no hole in the sequence numbers.
 //
 // Req: R-02 (smartme_mqtt#92: a full queue left a hole in seq). The consumer checks each seq.
+//
+//test:extended
 func TestOverflowDropsOldestAndKeepsSequence(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.settings.QueueSize = "1Mi"

@@ -50,6 +50,8 @@ func (s *site) servePlatform() timeSeries {
 }
 
 // Req: R-02
+//
+//test:extended
 func TestOneTopicHasAllValues(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		series := s.servePlatform()

@@ -170,6 +170,8 @@ func onEachLine(t *testing.T, test func(t *testing.T, p *plant, protocol, owner 
 }
 
 // Req: E-01
+//
+//test:extended
 func TestConditionIsReadOnTimeBesideManyTags(t *testing.T) {
 	random := rand.New(rand.NewPCG(36, 2))
 	lines := []struct {

@@ -21,6 +21,8 @@ import (
 var allLosses = flag.Bool("all-losses", false, "try each loss of the runtime at each moment of a sequence, and each end of an override")
 
 // Req: E-02, E-05
+//
+//test:extended
 func TestLostRuntimeStartsNothingTwice(t *testing.T) {
 	for n, i := range scenario.Interruptions() {
 		// Each moment of a sequence has four losses. So every third scenario still has all moments.
@@ -43,6 +45,8 @@ func TestLostRuntimeStartsNothingTwice(t *testing.T) {
 }
 
 // Req: E-02, S-11
+//
+//test:extended
 func TestMovingRuntimeEndsItsSequence(t *testing.T) {
 	for _, move := range scenario.Moves() {
 		t.Run(move.Name, func(t *testing.T) {

@@ -70,6 +70,8 @@ func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
 }
 
 // Req: A-13
+//
+//test:extended
 func TestOverridesEndOnTime(t *testing.T) {
 	for n, s := range scenario.Overrides(*firstSeed) {
 		// Each way to end has six losses. So every fifth scenario still has all ways and all losses.

@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
@@ -82,7 +81,6 @@ func (s *site) generateConfig(t *testing.T, m *machine) {
 
 // installServer follows docs/howto/install.md, with a folder on the machine as storage.
 func (s *site) installServer(t *testing.T, m *machine) {
-	require.Equal(t, clusterinit.DefaultRegistry, *registry, "the manifests name the default registry: use a mirror for it")
 	deploy, err := filepath.Abs(repository + "/artifacts/deploy")
 	require.NoError(t, err)
 	volume, err := os.ReadFile(filepath.Join(deploy, "local-volume.yaml"))

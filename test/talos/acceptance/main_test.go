@@ -37,7 +37,7 @@ const (
 var (
 	settings = machines.AddFlags(flag.CommandLine)
 
-	registry     = flag.String("registry", clusterinit.DefaultRegistry, "`registry` with the images of fieldplane")
+	registry     = flag.String("registry", clusterinit.PlaceholderRegistry, "`registry` with the images of fieldplane")
 	mirror       = flag.String("mirror", "", "`registry` with copies of the images of Talos and Kubernetes")
 	endpoint     = flag.String("endpoint", "", "`URL` of the Kubernetes API. The default is port 6443 of the first machine")
 	installImage = flag.String("install-image", "", "installer `image` of Talos")

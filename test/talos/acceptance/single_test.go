@@ -24,6 +24,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
@@ -48,7 +49,8 @@ func stepsOfOneMachine(version string) []step {
 	for _, c := range changes(version) {
 		all = append(all, step{name: c.name, after: "Unit", run: c.try})
 	}
-	noAdoption := cmp.Or(noReboot, testkit.Unless(hasDocuments(version), "the machine does not run Talos 1.14"))
+	noAdoption := cmp.Or(noReboot, testkit.Unless(hasDocuments(version), "the machine does not run Talos 1.14"),
+		testkit.Unless(*registry == clusterinit.PlaceholderRegistry, "it needs a mirror for registry.invalid instead of -registry"))
 	return append(all,
 		step{name: "restart with consent", after: "Unit", run: (*site).restartWithConsent},
 		step{name: "rollback", after: "Unit", run: (*site).stopOnlyAPIServer},

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// DefaultRegistry begins the names of the images in a bundle and in the manifests. No machine can pull from it.
-	DefaultRegistry = "registry.invalid/fieldplane"
+	// PlaceholderRegistry is the prefix of image names in bundles and manifests. No machine can pull from it.
+	PlaceholderRegistry = "registry.invalid/fieldplane"
 
 	serverProgram  = "fieldplane-apiserver"
 	probeProgram   = "io-probe"
@@ -78,7 +78,7 @@ func Images(ctx context.Context, r Request) ([]Image, error) {
 
 	var images []Image
 	for _, program := range programs() {
-		image := Image{Source: imageOf(DefaultRegistry, program)}
+		image := Image{Source: imageOf(PlaceholderRegistry, program)}
 		if r.Registry != "" {
 			image.Copy = imageOf(r.Registry, program)
 		}

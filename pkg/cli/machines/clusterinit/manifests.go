@@ -18,7 +18,7 @@ const (
 	serverNamespace = "fieldplane-system"
 	versionLabel    = "app.kubernetes.io/version"
 	// allowedRegistry is the text in confinement.yaml that names the registry of probes and runtimes.
-	allowedRegistry = "'registry.invalid/fieldplane/'"
+	allowedRegistry = "'" + PlaceholderRegistry + "/'"
 )
 
 // manifests returns the objects of an installation with its volume, and the namespace of the TalosCluster. It does the work of

@@ -312,6 +312,8 @@ func TestTooLargeConfigStillEndsPublishing(t *testing.T) {
 }
 
 // Req: P-15
+//
+//test:extended
 func TestLargeConfigIsCompressed(t *testing.T) {
 	p := newPlant(t)
 	p.put(unitNamed("mixer"))

@@ -197,6 +197,8 @@ func TestSlowStandbyIsNotGivenUp(t *testing.T) {
 }
 
 // Req: S-03, S-17
+//
+//test:extended
 func TestRandomLossesEndWithOneRuntime(t *testing.T) {
 	for seed := range testkit.Cases[uint64](4, 20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -397,6 +397,8 @@ func TestKubeletsNeverPassPinnedAPIServer(t *testing.T) {
 // The new kube-proxy is ready at first, and then crashes (talos#11250).
 //
 // Req: L-01
+//
+//test:extended
 func TestFailedManifestsStopUpgrade(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
 		f.upgradeTo(target)
@@ -520,6 +522,8 @@ func TestUnapprovedAPIServerMakesUpgradeWait(t *testing.T) {
 }
 
 // Req: L-01
+//
+//test:extended
 func TestUnseenChangeOfMindReleasesAPIServerAgain(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, controlPlane), func(_ *testing.T, f *fixture) {
 		f.upgradeTo(target)

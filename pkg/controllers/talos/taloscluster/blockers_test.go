@@ -22,6 +22,8 @@ func reasonsOf(blockers []v1alpha1.Blocker) []string {
 }
 
 // Req: A-12, L-03
+//
+//test:extended
 func TestDryRunPredictsWhatRebootWaitsFor(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))

@@ -46,6 +46,8 @@ func (s *site) changeByHand(n int, from, to string) {
 }
 
 // Req: T-18a, L-11, A-06
+//
+//test:extended
 func TestKilledServerChangesEachMachineOnce(t *testing.T) {
 	t.Parallel()
 	atEachEffect(t, func(t *testing.T, arm func(*site, func())) {
@@ -89,6 +91,8 @@ func TestBadChangeReachesOneMachine(t *testing.T) {
 }
 
 // Req: L-11
+//
+//test:extended
 func TestUnrenderedChangeReachesOneMachine(t *testing.T) {
 	scenario(t, 3, 0, func(t *testing.T, s *site) {
 		for _, patches := range [][]string{{badPolicy}, {badPolicy, harmless("10")}} {
@@ -342,6 +346,8 @@ func TestOnlyAPIServerRestartsAfterUnitsOrConsent(t *testing.T) {
 }
 
 // Req: T-15, T-18, T-18a, L-09, L-11, A-12
+//
+//test:extended
 func TestBlockedChangeIsNotSent(t *testing.T) {
 	t.Parallel()
 	const kubelet = "r.example/kubelet:v1.35.2"

@@ -17,6 +17,8 @@ import (
 // The site checks that no machine goes down while another one is down.
 //
 // Req: L-13
+//
+//test:extended
 func TestRaisedContractReachesMachinesWithTheirReboots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -155,6 +155,8 @@ func TestChangeOfEtcdWaitsForItsReboot(t *testing.T) {
 }
 
 // Req: L-11, A-06
+//
+//test:extended
 func TestKilledServerRebootsOnce(t *testing.T) {
 	t.Parallel()
 	for _, withChange := range []bool{false, true} {

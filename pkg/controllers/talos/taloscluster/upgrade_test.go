@@ -575,6 +575,8 @@ func TestMachineWithUnknownNodeIsNotRebooted(t *testing.T) {
 // A user gives consent whenever the upgrade asks for it.
 //
 // Req: L-02
+//
+//test:extended
 func TestPlannedOrderIsTheOrderOfTheReboots(t *testing.T) {
 	t.Parallel()
 	for seed := range testkit.Cases[uint64](3, 12) {

@@ -71,7 +71,7 @@ func readingLists(texts map[string]string) [][]string {
 // newDeveloper returns a reader who also has the Go module of the repository, and the programs of hack/prerequisites.sh.
 func newDeveloper(t *testing.T, demo localPaths, root string) reader {
 	r := newReader(t, demo)
-	r.env = append(r.env, "REPOSITORY="+root)
+	r.env = append(r.env, "REPOSITORY="+root, "GOWORK=auto")
 	output, err := r.run(`
 		go work init "$REPOSITORY"
 		PATH=$PATH:$REPOSITORY/_local/talosctl/bin

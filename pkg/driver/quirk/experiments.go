@@ -96,7 +96,7 @@ func (e *examination) examineLoad() {
 	if gap, helps := e.Blocks.betterGap(e.groups, load); helps {
 		// The gap is only the second choice: it saves requests, but longer responses take more time on a serial line.
 		finding.Patch = Set(evidence, gap.Field, gap.Value).Patch
-		finding.Remedy += fmt.Sprintf(". Only if the line is not serial, try the patch for %s: %d.", gap.Field, gap.Value) +
+		finding.Remedy += fmt.Sprintf(". Only if the line is not serial, try the patch for %s: %d instead.", gap.Field, gap.Value) +
 			" Then run the command again: some devices return wrong values if a read has gaps"
 	}
 	e.findings = append(e.findings, finding)

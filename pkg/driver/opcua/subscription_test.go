@@ -62,6 +62,12 @@ func (p *plant) respond(request ua.Request, execute func() ua.Response) ua.Respo
 	return execute()
 }
 
+// Set changes a variable after all other events of this instant. Otherwise it would race with the server's sampling.
+func (p *plant) Set(path string, value any) {
+	synctest.Wait()
+	p.Server.Set(path, value)
+}
+
 func (p *plant) intercept(spoil opcuatest.Interceptor) { p.spoil.Store(&spoil) }
 
 // onMessage passes each message to change. Only if that returns true, the message is sent.

@@ -31,9 +31,7 @@ var ErrStalled = &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("th
 
 // Call makes one call of the driver, within CallTime. It returns a panic of the driver as an error.
 func (m *Monitor) Call(ctx context.Context, channels int, call func(context.Context) error) error {
-	if m.options.Stalls != nil {
-		defer m.options.Stalls.Watch()()
-	}
+	defer m.watchPauses()()
 	bound := m.CallTime(channels)
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
@@ -55,9 +53,7 @@ func (m *Monitor) Call(ctx context.Context, channels int, call func(context.Cont
 
 // CallConcurrently is like Call, but any goroutine may use it. It sets no callDeadline, so a hanging call does not make the device lost.
 func (m *Monitor) CallConcurrently(ctx context.Context, channels int, call func(context.Context) error) error {
-	if m.options.Stalls != nil {
-		defer m.options.Stalls.Watch()()
-	}
+	defer m.watchPauses()()
 	ctx, cancel := context.WithTimeout(ctx, m.CallTime(channels))
 	defer cancel()
 	started := m.options.Clock.Now()
@@ -84,6 +80,14 @@ func (m *Monitor) stalled() bool {
 	late := m.options.Clock.Since(m.callDeadline)
 	// Do not blame the driver for time in which this whole process was paused.
 	return late > stalledAfter && late-m.longestPause(m.callDeadline) > stalledAfter
+}
+
+// watchPauses detects pauses of this process until end is called. Every pause of three quarters of the timeout then reaches pausedShare.
+func (m *Monitor) watchPauses() (end func()) {
+	if m.options.Stalls == nil {
+		return func() {}
+	}
+	return m.options.Stalls.Watch(m.settings.Timeout.Duration / 4)
 }
 
 // longestPause returns the duration of the longest pause of this process since a given time.

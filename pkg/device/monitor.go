@@ -26,7 +26,7 @@ const (
 
 // Stalls detects pauses of this process. pod.StallDetector implements it.
 type Stalls interface {
-	Watch() (end func())
+	Watch(resolution time.Duration) (end func())
 	LongestStall(since time.Time) time.Duration
 }
 

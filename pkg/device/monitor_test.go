@@ -37,7 +37,7 @@ func newTestMonitor(settings string, change ...func(*Options)) *Monitor {
 // fakeStalls reports a pause only during a watch.
 type fakeStalls struct{ longest, reported time.Duration }
 
-func (f *fakeStalls) Watch() (end func()) {
+func (f *fakeStalls) Watch(time.Duration) (end func()) {
 	f.reported = f.longest
 	return func() { f.reported = 0 }
 }

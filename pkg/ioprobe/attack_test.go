@@ -19,7 +19,7 @@ import (
 
 type fakeStall struct{ atomic.Int64 }
 
-func (f *fakeStall) Watch() (end func())                  { return func() {} }
+func (f *fakeStall) Watch(time.Duration) (end func())     { return func() {} }
 func (f *fakeStall) LongestStall(time.Time) time.Duration { return time.Duration(f.Load()) }
 
 // Req: P-07, P-16 (a paused probe reports no Fault)

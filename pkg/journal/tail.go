@@ -80,6 +80,8 @@ func (j *Journal) keepTail(ctx context.Context) {
 	}
 	for wait(ctx, interval, j.appended) {
 		j.readTail(ctx)
+		// During a burst, one query covers several appends.
+		wait(ctx, gatherDelay, nil)
 	}
 }
 

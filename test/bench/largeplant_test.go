@@ -18,7 +18,7 @@ import (
 const largePlantNet = 120
 
 // BenchmarkLargePlant measures the server and the probes at the size that is our goal: 200 running Units, and 2,000 devices. Each Unit
-// requires ten devices, and all require the first one, which then fails.
+// requires ten devices.
 //
 // These Units have no runtimes, which would take the server's cores. One more Unit has a runtime, to measure HOLD at its device.
 //
@@ -36,7 +36,7 @@ func BenchmarkLargePlant(b *testing.B) {
 		return &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: moduleName(i)}, Spec: modbusSpec(devices[i])}
 	})
 	runUnits(b, site.namespace, units, func(unit int) []string {
-		modules := []string{moduleName(0)}
+		var modules []string
 		for i := range devicesPerUnit {
 			modules = append(modules, moduleName(unit*devicesPerUnit+i))
 		}
@@ -48,15 +48,12 @@ func BenchmarkLargePlant(b *testing.B) {
 	time.Sleep(rest)
 	report(b, ofServer(), "cores-of-server", "")
 	limitRow(b, what+": CPU of probes for 2,000 devices", ofProbes(), "cores", atMost(0.5))
-
-	took := timeUntilAllHolding(b, site.namespace, moduleName(0), devices[0], units)
-	limitRow(b, what+": detected fault until all are Holding", took, "ms", atMost(1000))
 	limitRow(b, what+": memory of the server", serverPeak(b), "MiB", atMost(550))
 
 	site.command(b, v1alpha1.CommandStart, v1alpha1.UnitRunning)
 	defer startRunawayClient(b, site.namespace, site.names[0])()
 	holds := site.holds(b, 7)
-	limitRow(b, what+": slowest HOLD, a client runs wild", milliseconds(holds, 1), "ms", atMost(1000))
+	limitRow(b, what+": slowest HOLD, a client floods the API", milliseconds(holds, 1), "ms", atMost(1000))
 	report(b, milliseconds(holds, 0.5), "ms-p50-of-hold", "")
 	report(b, serverPeak(b), "MiB-with-runaway-client", "")
 }

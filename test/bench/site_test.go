@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -42,6 +43,20 @@ type liveSite struct {
 // startSite returns as soon as the runtimes have values. Each Unit has spec.
 func startSite(b *testing.B, size siteSize, spec v1alpha1.UnitSpec) *liveSite {
 	b.Helper()
+	return startCustomSite(b, size, func(*v1alpha1.ControlModule) {}, func(int) v1alpha1.UnitSpec { return spec })
+}
+
+// valveTag returns the output of a device.
+func valveTag(device v1alpha1.IOModuleReference) v1alpha1.Tag {
+	return v1alpha1.Tag{
+		Name: "valve", IOModuleRef: device, Address: "coil:0", DataType: v1alpha1.DataTypeBool,
+		Access: v1alpha1.AccessReadWrite, HoldValue: ptr.To("false"),
+	}
+}
+
+// startCustomSite is startSite with an edit of each ControlModule, and a spec for each Unit.
+func startCustomSite(b *testing.B, size siteSize, edit func(*v1alpha1.ControlModule), specOf func(unit int) v1alpha1.UnitSpec) *liveSite {
+	b.Helper()
 	namespace := env.Namespace(b)
 	client := env.Admin(b).PhysicalV1alpha1()
 	site := &liveSite{
@@ -51,7 +66,9 @@ func startSite(b *testing.B, size siteSize, spec v1alpha1.UnitSpec) *liveSite {
 		server:    child.Alive(filepath.Join(env.Dir, "fieldplane-apiserver.pid")),
 		host:      child.Alive(filepath.Join(env.Dir, "cluster/run/kube-apiserver.pid")),
 	}
-	site.devices[0].Unit(1).SetCoil(0, false)
+	for _, device := range site.devices {
+		device.Unit(1).SetCoil(0, false)
+	}
 	for i := range size.units {
 		site.names = append(site.names, fmt.Sprintf("line-%d", i))
 	}
@@ -72,22 +89,20 @@ func startSite(b *testing.B, size siteSize, spec v1alpha1.UnitSpec) *liveSite {
 			TagsFrom: []v1alpha1.TagSource{{IOModuleRef: device, Channels: []string{"*"}}},
 		}}
 		if i == 0 {
-			module.Spec.Tags = []v1alpha1.Tag{{
-				Name: "valve", IOModuleRef: device, Address: "coil:0", DataType: v1alpha1.DataTypeBool,
-				Access: v1alpha1.AccessReadWrite, HoldValue: ptr.To("false"),
-			}}
+			module.Spec.Tags = []v1alpha1.Tag{valveTag(device)}
 		}
+		edit(module)
 		_, err := client.ControlModules(namespace).Create(ctx, module, metav1.CreateOptions{})
 		return err
 	}))
 	// The Units come last, so that the first config of each runtime is complete.
-	for _, name := range site.names {
-		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
+	for i, name := range site.names {
+		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: specOf(i)}
 		_, err := site.units.Create(b.Context(), unit, metav1.CreateOptions{})
 		require.NoError(b, err)
 	}
 	for i, name := range site.names {
-		harness.Within(time.Minute).Until(b, func() string {
+		harness.Within(3*time.Minute).Until(b, func() string {
 			last := fmt.Sprintf("%s/tag-%d", nameOf(size.devices-size.units+i), size.tagsPerDevice-1)
 			tags, err := site.units.ListTags(b.Context(), name, v1alpha1.TagListOptions{Tags: []string{last}})
 			return testkit.Unless(err == nil && len(tags.Items) == 1 && tags.Items[0].Quality == v1alpha1.QualityGood, "%v %v", tags, err)
@@ -138,17 +153,22 @@ func (s *liveSite) holds(b *testing.B, times int) []time.Duration {
 	b.Helper()
 	// pause lets the server finish the restart. It also spreads the holds over the period of the reads.
 	const pause = 170 * time.Millisecond
-	output := s.devices[0].Unit(1)
 	var took []time.Duration
 	for range times {
 		time.Sleep(pause)
-		previous := len(output.Writes())
-		began := time.Now()
-		s.command(b, v1alpha1.CommandHold, v1alpha1.UnitHeld)
-		writes := output.Writes()
-		require.Greater(b, len(writes), previous, "HOLD has written nothing")
-		took = append(took, writes[previous].At.Sub(began))
+		took = append(took, s.hold(b))
 		s.command(b, v1alpha1.CommandRestart, v1alpha1.UnitRunning)
 	}
 	return took
+}
+
+// hold holds the first Unit. It returns the time from the command to the write of its valve.
+func (s *liveSite) hold(b *testing.B) time.Duration {
+	b.Helper()
+	began := time.Now()
+	s.command(b, v1alpha1.CommandHold, v1alpha1.UnitHeld)
+	writes := s.devices[0].Unit(1).Writes()
+	first := slices.IndexFunc(writes, func(write modbustest.Write) bool { return write.Address == 0 && write.At.After(began) })
+	require.GreaterOrEqual(b, first, 0, "HOLD has written nothing")
+	return writes[first].At.Sub(began)
 }

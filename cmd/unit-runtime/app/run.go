@@ -33,6 +33,7 @@ const maxConnects = 20
 // in this order: readiness, streams, readers with their connections.
 func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	pod.LimitMemory(pod.RuntimeGCPercent)
+	pod.SetTimerSlack()
 	server, err := pod.Listen(o.Listen, o.HealthListen)
 	if err != nil {
 		return err

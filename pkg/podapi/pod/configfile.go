@@ -90,7 +90,10 @@ func (v version) matches(info os.FileInfo) bool {
 
 // load reads the file if it changed since last.
 func (f *ConfigFile[C]) load(last version) version {
-	// Open the file before Stat, so that both see the same version.
+	if info, err := os.Stat(f.Path); err == nil && last.matches(info) {
+		return last
+	}
+	// Open the file before this Stat, so that both see the same version.
 	file, err := os.Open(f.Path)
 	if err != nil {
 		return f.refuse(last, nil, err)
@@ -99,9 +102,6 @@ func (f *ConfigFile[C]) load(last version) version {
 	info, err := file.Stat()
 	if err != nil {
 		return f.refuse(last, nil, err)
-	}
-	if last.matches(info) {
-		return last
 	}
 	data, err := read(file)
 	if err != nil {

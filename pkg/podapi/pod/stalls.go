@@ -7,26 +7,32 @@ import (
 	"time"
 
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
-	// interval is the time between two beats. A delay below minStall is normal scheduling.
-	interval = 20 * time.Millisecond
+	// The time between two beats is in this range. At maxInterval, they coincide with the other periodic work of a runtime.
+	minInterval = 20 * time.Millisecond
+	maxInterval = 250 * time.Millisecond
+	// A delay below minStall is normal scheduling.
 	minStall = 30 * time.Millisecond
-	// remembered is how many stalls are kept. They cover at least two seconds.
+	// remembered is how many stalls are kept. They cover about two seconds or more.
 	remembered = 64
 )
 
 // StallDetector detects when this process was paused, for example by CPU throttling. A response may have arrived meanwhile, so a timeout
 // is then no fault of the device. The detector runs a short timer again and again, and a late beat of that timer shows a pause.
-// It beats only during calls to devices: constant beats would take most of the CPU time of a small Unit.
+// It beats only during calls to devices, and only as often as they need: a call to an unresponsive device is almost always pending.
 type StallDetector struct {
 	clock clock.PassiveClock
 	timer *time.Timer
 
 	mu      sync.Mutex
 	watches int
-	last    time.Time
+	// interval is the finest resolution of the overlapping watches, and due is the time of the next beat.
+	interval time.Duration
+	due      time.Time
 	// stalls is a ring buffer.
 	stalls [remembered]stall
 	next   int
@@ -44,14 +50,16 @@ func NewStallDetector(c clock.PassiveClock) *StallDetector {
 	return p
 }
 
-// Watch detects stalls until end is called.
-func (p *StallDetector) Watch() (end func()) {
+// Watch detects stalls until end is called. The measured length of a stall is too short by at most resolution, or by minInterval.
+func (p *StallDetector) Watch(resolution time.Duration) (end func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.watches++; p.watches == 1 {
-		p.last = p.clock.Now()
-		p.timer.Reset(interval)
+	interval := min(max(resolution, minInterval), maxInterval)
+	if p.watches == 0 || interval < p.interval {
+		p.interval = interval
+		p.restart()
 	}
+	p.watches++
 	return p.endWatch
 }
 
@@ -66,21 +74,26 @@ func (p *StallDetector) endWatch() {
 func (p *StallDetector) beat() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.watches > 0 {
+		p.restart()
+	}
+}
+
+// restart records the current stall, if there is one, and schedules the next beat. The caller holds mu.
+func (p *StallDetector) restart() {
 	now := p.clock.Now()
 	if s, ok := p.lateness(now); ok {
 		p.stalls[p.next%remembered] = s
 		p.next++
 	}
-	p.last = now
-	if p.watches > 0 {
-		p.timer.Reset(interval)
-	}
+	wait := wakeup.UntilTick(now, p.interval)
+	p.due = now.Add(wait)
+	p.timer.Reset(wait)
 }
 
 // lateness returns the current stall, if there is one. The caller holds mu.
 func (p *StallDetector) lateness(now time.Time) (stall, bool) {
-	due := p.last.Add(interval)
-	return stall{due, now}, p.watches > 0 && now.Sub(due) >= minStall
+	return stall{p.due, now}, p.watches > 0 && now.Sub(p.due) >= minStall
 }
 
 // LongestStall returns the longest time since a recent time for which this process was paused during a Watch.

@@ -16,10 +16,11 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// checkPeriod is how often a waiting request looks for signs of the probe.
-const checkPeriod = 100 * time.Millisecond
+// checkPeriod is how often a waiting request looks for signs of the probe. It coincides with the other periodic work of a runtime.
+const checkPeriod = 250 * time.Millisecond
 
 // SilentError means that the probe hangs or has vanished.
 type SilentError struct {
@@ -33,10 +34,10 @@ func (*SilentError) Error() string { return fmt.Sprintf("no response for %s", pr
 // liveness distinguishes a probe that hangs from a device that is slow. A working probe sends signs of life while it waits for a device.
 // Without any sign, the probe counts as silent: requests then fail at once, until a ping gets a response.
 type liveness struct {
-	// signs counts the signs of life of all requests: interim responses (HTTP 1xx), and parts of final responses. A waiting request only
-	// checks whether the number grows. So a probe that is busy with other requests does not count as silent.
-	signs  atomic.Uint64
-	silent atomic.Bool
+	// lastSign is the time of the last sign of life: an interim response (HTTP 1xx), or a part of a final response. All requests share it,
+	// so a probe that is busy with other requests does not count as silent.
+	lastSign atomic.Pointer[time.Time]
+	silent   atomic.Bool
 
 	mu     sync.Mutex
 	closed bool
@@ -52,7 +53,7 @@ func (l *liveness) Write(data []byte) (int, error) {
 }
 
 func (l *liveness) recordSign() {
-	l.signs.Add(1)
+	l.lastSign.Store(new(time.Now()))
 	l.silent.Store(false)
 }
 
@@ -60,19 +61,21 @@ func (l *liveness) recordSign() {
 func (l *liveness) watch(ctx context.Context) (watched context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	// A completed handshake restarts the wait of this request only. It does not count as a sign of life for other requests.
-	var connected atomic.Bool
+	var connected atomic.Pointer[time.Time]
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		// Add up the periods instead of reading the clock. If this program itself is paused for some seconds, the pause then counts as
 		// only one period, and the probe is not blamed for it.
 		for quiet := time.Duration(0); quiet < probeapi.MaxSilence; {
-			before := l.signs.Load()
-			if !wire.Sleep(ctx, clock.RealClock{}, checkPeriod) {
+			wait := min(wakeup.UntilTick(time.Now(), checkPeriod), probeapi.MaxSilence-quiet)
+			if !wire.Sleep(ctx, clock.RealClock{}, wait) {
 				return
 			}
-			quiet += checkPeriod
-			if connected.Swap(false) || l.signs.Load() != before {
-				quiet = 0
+			quiet += wait
+			for _, sign := range []*time.Time{connected.Load(), l.lastSign.Load()} {
+				if sign != nil {
+					quiet = min(quiet, time.Since(*sign))
+				}
 			}
 		}
 		l.silent.Store(true)
@@ -80,7 +83,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 	})
 	trace := &httptrace.ClientTrace{
 		GotFirstResponseByte: l.recordSign,
-		GotConn:              func(httptrace.GotConnInfo) { connected.Store(true) },
+		GotConn:              func(httptrace.GotConnInfo) { connected.Store(new(time.Now())) },
 		Got1xxResponse: func(int, textproto.MIMEHeader) error {
 			l.recordSign()
 			return nil

@@ -28,8 +28,9 @@ const (
 
 // Client is a client of one runtime.
 type Client struct {
-	// requests opens a connection for each request. desiredStates keeps its connection, because it is used every few seconds.
-	requests, desiredStates wire.Client
+	// requests opens a connection for each request. control keeps its connections for desired states, alarms and events: when many
+	// Units are held at once, TLS handshakes would cost more than those requests.
+	requests, control wire.Client
 	// writes waits longer for a response than requests, because the runtime waits for its devices.
 	writes wire.Client
 }
@@ -39,15 +40,15 @@ type Client struct {
 func New(address, namespace string, credentials wire.Credentials, dial wire.Dial, c clock.Clock) *Client {
 	requests := wire.Client{Peer: "the runtime", URL: "https://" + address, Clock: c}
 	requests.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{})
-	desiredStates := requests
-	desiredStates.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{KeepAlive: true})
+	control := requests
+	control.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{KeepAlive: true})
 	writes := requests
 	writes.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{Timeout: writeTimeout})
-	return &Client{requests: requests, writes: writes, desiredStates: desiredStates}
+	return &Client{requests: requests, writes: writes, control: control}
 }
 
-// Close closes the connection that Put keeps.
-func (c *Client) Close() { c.desiredStates.HTTP.CloseIdleConnections() }
+// Close closes the idle connections.
+func (c *Client) Close() { c.control.HTTP.CloseIdleConnections() }
 
 // ReportedState returns the state of the runtime and its Unit. It takes at most 10 s. All methods return a *wire.Error if the runtime
 // refuses the request.
@@ -59,13 +60,13 @@ func (c *Client) ReportedState(ctx context.Context) (*runtimeapi.ReportedState, 
 // Put sends a desired state within 2 s. If that is older than the current one or for another Unit, the *wire.Error has code 409.
 func (c *Client) Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error) {
 	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.UnitPath, Body: desired, Timeout: putTimeout, Limit: maxReportedState}
-	return wire.Call[runtimeapi.ReportedState](ctx, c.desiredStates, request)
+	return wire.Call[runtimeapi.ReportedState](ctx, c.control, request)
 }
 
 // Alarms returns all alarms of tags. It takes at most 10 s.
 func (c *Client) Alarms(ctx context.Context) (*runtimeapi.AlarmList, error) {
 	request := wire.Request{Path: runtimeapi.AlarmsPath, Timeout: readTimeout, Limit: runtimeapi.MaxAlarmListBytes}
-	return wire.Call[runtimeapi.AlarmList](ctx, c.requests, request)
+	return wire.Call[runtimeapi.AlarmList](ctx, c.control, request)
 }
 
 // PutAlarms sends the active runtime what the server knows about the alarms. It takes at most 10 s.
@@ -74,13 +75,13 @@ func (c *Client) PutAlarms(ctx context.Context, stored runtimeapi.StoredAlarms) 
 	request := wire.Request{
 		Method: http.MethodPut, Path: runtimeapi.AlarmsPath, Body: stored, Timeout: readTimeout, Limit: maxReportedState,
 	}
-	_, err := wire.Call[struct{}](ctx, c.requests, request)
+	_, err := wire.Call[struct{}](ctx, c.control, request)
 	return err
 }
 
 // Events confirms the events up to a cursor, and returns the next ones. It takes at most 10 s.
 func (c *Client) Events(ctx context.Context, cursor runtimeapi.EventCursor) (*runtimeapi.EventList, error) {
-	return wire.Call[runtimeapi.EventList](ctx, c.requests, wire.Request{
+	return wire.Call[runtimeapi.EventList](ctx, c.control, wire.Request{
 		Method: http.MethodPut, Path: runtimeapi.EventsPath, Body: cursor, Timeout: readTimeout, Limit: runtimeapi.MaxEventListBytes,
 	})
 }

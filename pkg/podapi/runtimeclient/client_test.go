@@ -227,3 +227,16 @@ func TestWatchEndsWithContextOrLongMessage(t *testing.T) {
 	assert.Error(t, c.WatchReportedState(t.Context(), func(runtimeapi.ReportedState) { received++ }))
 	assert.Equal(t, 1, received)
 }
+
+// Req: S-09
+func TestAlarmsAndEventsNeedNoNewConnection(t *testing.T) {
+	c, dials := serveCounting(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") })
+	_, err := c.Put(t.Context(), runtimeapi.DesiredState{})
+	require.NoError(t, err)
+	_, err = c.Events(t.Context(), runtimeapi.EventCursor{})
+	require.NoError(t, err)
+	_, err = c.Alarms(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, c.PutAlarms(t.Context(), runtimeapi.StoredAlarms{}))
+	assert.EqualValues(t, 1, dials.Load())
+}

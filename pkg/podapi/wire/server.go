@@ -106,10 +106,10 @@ func Sender(w http.ResponseWriter) func(document any) bool {
 type Stream struct {
 	// First is sent at once.
 	First any
-	// Next returns the document to send after an element of Changes, or as a heartbeat.
+	// Next returns the document to send after an element of Changes, or as a heartbeat. After a change, nil sends nothing.
 	Next    func(heartbeat bool) any
 	Changes <-chan struct{}
-	// MinInterval is the minimum time between two documents, except after a heartbeat.
+	// MinInterval is the minimum time between two documents, except for heartbeats.
 	MinInterval time.Duration
 	Clock       clock.WithTicker
 }
@@ -120,21 +120,24 @@ func ServeStream(w http.ResponseWriter, r *http.Request, s Stream) {
 	heartbeat := s.Clock.NewTimer(UntilBeat(s.Clock.Now(), Heartbeat))
 	defer heartbeat.Stop()
 	document := s.First
-	pause := s.MinInterval
-	for send(document) && Sleep(r.Context(), s.Clock, pause) {
+	pauseEnd := s.Clock.Now().Add(s.MinInterval)
+	for document == nil || send(document) {
 		select {
 		case <-r.Context().Done():
 			return
 		case <-s.Changes:
+			// Pause before a document and not after it, so that a single change needs no timer.
+			if !Sleep(r.Context(), s.Clock, pauseEnd.Sub(s.Clock.Now())) {
+				return
+			}
 			document = s.Next(false)
-			pause = s.MinInterval
+			pauseEnd = s.Clock.Now().Add(s.MinInterval)
 		case <-heartbeat.C():
 			if CertificateExpired(r, s.Clock.Now()) {
 				return
 			}
 			heartbeat.Reset(UntilBeat(s.Clock.Now(), Heartbeat))
 			document = s.Next(true)
-			pause = 0
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (o *Outputs) followFeedback(ctx context.Context) {
 			})
 		}
 		wait := idleWait
-		if m.holds() || o.owesStop() {
+		if len(m.config.Logic.SafeWhen) > 0 && (m.holds() || o.owesStop()) {
 			wait = tick
 		}
 		notify.Wait(ctx, o.options.Clock, wait, changed)

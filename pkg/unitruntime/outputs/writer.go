@@ -211,9 +211,9 @@ func (w *writer) sleepDuration() time.Duration {
 		return periodic || p.pulse != nil
 	}
 	limit := idleWait
-	if c.enforcesAny() {
+	if c.enforcesAny() && c.link != linkDown {
 		limit = tick
-	} else if slices.ContainsFunc(w.points, timed) {
+	} else if c.enforcesAny() || slices.ContainsFunc(w.points, timed) {
 		// Wake at the same moment as the other loops, which saves CPU.
 		limit = wakeup.UntilTick(w.now(), tick)
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/json"
 	"net/http"
+	"reflect"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -15,13 +16,27 @@ import (
 func (s *server) watchUnit(w http.ResponseWriter, req *http.Request) {
 	changes, cancel := s.Changes.Subscribe()
 	defer cancel()
+	last := s.Unit.ReportedState()
 	wire.ServeStream(w, req, wire.Stream{
-		First:       s.Unit.ReportedState(),
-		Next:        func(bool) any { return s.Unit.ReportedState() },
+		First: last,
+		Next: func(heartbeat bool) any {
+			next := s.Unit.ReportedState()
+			if !heartbeat && onlyTimeDiffers(last, next) {
+				return nil
+			}
+			last = next
+			return next
+		},
 		Changes:     changes,
 		MinInterval: watchInterval,
 		Clock:       s.Clock,
 	})
+}
+
+func onlyTimeDiffers(a, b runtimeapi.ReportedState) bool {
+	a.Runtime.Time = b.Runtime.Time
+	a.Runtime.Uptime = b.Runtime.Uptime
+	return reflect.DeepEqual(a, b)
 }
 
 // watchTags sends the selected tags, then their changes, and a heartbeat when nothing changes. It begins again after each new config.

@@ -1,6 +1,7 @@
 package work
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -36,6 +37,12 @@ func NewQueue(name string, first, last time.Duration, c clock.WithTicker) Queue 
 func (q Queue) AddUrgent(key types.NamespacedName) {
 	q.order.mark(key)
 	q.Add(key)
+}
+
+// AddFirst is AddUrgent, but puts the key before all others of its namespace, unless it is being reconciled.
+func (q Queue) AddFirst(key types.NamespacedName) {
+	q.AddUrgent(key)
+	q.order.moveToFront(key)
 }
 
 // AddRateLimited adds a key whose reconcile failed.
@@ -86,6 +93,16 @@ func (o *order) mark(key types.NamespacedName) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.marked[key] = true
+}
+
+func (o *order) moveToFront(key types.NamespacedName) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	keys := o.urgent.keys[key.Namespace]
+	if i := slices.Index(keys, key); i > 0 {
+		copy(keys[1:], keys[:i])
+		keys[0] = key
+	}
 }
 
 func (o *order) retry(key types.NamespacedName) {

@@ -57,6 +57,12 @@ func TestUrgentKeysGoFirstWithFairQueueing(t *testing.T) {
 	add("a/2")
 	drain("a key that became urgent while it waited", "a/2 a/1 a/3")
 
+	add("a/1")
+	urge("b/1 a/2 a/3 a/4")
+	q.AddFirst(key("a/3"))
+	q.AddFirst(key("a/1"))
+	drain("keys that go first in their namespace", "b/1 a/1 a/3 a/2 a/4")
+
 	urge("a/1")
 	add("a/2")
 	urge("a/1")

@@ -31,8 +31,9 @@ import (
 const Name = "iomodule"
 
 const (
-	// workers is the number of IOModules that are reconciled at the same time. One fault may affect 1,000 devices.
-	workers = 8
+	// workers is the number of IOModules that are reconciled at the same time. One fault may affect 1,000 devices. With fewer workers
+	// than the Unit controller, IOModules would stay Online until the status of all Units has settled.
+	workers = 32
 	// reconcileTimeout bounds the write of one status.
 	reconcileTimeout = 10 * time.Second
 

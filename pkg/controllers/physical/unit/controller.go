@@ -29,8 +29,8 @@ const Name = "unit"
 
 const (
 	// workers is the number of Units that are reconciled at the same time.
-	// One device can hold a thousand Units, and each write waits for a disk.
-	workers = 64
+	// One device can hold all Units, and each write waits for a disk. But on a busy server, more workers make each write slower.
+	workers = 32
 	// reconcileTimeout bounds the reads and the write for one Unit.
 	reconcileTimeout = 10 * time.Second
 	// awaitLimit is how long the controller waits after its own start for the first report of a runtime, before that runtime counts as
@@ -128,7 +128,7 @@ func New(o Options) *Controller {
 		work.OnChange(o.Modules, c.moduleChanged),
 		work.OnIndex(o.Index, c.indexChanged),
 	}
-	o.ContactChanges.Subscribe(c.queue.Add)
+	o.ContactChanges.Subscribe(c.contactChanged)
 	o.UnstoredChanges.Subscribe(func(module types.NamespacedName) { c.addUrgent(c.Index.UnitsOf(module)) })
 	o.OutageChanges.Subscribe(c.outageChanged)
 	o.Tracker.OnChange(c.failureChanged)
@@ -158,11 +158,25 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 		// A started Unit owns its outputs, so Units that were stopped from Idle may now have to skip them. See stopfromidle.go.
 		c.recheckSkipped(unit.Namespace)
 	}
-	if pendingCommand(&unit.Status) != nil {
+	switch {
+	case pendingCommand(&unit.Status) == nil:
+		c.queue.Add(work.Key(unit))
+	case isa88.Holdable(stateOf(unit)):
+		// An operator is stopping equipment. That must not wait for all Units that an outage has queued.
+		c.queue.AddFirst(work.Key(unit))
+	default:
 		c.queue.AddUrgent(work.Key(unit))
+	}
+}
+
+// contactChanged queues a Unit whose runtime has reported a change. That is urgent if the Unit can be held, because a runtime is often the
+// first to notice a fault.
+func (c *Controller) contactChanged(key types.NamespacedName) {
+	if unit := c.Units.ByKey(key); unit != nil && isa88.Holdable(stateOf(unit)) {
+		c.queue.AddUrgent(key)
 		return
 	}
-	c.queue.Add(work.Key(unit))
+	c.queue.Add(key)
 }
 
 // outageChanged queues all Units that wait for START, RESTART or RESET, because an outage may block these commands.

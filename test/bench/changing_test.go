@@ -92,19 +92,22 @@ func startChangingPLCs(b *testing.B, third, n int) (plcs []*s7test.Device) {
 type arrivals struct {
 	// last is the last value of each register, or 0.
 	last []int
+	// tags counts the registers that have a value.
+	tags int
 	// arrived counts new values, lost the values that were skipped, and repeated the values that came again.
 	arrived, lost, repeated int
 }
 
 func newArrivals(tags int) *arrivals { return &arrivals{last: make([]int, tags)} }
 
-// add counts a scaled value. tag is device × tagsPerDevice + register. The first value of a tag counts as nothing.
+// add counts a scaled value. tag is device × tagsPerDevice + register. The first value of a tag does not count as arrived.
 func (a *arrivals) add(tag int, scaled float64) {
 	value := int(math.Round(scaled / valueFactor))
 	last := a.last[tag]
 	a.last[tag] = value
 	switch last {
 	case 0:
+		a.tags++
 	case value:
 		a.repeated++
 	default:

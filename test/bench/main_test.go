@@ -1,4 +1,4 @@
-// Package bench measures the figures that have a goal, each together with its peer in the same run.
+// Package bench measures the figures that have a goal. Both sides of a comparison come from the same run.
 //
 // Each benchmark is one experiment: run it with -benchtime=1x. rows_test.go has the functions that add a row to the table of
 // make bench. A missed goal does not fail the run, because the figures also depend on the machine.

@@ -18,13 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
-const (
-	// deliveryCores is 0.6 times the 0.38 cores that both pods took when the probe verified each channel with its own request.
-	deliveryCores = 0.23
-	// deliveryMiB is the memory of Telegraf 1.39 for the same work.
-	deliveryMiB = 124
-)
-
 // BenchmarkMQTT measures what a user gets: the pods of a Unit with default settings that publishes 100,000 changing tags as JSON. The
 // measurement begins with the first values, so it includes what the probe still does after its start. Then the Unit publishes
 // Sparkplug B, and at last it only reads.
@@ -44,18 +37,18 @@ func BenchmarkMQTT(b *testing.B) {
 	probes := site.probes(b)
 	require.Len(b, probes, 1)
 	probe := probes[0]
-	cores := asJSON.measure(b, long, runtime, probe)
+	cores := asJSON.measure(b, readTags, long, runtime, probe)
 	runtimeMiB := peakMiB(b, runtime)
 	probeMiB := peakMiB(b, probe)
 	report(b, runtimeMiB, "MiB-of-runtime", "")
 	report(b, probeMiB, "MiB-of-probe", "")
-	limitRow(b, what+": CPU of both pods", cores[0]+cores[1], "cores", atMost(deliveryCores))
-	limitRow(b, what+": memory of both pods", runtimeMiB+probeMiB, "MiB", atMost(deliveryMiB))
+	limitRow(b, what+": CPU of both pods", cores[0]+cores[1], "cores", atMost(0.23))
+	limitRow(b, what+": memory of both pods", runtimeMiB+probeMiB, "MiB", atMost(124))
 	report(b, cores[1], "cores-of-probe", "")
 
 	asSparkplug := startSubscriber(b, v1alpha1.PublishSparkplugB)
 	site.publish(b, asSparkplug.settings)
-	sparkplugCores := asSparkplug.measure(b, short, runtime)[0]
+	sparkplugCores := asSparkplug.measure(b, readTags, short, runtime)[0]
 
 	site.publish(b, nil)
 	// The runtime needs the new config first.
@@ -63,8 +56,8 @@ func BenchmarkMQTT(b *testing.B) {
 	used := countCores(b, runtime)
 	time.Sleep(short * time.Second)
 	reading := used()
-	peerRow(b, "CPU of that runtime with JSON", cores[0], "cores", "only read", reading, atMost(1.5))
-	peerRow(b, "CPU of that runtime with SparkplugB", sparkplugCores, "cores", "only read", reading, atMost(1.5))
+	baselineRow(b, "CPU of that runtime with JSON", cores[0], "cores", "without MQTT", reading, atMost(1.5))
+	baselineRow(b, "CPU of that runtime with SparkplugB", sparkplugCores, "cores", "without MQTT", reading, atMost(1.5))
 	limitRow(b, "deliver them by MQTT: lost", float64(asJSON.counts().lost+asSparkplug.counts().lost), "values", atMost(0))
 }
 
@@ -78,39 +71,50 @@ func (s *liveSite) publish(b *testing.B, settings *v1alpha1.UnitPublish) {
 	require.NoError(b, err)
 }
 
-// subscriber is a broker with a consumer that checks each value of the changing tags.
+// subscriber checks each value of the changing tags.
 type subscriber struct {
 	// settings make a Unit publish all tags to the broker.
 	settings *v1alpha1.UnitPublish
+	// indexes has the index in arrivals for each CONTROLMODULE/TAG.
+	indexes map[string]int
 
 	mu       sync.Mutex
 	arrivals *arrivals
 }
 
+func newSubscriber(broker string, format v1alpha1.PublishFormat) *subscriber {
+	s := &subscriber{
+		settings: &v1alpha1.UnitPublish{Broker: "mqtt://" + broker, Format: format, Tags: []string{"*"}},
+		indexes:  map[string]int{},
+		arrivals: newArrivals(readTags),
+	}
+	for i := range readTags {
+		s.indexes[fmt.Sprintf("module-%d/tag-%d", i/tagsPerDevice, i%tagsPerDevice)] = i
+	}
+	return s
+}
+
+// startSubscriber returns a subscriber that has its own simulated broker.
 func startSubscriber(b *testing.B, format v1alpha1.PublishFormat) *subscriber {
 	b.Helper()
-	indexes := map[string]int{}
-	for i := range readTags {
-		indexes[fmt.Sprintf("module-%d/tag-%d", i/tagsPerDevice, i%tagsPerDevice)] = i
-	}
-	s := &subscriber{arrivals: newArrivals(readTags)}
-	consumer := mqtttest.NewConsumer(b, func(v mqtttest.Value) {
-		number, isNumber := v.Value.(float64)
-		if text, ok := v.Value.(json.Number); ok {
-			number, _ = text.Float64()
-			isNumber = true
-		}
-		if index, isTag := indexes[v.Tag]; isTag && isNumber && !v.Historical {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.arrivals.add(index, number)
-		}
-	})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
-	mqtttest.Serve(b, listener, mqtttest.Options{Receive: consumer.Receive})
-	s.settings = &v1alpha1.UnitPublish{Broker: "mqtt://" + listener.Addr().String(), Format: format, Tags: []string{"*"}}
+	s := newSubscriber(listener.Addr().String(), format)
+	mqtttest.Serve(b, listener, mqtttest.Options{Receive: mqtttest.NewConsumer(b, s.add).Receive})
 	return s
+}
+
+func (s *subscriber) add(v mqtttest.Value) {
+	number, isNumber := v.Value.(float64)
+	if text, ok := v.Value.(json.Number); ok {
+		number, _ = text.Float64()
+		isNumber = true
+	}
+	if index, isTag := s.indexes[v.Tag]; isTag && isNumber && !v.Historical {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.arrivals.add(index, number)
+	}
 }
 
 func (s *subscriber) counts() arrivals {
@@ -121,16 +125,16 @@ func (s *subscriber) counts() arrivals {
 
 // measure returns the CPU seconds of each process for one new value of all tags. Those are its cores, but a runtime that reads less often
 // gains nothing.
-func (s *subscriber) measure(b *testing.B, seconds int, pids ...int) []float64 {
+func (s *subscriber) measure(b *testing.B, tags, seconds int, pids ...int) []float64 {
 	b.Helper()
-	s.await(b, readTags)
+	s.await(b, tags)
 	first := s.counts().arrived
 	before := make([]time.Duration, len(pids))
 	for i, pid := range pids {
 		before[i] = cpu(b, pid)
 	}
-	s.await(b, first+seconds*readTags)
-	rounds := float64(s.counts().arrived-first) / readTags
+	s.await(b, first+seconds*tags)
+	rounds := float64(s.counts().arrived-first) / float64(tags)
 	cores := make([]float64, len(pids))
 	for i, pid := range pids {
 		cores[i] = (cpu(b, pid) - before[i]).Seconds() / rounds

@@ -20,12 +20,20 @@ func limitRow(b *testing.B, what string, ours float64, unit string, goal result.
 	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Goal: goal})
 }
 
-// peerRow adds a row whose goal is a limit for ours / theirs. Both figures come from the same run. peer has at most 12 characters.
+// baselineRow adds a row whose goal is a limit for the ratio to another figure of fieldplane from the same run.
+//
+//	baselineRow(b, "read S7 tags: CPU", 0.07, "cores", "Modbus", 0.06, atMost(1.5))
+func baselineRow(b *testing.B, what string, ours float64, unit, baseline string, figure float64, goal result.Goal) {
+	b.Helper()
+	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Reference: baseline, Theirs: figure, Goal: goal})
+}
+
+// peerRow adds a row whose goal is a limit for ours / theirs. A peer is another product that does the same work in the same run.
 //
 //	peerRow(b, "create with a controller's status", 410, "/s", "CRD", 320, atLeast(1.2))
 func peerRow(b *testing.B, what string, ours float64, unit, peer string, theirs float64, goal result.Goal) {
 	b.Helper()
-	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Peer: peer, Theirs: theirs, Goal: goal})
+	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Reference: peer, Theirs: theirs, IsPeer: true, Goal: goal})
 }
 
 func addRow(b *testing.B, row result.Row) {

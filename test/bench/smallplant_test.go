@@ -59,8 +59,6 @@ func BenchmarkSmallPlant(b *testing.B) {
 // BenchmarkSmallPlantInOneUnit measures the same devices in one Unit, which then does the work of a data collector.
 func BenchmarkSmallPlantInOneUnit(b *testing.B) {
 	const (
-		// telegrafCores is what Telegraf needs for the same work.
-		telegrafCores = 0.016
 		// settling is the time in which the probe verifies the channels.
 		settling = 15 * time.Second
 		seconds  = 30
@@ -75,7 +73,7 @@ func BenchmarkSmallPlantInOneUnit(b *testing.B) {
 	ofProbe := countCores(b, site.probes(b)...)
 	ofRuntime := countCores(b, site.runtimes...)
 	time.Sleep(seconds * time.Second)
-	limitRow(b, "1 Unit of 2,000 changing tags: CPU of runtime and probe", ofRuntime()+ofProbe(), "cores", atMost(telegrafCores))
+	limitRow(b, "1 Unit of 2,000 changing tags: CPU of runtime and probe", ofRuntime()+ofProbe(), "cores", atMost(0.016))
 	report(b, ofProbe(), "cores-of-probe", "")
 	last := consumer.counts()
 	assert.Equal(b, first.lost, last.lost, "lost values")

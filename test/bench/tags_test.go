@@ -70,7 +70,6 @@ func BenchmarkRead(b *testing.B) {
 	runtime := startRuntime(b, meterProfile(), devices)
 	cores, memory := runtime.read(b, devices, reading)
 	plot(runtime.tags, cores, memory)
-	// The limits are the CPU that reading took before values could be published, and the memory of Telegraf 1.39 for the same work.
 	limitRow(b, "read 100,000 changing tags: CPU", cores, "cores", atMost(0.17))
 	limitRow(b, "read 100,000 changing tags: memory", memory, "MiB", atMost(110))
 
@@ -88,10 +87,10 @@ func BenchmarkRead(b *testing.B) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	report(b, milliseconds(durations, 0.5), "ms-p50-of-write", "")
-	limitRow(b, "write a tag in that runtime, p99", milliseconds(durations, 0.99), "ms", atMost(50))
+	limitRow(b, "write a tag while reading 100,000 tags, p99", milliseconds(durations, 0.99), "ms", atMost(50))
 	runtime.process.Kill()
 
-	peerRow(b, "read 100,000 changing S7 tags: CPU", readS7(b), "cores", "Modbus", cores, atMost(1.5))
+	baselineRow(b, "read 100,000 changing S7 tags: CPU", readS7(b), "cores", "Modbus", cores, atMost(1.5))
 }
 
 // meter is a device with tagsPerDevice values.

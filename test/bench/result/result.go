@@ -1,4 +1,4 @@
-// Package result holds the results of benchmarks, and shows them as a table and as plots.
+// Package result holds the results of benchmarks, and shows them as tables and as plots.
 package result
 
 import (
@@ -17,15 +17,17 @@ type Row struct {
 	What string
 	Ours float64
 	Unit string
-	// Peer names what Ours is compared with in the same run. Without a peer, the goal is a limit for Ours.
-	Peer   string
-	Theirs float64
+	// Reference names what Ours is compared with in the same run, and Theirs is its figure. Without it, the goal is a limit for Ours.
+	Reference string
+	Theirs    float64
+	// IsPeer means that the reference is another product. Otherwise it is a baseline: fieldplane with another workload.
+	IsPeer bool
 	Goal   Goal
 	// Problem says why there is no figure.
 	Problem string
 }
 
-// Goal is a limit for a figure, or for its ratio to the figure of a peer.
+// Goal is a limit for a figure, or for its ratio to the figure of a reference.
 type Goal struct {
 	Limit   float64
 	AtLeast bool
@@ -91,7 +93,7 @@ func Parse(output string) (Results, error) {
 // Met reports whether the row has a figure that reaches its goal.
 func (r Row) Met() bool {
 	limit := r.Goal.Limit
-	if r.Peer != "" {
+	if r.Reference != "" {
 		limit *= r.Theirs
 	}
 	switch {

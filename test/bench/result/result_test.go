@@ -13,18 +13,34 @@ import (
 
 func TestRowsShowWhetherTheGoalIsMet(t *testing.T) {
 	for want, row := range map[string]Row{
-		"500 ms limit 500 ms 1.00 ≤ 1 × yes":      {Ours: 500, Unit: "ms", Goal: Goal{Limit: 500}},
-		"2,712 ms limit 500 ms 5.42 ≤ 1 × MISSED": {Ours: 2712.3, Unit: "ms", Goal: Goal{Limit: 500}},
-		"81.2 % limit 100 % 0.81 ≥ 1 × MISSED":    {Ours: 81.23, Unit: "%", Goal: Goal{Limit: 100, AtLeast: true}},
-		"0/s limit 0/s – ≤ 0 yes":                 {Unit: "/s"},
-		"100,000/s limit 0/s – ≤ 0 MISSED":        {Ours: 1e5, Unit: "/s"},
-		"300/s CRD 200/s 1.50 ≥ 1.2 × yes":        {Ours: 300, Unit: "/s", Peer: "CRD", Theirs: 200, Goal: Goal{1.2, true}},
-		"220/s CRD 200/s 1.10 ≥ 1.2 × MISSED":     {Ours: 220, Unit: "/s", Peer: "CRD", Theirs: 200, Goal: Goal{1.2, true}},
-		"0.3 s alone 0.2 s 1.50 ≤ 1.2 × MISSED":   {Ours: 0.3, Unit: "s", Peer: "alone", Theirs: 0.2, Goal: Goal{Limit: 1.2}},
-		"not possible – – – MISSED":               {Problem: "not possible"},
+		"500 ms ≤ 500 ms yes":                     {Ours: 500, Unit: "ms", Goal: Goal{Limit: 500}},
+		"2,712 ms ≤ 500 ms MISSED":                {Ours: 2712.3, Unit: "ms", Goal: Goal{Limit: 500}},
+		"81.2 % ≥ 100 % MISSED":                   {Ours: 81.23, Unit: "%", Goal: Goal{Limit: 100, AtLeast: true}},
+		"0/s ≤ 0/s yes":                           {Unit: "/s"},
+		"100,000/s ≤ 0/s MISSED":                  {Ours: 1e5, Unit: "/s"},
+		"300/s 1.50 × CRD (200/s) ≥ 1.2 × yes":    {Ours: 300, Unit: "/s", Reference: "CRD", Theirs: 200, Goal: Goal{1.2, true}},
+		"220/s 1.10 × CRD (200/s) ≥ 1.2 × MISSED": {Ours: 220, Unit: "/s", Reference: "CRD", Theirs: 200, Goal: Goal{1.2, true}},
+		"3 s 1.50 × 1 Unit (2 s) ≤ 1.2 × MISSED":  {Ours: 3, Unit: "s", Reference: "1 Unit", Theirs: 2, Goal: Goal{Limit: 1.2}},
+		"not possible MISSED":                     {Problem: "not possible"},
 	} {
-		assert.Equal(t, want, strings.Join(strings.Fields(row.Text()), " "))
+		_, line, _ := strings.Cut(Text([]Row{row}), "met\n")
+		assert.Equal(t, want, strings.Join(strings.Fields(line), " "))
 	}
+}
+
+func TestRowsAreGroupedByQuestion(t *testing.T) {
+	rows := []Row{
+		{What: "list", Unit: "ms", Reference: "CRD", IsPeer: true},
+		{What: "watch", Problem: "failed"},
+		{What: "outage", Unit: "s", Reference: "1 Unit"},
+		{What: "S7", Unit: "cores", Reference: "Modbus"},
+		{What: "hold", Unit: "ms"},
+		{What: "memory", Unit: "MiB"},
+	}
+	want := []string{"", hardware, "S7", "memory", "", reaction, "outage", "hold", "", comparison, "list", "", failures, "watch", ""}
+	const firstColumn = "%[1]s\n"
+	assert.Equal(t, want, strings.Split(tables(rows, firstColumn, "", ""), "\n"))
+	assert.NotContains(t, Text(rows[1:]), comparison, "goals and baselines are not peers")
 }
 
 func TestResultsGoFromLogToPage(t *testing.T) {
@@ -40,7 +56,7 @@ func TestResultsGoFromLogToPage(t *testing.T) {
 	require.NoError(t, err)
 	assert.Regexp(t, `(?s)^before\n.*after\n$`, page)
 	assert.NotContains(t, page, "outdated")
-	assert.Contains(t, page, "| read | 3 | limit 2 | 1.50 | ≤ 1 × | **missed** |\n")
+	assert.Contains(t, page, "| read | 3 |  | ≤ 2 | **missed** |\n")
 	assert.Contains(t, page, "Missed goals: 1 of 2. Measured on Example @ 2.00GHz, a laptop.")
 	assert.Contains(t, page, "![cores by tags](plots/read.svg)")
 	again, err := results.Page(page, "plots")

@@ -8,44 +8,72 @@ import (
 )
 
 const (
-	textFormat     = "%-62s %13s  %-22s %6s  %-8s %s\n"
-	markdownFormat = "| %s | %s | %s | %s | %s | %s |\n"
+	textFormat     = "%-64s %13s  %-38s %-15s %s\n"
+	markdownFormat = "| %s | %s | %s | %s | %s |\n"
 	// The page has its results between these lines.
 	pageBegin = "<!-- hack/bench.sh --page writes from here -->\n"
 	pageEnd   = "<!-- to here -->\n"
 )
 
-func header() []any { return []any{"what", "ours", "peer or limit", "ratio", "goal", "met"} }
+// Each question has one table.
+const (
+	hardware   = "What hardware do I need?"
+	reaction   = "How fast does it react?"
+	comparison = "How does it compare?"
+	failures   = "What was not measured?"
+)
 
-// TextHeader returns the first line of the table for a terminal.
-func TextHeader() string { return strings.ToUpper(fmt.Sprintf(textFormat, header()...)) }
+func (r Row) question() string {
+	switch {
+	case r.Problem != "":
+		return failures
+	case r.IsPeer:
+		return comparison
+	case r.Unit == "s" || r.Unit == "ms":
+		return reaction
+	default:
+		return hardware
+	}
+}
 
-// Text returns the row as a line for a terminal.
-func (r Row) Text() string { return fmt.Sprintf(textFormat, r.cells("MISSED")...) }
+// Text returns the tables for a terminal.
+func Text(rows []Row) string { return tables(rows, textFormat, "", "MISSED") }
+
+// tables returns a table for each question that has rows. rule follows each header, and missed marks a missed goal.
+func tables(rows []Row, format, rule, missed string) string {
+	bodies := map[string]string{}
+	for _, row := range rows {
+		bodies[row.question()] += fmt.Sprintf(format, row.cells(missed)...)
+	}
+	var text strings.Builder
+	for _, question := range []string{hardware, reaction, comparison, failures} {
+		if body := bodies[question]; body != "" {
+			header := fmt.Sprintf(format, question, "fieldplane", "ratio", "our goal", "met")
+			text.WriteString("\n" + header + rule + body)
+		}
+	}
+	return text.String()
+}
 
 func (r Row) cells(missed string) []any {
 	if r.Problem != "" {
-		return []any{r.What, r.Problem, "–", "–", "–", missed}
+		return []any{r.What, r.Problem, "", "", missed}
 	}
-	peer, reference, goal := r.Peer, r.Theirs, r.Goal.Limit
-	if peer == "" {
-		peer, reference, goal = "limit", r.Goal.Limit, 1
+	ratio := ""
+	goal := r.figure(r.Goal.Limit)
+	if r.Reference != "" {
+		ratio = fmt.Sprintf("%.2f × %s (%s)", r.Ours/r.Theirs, r.Reference, r.figure(r.Theirs))
+		goal = number(r.Goal.Limit) + " ×"
 	}
-	sign := "≤"
+	sign := "≤ "
 	if r.Goal.AtLeast {
-		sign = "≥"
-	}
-	ratio := "–"
-	wanted := fmt.Sprintf("%s 0", sign)
-	if reference != 0 {
-		ratio = fmt.Sprintf("%.2f", r.Ours/reference)
-		wanted = fmt.Sprintf("%s %s ×", sign, number(goal))
+		sign = "≥ "
 	}
 	met := missed
 	if r.Met() {
 		met = "yes"
 	}
-	return []any{r.What, r.figure(r.Ours), peer + " " + r.figure(reference), ratio, wanted, met}
+	return []any{r.What, r.figure(r.Ours), ratio, sign + goal, met}
 }
 
 func (r Row) figure(value float64) string {
@@ -90,12 +118,8 @@ func (r Results) Page(previous, folder string) (string, error) {
 		return "", fmt.Errorf("the page has no place for the results: add the lines %q and %q", pageBegin, pageEnd)
 	}
 	var text strings.Builder
-	text.WriteString(before + pageBegin + "\n")
-	fmt.Fprintf(&text, markdownFormat, header()...)
-	text.WriteString("|---|--:|--:|--:|--:|---|\n")
-	for _, row := range r.Rows {
-		fmt.Fprintf(&text, markdownFormat, row.cells("**missed**")...)
-	}
+	text.WriteString(before + pageBegin)
+	text.WriteString(tables(r.Rows, markdownFormat, "|---|--:|---|--:|---|\n", "**missed**"))
 	fmt.Fprintf(&text, "\n%s Measured on %s.\n\n", Summary(r.Rows), r.Machine)
 	for _, plot := range r.Plots() {
 		fmt.Fprintf(&text, "![%s by %s](%s/%s.svg)\n", plot.Y, plot.X, folder, plot.File)

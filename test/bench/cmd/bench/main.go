@@ -55,19 +55,17 @@ func measure(program, pattern, logFile string) error {
 	if err := (result.Results{Machine: machine}).Print(log); err != nil {
 		return err
 	}
-	fmt.Print(result.TextHeader())
 	var rows []result.Row
 	var failures []error
-	for _, name := range names {
+	for i, name := range names {
+		fmt.Printf("%d of %d: %s\n", i+1, len(names), name)
 		measured, err := run(program, name, log)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", name, err))
 		}
-		for _, row := range measured {
-			fmt.Print(row.Text())
-		}
 		rows = append(rows, measured...)
 	}
+	fmt.Print(result.Text(rows))
 	fmt.Printf("\nDetails are in %s.\n%s\n", logFile, result.Summary(rows))
 	return errors.Join(failures...)
 }
@@ -84,9 +82,9 @@ func benchmarks(program, pattern string) ([]string, error) {
 	}
 	all := slices.DeleteFunc(strings.Fields(string(list)), func(name string) bool { return strings.HasPrefix(name, "BenchmarkLong") })
 	// The table begins with whole plants. Then it follows a value from the device to its consumer.
-	topics := []string{"BenchmarkSmallPlant", "BenchmarkLargePlant", "BenchmarkRead", "BenchmarkMQTT", "BenchmarkWatch", "Benchmark"}
+	topics := []string{"SmallPlant", "Plant", "LargePlant", "Read", "MQTT", "Watch", "Telegraf", ""}
 	topicOf := func(name string) int {
-		return slices.IndexFunc(topics, func(topic string) bool { return strings.HasPrefix(name, topic) })
+		return slices.IndexFunc(topics, func(topic string) bool { return strings.HasPrefix(name, "Benchmark"+topic) })
 	}
 	slices.SortStableFunc(all, func(a, b string) int { return topicOf(a) - topicOf(b) })
 	names := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !wanted.MatchString(name) })

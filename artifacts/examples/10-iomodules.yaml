@@ -39,10 +39,13 @@ spec:
   channels:
   - name: level
     address: input:0
-    dataType: uint16
+    dataType: int16
     scaling:
       factor: 0.1
     engineeringUnit: l
+    # 4 to 20 mA are 0 to 100 l. At 3.6 mA (-2.5 l) or less, the sensor has failed. The interlock trips on the high side, which stays open.
+    validRange:
+      low: -2.4
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule

@@ -1072,6 +1072,12 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 							},
 						},
 					},
+					"validRange": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Readings of a working sensor, in engineering units. Outside them, the value has quality Bad, for example if the wire of a 4 to 20 mA sensor is broken. Only for read-only numbers.",
+							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
+						},
+					},
 					"scaleFrom": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Channel of the same IOModule that contains a power of ten, as in SunSpec devices. The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.",
@@ -5180,6 +5186,12 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 									},
 								},
 							},
+						},
+					},
+					"validRange": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Readings of a working sensor, in engineering units. Outside them, the tag has quality Bad. Only for read-only numbers, and not for counters. It replaces the validRange of the channel. A Bad value acts only after faultTime, so omit the bound on the side where a condition or an alarm trips.",
+							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
 					"scaleFrom": {

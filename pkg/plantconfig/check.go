@@ -191,7 +191,7 @@ func arrayError(t *Tag, count int32, path *field.Path) field.ErrorList {
 		fmt.Sprintf("is an array of %d elements, but a tag has one value: write %s[0] for the first one", count, text))}
 }
 
-// CheckAlarm returns errors of an alarm that does not fit the type of its tag. A tag that cannot be resolved has no such errors.
+// CheckAlarm returns errors of an alarm that does not fit its tag's type or validRange. A tag that cannot be resolved has no such errors.
 func (c Channels) CheckAlarm(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	if tag.Alarm == nil {
 		return nil
@@ -201,7 +201,8 @@ func (c Channels) CheckAlarm(tag *v1alpha1.Tag, path *field.Path) field.ErrorLis
 		return nil
 	}
 	path = path.Child("alarm")
-	return append(physicalrules.ValidateAlarmType(tag.Alarm, r.DataType, path), c.checkIn(tag.Alarm.In, r, path)...)
+	return slices.Concat(physicalrules.ValidateAlarmType(tag.Alarm, r.DataType, path), c.checkIn(tag.Alarm.In, r, path),
+		r.checkValidAlarmLimits(tag.Alarm, path))
 }
 
 // CheckAdmitted returns the errors for which the server refuses a tag. The IOModule may be missing.

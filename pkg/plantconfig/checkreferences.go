@@ -162,7 +162,8 @@ func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList 
 	case r.inSafeWhen && alwaysTrue:
 		return field.ErrorList{field.Invalid(r.Parent.Child("in"), r.Condition.In, "is always true: list only the value that is safe")}
 	}
-	return append(c.checkLimit(r, &resolved, logic), c.checkIn(r.Condition.In, resolved, r.Parent)...)
+	return slices.Concat(c.checkLimit(r, &resolved, logic), logic.checkValidRange(r, &resolved),
+		c.checkIn(r.Condition.In, resolved, r.Parent))
 }
 
 func listsTrueAndFalse(in []string) bool {
@@ -178,6 +179,9 @@ func (c Channels) checkIn(in []string, resolved Resolved, parent *field.Path) fi
 	var errs field.ErrorList
 	for i, value := range in {
 		path := parent.Child("in").Index(i)
+		if resolved.HasValidRange() && resolved.ValidReadings().Excludes(strings.TrimSpace(value)) {
+			errs = append(errs, resolved.outsideValidRange(physicalrules.Cut(value), path))
+		}
 		if resolved.ScaleFrom == "" {
 			errs = append(errs, c.checkValue(&resolved, value, path)...)
 			errs = append(errs, checkReachable(&resolved, value, path)...)

@@ -59,6 +59,7 @@ type Tag struct {
 	// Description is set by DescribeAlarms.
 	Description string `json:"description,omitempty"`
 
+	ValidRange    *v1alpha1.ValueRange      `json:"validRange,omitempty"`
 	OnDifference  v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	RefreshPeriod *scalar.Duration          `json:"refreshPeriod,omitempty"`
 	Pulse         *scalar.Duration          `json:"pulse,omitempty"`
@@ -158,6 +159,7 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		HoldValue:     tag.HoldValue,
 		Range:         tag.Range,
 		NoValue:       tag.NoValue,
+		ValidRange:    tag.ValidRange,
 		ScaleFrom:     tag.ScaleFrom,
 		Texts:         tag.Texts,
 		Role:          tag.Role,

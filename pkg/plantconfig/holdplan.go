@@ -52,6 +52,9 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 		_ = encoder.Encode([]any{
 			tag.IOModule, accessOf(specOf(tag.IOModule)), r.Address, r.DataType, r.Count, r.WordOrder, r.Access, r.Scaling, r.ScaleFrom,
 		})
+		if r.HasValidRange() {
+			_ = encoder.Encode(r.ValidRange)
+		}
 		if channels.registers != nil {
 			hash.Write([]byte(channels.registers.WriteSettings()))
 		}

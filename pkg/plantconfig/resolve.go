@@ -3,7 +3,6 @@ package plantconfig
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // An IOModule declares channels, which are the named values of its device. A tag refers to a channel by its name or address, and need not
@@ -58,7 +58,7 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	r := Resolved{Channel: v1alpha1.Channel{
 		Name: nameOf(tag), Address: tag.Address, DataType: tag.DataType, Count: tag.Count, WordOrder: tag.WordOrder,
 		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, EngineeringUnit: tag.Unit,
-		Range: tag.Range, NoValue: tag.NoValue,
+		Range: tag.Range, NoValue: tag.NoValue, ValidRange: tag.ValidRange,
 		ScaleFrom: tag.ScaleFrom, Texts: tag.Texts,
 	}}
 	declared, part, problem := c.declaredChannel(tag)
@@ -127,6 +127,7 @@ func (c Channels) applyDeclared(r *Resolved, tag *Tag, part string) (problem *fi
 	r.inherit(part, tag)
 	if problem == nil && !tag.writes() {
 		r.Whole = c.wholeOf(r, part)
+		problem = r.inheritValidRange(part)
 	}
 	return problem
 }
@@ -280,7 +281,7 @@ func limitsOf(r *v1alpha1.ValueRange, owner string, s driver.Scaling) []Limit {
 	if r == nil {
 		return nil
 	}
-	return []Limit{{driver.Range{Low: ptr.Deref(r.Low, math.Inf(-1)), High: ptr.Deref(r.High, math.Inf(1))}, owner, s}}
+	return []Limit{{physicalrules.RangeOf(r), owner, s}}
 }
 
 // ScalingOf returns the scaling of a specification. The zero value does not scale.

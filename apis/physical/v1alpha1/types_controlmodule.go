@@ -191,6 +191,12 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,15,rep,name=noValue"`
+	// Readings of a working sensor, in engineering units. Outside them, the tag has quality Bad. Only for read-only numbers, and not
+	// for counters. It replaces the validRange of the channel. A Bad value acts only after faultTime, so omit the bound on the side
+	// where a condition or an alarm trips.
+	// +optional
+	// +k8s:optional
+	ValidRange *ValueRange `json:"validRange,omitempty" protobuf:"bytes,23,opt,name=validRange"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.
 	// +optional

@@ -694,6 +694,11 @@ type Channel struct {
 	// +k8s:optional
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,10,rep,name=noValue"`
+	// Readings of a working sensor, in engineering units. Outside them, the value has quality Bad, for example if the wire of a
+	// 4 to 20 mA sensor is broken. Only for read-only numbers.
+	// +optional
+	// +k8s:optional
+	ValidRange *ValueRange `json:"validRange,omitempty" protobuf:"bytes,14,opt,name=validRange"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.
 	// +optional

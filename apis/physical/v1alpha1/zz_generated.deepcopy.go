@@ -345,6 +345,11 @@ func (in *Channel) DeepCopyInto(out *Channel) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
+	if in.ValidRange != nil {
+		in, out := &in.ValidRange, &out.ValidRange
+		*out = new(ValueRange)
+		(*in).DeepCopyInto(*out)
+	}
 	if in.Texts != nil {
 		in, out := &in.Texts, &out.Texts
 		*out = make(map[string]string, len(*in))
@@ -2211,6 +2216,11 @@ func (in *Tag) DeepCopyInto(out *Tag) {
 		in, out := &in.NoValue, &out.NoValue
 		*out = make([]string, len(*in))
 		copy(*out, *in)
+	}
+	if in.ValidRange != nil {
+		in, out := &in.ValidRange, &out.ValidRange
+		*out = new(ValueRange)
+		(*in).DeepCopyInto(*out)
 	}
 	if in.Texts != nil {
 		in, out := &in.Texts, &out.Texts

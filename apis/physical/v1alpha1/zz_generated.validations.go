@@ -2155,6 +2155,36 @@ func Validate_Channel(
 		errs = append(errs, fn(fldPath.Child("noValue"), obj.NoValue, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Channel.ValidRange
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ValueRange,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ValueRange(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Channel) *ValueRange {
+				return oldObj.ValidRange
+			})
+		errs = append(errs, fn(fldPath.Child("validRange"), obj.ValidRange, oldVal, oldObj != nil)...)
+	}
+
 	{ // field Channel.ScaleFrom
 		fn := func(
 			fldPath *field.Path,
@@ -10951,6 +10981,36 @@ func Validate_Tag(
 				return oldObj.NoValue
 			})
 		errs = append(errs, fn(fldPath.Child("noValue"), obj.NoValue, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Tag.ValidRange
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ValueRange,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ValueRange(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Tag) *ValueRange {
+				return oldObj.ValidRange
+			})
+		errs = append(errs, fn(fldPath.Child("validRange"), obj.ValidRange, oldVal, oldObj != nil)...)
 	}
 
 	{ // field Tag.ScaleFrom

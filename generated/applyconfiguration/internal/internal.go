@@ -260,6 +260,9 @@ var schemaYAML = typed.YAMLObject(`types:
         map:
           elementType:
             scalar: string
+    - name: validRange
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
     - name: wordOrder
       type:
         scalar: string
@@ -1407,6 +1410,9 @@ var schemaYAML = typed.YAMLObject(`types:
         map:
           elementType:
             scalar: string
+    - name: validRange
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
     - name: wordOrder
       type:
         scalar: string

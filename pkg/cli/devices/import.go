@@ -47,6 +47,7 @@ A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4
                                scaling by two points, as in Kepware
   min, max, range              limits after scaling
   rawMin, rawMax, rawRange     limits before scaling
+  validLow, validHigh          validRange, after scaling: other readings are Bad
   unit                         "V", or "0.1 V" with the factor
   access, writable             R, W, RW; yes or no
   texts, noValue               "0=Off; 1=Running"; "0xFFFF"

@@ -1,6 +1,8 @@
 package reading
 
 import (
+	"fmt"
+
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -13,6 +15,8 @@ type Point struct {
 	// NoValue are raw values that mean "no value". Texts are the texts for numbers.
 	NoValue []string
 	Texts   map[string]string
+	// ValidRange has the readings of a working sensor in engineering units, or is nil.
+	ValidRange *driver.Range
 	// Exponent is the channel with the power of ten of the value. Its address is empty if there is none.
 	Exponent        driver.Channel
 	ExponentNoValue []string
@@ -28,6 +32,9 @@ type missingPart struct{}
 // PointOf returns the point of a resolved tag or channel.
 func PointOf(r *plantconfig.Resolved) Point {
 	p := Point{Channel: protocol.DriverChannel(&r.Channel), Scaling: plantconfig.ScalingOf(r.Scaling), NoValue: r.NoValue, Texts: r.Texts}
+	if r.HasValidRange() {
+		p.ValidRange = new(r.ValidReadings())
+	}
 	if r.Exponent != nil {
 		p.Exponent = protocol.DriverChannel(r.Exponent)
 		p.ExponentNoValue = r.Exponent.NoValue
@@ -63,10 +70,23 @@ func (p *Point) Convert(s driver.Sample) (value Value, status driver.StatusCode,
 		return Value{}, driver.StatusBadNoData, "the device has no value"
 	}
 	value, invalid := ValueOf(s.Value, p.Scaling)
+	if invalid == nil && p.ValidRange != nil {
+		invalid = p.checkValidRange(value)
+	}
 	if invalid != nil {
 		return Value{}, invalid.Status, invalid.Message
 	}
 	return value, status, message
+}
+
+func (p *Point) checkValidRange(value Value) *Error {
+	switch number, isNumber := value.Number(); {
+	case !isNumber || value.kind == KindBool:
+		return &Error{driver.StatusBadConfigurationError, "the device sent a bool or a string, but validRange needs a number"}
+	case number < p.ValidRange.Low || number > p.ValidRange.High:
+		return &Error{driver.StatusBadSensorFailure, fmt.Sprintf("the reading %s is outside validRange, %s", value.Text(), p.ValidRange)}
+	}
+	return nil
 }
 
 // TextFor returns the text for a value, or "".

@@ -111,6 +111,7 @@ type readValue struct {
 	dataType  v1alpha1.DataType
 	wordOrder v1alpha1.WordOrder
 	scaling   driver.Scaling
+	valid     driver.Range
 }
 
 // warnIfReadTwice warns if an earlier read-only tag reads the same value. Otherwise it adds the name of the tag to firstReaders.
@@ -119,7 +120,7 @@ func (c *check) warnIfReadTwice(path *field.Path, tag *v1alpha1.Tag, r *plantcon
 	if r.Access != v1alpha1.AccessRead || tag.Alarm != nil {
 		return
 	}
-	value := readValue{r.Address, r.DataType, r.WordOrder, plantconfig.ScalingOf(r.Scaling)}
+	value := readValue{r.Address, r.DataType, r.WordOrder, plantconfig.ScalingOf(r.Scaling), r.ValidReadings()}
 	if first := firstReaders[value]; first != "" {
 		c.warn(path, cmp.Or(tag.Address, tag.Channel), "is also the value of tag %s: correct the address or channel", first)
 		return
@@ -150,6 +151,7 @@ func (c *check) rangeAndAlarm(path *field.Path, tag *v1alpha1.Tag, channels plan
 	if alarm == nil {
 		return
 	}
+	c.boundsOfAlarm(path.Child("alarm"), alarm, r)
 	const noTolerance = 0
 	values := valuesOf(channels, r)
 	warnIfOutside(values, noTolerance, fixOfTag, alarm.LowLow, "alarm", "lowLow")

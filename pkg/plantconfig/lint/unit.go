@@ -39,6 +39,7 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 	}
 	c.warnIfStartIsIneffective(references, tags)
 	c.faultTimes(unit, tags)
+	c.boundsOfConditions(unit, tags, channelsOf)
 	// With(nil) replaces each parameter by its default, so that all limits are numbers that can be compared.
 	c.contradictions(config.Logic.With(nil))
 	// tagPatterns warns about patterns in the spec that match no tag. Skip it while a ControlModule is missing, whose tags might match.

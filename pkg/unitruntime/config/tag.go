@@ -43,6 +43,16 @@ func (t *Tag) WithAlarm(alarm *v1alpha1.TagAlarm) *Tag {
 	return &changed
 }
 
+// WithoutHelpTexts returns the tag without its description and the texts of its alarm.
+func (t *Tag) WithoutHelpTexts() *Tag {
+	if t.Alarm == nil {
+		return t
+	}
+	stripped := t.WithAlarm(plantconfig.AlarmWithoutTexts(t.Alarm))
+	stripped.Description = ""
+	return stripped
+}
+
 // settings are the settings of a tag. Tags of equal devices share them, which saves memory.
 type settings struct {
 	// Point is how the value is read and converted.
@@ -208,7 +218,7 @@ func (t *Tag) SameOutput(o *Tag) bool {
 
 // SameValue reports whether a value of one tag is valid for the other.
 func (t *Tag) SameValue(o *Tag) bool {
-	if !t.SameOutput(o) || !slices.Equal(t.NoValue, o.NoValue) {
+	if !t.SameOutput(o) || !slices.Equal(t.NoValue, o.NoValue) || !ptr.Equal(t.ValidRange, o.ValidRange) {
 		return false
 	}
 	sameExponent := t.Exponent == o.Exponent && slices.Equal(t.ExponentNoValue, o.ExponentNoValue)

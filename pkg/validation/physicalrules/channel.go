@@ -15,6 +15,7 @@ func ValidateChannel(channel *physical.Channel, spec *physical.IOModuleSpec, pat
 	errs := validateScaling(channel.Scaling, channel.DataType, path.Child("scaling"))
 	errs = append(errs, validateRange(channel.Range, channel.DataType, path.Child("range"))...)
 	errs = append(errs, validateNoValue(channel.NoValue, channel.DataType, path.Child("noValue"))...)
+	errs = append(errs, validateValidRange(channel.ValidRange, channel.DataType, channel.Access, path.Child("validRange"))...)
 	errs = append(errs, validateTexts(channel.Texts, channel.DataType, path.Child("texts"))...)
 	errs = append(errs, validateDescription(channel.Description, path)...)
 	notNumeric := channel.DataType == physical.DataTypeBool || channel.DataType == physical.DataTypeString

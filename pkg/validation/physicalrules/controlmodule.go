@@ -89,6 +89,7 @@ func validateTag(tag *physical.Tag, path *field.Path) field.ErrorList {
 	scalingErrs := validateScaling(tag.Scaling, tag.DataType, path.Child("scaling"))
 	errs = append(errs, scalingErrs...)
 	errs = append(errs, validateNoValue(tag.NoValue, tag.DataType, path.Child("noValue"))...)
+	errs = append(errs, validateValidRange(tag.ValidRange, tag.DataType, tag.Access, path.Child("validRange"))...)
 	errs = append(errs, validateTexts(tag.Texts, tag.DataType, path.Child("texts"))...)
 	errs = append(errs, validateDescription(tag.Description, path)...)
 	errs = append(errs, validateAlarm(tag, path.Child("alarm"))...)

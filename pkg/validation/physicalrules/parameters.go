@@ -31,7 +31,7 @@ func validateParameters(parameters []physical.UnitParameter, path *field.Path) f
 		case parameter.Default == nil:
 			errs = append(errs, field.Required(at.Child("default"), "set the value of a run whose START sets none"))
 		case *parameter.Default < *limits.Low || *parameter.Default > *limits.High:
-			errs = append(errs, field.Invalid(at.Child("default"), *parameter.Default, "must be in the range: "+rangeOf(limits).String()))
+			errs = append(errs, field.Invalid(at.Child("default"), *parameter.Default, "must be in the range: "+RangeOf(limits).String()))
 		}
 	}
 	return errs

@@ -19,14 +19,14 @@ func validateRange(r *physical.ValueRange, dataType physical.DataType, path *fie
 		return field.ErrorList{field.Forbidden(path, "must be absent: a "+string(dataType)+" has no range")}
 	}
 	errs := append(validateFinite(path.Child("low"), r.Low), validateFinite(path.Child("high"), r.High)...)
-	if limits := rangeOf(r); len(errs) == 0 && limits.Low > limits.High {
+	if limits := RangeOf(r); len(errs) == 0 && limits.Low > limits.High {
 		errs = append(errs, field.Invalid(path.Child("low"), number(limits.Low), "must not be greater than high, "+number(limits.High)))
 	}
 	return errs
 }
 
-// rangeOf converts a declared range. An absent limit is infinite.
-func rangeOf(r *physical.ValueRange) driver.Range {
+// RangeOf converts a declared range. An absent limit is infinite.
+func RangeOf(r *physical.ValueRange) driver.Range {
 	if r == nil {
 		r = &physical.ValueRange{}
 	}

@@ -50,8 +50,8 @@ func ValidateTagValue(path *field.Path, text string, tag *physical.Tag) field.Er
 	if _, err := scaling.Raw(text, driver.DataType(tag.DataType)); err != nil {
 		return field.ErrorList{field.Invalid(path, Cut(text), err.Error())}
 	}
-	if tag.Range != nil && rangeOf(tag.Range).Excludes(text) {
-		return field.ErrorList{field.Invalid(path, Cut(text), "must be in the range of the tag: "+rangeOf(tag.Range).String())}
+	if tag.Range != nil && RangeOf(tag.Range).Excludes(text) {
+		return field.ErrorList{field.Invalid(path, Cut(text), "must be in the range of the tag: "+RangeOf(tag.Range).String())}
 	}
 	return nil
 }

@@ -34,6 +34,15 @@ func validateNoValue(texts []string, dataType physical.DataType, path *field.Pat
 	return errs
 }
 
+// validateValidRange checks the range outside which a reading is Bad.
+func validateValidRange(r *physical.ValueRange, dataType physical.DataType, access physical.Access, path *field.Path) field.ErrorList {
+	writable := access == physical.AccessWrite || access == physical.AccessReadWrite
+	if r != nil && writable {
+		return field.ErrorList{field.Forbidden(path, "must be absent for a writable value: set access to Read, or limit writes with range")}
+	}
+	return validateRange(r, dataType, path)
+}
+
 // validateTexts checks the display texts of a tag's values, such as {"0": "Off", "1": "On"}.
 func validateTexts(texts map[string]string, dataType physical.DataType, path *field.Path) field.ErrorList {
 	switch {

@@ -105,7 +105,12 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			declared.Range = &v1alpha1.ValueRange{Low: new(0.0), High: new(100.0)}
 		}
 		if p.Equipment != nil && slices.Contains([]string{levelTag, meterTag, flowTag}, tag.Name) {
-			declared.NoValue = []string{strconv.Itoa(devices.NoValue)}
+			// Both declarations make a dead sensor Bad, so the same rules apply. A counter cannot have validRange.
+			if tag.Name == meterTag || p.Devices[index].Declared == InTags {
+				declared.NoValue = []string{strconv.Itoa(devices.NoValue)}
+			} else {
+				declared.ValidRange = &v1alpha1.ValueRange{Low: new(-100.0)}
+			}
 		}
 		if p.Devices[index].Declared == InTags {
 			declared.Address = device.Addresses[tag.Point]

@@ -43,6 +43,9 @@ type ChannelApplyConfiguration struct {
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
+	// Readings of a working sensor, in engineering units. Outside them, the value has quality Bad, for example if the wire of a
+	// 4 to 20 mA sensor is broken. Only for read-only numbers.
+	ValidRange *ValueRangeApplyConfiguration `json:"validRange,omitempty"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.
 	ScaleFrom *string `json:"scaleFrom,omitempty"`
@@ -138,6 +141,14 @@ func (b *ChannelApplyConfiguration) WithNoValue(values ...string) *ChannelApplyC
 	for i := range values {
 		b.NoValue = append(b.NoValue, values[i])
 	}
+	return b
+}
+
+// WithValidRange sets the ValidRange field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ValidRange field is set to the value of the last call.
+func (b *ChannelApplyConfiguration) WithValidRange(value *ValueRangeApplyConfiguration) *ChannelApplyConfiguration {
+	b.ValidRange = value
 	return b
 }
 

@@ -48,6 +48,10 @@ type TagApplyConfiguration struct {
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
+	// Readings of a working sensor, in engineering units. Outside them, the tag has quality Bad. Only for read-only numbers, and not
+	// for counters. It replaces the validRange of the channel. A Bad value acts only after faultTime, so omit the bound on the side
+	// where a condition or an alarm trips.
+	ValidRange *ValueRangeApplyConfiguration `json:"validRange,omitempty"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.
 	ScaleFrom *string `json:"scaleFrom,omitempty"`
@@ -193,6 +197,14 @@ func (b *TagApplyConfiguration) WithNoValue(values ...string) *TagApplyConfigura
 	for i := range values {
 		b.NoValue = append(b.NoValue, values[i])
 	}
+	return b
+}
+
+// WithValidRange sets the ValidRange field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ValidRange field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithValidRange(value *ValueRangeApplyConfiguration) *TagApplyConfiguration {
+	b.ValidRange = value
 	return b
 }
 

@@ -143,7 +143,9 @@ func (e *entry) askField(field, detail string) {
 	m := cmp.Or(meaningOfField[field], meaning(field))
 	// If the cell for m is empty, the field came from another column: texts can be in the column of the range or the unit, and a range in
 	// those of minimum and maximum. Move m on to these columns until its cell is filled.
-	fallbacks := map[meaning][]meaning{columnTexts: {columnRange, columnUnit}, columnRange: {columnMin, columnMax}}[m]
+	fallbacks := map[meaning][]meaning{
+		columnTexts: {columnRange, columnUnit}, columnRange: {columnMin, columnMax}, "validRange": {columnValidLow, columnValidHigh},
+	}[m]
 	for _, fallback := range fallbacks {
 		if e.cell(m) == "" {
 			m = fallback

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
@@ -37,12 +39,10 @@ var formats = []struct {
 		return scalingCell(c, func(s *v1alpha1.Scaling) *float64 { return s.Offset })
 	}},
 	{columnUnit, func(c *v1alpha1.Channel) string { return c.EngineeringUnit }},
-	{columnMin, func(c *v1alpha1.Channel) string {
-		return rangeCell(c, func(r *v1alpha1.ValueRange) *float64 { return r.Low })
-	}},
-	{columnMax, func(c *v1alpha1.Channel) string {
-		return rangeCell(c, func(r *v1alpha1.ValueRange) *float64 { return r.High })
-	}},
+	{columnMin, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.Range).Low) }},
+	{columnMax, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.Range).High) }},
+	{columnValidLow, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.ValidRange).Low) }},
+	{columnValidHigh, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.ValidRange).High) }},
 	{columnNoValue, func(c *v1alpha1.Channel) string { return noValueCell(c.NoValue) }},
 	{columnScaleFrom, func(c *v1alpha1.Channel) string { return c.ScaleFrom }},
 	{columnTexts, func(c *v1alpha1.Channel) string { return textsCell(c.Texts) }},
@@ -90,12 +90,7 @@ func scalingCell(c *v1alpha1.Channel, member func(*v1alpha1.Scaling) *float64) s
 	return numberCell(member(c.Scaling))
 }
 
-func rangeCell(c *v1alpha1.Channel, member func(*v1alpha1.ValueRange) *float64) string {
-	if c.Range == nil {
-		return ""
-	}
-	return numberCell(member(c.Range))
-}
+func boundsOf(r *v1alpha1.ValueRange) v1alpha1.ValueRange { return ptr.Deref(r, v1alpha1.ValueRange{}) }
 
 // textsCell returns "0=Off; 1=Running". If Parse would not get the same texts back from that form, it returns a JSON object.
 func textsCell(texts map[string]string) string {

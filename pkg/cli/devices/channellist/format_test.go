@@ -67,6 +67,9 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 	if r.IntN(3) == 0 {
 		c.NoValue = []string{"0x7FFF", "12"}
 	}
+	if low, high := number(), number(); c.Access != v1alpha1.AccessReadWrite && (low == nil) != (high == nil) {
+		c.ValidRange = &v1alpha1.ValueRange{Low: low, High: high}
+	}
 	return c
 }
 

@@ -28,6 +28,14 @@ func (e *entry) readLimits() {
 	e.setRange(limits)
 }
 
+// readValidRange sets validRange only from its own columns. A vendor's "valid range" usually limits writes, and must not stop a plant.
+func (e *entry) readValidRange() {
+	valid := v1alpha1.ValueRange{Low: e.number(columnValidLow), High: e.number(columnValidHigh)}
+	if valid.Low != nil || valid.High != nil {
+		e.channel.ValidRange = &valid
+	}
+}
+
 // readRangeCell stores a range such as "0..100 bar" in limits. Some lists use the same column for texts such as "0=Off; 1=On".
 func (e *entry) readRangeCell(text string, hasMinOrMax bool, limits *v1alpha1.ValueRange) {
 	if parts := rangeOfValues.FindStringSubmatch(text); parts != nil && !hasMinOrMax {

@@ -47,6 +47,8 @@ const (
 	columnRawMin      meaning = "rawMin"
 	columnRawMax      meaning = "rawMax"
 	columnRawRange    meaning = "rawRange"
+	columnValidLow    meaning = "validLow"
+	columnValidHigh   meaning = "validHigh"
 	columnNoValue     meaning = "noValue"
 	columnTexts       meaning = "texts"
 	columnDescription meaning = "description"
@@ -106,6 +108,8 @@ var headers = map[meaning]*regexp.Regexp{
 	columnRawMin:      oneOf("rawmin"),
 	columnRawMax:      oneOf("rawmax"),
 	columnRawRange:    oneOf("rawrange"),
+	columnValidLow:    oneOf("validlow"),
+	columnValidHigh:   oneOf("validhigh"),
 	columnNoValue:     oneOf("novalue|invalidvalue|nan"),
 	columnTexts:       oneOf("texts|enums?|enumeration|states|valuetable|texte"),
 	columnDescription: oneOf("(signal|object|register|parameter)?(description|designation)|desc|title|label|content|meaning|beschreibung"),

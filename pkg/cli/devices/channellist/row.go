@@ -149,6 +149,7 @@ func (e *entry) readChannel(address string) {
 	e.readAccess()
 	e.readScaling()
 	e.readLimits()
+	e.readValidRange()
 	if text := e.cell(columnNoValue); text != "" {
 		e.channel.NoValue = noValuesOf(text)
 	}

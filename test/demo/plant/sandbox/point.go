@@ -6,6 +6,9 @@ import (
 	"math"
 	"strconv"
 
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -44,7 +47,7 @@ func (p *point) place(device simulator) error {
 	return nil
 }
 
-// get converts the raw value with the code of the runtime.
+// get converts the raw value with the code of the runtime. It also returns a value outside validRange.
 func (p *point) get() (string, error) {
 	read := func(_ context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 		samples := make([]driver.Sample, len(channels))
@@ -59,7 +62,9 @@ func (p *point) get() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	value, _, problem := p.Convert(samples[0])
+	atDevice := p.Point
+	atDevice.ValidRange = nil
+	value, _, problem := atDevice.Convert(samples[0])
 	if !value.Exists() {
 		return "", errors.New(problem)
 	}
@@ -87,6 +92,23 @@ func (p *point) beat(count int) {
 	}
 }
 
+// makeValid moves a value that is outside validRange to the nearest bound. An integer may be unable to have that value, so it then tries
+// the next raw step, and the next whole number.
+func (p *point) makeValid() {
+	valid := *p.ValidRange
+	step := math.Abs(ptr.Deref(ptr.Deref(p.resolved.Scaling, v1alpha1.Scaling{}).Factor, 1))
+	for _, target := range []driver.Range{
+		valid,
+		{Low: valid.Low + step, High: valid.High - step},
+		{Low: math.Ceil(valid.Low), High: math.Floor(valid.High)},
+	} {
+		if text, _ := p.get(); valid.Excludes(text) {
+			value, _ := strconv.ParseFloat(text, 64)
+			_ = p.set(reading.FormatReal(min(max(value, target.Low), target.High), 64))
+		}
+	}
+}
+
 // initialize puts a device at rest. A value that does not fit its cell stays at the raw value 0.
 func initialize(points []*point) {
 	for _, p := range points {
@@ -103,6 +125,11 @@ func initialize(points []*point) {
 		}
 		if driver.IsNoValue(p.cell().get(), p.NoValue) {
 			_ = p.cell().setText("1", driver.Scaling{})
+		}
+	}
+	for _, p := range points {
+		if p.ValidRange != nil && p.cell().get != nil {
+			p.makeValid()
 		}
 	}
 	// Hold values come last, because other points may share their memory.

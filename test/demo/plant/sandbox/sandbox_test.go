@@ -109,6 +109,7 @@ func agreeWithDrivers(t *testing.T, s *Sandbox) {
 		}
 		before := get(t, s, name)
 		assert.Equal(t, before, read(), "%s at %s", name, p.Channel.Address)
+		declared.ValidRange = nil // The next value only tests the encoding.
 		previous := p.cell().get()
 		value, _ := reading.ValueOf(otherThan(previous), p.Scaling)
 		require.NoError(t, s.Set(name, value.Text()))
@@ -315,4 +316,17 @@ func TestErrorNamesWhatCannotBeSimulated(t *testing.T) {
 		_, err := try(t, manifests)
 		assert.ErrorContains(t, err, cause)
 	}
+}
+
+// Req: F-16
+func TestSimulatedSensorBeginsValidAndCanFail(t *testing.T) {
+	s := start(t, ioModule("io", "modbus", `channels: [
+  {name: a, address: "input:0", dataType: int16, validRange: {low: 3.2}},
+  {name: b, address: "input:1", dataType: int16, scaling: {factor: 0.1}, validRange: {high: -5}},
+  {name: c, address: "input:2", dataType: int16, scaling: {offset: -40}, validRange: {low: -4}}]`))
+	for name, want := range map[string]string{"io/a": "4", "io/b": "-5", "io/c": "0"} {
+		assert.Equal(t, want, get(t, s, name), name)
+	}
+	require.NoError(t, s.Set("io/c", "-40"))
+	assert.Equal(t, "-40", get(t, s, "io/c"))
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -72,4 +73,25 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 		all = append(all, interlock)
 	}
 	return all
+}
+
+// BypassWarnings returns a warning for each bypassed interlock whose condition is still true. Users confirm them before START and RESTART.
+func BypassWarnings(unit *physical.Unit, now time.Time) []string {
+	steps := ptr.Deref(unit.Status.Advice, physical.UnitAdvice{}).Steps
+	var warnings []string
+	for _, i := range Interlocks(unit, now) {
+		isReminder := func(step physical.AdviceStep) bool {
+			return step.Action == physical.AdviceCheck && step.Object == i.Name
+		}
+		switch {
+		case i.Bypass == nil:
+		case i.Trip != nil && i.Trip.BlindTag == "":
+			warnings = append(warnings, Clean(plantconfig.BypassWarning(i.Name, i.Trip.Message)))
+		case slices.ContainsFunc(steps, isReminder):
+			// The interlock is not armed yet, or its delay still runs. Only the advice shows that its condition is true.
+			i.For = nil
+			warnings = append(warnings, Clean(plantconfig.BypassWarning(i.Name, i.Describe())))
+		}
+	}
+	return warnings
 }

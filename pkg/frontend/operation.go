@@ -72,9 +72,8 @@ func (o *Operation) setNextStep(machine *talos.TalosMachine) {
 	stored := machine.Status.Operation
 	name := machinename.Of(machine)
 	switch {
-	case o.AwaitsConsent && talos.FindBlocker(stored.Blockers, talos.ReasonDrainImpossible, talos.ReasonHealthUnknown) != nil:
-		o.Command = PluginCommand(machine.Namespace, "machine consent", name, "--skip-drain")
 	case o.AwaitsConsent:
+		// Never add --skip-drain, which is a last resort. The command explains it.
 		o.Command = PluginCommand(machine.Namespace, "machine consent", name)
 	case o.Failed() && stored.Type == talos.OperationUpgrade:
 		o.Command = ResumeCommand(machine.Namespace, machine.Spec.ClusterRef.Name)

@@ -68,6 +68,8 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 	switch {
 	case record.Type == physical.RecordAlarm:
 		return describeAlarm(record), "", ""
+	case record.Type == physical.RecordInterlock && record.Outcome == "Blind":
+		return "A missing value tripped " + record.Subject, "", record.Message
 	case record.Type == physical.RecordInterlock:
 		return join(" ", record.Subject, verb, outcome), "", record.Message
 	case record.Type == physical.RecordStep:
@@ -120,9 +122,17 @@ func describeServerEvent(record *physical.JournalRecord) string {
 	case physical.RecordGap:
 		return join(" ", "RECORDS MAY BE MISSING", parentheses(describeObject(record)))
 	default:
+		if record.Type == physical.RecordMachine && changesOnlyState(record) {
+			return join(": ", describeObject(record), join(" ", record.Subject, describeTransition(record)))
+		}
 		action := cmp.Or(join(" ", record.Subject, record.Action), string(record.Type))
 		return join(": ", describeObject(record), join(" ", action, parentheses(changes)))
 	}
+}
+
+// changesOnlyState reports whether the only change of a record leads to the phase or step that its action already names.
+func changesOnlyState(record *physical.JournalRecord) bool {
+	return len(record.Changes) == 1 && cmp.Or(record.Changes[0].To, physical.ActionEnded) == record.Action
 }
 
 // ListsValues reports whether a record has all values of an object or a run. They are too many for its sentence.
@@ -221,7 +231,11 @@ func describeAlarm(record *physical.JournalRecord) string {
 	if record.Outcome == physical.ActionSuppressed {
 		alarm = "Suppressed alarm"
 	}
-	text := fmt.Sprintf(`%s "%s" %s`, alarm, cmp.Or(record.Message, AlarmSource(record)), strings.ToLower(record.Action))
+	verb := strings.ToLower(record.Action)
+	if record.Action == physical.ActionEnded {
+		verb = "returned to normal"
+	}
+	text := fmt.Sprintf(`%s "%s" %s`, alarm, cmp.Or(record.Message, AlarmSource(record)), verb)
 	if record.Action == physical.ActionBegan {
 		return join(" ", text, parentheses(string(record.Priority)))
 	}

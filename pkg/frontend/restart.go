@@ -56,18 +56,23 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 	}
 }
 
+// DescribeCause returns a text such as "Interlock overfill" or "No value for tank/level".
+func DescribeCause(cause physical.UnitHoldCause) string {
+	if cause.BlindTag != "" {
+		return "No value for " + cause.BlindTag
+	}
+	return join(" ", string(cause.Cause), cause.Object)
+}
+
 // DescribeCauses returns a text such as "Operator bob, Device pump". Devices come last, so that a shortened list keeps the other causes.
 func DescribeCauses(causes []physical.UnitHoldCause) string {
 	var devices, others []string
 	for _, cause := range causes {
-		text := join(" ", string(cause.Cause), cause.Object)
-		if cause.BlindTag != "" {
-			text += " (no value)"
-		}
-		if cause.ByDevice() {
-			devices = append(devices, text)
-		} else {
+		switch text := DescribeCause(cause); {
+		case !cause.ByDevice():
 			others = append(others, text)
+		case !slices.Contains(devices, text): // Several interlocks can lack the same value.
+			devices = append(devices, text)
 		}
 	}
 	return Clean(shortlist.Join(slices.Concat(others, devices), shownCauses))

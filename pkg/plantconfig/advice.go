@@ -18,3 +18,8 @@ func AdvisedSteps(unit *v1alpha1.Unit) string {
 	advice.Fallback = nil
 	return advice.Describe()
 }
+
+// BypassWarning returns the warning of a start for a bypassed interlock whose condition is true. values describes that condition.
+func BypassWarning(interlock, values string) string {
+	return interlock + " is bypassed, and its condition is still true: " + values
+}

@@ -162,6 +162,7 @@ func TestBlindInterlockIsNotTolerated(t *testing.T) {
 		assert.Empty(t, s.causes(), "within the fault time")
 		after(2200 * time.Millisecond)
 		assert.Contains(t, s.causes(), "m/level had no good value")
+		assert.Regexp(t, "^m/level", s.ReportedState().Latch.Causes[0].Message, "the missing value comes before the interlock")
 		assert.NotEmpty(t, s.permissive(isa88.Held, checksManual(v1alpha1.CommandRestart)).Blockers)
 	})
 }

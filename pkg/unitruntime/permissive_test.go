@@ -255,3 +255,28 @@ func TestOutlookShowsWhatTheNextCommandWouldFind(t *testing.T) {
 		})
 	}
 }
+
+// Req: E-06
+func TestPermissiveHasLastValueOfBypassedInterlock(t *testing.T) {
+	level := func(value uint16) func(*fakeDevice) { return func(f *fakeDevice) { f.values["level"] = value } }
+	bypass := func(d *runtimeapi.DesiredState) { d.Bypasses = map[string]time.Time{"i": time.Now().Add(time.Hour)} }
+	for _, members := range []string{``, `,"for":"1m"`, `,"armed":"Running"`} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","above":90`+members+`}]`, time.Second)
+			check := func(change func(*fakeDevice)) string {
+				plc.with(change)
+				after(2300 * time.Millisecond)
+				s.next(isa88.Idle, bypass, checks(v1alpha1.CommandStart))
+				after(time.Millisecond)
+				result := s.ReportedState().Permissive
+				require.NotNil(t, result)
+				assert.Empty(t, result.Blockers)
+				return result.StillTrue["i"]
+			}
+			assert.Empty(t, check(level(50)), members)
+			assert.Contains(t, check(level(91)), "91", members)
+			assert.Contains(t, check(level(95)), "95", members)
+			assert.Empty(t, check(breakSensor), members)
+		})
+	}
+}

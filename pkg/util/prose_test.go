@@ -18,3 +18,15 @@ func TestMessagesBecomeSentences(t *testing.T) {
 		assert.Equal(t, want, prose.Sentence(message))
 	}
 }
+
+func TestAlternativesHaveOneOr(t *testing.T) {
+	for n, want := range []string{"", "2", "2 or 4", "2, 4 or 9"} {
+		assert.Equal(t, want, prose.Or([]string{"2", "4", "9"}[:n]))
+	}
+}
+
+func TestOnlyOneIsSingular(t *testing.T) {
+	assert.Equal(t, "0 tags", prose.Count(0, "tag"))
+	assert.Equal(t, "1 address", prose.Count(1, "address"))
+	assert.Equal(t, "2 addresses", prose.Count(2, "address"))
+}

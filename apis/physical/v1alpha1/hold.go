@@ -32,6 +32,15 @@ func (h *UnitHold) Modules() []string {
 // not delivered a value. BlindTag then names the tag without a value.
 func (c UnitHoldCause) ByDevice() bool { return c.Cause == HoldCauseDevice || c.BlindTag != "" }
 
+// Label returns the kind and the object that a summary shows. For an interlock that has tripped on a missing value, they are NoValue and
+// the tag, because a name such as "overfill" would claim a state of the plant that no sensor has measured.
+func (c UnitHoldCause) Label() (kind, object string) {
+	if c.BlindTag != "" {
+		return "NoValue", c.BlindTag
+	}
+	return string(c.Cause), c.Object
+}
+
 // SameAs reports whether two causes are duplicates, so that a hold lists only one of them. It ignores their messages and times. One
 // interlock can be two causes: it can trip because its value is missing (ByDevice), and because its condition is true.
 func (c UnitHoldCause) SameAs(other UnitHoldCause) bool {

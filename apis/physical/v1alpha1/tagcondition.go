@@ -82,6 +82,9 @@ func (c TagComparison) Describe() string {
 		return side + "parameter " + c.Parameter()
 	case c.LimitTag() != "":
 		return side + c.LimitTag()
+	case len(c.In) > 2:
+		last := len(c.In) - 1
+		return strings.Join(c.In[:last], ", ") + " or " + c.In[last]
 	default:
 		return strings.Join(c.In, " or ")
 	}

@@ -77,7 +77,7 @@ func isUnknownAlarm(err error, name string) bool {
 
 func unknownAlarm(name, namespace string) error {
 	return frontend.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
-		"It may have ended. List the alarms with: kubectl fieldplane alarm list -n "+namespace)
+		"It may have returned to normal. List the alarms with: kubectl fieldplane alarm list -n "+namespace)
 }
 
 // explainWrite returns the error of a request to a subresource of an alarm.

@@ -274,8 +274,7 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 		}
 	}
 	first := channels.Items[0]
-	outcome.detail = fmt.Sprintf("no value of %d channels is usable. %s: %s",
-		len(channels.Items), first.Name, cmp.Or(first.Message, first.Status))
+	outcome.detail = fmt.Sprintf("no channel that was read has a usable value. %s: %s", first.Name, cmp.Or(first.Message, first.Status))
 	outcome.advice = "Compare address and dataType with the data sheet: kubectl fieldplane device channels IOMODULE --values -o wide"
 	if first.Status == driver.StatusBadNoCommunication.String() {
 		outcome.advice = "The device answers checks, but not these reads. Set a longer spec.probe.timeout."

@@ -81,7 +81,7 @@ func TestDiagnosisOfOnlineDevices(t *testing.T) {
 			name:   "no usable value",
 			module: meter(),
 			values: valuesOf(v1alpha1.QualityBad),
-			want:   "first value: no value of 1 channels is usable. power: no such register",
+			want:   "first value: no channel that was read has a usable value. power: no such register",
 		},
 		{
 			name:   "refused check, no channels",

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // showFirstStates waits until new IOModules are measured, or until the timeout. Then it shows what to do next.
@@ -35,7 +36,8 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 	case 1:
 		fmt.Fprintln(c.ErrOut, nextStep(notOnline[0]))
 	default:
-		fmt.Fprintf(c.ErrOut, "%d devices are not Online. See why:\n  %s\n", len(notOnline), frontend.PluginCommand(c.Namespace, "status"))
+		fmt.Fprintf(c.ErrOut, "Not Online: %s. See why:\n  %s\n",
+			prose.Count(len(notOnline), "device"), frontend.PluginCommand(c.Namespace, "status"))
 	}
 	return nil
 }
@@ -85,7 +87,7 @@ func nextStep(module *v1alpha1.IOModule) string {
 			`  kubectl -n %[2]s patch iomodule %[1]s --type=merge -p '{"spec":{"profileRef":{"name":"PROFILE"}}}'`,
 			module.Name, module.Namespace)
 	}
-	return fmt.Sprintf("%s is Online, with %d channels. Use them in a Unit:\n"+
+	return fmt.Sprintf("%s is Online, with %s. Use them in a Unit:\n"+
 		"  %s device channels %s -o controlmodule --unit UNIT | kubectl apply -f -",
-		module.Name, ptr.Deref(status.ChannelCount, 0), plugin, module.Name)
+		module.Name, prose.Count(ptr.Deref(status.ChannelCount, 0), "channel"), plugin, module.Name)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const scanLong = `Look for field devices at addresses and in ranges of at most 256 addresses, and list those that answer. You need the verb
@@ -135,7 +136,7 @@ func (c scanCommand) run(ctx context.Context) error {
 		return frontend.NewUnfinished(fmt.Sprintf("the scan failed after %d addresses: %s",
 			scan.Status.Tried, frontend.Clean(scan.Status.Message)), "Run the command again.")
 	}
-	fmt.Fprintf(c.ErrOut, "%d addresses tried. %s.\n", scan.Status.Tried, frontend.Clean(scan.Status.Message))
+	fmt.Fprintf(c.ErrOut, "%s tried. %s.\n", prose.Count(scan.Status.Tried, "address"), frontend.Clean(scan.Status.Message))
 	add := frontend.PluginCommand(c.Namespace, "device add", scan.Name)
 	if i := slices.IndexFunc(devices, needsProfile); i >= 0 {
 		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Import its list, or choose a profile:\n"+
@@ -176,7 +177,8 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 				printedMessage = message
 			}
 			progressLine.Show(
-				fmt.Sprintf("DeviceScan %s: %d addresses tried, %d devices answered", name, scan.Status.Tried, len(scan.Status.Devices)))
+				fmt.Sprintf("DeviceScan %s: %s tried, %s answered",
+					name, prose.Count(scan.Status.Tried, "address"), prose.Count(len(scan.Status.Devices), "device")))
 		default:
 			progressLine.Show(fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(frontend.Clean(scan.Status.Message), "waiting")))
 		}

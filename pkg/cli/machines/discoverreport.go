@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // searchResult is what -o prints.
@@ -25,9 +26,9 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 	search := cluster.Status.Discovery
 	// Times have whole seconds, so the difference may be negative.
 	took := max(0, search.CompletedAt.Sub(search.StartedAt.Time))
-	fmt.Fprintf(d.Out, "TalosCluster %s/%s: %d addresses asked in %s, %d answered in maintenance mode, %d registered.\n",
+	fmt.Fprintf(d.Out, "TalosCluster %s/%s: %s asked in %s, %d answered in maintenance mode, %d registered.\n",
 		d.Namespace, d.cluster,
-		search.Candidates, took.Round(time.Second), search.Answered, search.Registered)
+		prose.Count(search.Candidates, "address"), took.Round(time.Second), search.Answered, search.Registered)
 	if search.Answered == 0 && len(search.Weak)+len(search.Collisions) == 0 {
 		fmt.Fprint(d.Out, "Only machines in maintenance mode answer: Talos without a configuration, on port 50000.\n")
 	}

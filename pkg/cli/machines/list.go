@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const listLong = `List the machines, and what each one waits for. MACHINE is the name in all commands and messages: the host name, else the
@@ -155,7 +156,7 @@ func describeSearch(cluster *v1alpha1.TalosCluster, now time.Time) string {
 	case search.CompletedAt == nil:
 		return text + "; the search is running"
 	default:
-		return fmt.Sprintf("%s; searched %s ago: %d addresses, %d answered in maintenance mode",
-			text, terminal.Age(now, *search.CompletedAt), search.Candidates, search.Answered)
+		return fmt.Sprintf("%s; searched %s ago: %s, %d answered in maintenance mode",
+			text, terminal.Age(now, *search.CompletedAt), prose.Count(search.Candidates, "address"), search.Answered)
 	}
 }

@@ -25,7 +25,8 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 		"not safe": {plugintest.WithSafeWhen, plugintest.InState(physical.UnitStopped), plugintest.NotReached},
 		"not supervised": {
 			plugintest.InState(physical.UnitHeld),
-			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionUnknown, physical.ReasonNotSupervised, "see plc"),
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionUnknown, physical.ReasonNotSupervised,
+				"equipment is not supervised: plc"),
 		},
 		"bypassed":   {plugintest.Overfilled, plugintest.Bypassed(time.Hour)},
 		"unresolved": {plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagInvalid", "no tank\x1b")},

@@ -38,7 +38,7 @@ func (t Terminal) Confirm(q Question) error {
 	case "y", "yes":
 		return nil
 	default:
-		return frontend.NewError("nothing was "+q.Done+": the answer was not yes", "Answer yes to continue; nothing was written.")
+		return frontend.NewError("nothing was "+q.Done+": the answer was not yes", "Answer yes to continue.")
 	}
 }
 

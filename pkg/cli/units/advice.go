@@ -18,29 +18,25 @@ import (
 // When a Unit is blocked, the server writes what the operator should do next into status.advice. This file turns those steps into
 // command lines that the operator can copy, and adds them to the output of status and to errors.
 
-// AdviceDetails returns the advice of the server, with the command lines for its next step and for its fallback.
+// AdviceDetails returns the advice of the server, with the command line for its next step. The last resort gets none, because
+// operators copy the command that they see, and a last resort can suspend a protection.
 func AdviceDetails(unit *v1alpha1.Unit) []Detail {
 	advice := unit.Status.Advice
 	if advice == nil {
 		return nil
 	}
-	var all []Detail
-	add := func(name, text string, step v1alpha1.AdviceStep) {
-		all = append(all, newDetail(name, text, terminal.Plain))
-		if line := commandLine(unit, step); line != "" {
-			all = append(all, newDetail("Command", line, terminal.Plain))
-		}
+	all := []Detail{newDetail("Next", plantconfig.AdvisedSteps(unit), terminal.Plain)}
+	if line := commandLine(unit, advice.Next()); line != "" {
+		all = append(all, newDetail("Command", line, terminal.Plain))
 	}
-	add("Next", plantconfig.AdvisedSteps(unit), advice.Next())
 	if fallback := advice.Fallback; fallback != nil {
-		add("Last resort", fallback.Message, *fallback)
+		all = append(all, newDetail("Last resort", fallback.Message, terminal.Plain))
 	}
 	return all
 }
 
 // commandLine returns the command of the plugin for a step, or "" for work at the equipment.
 func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
-	const overrideFlags = "--for 1h --reason TEXT"
 	var words []string
 	switch step.Action {
 	case v1alpha1.AdviceCommand:
@@ -51,10 +47,6 @@ func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
 		words = []string{"write", unit.Name, firstTag + "=VALUE"}
 	case v1alpha1.AdviceWrite:
 		words = []string{"write", unit.Name, terminal.QuoteForShell(step.Object + "=" + cmp.Or(step.Value, "VALUE"))}
-	case v1alpha1.AdviceBypass:
-		words = []string{"bypass", unit.Name, step.Object, overrideFlags}
-	case v1alpha1.AdviceOutOfService:
-		words = []string{"device out-of-service", step.Object, overrideFlags}
 	case v1alpha1.AdviceReturnToService:
 		words = []string{"device out-of-service", step.Object, "--end"}
 	default:
@@ -62,9 +54,6 @@ func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
 	}
 	if step.Manual {
 		words = append(words, "--manual")
-	}
-	if step.Override {
-		words = append(words, "--override --reason TEXT")
 	}
 	return frontend.PluginCommand(unit.Namespace, words...)
 }

@@ -30,8 +30,28 @@ func TestBlindInterlockIsNotCalledTripped(t *testing.T) {
 	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.Overfilled)
 	unit.Status.Interlocks[0].BlindTag = "tank/level"
 	shown := fmt.Sprint(Row(unit, nil, plugintest.Now()), Details(unit, plugintest.Now()))
-	assert.Contains(t, shown, "overfill blind")
+	assert.Contains(t, shown, "tank/level has no value")
 	assert.NotContains(t, shown, "tripped")
+
+	plugintest.HeldByInterlock("overfill")(unit)
+	unit.Status.Hold.Causes[0].BlindTag = "tank/level"
+	assert.NotContains(t, fmt.Sprint(Row(unit, nil, plugintest.Now())), "overfill")
+}
+
+// Req: E-13
+func TestLastResortHasNoCommandLine(t *testing.T) {
+	for _, fallback := range []v1alpha1.AdviceStep{
+		{Action: v1alpha1.AdviceBypass, Object: "door"},
+		{Action: v1alpha1.AdviceOutOfService, Object: "plc"},
+		{Action: v1alpha1.AdviceCommand, Command: v1alpha1.CommandClear, Override: true},
+		{Action: v1alpha1.AdviceCommand, Command: v1alpha1.CommandReset, Manual: true},
+	} {
+		unit := plugintest.Mixer()
+		unit.Status.Advice = &v1alpha1.UnitAdvice{Steps: []v1alpha1.AdviceStep{{Action: v1alpha1.AdviceRepair}}, Fallback: &fallback}
+		shown := fmt.Sprint(AdviceDetails(unit))
+		assert.Contains(t, shown, "Last resort")
+		assert.NotContains(t, shown, "kubectl")
+	}
 }
 
 func TestAdvisedWriteHasTheKnownValue(t *testing.T) {
@@ -84,6 +104,6 @@ func TestManualResetWarnsOnlyOfItsBlockers(t *testing.T) {
 		}
 		assert.Contains(t, warnings("--manual=false"), reason)
 		assert.Equal(t, concernsManual, strings.Contains(warnings("--manual"), reason), reason)
-		assert.NotContains(t, warnings("--manual"), "more blockers")
+		assert.NotContains(t, warnings("--manual"), "more blocker")
 	}
 }

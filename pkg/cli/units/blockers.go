@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -26,6 +27,31 @@ func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 		add(fmt.Sprintf("and %d more", unlisted))
 	}
 	return all
+}
+
+// confirmBypasses asks a user in a terminal before START or RESTART, if the condition of a bypassed interlock is still true.
+func (c *unitCommand) confirmBypasses(ctx context.Context) error {
+	if !c.starts || c.yes || !c.Interactive() {
+		return nil
+	}
+	// A start needs no permission to read the Unit. Without the read, the warning comes with the result of the command.
+	unit := ifRead(frontend.GetUnit(ctx, c.Target, c.unit))
+	if unit == nil {
+		return nil
+	}
+	warnings := frontend.BypassWarnings(unit, c.Clock.Now())
+	mayStart := c.beginsManualRun() || stateAllows(unit.Status.State, c.command)
+	if len(warnings) == 0 || !mayStart {
+		return nil
+	}
+	for _, warning := range warnings {
+		c.Warn("%s", warning)
+	}
+	// Ask on ErrOut, so that the user sees the question even if Out is a pipe.
+	dialog := c.Terminal
+	dialog.Out = c.ErrOut
+	question := fmt.Sprintf("Send %s to %s without this protection?", c.command, c.unit)
+	return dialog.Confirm(terminal.Question{Text: question, Done: "sent", Flag: "--yes"})
 }
 
 // warnOfOverride prints the blockers that --override ignores, and those that it does not.
@@ -58,7 +84,7 @@ func (c *unitCommand) warnOfOverride(ctx context.Context) error {
 			}
 		}
 		if unlisted := frontend.UnlistedBlockers(unit); unlisted > 0 {
-			c.Warn("the Unit has %d more blockers.", unlisted)
+			c.Warn("the Unit has %s.", prose.Count(unlisted, "more blocker"))
 		}
 	}
 	return nil

@@ -82,10 +82,13 @@ func (c *unitCommand) start(ctx context.Context) error {
 	if c.Target, err = c.Connect(); err != nil {
 		return c.withStopLocally(err)
 	}
-	// c.starts is true for START and RESTART, and of these only RESTART accepts several Units. Handle it before Ctrl-C is caught below,
-	// because Ctrl-C must end the plugin at once while restartSeveral asks its question.
+	// c.starts is true for START and RESTART, and of these only RESTART accepts several Units. Ask before Ctrl-C is caught below,
+	// because Ctrl-C must end the plugin at once during a question.
 	if c.several() && c.starts {
 		return c.restartSeveral(ctx)
+	}
+	if err := c.confirmBypasses(ctx); err != nil {
+		return err
 	}
 	ctx, cancel := c.Interruptible(ctx)
 	defer cancel()

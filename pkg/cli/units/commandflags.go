@@ -80,6 +80,8 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	}
 	if c.command == v1alpha1.CommandClear {
 		cmd.Flags().BoolVar(&c.override, "override", false, "Let the watchdogs run although the equipment may still move. Needs --reason")
+	}
+	if c.starts || c.command == v1alpha1.CommandClear {
 		cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "Do not ask for confirmation")
 	}
 	cmd.Flags().StringVar(&c.id, "id", "", "Id of the command. The server executes an id only once. The default is a new id")

@@ -2,7 +2,6 @@ package units
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
@@ -23,7 +22,7 @@ func heldBy(unit *v1alpha1.Unit) string {
 	separator := ": "
 	if hold.Cause() != v1alpha1.HoldCauseDevice {
 		if len(hold.Causes) > 0 {
-			line = strings.TrimSpace(line + " " + hold.Causes[0].Object)
+			line = frontend.DescribeCause(hold.Causes[0])
 		}
 		if hold.Cause() == v1alpha1.HoldCauseManual {
 			line = "End of manual run"
@@ -42,6 +41,8 @@ func holdClause(unit *v1alpha1.Unit) string {
 	switch cause := unit.Status.Hold.Cause(); {
 	case cause == v1alpha1.HoldCauseSequence:
 		return ", because the " + frontend.Clean(cmp.Or(firstCause(unit), "sequence failed"))
+	case cause == v1alpha1.HoldCauseInterlock && unit.Status.Hold.Causes[0].ByDevice():
+		return ", because " + frontend.Clean(firstCause(unit))
 	case cause == v1alpha1.HoldCauseInterlock:
 		return ", held by " + frontend.Clean(cmp.Or(firstCause(unit), "an interlock"))
 	case cause == v1alpha1.HoldCauseOutput && firstCause(unit) != "":

@@ -18,7 +18,6 @@ import (
 func (c *unitCommand) addRestartFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&c.heldByDevices, "held-by-devices", false, "Select all Units that are held only by devices or missing values")
 	cmd.Flags().VarP(&c.selector, "selector", "l", "With --held-by-devices: only the Units with these labels, for example line=1")
-	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "Do not ask before several Units restart")
 	connection.CompleteFlag(cmd, "selector")
 }
 
@@ -119,7 +118,10 @@ func (c *unitCommand) confirmRestart(selected []selectedUnit) error {
 	now := c.Clock.Now()
 	for _, unit := range held {
 		for _, override := range frontend.ActiveOverrides(unit.held.Status.TimedOverrides, now) {
-			c.Warn("%s: %s", unit.name, frontend.DescribeOverride(unit.name, override, now))
+			c.Warn("%s: %s", unit.name, frontend.DescribeOverride("", override, now))
+		}
+		for _, warning := range frontend.BypassWarnings(unit.held, now) {
+			c.Warn("%s: %s", unit.name, warning)
 		}
 	}
 	if c.yes || len(held) == 0 {

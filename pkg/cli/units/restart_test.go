@@ -108,7 +108,12 @@ func heldInManualRun(u *v1alpha1.Unit) {
 func TestRecoveryTakesOnlyUnitsHeldByDevices(t *testing.T) {
 	o := newOutage(t)
 	blind := alsoHeldBy(v1alpha1.HoldCauseInterlock, "overfill", "tank/level")
+	o.edit("a", plugintest.HeldByFault())
+	o.edit("a", blind)
 	o.edit("b", blind)
+	o.edit("b", alsoHeldBy(v1alpha1.HoldCauseInterlock, "empty", "tank/level"))
+	o.edit("c", plugintest.WithLogic)
+	o.edit("c", plugintest.Overfilled)
 	o.edit("c", plugintest.Bypassed(time.Hour))
 	o.edit("c", func(u *v1alpha1.Unit) {
 		u.Status.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceFailed}

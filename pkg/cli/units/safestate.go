@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -29,10 +28,15 @@ const CheckAfterSequence = "The equipment may have missed steps. Check it."
 // idleCheckTimeout limits the read in refusedAsIdle. It is short, because the read delays the urgent advice to stop locally.
 const idleCheckTimeout = time.Second
 
-// describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2". The Unit must have the condition SafeState.
+// describeSafeState returns a text such as "NOT SAFE: plc/state is not 2". The Unit must have the condition SafeState.
 func describeSafeState(unit *v1alpha1.Unit) string {
 	safe := frontend.SafeState(unit)
-	return frontend.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", frontend.SafeStateLabel(unit), safe.Reason, safe.Message), ": "))
+	label := frontend.SafeStateLabel(unit)
+	if safe.Status == metav1.ConditionTrue || plantconfig.NotSupervised(safe) {
+		// These messages already say what the label says.
+		return frontend.Clean(cmp.Or(safe.Message, label))
+	}
+	return label + ": " + describeReason(safe)
 }
 
 // endsSafe reports whether the equipment must be in its safe state after the command. That applies to the commands that stop it, and to a

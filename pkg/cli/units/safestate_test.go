@@ -20,7 +20,11 @@ import (
 var holdingCommands = map[string]v1alpha1.UnitState{"hold": v1alpha1.UnitHeld, "stop": v1alpha1.UnitStopped, "abort": v1alpha1.UnitAborted}
 
 func safeState(status metav1.ConditionStatus, reason string) func(*v1alpha1.Unit) {
-	return plugintest.UnitCondition(v1alpha1.ConditionSafeState, status, reason, "pump/speed")
+	message := "pump/speed"
+	if reason == v1alpha1.ReasonNotSupervised {
+		message = "equipment is not supervised: " + message
+	}
+	return plugintest.UnitCondition(v1alpha1.ConditionSafeState, status, reason, message)
 }
 
 func confirmed(u *v1alpha1.Unit) { safeState(metav1.ConditionTrue, v1alpha1.ReasonConfirmed)(u) }
@@ -160,4 +164,16 @@ func TestOnlySafeWhenShowsSafe(t *testing.T) {
 		assert.Contains(t, s.Out, want)
 		assert.Equal(t, want == "safe", strings.Contains(s.Out, "safe"))
 	}
+}
+
+func TestSafeStateIsSaidOnce(t *testing.T) {
+	const message = "the outputs have their hold values"
+	held := plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionTrue, v1alpha1.ReasonHoldValuesConfirmed, message)
+	assert.Equal(t, message, describeSafeState(plugintest.Mixer(held)))
+}
+
+func TestConditionListsItsValuesWithCommas(t *testing.T) {
+	unit := plugintest.Mixer()
+	unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"2", "4", "9"}}}
+	assert.Contains(t, Details(unit, plugintest.Now()), newDetail("Safe when", "plc/state is 2, 4 or 9", terminal.Plain))
 }

@@ -3,6 +3,7 @@ package units
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -10,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // The column NOTES of "status" lists what an operator should know about a Unit besides its state, such as "overfill bypassed, 2 tag
@@ -29,11 +31,8 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 	for _, alarm := range active {
 		urgent = urgent || alarm.Status.Priority == v1alpha1.AlarmHigh
 	}
-	switch count := unit.Status.AlarmCount; {
-	case count == 1:
-		notes = append(notes, "1 tag alarm")
-	case count > 1:
-		notes = append(notes, fmt.Sprintf("%d tag alarms", count))
+	if count := unit.Status.AlarmCount; count > 0 {
+		notes = append(notes, prose.Count(count, "tag alarm"))
 	}
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted {
 		notes = append(notes, string(last.Command)+" not executed yet")
@@ -79,6 +78,11 @@ func protectionNotes(unit *v1alpha1.Unit, now time.Time) (notes []string, urgent
 			notes = append(notes, interlock.Name+" bypassed")
 		case interlock.Tolerated:
 			notes = append(notes, interlock.Name+" tolerated")
+		case interlock.State == frontend.InterlockBlind:
+			// Several interlocks can lack the same value.
+			if note := interlock.Trip.BlindTag + " has no value"; !slices.Contains(notes, note) {
+				notes = append(notes, note)
+			}
 		case interlock.Trip != nil:
 			notes = append(notes, interlock.Name+" "+interlock.State)
 		}

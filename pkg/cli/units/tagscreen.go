@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // tagScreen shows "tags -w" on a terminal, as a table that is redrawn. It must never present old values as current, so it uses three
@@ -141,7 +142,7 @@ func countTags(board *frontend.TagBoard, keys []v1alpha1.TagReference, now time.
 	}
 	good, uncertain, bad := board.Count(keys)
 	if !board.Current(now) {
-		return fmt.Sprintf("%d tags", len(keys))
+		return prose.Count(len(keys), "tag")
 	}
-	return fmt.Sprintf("%d tags: %d Good, %d Uncertain, %d Bad", len(keys), good, uncertain, bad)
+	return fmt.Sprintf("%s: %d Good, %d Uncertain, %d Bad", prose.Count(len(keys), "tag"), good, uncertain, bad)
 }

@@ -120,9 +120,11 @@ still for safeWithin.`,
 }
 
 // startLong is the common help of commands that lead to Running.
-const startLong = ` The command asks nothing. The server refuses it while the Unit has a blocker, such as an
+const startLong = ` The server refuses the command while the Unit has a blocker, such as an
 IOModule that is not Online, or while the tags of its conditions do not permit a start. It names the cause. If completeWhen ends
 the run at once, the command waits for Complete and the safe state. You need the verbs create and start on units/command.
+
+In a terminal, the command asks first if the condition of a bypassed interlock is still true.
 
 --override lists the blockers, and ignores those that the server allows. It needs a reason and the verb override on units/command.
 The journal records what was ignored. It never ignores an interlock: see bypass.

@@ -1,9 +1,9 @@
 package units
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -53,7 +53,7 @@ func explainTransient(unit *v1alpha1.Unit) string {
 }
 
 func describeReason(condition *metav1.Condition) string {
-	return frontend.Clean(strings.TrimSpace(condition.Reason + " " + condition.Message))
+	return frontend.Clean(cmp.Or(condition.Message, condition.Reason))
 }
 
 func (c *unitCommand) timedOut(unit *v1alpha1.Unit, executed bool, goal v1alpha1.UnitState) error {

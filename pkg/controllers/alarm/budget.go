@@ -66,7 +66,7 @@ func budgetOf(priority v1alpha1.AlarmPriority) int {
 func tooMany(namespace string) (v1alpha1.AlarmSpec, finding) {
 	return sourceOf(isa18.KindNamespace, namespace, v1alpha1.ReasonTooManyAlarms), finding{
 		priority: v1alpha1.AlarmMedium, summary: "There are too many alarms to list them all", wait: settleDelay,
-		instruction: "Watch the equipment. Acknowledge the alarms that have ended, and remove the causes of the others.",
+		instruction: "Watch the equipment. Acknowledge the Returned alarms, and remove the causes of the others.",
 		details:     "The missing alarms appear when there is room, the most urgent first. NOT SAFE always appears.",
 	}
 }

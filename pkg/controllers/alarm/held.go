@@ -40,8 +40,8 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	switch {
 	case inAutomaticHold(unit.Status.State, &hold):
 		f.since = cmp.Or(f.since, timeOf(hold.StartedAt))
-		f.summary = summarizeHold(unit, trips, separateTrip.Name)
-		// Keep the first summary, such as "level has no value". After a repair, the status no longer shows that the trip was blind.
+		f.summary = summarizeHold(unit, separateTrip.Name)
+		// Keep the first summary, so that it still names a later trip after that has cleared.
 		f.keepsSummary = true
 		f.immediate = true
 		f.instruction = cmp.Or(plantconfig.AdvisedSteps(unit), "Check that the equipment stops.")

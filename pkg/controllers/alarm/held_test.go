@@ -2,6 +2,7 @@ package alarm
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -154,5 +155,30 @@ func TestLostProbeHidesNoHoldOfWorkingDevice(t *testing.T) {
 			p.wait(time.Second)
 			assert.Contains(t, p.names(), heldAlarm, name)
 		})
+	}
+}
+
+// The status has no trips, as after the repair of a device, when the alarm Held appears.
+//
+// Req: R-07
+func TestHeldNamesMissingValueInsteadOfInterlock(t *testing.T) {
+	trip := func(name, blindTag string) v1alpha1.UnitHoldCause {
+		return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, BlindTag: blindTag, Simultaneous: true}
+	}
+	blind := trip("full", "tank/level")
+	plc := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseDevice, Object: "plc"}
+	long := strings.Repeat("x", 40)
+	for want, causes := range map[string][]v1alpha1.UnitHoldCause{
+		"tank/level had no value":            {blind, trip("hot", "tank/heat"), plc},
+		"pump/dosed had no value":            {trip(v1alpha1.ObjectCompleteWhen, "pump/dosed")},
+		"level had no value":                 {trip("full", long+"/level")},
+		"a tag had no value":                 {trip("full", "tank/"+long)},
+		"tank/level had no value, then door": {blind, trip("door", "")},
+		"plc has failed":                     {plc, blind},
+		"door":                               {trip("door", ""), blind, plc},
+	} {
+		unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{Hold: &v1alpha1.UnitHold{Causes: causes}}}
+		unit.Name = "mixing"
+		assert.Equal(t, "Mixing is held: "+want, summarizeHold(unit, ""))
 	}
 }

@@ -1,6 +1,8 @@
 package alarm
 
 import (
+	"cmp"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
@@ -35,50 +37,66 @@ func describeTrips(trips []v1alpha1.TrippedInterlock) string {
 
 // summarizeTrip describes a trip while the Unit has no automatic hold.
 func summarizeTrip(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) string {
-	problem := "has tripped"
-	if trip.BlindTag != "" {
-		problem = "has no value"
+	switch {
+	case trip.IdleActivity != "":
+		return summarize(title(unit), "NAME ran in Idle: "+trip.Name+" has tripped", "NAME ran in Idle")
+	case trip.BlindTag != "":
+		return summarize(title(unit), "NAME has no value for "+trip.BlindTag, "An interlock of NAME has no value")
+	default:
+		return summarize(title(unit), "The interlock "+trip.Name+" of NAME has tripped", "An interlock of NAME has tripped")
 	}
-	if trip.IdleActivity != "" {
-		return summarize(title(unit), "NAME ran in Idle: "+trip.Name+" "+problem, "NAME ran in Idle")
-	}
-	return summarize(title(unit), "The interlock "+trip.Name+" of NAME "+problem, "An interlock of NAME "+problem)
 }
 
-// summarizeHold returns a text such as "Line1 is held: overfill and overheat, then door". It names the first cause, the causes that were
-// detected at the same time, and later: an interlock that has tripped during the hold, or "".
-func summarizeHold(unit *v1alpha1.Unit, trips []v1alpha1.TrippedInterlock, later string) string {
-	cause := unit.Status.Hold.Causes[0]
-	why := cause.Object
-	switch trip := indexOfTrip(trips, cause.Object); {
+// summarizeHold returns a text such as "Line1 is held: overfill and overheat, then door". It names the first cause, the trips that belong
+// to it, and later: an interlock that has tripped during the hold, or "". It never names an interlock that only lacked a value.
+func summarizeHold(unit *v1alpha1.Unit, later string) string {
+	first := unit.Status.Hold.Causes[0]
+	others := ""
+	for _, other := range unit.Status.Hold.Causes[1:] {
+		byValue := other.Cause == v1alpha1.HoldCauseInterlock && other.BlindTag == "" && other.Object != v1alpha1.ObjectCompleteWhen
+		switch {
+		case !byValue:
+		case first.ByDevice():
+			// A missing value must not hide a real trip.
+			later = cmp.Or(later, other.Object)
+		case first.Cause == v1alpha1.HoldCauseInterlock && other.Simultaneous:
+			others += " and " + other.Object
+		}
+	}
+	const held = "NAME is held"
+	why := summarizeCause(first) + others
+	switch {
+	case later != "" && later != why:
+		return summarize(title(unit), held+": "+why+", then "+later, held+": also "+later, held)
+	case first.BlindTag != "":
+		tagName := runtimeapi.ParseTagKey(first.BlindTag).Name
+		return summarize(title(unit), held+": "+why, held+": "+tagName+" had no value", held+": a tag had no value")
+	default:
+		return summarize(title(unit), held+": "+why, held)
+	}
+}
+
+// summarizeCause returns the cause of a hold in a few words, which stay true after a repair.
+func summarizeCause(cause v1alpha1.UnitHoldCause) string {
+	switch {
+	case cause.BlindTag != "":
+		return cause.BlindTag + " had no value"
 	case cause.Cause == v1alpha1.HoldCauseManual:
-		why = "its manual run has ended"
+		return "its manual run has ended"
 	case cause.Cause == v1alpha1.HoldCauseDevice:
-		why += " has failed"
+		return cause.Object + " has failed"
 	case cause.Cause == v1alpha1.HoldCauseSequence:
-		why = "its " + why + " sequence has failed"
+		return "its " + cause.Object + " sequence has failed"
 	case cause.Cause == v1alpha1.HoldCauseOutput:
-		why += " has lost its value"
+		return cause.Object + " has lost its value"
 	case cause.Cause == v1alpha1.HoldCauseSystem, cause.Object == v1alpha1.ObjectCompleteWhen:
 		texts := map[string]string{
 			v1alpha1.ObjectRuntime: "its runtime was lost", v1alpha1.ObjectSupervision: "it was not supervised",
 			v1alpha1.ObjectOutputs: "its last stop is in doubt", v1alpha1.ObjectHoldPlan: "an edit removes outputs",
 			v1alpha1.ObjectStore: "a backup was restored", v1alpha1.ObjectCompleteWhen: "the end of its run is unknown",
 		}
-		if text, known := texts[cause.Object]; known {
-			why = text
-		}
-	case trip >= 0 && trips[trip].BlindTag != "":
-		why = trips[trip].BlindTag + " has no value"
+		return cmp.Or(texts[cause.Object], cause.Object)
 	default:
-		for _, other := range unit.Status.Hold.Causes[1:] {
-			if other.Simultaneous {
-				why += " and " + other.Object
-			}
-		}
+		return cause.Object
 	}
-	if later != "" && later != why {
-		return summarize(title(unit), "NAME is held: "+why+", then "+later, "NAME is held: also "+later, "NAME is held")
-	}
-	return summarize(title(unit), "NAME is held: "+why, "NAME is held")
 }

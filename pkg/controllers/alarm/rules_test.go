@@ -281,9 +281,9 @@ func TestSummariesFitWithNamesOfAnyLength(t *testing.T) {
 func TestSummaryNamesTheKindOfTrip(t *testing.T) {
 	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixing"}}
 	for want, trip := range map[string]v1alpha1.TrippedInterlock{
-		"The interlock full of Mixing has tripped":  {Name: "full"},
-		"The interlock full of Mixing has no value": {Name: "full", BlindTag: "tank/level"},
-		"Mixing ran in Idle: full has tripped":      {Name: "full", IdleActivity: "tank/flow is not below 1"},
+		"The interlock full of Mixing has tripped": {Name: "full"},
+		"Mixing has no value for tank/level":       {Name: "full", BlindTag: "tank/level"},
+		"Mixing ran in Idle: full has tripped":     {Name: "full", IdleActivity: "tank/flow is not below 1"},
 	} {
 		assert.Equal(t, want, summarizeTrip(unit, trip))
 	}
@@ -354,4 +354,33 @@ func TestMonitoredDeviceHasAnAlarm(t *testing.T) {
 		assert.True(t, p.alarm("meter.not-online").Active())
 		assert.Equal(t, v1alpha1.AlarmLow, p.alarm("meter.not-online").Status.Priority)
 	})
+}
+
+// Req: R-07
+func TestSwingingSafeStateIsOneAlarm(t *testing.T) {
+	const name = "mixing.not-safe"
+	setMoved := func(p *plant, moved bool) {
+		p.changeRuntime(site, "mixing", func(c *runtimelink.Contact) { c.Reported.Stop.RecentlyMoved = moved })
+	}
+	for ending, end := range map[string]func(*plant){
+		"standstill": func(p *plant) { setMoved(p, false) },
+		"RESTART":    func(p *plant) { p.changeUnit(func(s *v1alpha1.UnitStatus) { s.Conditions = nil }) },
+	} {
+		for reason, status := range map[string]metav1.ConditionStatus{"Confirmed": "True", v1alpha1.ReasonBypassed: "Unknown"} {
+			inPlant(t, func(t *testing.T, p *plant) {
+				p.addUnit(site, "mixing")
+				setMoved(p, true)
+				for range 4 {
+					p.changeUnit(setCondition("SafeState", "False", "NotReached"))
+					p.wait(time.Second)
+					p.changeUnit(setCondition("SafeState", status, reason))
+					p.wait(3 * time.Second)
+				}
+				assert.Equal(t, []string{"Unacknowledged"}, p.history(name), reason)
+				end(p)
+				p.wait(time.Second)
+				assert.Equal(t, "Returned", shownAs(p.alarm(name)), "%s after %s", ending, reason)
+			})
+		}
+	}
 }

@@ -157,10 +157,12 @@ func TestRecordsOfARun(t *testing.T) {
 		u.Status.Hold = &physical.UnitHold{StartedAt: after(0), Episode: "e1", Causes: []physical.UnitHoldCause{
 			{Cause: physical.HoldCauseInterlock, Object: "door", Message: "open", DetectedAt: after(-time.Hour)},
 			{Cause: physical.HoldCauseDevice, Object: "pump", DetectedAt: after(0)},
+			{Cause: physical.HoldCauseInterlock, Object: "full", BlindTag: "tank/level", DetectedAt: after(0)},
 		}}
 	},
 		"Hold Began Interlock(door) run=B7 id=e1 msg=open; since 2026-03-01T11:00:00Z",
 		"Hold CauseAdded Device(pump) run=B7 id=e1",
+		"Hold CauseAdded NoValue(tank/level) run=B7 id=e1",
 		"State Holding status.state:Running→Holding run=B7 id=e1")
 	l.step("", func(u unit) {
 		u.Status.Hold.Episode = "e2"

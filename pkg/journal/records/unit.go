@@ -184,8 +184,9 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 		if slices.ContainsFunc(known, cause.SameAs) {
 			continue
 		}
+		kind, object := cause.Label()
 		r := &record{
-			Type: physical.RecordHold, Action: physical.ActionCauseAdded, Subject: fmt.Sprintf("%s(%s)", cause.Cause, cause.Object),
+			Type: physical.RecordHold, Action: physical.ActionCauseAdded, Subject: fmt.Sprintf("%s(%s)", kind, object),
 			Message: cause.Message, CorrelationID: status.Hold.Episode,
 		}
 		// The first cause in the list is the one that began the hold.

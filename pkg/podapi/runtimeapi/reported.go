@@ -131,6 +131,8 @@ type Permissive struct {
 	Count *v1alpha1.RunCount `json:"count,omitempty"`
 	// Tolerated is v1alpha1.ManualRun.Tolerated for a manual command.
 	Tolerated []string `json:"tolerated,omitempty"`
+	// StillTrue describes the last values of each bypassed interlock whose condition is true, by the interlock's name.
+	StillTrue map[string]string `json:"stillTrue,omitempty"`
 }
 
 // Progress is what the active runtime has measured of a run. The server keeps it only in memory.
@@ -175,6 +177,9 @@ type Stop struct {
 	Paused bool `json:"paused,omitempty"`
 	// Contradiction describes a condition of safeWhen that a Good value shows to be false. It is set only during a pause or a latch.
 	Contradiction string `json:"contradiction,omitempty"`
+	// RecentlyMoved is true if equipment has left its safe state again, and a Good value has shown that within the last 5 s.
+	// It only keeps the alarm NotSafe active.
+	RecentlyMoved bool `json:"recentlyMoved,omitempty"`
 }
 
 // Equipment is what the runtime knows about safeWhen and the stop commands.
@@ -303,9 +308,14 @@ type HoldCause struct {
 
 // CauseOfTrip returns the cause of a hold by an interlock, or by a completeWhen that cannot be decided.
 func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
-	message := trip.Name + ": " + trip.Message
+	condition := trip.Name
 	if trip.Name != v1alpha1.ObjectCompleteWhen {
-		message = "interlock " + message
+		condition = "interlock " + trip.Name
+	}
+	message := condition + ": " + trip.Message
+	if trip.BlindTag != "" {
+		// The missing value comes first, because a name such as "overfill" reads like a fact about the plant.
+		message = trip.Message + ", and " + condition + " needs it"
 	}
 	return HoldCause{
 		Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous, BlindTag: trip.BlindTag,

@@ -46,6 +46,7 @@ func checkVariants[T any](t *testing.T, call func(*Client) (*T, error)) {
 		// The keys of a map are no fields.
 		reported.Desired.Bypasses = nil
 		reported.Desired.Probes = nil
+		reported.Permissive.StillTrue = nil
 	}
 	want, err := json.Marshal(message)
 	require.NoError(t, err)

@@ -103,7 +103,7 @@ func (s *Shelve) Create(
 		case sent.Spec.Unshelve:
 			alarm.Status = isa18.Unshelve(alarm.Status, alarmActorOf(ctx), now)
 		case alarm.Spec.Reason == physical.ReasonTooManyAlarms:
-			return refuse("it stands for other alarms. Acknowledge it, and the alarms that have ended")
+			return refuse("it stands for other alarms. Acknowledge it, and the Returned alarms")
 		case !alarm.Shelvable():
 			return refuse("NOT SAFE stays on every screen. Acknowledge it, and make the equipment safe")
 		default:

@@ -70,7 +70,7 @@ func describeHold(hold *physical.UnitHold) string {
 	text := "held by " + firstCause(hold)
 	// Also name the other devices among the causes of the hold, but do not repeat the one that the text already has.
 	isFirst := func(module string) bool {
-		return hold.Cause() == physical.HoldCauseDevice && module == firstObject(hold)
+		return hold.Cause() == physical.HoldCauseDevice && module == hold.Causes[0].Object
 	}
 	if later := slices.DeleteFunc(hold.Modules(), isFirst); len(later) > 0 {
 		text += ", then by " + shortList(later)

@@ -143,17 +143,10 @@ func withDetail(text, detail string) string {
 
 // firstCause returns the cause that began a hold, with its object. It leaves out the name of a user, which can be very long.
 func firstCause(hold *physical.UnitHold) string {
-	if hold.Cause() == physical.HoldCauseOperator {
+	if len(hold.Causes) == 0 || hold.Cause() == physical.HoldCauseOperator {
 		return string(hold.Cause())
 	}
-	return withDetail(string(hold.Cause()), firstObject(hold))
-}
-
-func firstObject(hold *physical.UnitHold) string {
-	if len(hold.Causes) == 0 {
-		return ""
-	}
-	return hold.Causes[0].Object
+	return withDetail(hold.Causes[0].Label())
 }
 
 // currentStep returns a text such as "hold 2/3: wait 2s", or "" if no sequence runs.

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/runtime"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // trackConflicts returns an error if a configuration has a setting in two places. Talos has moved many settings from its main document to
@@ -51,5 +52,5 @@ func trackConflicts(patch Patch, provider, generated config.Provider, origins ma
 	case kinds[0] == k8s.KubeNodeConfig && schedulesOnControlPlanes:
 		advice = "Delete the taint " + constants.LabelNodeRoleControlPlane + " there, in a patch for the role controlplane"
 	}
-	return secretFreeError{fmt.Errorf("%s: conflict with the document %s (%w). %s", origin, strings.Join(kinds, " or "), cause, advice)}
+	return secretFreeError{fmt.Errorf("%s: conflict with the document %s (%w). %s", origin, prose.Or(kinds), cause, advice)}
 }

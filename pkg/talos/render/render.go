@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
@@ -22,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // ErrRoleNotSet means that the machine has no role. Talos itself would configure it as a worker.
@@ -70,7 +70,7 @@ func render(in Input, patches []Patch) (*rendering, error) {
 	if names := secretNames(patches); len(names) > 0 && !errors.As(err, new(secretFreeError)) {
 		if _, err = tryBuild(in, slices.DeleteFunc(slices.Clone(patches), Patch.fromSecret)); err == nil {
 			err = fmt.Errorf("the configuration is not valid with the patch in Secret %s. Find the cause with talosctl validate",
-				strings.Join(names, " or "))
+				prose.Or(names))
 		}
 	}
 	return nil, errorf("%s", Redact(oneLine(err), in.Bundle))

@@ -47,7 +47,7 @@ func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
 func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	result := runtimeapi.Permissive{Check: start.ID, Count: m.countAfter(start)}
+	result := runtimeapi.Permissive{Check: start.ID, Count: m.countAfter(start), StillTrue: m.stillTrue(start)}
 	tolerates := func(i *interlock) bool { return start.Manual && i.recentlyTrue(m.clock.Now()) }
 	block := func(kind, name, problem string) {
 		result.Blockers = append(result.Blockers, v1alpha1.UnitBlocker{
@@ -92,6 +92,18 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		}
 	}
 	return result
+}
+
+// stillTrue describes the values of the bypassed interlocks whose condition is true. It uses the last readings, because a start must not
+// wait for a broken sensor.
+func (m *Monitor) stillTrue(start Start) map[string]string {
+	described := map[string]string{}
+	for _, i := range m.interlocks {
+		if start.Bypassed(i.name) && i.isTrue() && !i.unusable() {
+			described[i.name] = m.describeValues(&i.watch)
+		}
+	}
+	return described
 }
 
 // describeRefusal returns why an interlock refuses a start. It names the delay only if that has passed.

@@ -2,6 +2,7 @@
 package prose
 
 import (
+	"fmt"
 	"strings"
 	"unicode/utf8"
 )
@@ -23,3 +24,24 @@ func WithFullStop(message string) string {
 
 // Sentence returns a message with a capital letter and a full stop.
 func Sentence(message string) string { return Capitalize(WithFullStop(message)) }
+
+// Or joins alternatives: "a, b or c".
+func Or(items []string) string {
+	last := len(items) - 1
+	if last < 1 {
+		return strings.Join(items, "")
+	}
+	return strings.Join(items[:last], ", ") + " or " + items[last]
+}
+
+// Count returns a number with a regular noun: "1 tag", "2 tags" or "2 addresses".
+func Count[N int | int32 | int64](n N, noun string) string {
+	switch {
+	case n == 1:
+		return "1 " + noun
+	case strings.HasSuffix(noun, "s"):
+		return fmt.Sprintf("%d %ses", n, noun)
+	default:
+		return fmt.Sprintf("%d %ss", n, noun)
+	}
+}

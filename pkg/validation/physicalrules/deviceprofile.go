@@ -1,13 +1,12 @@
 package physicalrules
 
 import (
-	"strings"
-
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // ValidateDeviceProfile checks a new DeviceProfile. Its channels have the same rules as those of an IOModule.
@@ -16,9 +15,7 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 	path := field.NewPath("spec")
 	errs := validateName(&profile.ObjectMeta)
 	if spec.Protocol == physical.ProtocolSimulation {
-		names := protocol.NetworkNames()
-		last := len(names) - 1
-		rule := "must be " + strings.Join(names[:last], ", ") + " or " + names[last] + ": a simulation declares its own channels"
+		rule := "must be " + prose.Or(protocol.NetworkNames()) + ": a simulation declares its own channels"
 		errs = append(errs, field.Invalid(path.Child("protocol"), spec.Protocol, rule))
 	}
 	// Refuse the settings of other protocols than spec.protocol.

@@ -4,7 +4,7 @@ import { check, run } from './page.mjs'
 
 await run(async page => {
   const record = (type, hasText) => page.locator(`.record.${type}`, { hasText }).first().waitFor()
-  await page.locator('.unit', { hasText: 'Mixer of line 1' }).getByText('2 ended alarms').waitFor()
+  await page.locator('.unit', { hasText: 'Mixer of line 1' }).getByText('2 returned alarms').waitFor()
   await check(page, 'morning-plant')
 
   await page.getByRole('link', { name: 'mixing', exact: true }).click()
@@ -20,7 +20,7 @@ await run(async page => {
   await page.getByLabel('Report of the run').getByText('B-4711', { exact: true }).waitFor()
   await record('Command', /START.*night/)
   await record('Alarm', /Alarm ".*above.*" began \(\w+\)/)
-  await record('Alarm', /Alarm ".*above.*" ended/)
+  await record('Alarm', /Alarm ".*above.*" returned to normal/)
   await record('Write', /900 → 1200.*the paste is too thick.*night/)
   await record('Hold', 'overfill')
   await record('Command', /RESTART.*drained by hand.*night/)

@@ -87,8 +87,8 @@ func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 	for _, rule := range a.adviceRules() {
 		if advice := rule(a); advice != nil {
 			advice.Commands = a.available
-			// Two steps can come before the rule's own: a reminder to end a bypass, and the request to make the equipment safe locally.
-			advice.Steps = append(a.checkOfBypasses(advice.Next()), advice.Steps...)
+			// These steps come before the rule's own: reminders to end bypasses, and the request to make the equipment safe locally.
+			advice.Steps = append(a.checkOfBypasses(), advice.Steps...)
 			finishMessages(advice)
 			if a.stopOverdue() {
 				advice.Steps = slices.Insert(advice.Steps, 0, checkStep(wholeUnit, plantconfig.MakeSafeLocally))

@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
-	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // These rules of status.advice show the operator how to remove what would refuse the next command, or let it fail.
@@ -122,7 +122,7 @@ func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdv
 	}
 	advice.Steps = append(advice.Steps, v1alpha1.AdviceStep{
 		Action: v1alpha1.AdviceOperate, Object: first.Name, Tags: writable,
-		Message: "Switch on " + shortlist.JoinWith(writable, namedTags, " or ") + " until " + first.Name + " has cleared.",
+		Message: "Switch on " + prose.Or(writable[:min(len(writable), namedTags)]) + " until " + first.Name + " has cleared.",
 	})
 	return advice
 }
@@ -135,24 +135,22 @@ func adviseOnConflict(first, other *v1alpha1.Interlock) *v1alpha1.UnitAdvice {
 	return adviseRepair(other.Name, message, bypass)
 }
 
-// checkOfBypasses returns a reminder to end a bypass, if the next step begins an automatic run while the condition of a bypassed interlock
-// is true. The bypass is right if the sensor is broken, but dangerous if it was only needed to clear another interlock. Only the operator
-// knows which is the case.
-func (a advisor) checkOfBypasses(next v1alpha1.AdviceStep) []v1alpha1.AdviceStep {
-	if !beginsRun(next.Command) || next.Manual {
+// checkOfBypasses returns a reminder for each bypassed interlock whose condition is true, if an automatic run can begin. The bypass is
+// right if the sensor is broken, but dangerous if it was only needed to clear another interlock. Only the operator knows which is the case.
+// No other Check names a bypassed interlock, so clients recognize these steps, and ask before a start.
+func (a advisor) checkOfBypasses() []v1alpha1.AdviceStep {
+	beginsAutomaticRun := func(c v1alpha1.AvailableCommand) bool { return beginsRun(c.Command) && !c.Manual }
+	if !slices.ContainsFunc(a.available, beginsAutomaticRun) {
 		return nil
 	}
-	var names []string
+	var steps []v1alpha1.AdviceStep
 	for _, interlock := range a.unit.Spec.Interlocks {
-		if slices.Contains(a.outlook().TrueInterlocks, interlock.Name) && !a.inEffect(interlock.Name) {
-			names = append(names, interlock.Name)
+		if name := interlock.Name; slices.Contains(a.outlook().TrueInterlocks, name) && !a.inEffect(name) {
+			steps = append(steps, checkStep(name, "End the bypass of "+name+", unless the sensor is broken: the condition is still true."))
 		}
 	}
-	if len(names) == 0 {
-		return nil
-	}
-	message := "End the bypass of " + shortlist.Join(names, namedTags) + ", unless the sensor is broken: the condition is still true."
-	return []v1alpha1.AdviceStep{checkStep(names[0], message)}
+	// The API allows eight steps, and the rest of the advice can have six.
+	return steps[:min(len(steps), 2)]
 }
 
 // repairSensor applies if a condition or a step of the command has no good value.

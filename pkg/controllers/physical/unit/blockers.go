@@ -263,12 +263,14 @@ func outOfRangeBlocker(write runtimeapi.HoldWrite) v1alpha1.UnitBlocker {
 func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
 	for _, trip := range trips {
-		if d.inEffect(trip.Name) {
-			all = append(all, v1alpha1.UnitBlocker{
-				Reason: v1alpha1.ReasonInterlockTripped, Object: trip.Name,
-				Message: "interlock " + trip.Name + " is tripped: " + trip.Message,
-			})
+		if !d.inEffect(trip.Name) {
+			continue
 		}
+		message := "interlock " + trip.Name + " is tripped: " + trip.Message
+		if trip.BlindTag != "" {
+			message = causeOfTrip(trip).Message
+		}
+		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonInterlockTripped, Object: trip.Name, Message: message})
 	}
 	return all
 }

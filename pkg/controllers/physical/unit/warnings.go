@@ -4,19 +4,26 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// maxWarningList is the length of the names in one warning, in bytes.
-const maxWarningList = 80
+const (
+	// maxWarningList is the length of the names in one warning, in bytes.
+	maxWarningList = 80
+	// maxTrueBypasses is the number of bypassed interlocks that get their own warning.
+	maxTrueBypasses = 4
+)
 
 // warnings returns the warnings of a START or RESTART that is about to be executed.
 func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
 	alarms, unlistedAlarms := d.activeAlarms()
-	var all []v1alpha1.CommandWarning
+	all, otherBypasses := d.bypassWarnings()
 	add := func(reason, problem string, names []string, unlisted int) {
 		if len(names) > 0 {
 			all = append(all, v1alpha1.CommandWarning{Reason: reason, Message: problem + ": " + listNames(names, unlisted)})
@@ -30,10 +37,24 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 		})
 	}
 	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, unlistedAlarms)
-	add(v1alpha1.ReasonBypassed, "bypassed", d.unit.BypassedAt(d.now.Time), 0)
+	add(v1alpha1.ReasonBypassed, "bypassed", otherBypasses, 0)
 	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",
 		qualifiedNames(d.writtenElsewhere), 0)
 	return all
+}
+
+// bypassWarnings returns a warning with the values of each bypassed interlock whose condition is true, and the names of the other bypasses.
+func (d *draft) bypassWarnings() (warnings []v1alpha1.CommandWarning, others []string) {
+	stillTrue := ptr.Deref(d.permissive(), runtimeapi.Permissive{}).StillTrue
+	for _, name := range d.unit.BypassedAt(d.now.Time) {
+		if stillTrue[name] == "" || len(warnings) == maxTrueBypasses {
+			others = append(others, name)
+			continue
+		}
+		message := plantconfig.BypassWarning(name, notice.Printable(stillTrue[name], maxReportedText))
+		warnings = append(warnings, v1alpha1.CommandWarning{Reason: v1alpha1.ReasonBypassed, Message: message})
+	}
+	return warnings, others
 }
 
 // activeAlarms returns the summaries of the first active alarms, and the number of further ones. It leaves out alarms that only follow

@@ -69,3 +69,26 @@ func TestWarningsAreShort(t *testing.T) {
 		}
 	}
 }
+
+// Req: S-13
+func TestWarningHasValueOfBypassedInterlock(t *testing.T) {
+	d := &draft{facts: factsOf(unitIn(isa88.Idle))}
+	start := command(v1alpha1.CommandStart)
+	d.unit.Status.LastCommand = start
+	stillTrue := map[string]string{"undeclared": "tank/level was 95"}
+	for _, name := range strings.Fields("a b c d e f") {
+		d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, v1alpha1.Interlock{Name: name})
+		bypass := v1alpha1.TimedOverride{Type: v1alpha1.OverrideBypass, Subject: name, Until: *at(time.Hour)}
+		d.unit.Status.TimedOverrides = append(d.unit.Status.TimedOverrides, bypass)
+		d.runtime.reported.Outlook.TrueInterlocks = append(d.runtime.reported.Outlook.TrueInterlocks, name)
+		stillTrue[name] = "tank/level was 95, above 90\x00"
+	}
+	delete(stillTrue, "a")
+	d.runtime.reported.Permissive = &runtimeapi.Permissive{Check: start.ID, StillTrue: stillTrue}
+	for _, warning := range d.warnings(start) {
+		assert.Equal(t, v1alpha1.ReasonBypassed, warning.Reason)
+		golden.Record(t, warning.Message)
+	}
+	a := advisor{draft: d, available: []v1alpha1.AvailableCommand{{Command: v1alpha1.CommandStart}}}
+	assert.Len(t, a.checkOfBypasses(), 2, "more steps would not fit into the status")
+}

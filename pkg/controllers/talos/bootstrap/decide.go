@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -168,7 +169,7 @@ func progressWithEtcd(intent *v1alpha1.ClusterBootstrap, asked []subject, withEt
 	completed.MachineName = etcdHost.name
 	completed.Endpoint = etcdHost.address.String()
 	result.message = fmt.Sprintf("etcd runs on control plane %s at %s, with %s",
-		etcdHost.title, etcdHost.address, counted(len(etcdHost.members), "member"))
+		etcdHost.title, etcdHost.address, prose.Count(len(etcdHost.members), "member"))
 	switch {
 	case result.reason == v1alpha1.ReasonBootstrapped:
 		// The etcd is the expected one, so the message is complete.
@@ -202,11 +203,4 @@ func haveCommonMember(a, b etcdReport) bool {
 func names(reports []etcdReport) string {
 	const shown = 4
 	return shortlist.Join(xslices.Map(reports, func(report etcdReport) string { return report.title }), shown)
-}
-
-func counted(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }

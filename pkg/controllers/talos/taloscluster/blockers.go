@@ -137,8 +137,7 @@ func (s *observedState) summarize(m *member) string {
 	advice := "Bring the Units to rest, or accept that: "
 	command := "machine consent " + m.title()
 	if op.BlockedBy(v1alpha1.ReasonDrainImpossible) || op.BlockedBy(v1alpha1.ReasonHealthUnknown) {
-		advice = "Repair that, or accept it: "
-		command += " --skip-drain"
+		advice = "Repair that, or review the risk: "
 	} else if op.BlockedBy(v1alpha1.ReasonQuorumLoss) {
 		advice = "To accept that: "
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // The health gate lets an operation disturb a machine only while the rest of the cluster is healthy. It separates two problems:
@@ -180,7 +181,8 @@ func (s *observedState) etcdProblem(exempt *member) string {
 		// The exempt machine may or may not be a member. So with three control planes, one of them exempt, two or three members are
 		// right.
 		case len(members) < len(others) || len(members) > len(all):
-			return fmt.Sprintf("etcd has %d members, reports TalosMachine %s, but %d control planes run", len(members), m.title(), len(all))
+			return fmt.Sprintf("TalosMachine %s reports that etcd has %s, but the cluster runs %s",
+				m.title(), prose.Count(len(members), "member"), prose.Count(len(all), "control plane"))
 		case !slices.Equal(sortedIDs(members), sortedIDs(others[0].etcdMembers)):
 			return "TalosMachines " + others[0].title() + " and " + m.title() + " report different etcd members"
 		}

@@ -66,7 +66,8 @@ func TestEachMissingObservationStopsOperations(t *testing.T) {
 				s.pass(time.Minute)
 				require.Zero(t, disturbed())
 				assert.Contains(t, s.operation(1).Message, tc.want)
-				assert.Equal(t, tc.overridable, strings.HasSuffix(s.operation(1).Message, " --skip-drain"), s.operation(1).Message)
+				assert.Equal(t, tc.overridable, strings.Contains(s.operation(1).Message, "machine consent"), s.operation(1).Message)
+				assert.NotContains(t, s.operation(1).Message, "--skip-drain", "a last resort has no command to copy")
 
 				s.consent(1)
 				s.pass(time.Minute)

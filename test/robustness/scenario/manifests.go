@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -105,8 +106,9 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			declared.Range = &v1alpha1.ValueRange{Low: new(0.0), High: new(100.0)}
 		}
 		if p.Equipment != nil && slices.Contains([]string{levelTag, meterTag, flowTag}, tag.Name) {
-			// Both declarations make a dead sensor Bad, so the same rules apply. A counter cannot have validRange.
-			if tag.Name == meterTag || p.Devices[index].Declared == InTags {
+			// Both declarations make a dead sensor Bad, so the same rules apply. The random delay of the device chooses one.
+			// A counter cannot have validRange.
+			if tag.Name == meterTag || p.Devices[index].Delay > 2*time.Millisecond {
 				declared.NoValue = []string{strconv.Itoa(devices.NoValue)}
 			} else {
 				declared.ValidRange = &v1alpha1.ValueRange{Low: new(-100.0)}

@@ -58,3 +58,23 @@ func (c Config) DescribeAlarms(controlModules []*v1alpha1.ControlModule, specOf 
 		c.Tags[i].Description = byKey[c.Tags[i].TagKey]
 	}
 }
+
+// AlarmWithoutTexts returns a copy of an alarm, which may be nil, without its summaries and instructions. It omits the entries of perLimit
+// that have only texts.
+func AlarmWithoutTexts(alarm *v1alpha1.TagAlarm) *v1alpha1.TagAlarm {
+	if alarm == nil {
+		return nil
+	}
+	stripped := *alarm
+	stripped.Summary = ""
+	stripped.Instruction = ""
+	stripped.PerLimit = nil
+	for _, entry := range alarm.PerLimit {
+		entry.Summary = ""
+		entry.Instruction = ""
+		if entry != (v1alpha1.AlarmLimitSettings{Limit: entry.Limit}) {
+			stripped.PerLimit = append(stripped.PerLimit, entry)
+		}
+	}
+	return &stripped
+}

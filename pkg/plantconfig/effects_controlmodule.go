@@ -65,8 +65,8 @@ func (e *Effects) addTagChanges(before, after *v1alpha1.ControlModule) map[strin
 		if i, existed := remaining[tag.Name]; existed {
 			delete(remaining, tag.Name)
 			previous := before.Spec.Tags[i]
-			changes = fieldChanges(previous, tag)
-			atRest = fieldChanges(previous, tag, "alarm") // A changed alarm is harmless at rest.
+			changes = tagChanges(previous, tag)
+			atRest = tagChanges(previous, tag, "alarm") // A changed alarm is harmless at rest.
 			if previous.HoldValue != nil && tag.HoldValue != nil {
 				if i < lastOldPosition {
 					changes = append(changes, "another order in tags")

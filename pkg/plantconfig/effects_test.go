@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -67,9 +68,10 @@ func withHoldValue(tag *v1alpha1.Tag) { tag.HoldValue = ptr.To("0") }
 func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 	harmlessAtRest := []string{
 		"Unit.UnknownHoldAfter", "Unit.Interlocks", "Unit.CompleteWhen",
-		"Unit.KeyValues", "Unit.Metrics", "ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Alarm",
+		"Unit.Metrics", "ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Alarm",
 		"ControlModule.MonitorOnly",
 	}
+	textOrLayout := regexp.MustCompile(`\.(Description|Instruction|Summary|Area|KeyValues)\.$`)
 	listed := func(list []string, path string) bool {
 		return slices.ContainsFunc(list, func(entry string) bool { return strings.HasPrefix(path, entry+".") })
 	}
@@ -92,11 +94,14 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 			after := before.(runtime.Object).DeepCopyObject().(metav1.Object)
 			changeEachField(f, specOf(after), reflect.TypeOf(after).Elem().Name()+".", func(path string) {
 				e := onMixer(x, before, after)
-				isDescription := strings.HasSuffix(path, ".Description.") || path == "Unit.Area."
-				assert.Equal(t, isDescription, len(e.Active) == 0, "seed %d, %s", seed, path)
+				free := textOrLayout.MatchString(path)
+				assert.Equal(t, free, len(e.Active) == 0, "seed %d, %s", seed, path)
 				atRest := slices.Concat(e.AtRest, e.OnLogicAtRest(&v1alpha1.UnitSpec{}))
 				assert.NotContains(t, fmt.Sprint(e.Active), "..", "seed %d, %s", seed, path)
-				assert.Equal(t, isDescription || listed(harmlessAtRest, path), len(atRest) == 0, "seed %d, %s", seed, path)
+				assert.Equal(t, free || listed(harmlessAtRest, path), len(atRest) == 0, "seed %d, %s", seed, path)
+				if unit, ok := after.(*v1alpha1.Unit); ok && free {
+					assert.Equal(t, LogicOf(&before.(*v1alpha1.Unit).Spec), LogicOf(&unit.Spec), "%s changes the hold plan", path)
+				}
 			})
 			assertMetadataGuarded(t, x, before)
 		}
@@ -239,5 +244,24 @@ func TestParametersAreGuardedAtRestOnlyForReset(t *testing.T) {
 		e := onMixer(indexWith(before), before, after)
 		assert.NotEmpty(t, e.Active)
 		assert.Equal(t, guarded, len(e.OnLogicAtRest(&before.Spec)) > 0)
+	}
+}
+
+// Req: S-16
+func TestLimitGetsItsOwnTextsWithoutUnlock(t *testing.T) {
+	withAlarm := func(perLimit ...v1alpha1.AlarmLimitSettings) metav1.Object {
+		return writer("mixer", 1, "press", "holding:1", func(tag *v1alpha1.Tag) {
+			tag.Alarm = &v1alpha1.TagAlarm{High: new(80.), PerLimit: perLimit}
+		})
+	}
+	plain := withAlarm()
+	x := indexWith(module("press", modbusAt("tcp://192.0.2.1")), plain)
+	for entry, guarded := range map[v1alpha1.AlarmLimitSettings]bool{
+		{Limit: v1alpha1.LimitHigh, Instruction: "Vent it."}:                          false,
+		{Limit: v1alpha1.LimitHigh, Summary: "Too full"}:                              false,
+		{Limit: v1alpha1.LimitHigh, Summary: "Too full", Priority: v1alpha1.AlarmLow}: true,
+	} {
+		assert.Equal(t, guarded, len(onMixer(x, plain, withAlarm(entry)).Active) > 0, "%v is added", entry)
+		assert.Equal(t, guarded, len(onMixer(x, withAlarm(entry), plain).Active) > 0, "%v is removed", entry)
 	}
 }

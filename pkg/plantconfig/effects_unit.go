@@ -57,7 +57,7 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 func harmlessAtRest(spec *v1alpha1.UnitSpec) []string {
 	fields := []string{
 		// At rest, no fault holds the Unit, and users write no Outputs.
-		"unknownHoldAfter", "interlocks", "completeWhen", "keyValues", "metrics",
+		"unknownHoldAfter", "interlocks", "completeWhen", "metrics",
 		// unitEffects reports changes of these fields separately, in Effects.logicChanges.
 		"sequences", "safeWhen", "safeWithin",
 	}

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
@@ -24,8 +25,8 @@ func describe(subject string, changes []string, effect string) []string {
 	return []string{fmt.Sprintf("%s: %s (affects %s)", subject, shortlist.JoinWith(changes, 3, ", "), effect)}
 }
 
-// objectChanges lists the changed fields in the spec of an object of any kind, and its new finalizers and owners. It ignores descriptions,
-// and the fields that harmless names.
+// objectChanges lists the changed fields in the spec of an object of any kind, and its new finalizers and owners. It ignores the same
+// fields as fieldChanges.
 func objectChanges(before, after metav1.Object, harmless ...string) []string {
 	switch {
 	case before == nil:
@@ -37,10 +38,19 @@ func objectChanges(before, after metav1.Object, harmless ...string) []string {
 	return append(fieldChanges(spec(before), spec(after), harmless...), lifetimeChanges(before, after)...)
 }
 
-// fieldChanges returns the changes of a spec or a tag, except for those of descriptions and of the harmless fields.
+// fieldChanges returns the changes of a spec or a tag, except for help texts, the layout of the console, and the harmless fields.
+// Engineering units and the texts of values count as changes, because they give a value its meaning.
 func fieldChanges(before, after any, harmless ...string) []string {
-	descriptions := []string{"description", "area", "channels.description", "parameters.description"}
-	return difference.Describe(before, after, slices.Concat(descriptions, harmless)...)
+	helpTexts := []string{"description", "channels.description", "parameters.description", "interlocks.instruction"}
+	layout := []string{"area", "keyValues"}
+	return difference.Describe(before, after, slices.Concat(helpTexts, layout, harmless)...)
+}
+
+// tagChanges returns the fieldChanges of a tag, except for the help texts of its alarm.
+func tagChanges(before, after v1alpha1.Tag, harmless ...string) []string {
+	before.Alarm = AlarmWithoutTexts(before.Alarm)
+	after.Alarm = AlarmWithoutTexts(after.Alarm)
+	return fieldChanges(before, after, harmless...)
 }
 
 // lifetimeChanges returns the new finalizers and owners of an object. They delay its deletion, or cause one later.

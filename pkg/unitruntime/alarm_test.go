@@ -316,3 +316,44 @@ func TestLateHandoverLosesNoAlarm(t *testing.T) {
 		})
 	}
 }
+
+// Req: S-16
+func TestEditedHelpTextsDisturbNoRun(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.device("uid-io")
+		d.set("p", int16(81))
+		d.set("pump", int16(5))
+		s.switchedOn("pump", "5")
+		apply := func(text string) {
+			alarm := fmt.Sprintf(`"description":%[1]q,"alarm":{"high":80,"delay":"10s","summary":%[1]q,"instruction":%[1]q}`, text)
+			s.apply(configFile([]string{moduleEntry("io", 1)}, output("pump", ""), tagEntry("m/p", "io", alarm)))
+		}
+		// readsDuring applies a text in each of 15 seconds.
+		readsDuring := func(text func(second int) string) (reads int) {
+			d.with(func(d *fakeDevice) { d.reads = 0 })
+			for second := range 15 {
+				apply(text(second))
+				after(time.Second)
+			}
+			d.with(func(d *fakeDevice) { reads = d.reads })
+			return reads
+		}
+		apply("first")
+		s.putState(1, isa88.Running, "")
+		defer s.keepAlive()()
+		after(2300 * time.Millisecond)
+
+		reads := readsDuring(func(second int) string { return fmt.Sprint("draft ", second) })
+		before := s.ReportedState()
+		require.Len(t, before.Alarms, 1, "edits restart the delay")
+		assert.Equal(t, reads, readsDuring(func(int) string { return "last" }), "edits restart the schedule")
+		edited := s.ReportedState()
+		require.Len(t, edited.Alarms, 1)
+		assert.Equal(t, before.Alarms[0].Occurrence, edited.Alarms[0].Occurrence)
+		assert.Equal(t, "last", edited.Alarms[0].Summary)
+		assert.Equal(t, "last", edited.Alarms[0].Instruction)
+		assert.Equal(t, before.HoldPlan, edited.HoldPlan)
+		assert.Nil(t, edited.Latch)
+		assert.Empty(t, d.writes())
+	})
+}

@@ -148,7 +148,9 @@ func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading
 }
 
 // readAlike reports whether two versions of a tag are read in the same way, so that the schedule can stay.
-func readAlike(a, b *config.Tag) bool { return config.SameTag(a, b) && a.InCondition == b.InCondition }
+func readAlike(a, b *config.Tag) bool {
+	return a.InCondition == b.InCondition && (config.SameTag(a, b) || config.SameTag(a.WithoutHelpTexts(), b.WithoutHelpTexts()))
+}
 
 // Module returns the device's entry in the current config. The caller must not change it.
 func (d *Device) Module() *config.Module { return &d.settings.Load().module }

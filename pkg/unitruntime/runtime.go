@@ -122,6 +122,7 @@ func New(o Options) *Runtime {
 		Restored:    r.events.RestoredAlarms(),
 		Standing:    func() outputs.Standing { return r.outputs.Standing() },
 		Holding:     func() []string { return r.outputs.HoldingDevices() },
+		Moved:       func() bool { return r.outputs.RecentlyMoved() },
 		Silence:     func() time.Duration { return r.outputs.SinceDesiredState() },
 		IsActive:    func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
 		LostValues:  func() []runtimeapi.Alarm { return r.outputs.LostValues() },

@@ -452,3 +452,34 @@ func TestHaltedDeviceConfirmsNothing(t *testing.T) {
 		assert.Equal(t, "True", s.outputs.Standing().SafeState)
 	})
 }
+
+// Req: R-07
+func TestOffDelayOfNotSafeBridgesSwings(t *testing.T) {
+	for _, calm := range []time.Duration{2 * time.Second, 3 * time.Second, 4 * time.Second} {
+		bubble(t, func(t *testing.T, s *site) {
+			_, _, history := s.startBroker()
+			s.apply(strings.TrimSuffix(publishingConfig(publishAll), "}") +
+				`,"logic":{"safeWhen":[{"tag":"tank/level","below":1}],"safeWithin":"30s"}}`)
+			swing := func(level float64, duration time.Duration, safeState string) {
+				s.device("uid-sensor").set("level", level)
+				after(duration)
+				require.Equal(t, safeState, s.outputs.Standing().SafeState)
+			}
+			s.putState(1, isa88.Holding, "e")
+			swing(2, 2300*time.Millisecond, "Unknown")
+			swing(0, calm, "True")
+			assert.False(t, s.ReportedState().Stop.RecentlyMoved, "an ordinary stop")
+
+			messages := len(history.Of("Alarm"))
+			for range 3 {
+				swing(2, 5*time.Second, "False")
+				swing(0, calm, "True")
+				assert.True(t, s.ReportedState().Stop.RecentlyMoved, calm)
+			}
+			assert.Len(t, history.Of("Alarm"), messages+1, "without the server, the runtime publishes one alarm")
+			after(6*time.Second - calm)
+			assert.False(t, s.ReportedState().Stop.RecentlyMoved, calm)
+			assert.Empty(t, publishedAlarms(t, history))
+		})
+	}
+}

@@ -3,6 +3,7 @@ package alarm
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -11,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -61,6 +63,11 @@ func inRun(unit *v1alpha1.Unit) bool {
 // addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. Nothing suppresses it.
 func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
+	source := ofUnit(unit, v1alpha1.ReasonNotSafe)
+	if safe != nil && slices.ContainsFunc(s.Contacts(work.Key(unit)), recentlyMoved) {
+		// Without this off-delay, a value that swings around a limit of safeWhen would begin the alarm many times.
+		s.leaveAsIs(source)
+	}
 	if safe == nil || plantconfig.NotSupervised(safe) {
 		// The Unit need not be stopped now, or the condition cannot judge some equipment, such as a device that is out of service. Neither
 		// is an alarm by itself.
@@ -70,7 +77,6 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	if safe.Status == metav1.ConditionTrue {
 		return
 	}
-	source := ofUnit(unit, v1alpha1.ReasonNotSafe)
 	if safe.Reason == v1alpha1.ReasonPending {
 		// A stop is under way. If it repeats a stop that has failed, the Alarm must stay until the result is known.
 		s.leaveAsIs(source)
@@ -78,6 +84,8 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	}
 	s.raise(source, notSafeFinding(unit, safe))
 }
+
+func recentlyMoved(c runtimelink.Contact) bool { return c.InContact && c.Reported.Stop.RecentlyMoved }
 
 // notSafeFinding returns the finding for a condition SafeState that is False or Unknown.
 func notSafeFinding(unit *v1alpha1.Unit, safe *metav1.Condition) finding {

@@ -43,6 +43,8 @@ type Options struct {
 	Failed func() []string
 	// Holding returns the devices whose failure has caused the present hold. It is empty if the hold has any other cause too.
 	Holding func() []string
+	// Moved reports whether stopped equipment has moved again within the off-delay of the alarm NotSafe.
+	Moved func() bool
 	// Silence returns the time since the server last sent a desired state.
 	Silence func() time.Duration
 	// LostValues returns an alarm for each output whose device no longer has the written value. The List adds the ID and the summary.

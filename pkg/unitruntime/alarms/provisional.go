@@ -115,8 +115,12 @@ func (l *List) problems(unit string) map[string]runtimeapi.Alarm {
 		name := isa18.Name(v1alpha1.AlarmSpec{Name: object, Reason: reason})
 		byName[name] = runtimeapi.Alarm{Reason: reason, Priority: string(priority), Summary: summary, Instruction: instruction}
 	}
+	inOffDelay := false
+	if l.options.Moved() {
+		_, inOffDelay = l.provisional[isa18.Name(v1alpha1.AlarmSpec{Name: unit, Reason: v1alpha1.ReasonNotSafe})]
+	}
 	// SafeState is the status of a condition. "Unknown" raises no alarm.
-	if standing.SafeState == "False" || standing.StopFailed {
+	if standing.SafeState == "False" || standing.StopFailed || inOffDelay {
 		summary := sentence([]string{"NOT SAFE: " + unit, "NOT SAFE: the Unit"}, "may not have stopped")
 		add(unit, v1alpha1.ReasonNotSafe, v1alpha1.AlarmHigh, summary, plantconfig.MakeSafeLocally)
 	}

@@ -94,7 +94,7 @@ func (m *Monitor) followManual(now time.Time) {
 		i.tolerated = mayBeTolerated && slices.Contains(manual.Tolerated, i.name)
 		if begins && i.tolerated {
 			// A new runtime does not know when the condition was last true, so the whole off delay applies.
-			i.clearsAt = now.Add(offDelay)
+			i.clearsAt = now.Add(OffDelay)
 		}
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// offDelay is how long a condition still counts as recently true after it has become false. Without it, waves in a tank or noise would end
+// OffDelay is how long a condition still counts as recently true after it has become false. Without it, waves in a tank or noise would end
 // and begin the condition many times.
-const offDelay = 5 * time.Second
+const OffDelay = 5 * time.Second
 
 // interlock is a protective condition, such as "tank/level is above 90 for 2 s". When it trips, the runtime holds the Unit, which brings
 // the equipment into its safe state. The embedded watch shows whether the condition is true, and whether it is met: true for its delay.
@@ -32,9 +32,9 @@ type interlock struct {
 	// ignoredInManual is true if the interlock does not apply in a manual run, in which an operator switches the equipment.
 	ignoredInManual bool
 	// tolerated is true if a manual run began with a true condition, for example to drain a full tank. The interlock then does not hold the
-	// Unit, until its condition has once been false for offDelay.
+	// Unit, until its condition has once been false for OffDelay.
 	tolerated bool
-	// clearsAt is offDelay after the last time at which the condition was true.
+	// clearsAt is OffDelay after the last time at which the condition was true.
 	clearsAt time.Time
 	// blindSince has the time at which each blind tag lost its usable value.
 	blindSince map[runtimeapi.TagKey]time.Time
@@ -95,7 +95,7 @@ func (i *interlock) metBySpike(change values.Reading) bool {
 // longer tolerated, and protects the manual run again.
 func (i *interlock) followOffDelay(now time.Time) {
 	if i.isTrue() || i.trippedByValue() {
-		i.clearsAt = now.Add(offDelay)
+		i.clearsAt = now.Add(OffDelay)
 	}
 	if i.isFalse() && !i.recentlyTrue(now) {
 		i.tolerated = false

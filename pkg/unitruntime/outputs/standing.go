@@ -102,3 +102,10 @@ func (o *Outputs) Standing() Standing {
 	}
 	return s
 }
+
+// RecentlyMoved returns runtimeapi.Stop.RecentlyMoved of the last assessment.
+func (o *Outputs) RecentlyMoved() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.stop.report.RecentlyMoved
+}

@@ -44,6 +44,8 @@ type stop struct {
 	inputs stopInputs
 	// report is the summary of state and inputs for the server.
 	report runtimeapi.Stop
+	// movedAt is the time of the last reading that has shown a movement after a standstill, or zero.
+	movedAt time.Time
 	// holdPlan is the digest of the stop's settings at the last assessment. An edit of these settings voids a confirmed stop.
 	holdPlan string
 	// excused has the devices that were out of service at the last assessment, and the tags that were bypassed. The return of one of them

@@ -21,6 +21,11 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	s := &o.stop
 	// Call followPauses before watchdogMayRestart, because followPauses records that a paused watchdog has resumed.
 	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
+	if s.inputs.motion == motionSeen && s.state.relapsed {
+		s.movedAt = s.inputs.contradiction.readAt
+	}
+	// The movement may have lasted until the next reading.
+	s.report.RecentlyMoved = s.round != nil && now.Sub(s.movedAt) < readPeriod+conditions.OffDelay
 	switch {
 	case s.failed != nil:
 		// A failed stop is not safe until CLEAR, even if the equipment stands still by now.

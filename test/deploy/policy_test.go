@@ -75,11 +75,7 @@ func TestNoToolPrunesTheStore(t *testing.T) {
 			}
 			kept++
 			metadata := object.(metav1.Object)
-			assert.Subset(t, metadata.GetAnnotations(), map[string]string{
-				"argocd.argoproj.io/sync-options":   "Prune=false,Delete=false",
-				"helm.sh/resource-policy":           "keep",
-				"kustomize.toolkit.fluxcd.io/prune": "disabled",
-			}, "%s: %s", installation, key)
+			assert.Subset(t, metadata.GetAnnotations(), keepAnnotations(), "%s: %s", installation, key)
 			// The files of a local volume stay when it is deleted.
 			protected := selects(t, policy.Spec.MatchConstraints.ObjectSelector, metadata.GetLabels())
 			assert.Equal(t, kind != "PersistentVolume", protected, "%s: %s", installation, key)
@@ -87,5 +83,33 @@ func TestNoToolPrunesTheStore(t *testing.T) {
 				"kubectl would delete the policy before %s", key)
 		}
 		assert.Equal(t, test.kept, kept, installation)
+	}
+}
+
+// keepAnnotations returns the annotations that keep Argo CD, Helm and Flux from deleting an object.
+func keepAnnotations() map[string]string {
+	return map[string]string{
+		"argocd.argoproj.io/sync-options":   "Prune=false,Delete=false",
+		"helm.sh/resource-policy":           "keep",
+		"kustomize.toolkit.fluxcd.io/prune": "disabled",
+	}
+}
+
+// The kube-apiserver does not watch the parameters of a policy that was deleted and created again (kubernetes/kubernetes#130887).
+//
+// Req: I-05, S-05
+func TestNoToolPrunesPoliciesWithParameters(t *testing.T) {
+	chart, _ := renderChart(t, allValues)
+	for _, objects := range [][]runtime.Object{render(t, "base"), render(t, "ha"), render(t, "local"), chart} {
+		var names []string
+		for _, object := range objects {
+			if binding, ok := object.(*admissionregistrationv1.ValidatingAdmissionPolicyBinding); ok && binding.Spec.ParamRef != nil {
+				policy := find[admissionregistrationv1.ValidatingAdmissionPolicy](t, objects, binding.Spec.PolicyName)
+				assert.Subset(t, policy.Annotations, keepAnnotations())
+				assert.Subset(t, binding.Annotations, keepAnnotations())
+				names = append(names, policy.Name)
+			}
+		}
+		assert.Equal(t, []string{activeunits.ConfigMapName}, names, "kubectl fieldplane uninstall keeps only this policy")
 	}
 }

@@ -31,6 +31,11 @@ type way struct {
 }
 
 var (
+	// keptPolicy has the objects that every uninstall keeps.
+	keptPolicy = []string{
+		"validatingadmissionpolicy.admissionregistration.k8s.io/fieldplane-active-units",
+		"validatingadmissionpolicybinding.admissionregistration.k8s.io/fieldplane-active-units",
+	}
 	manifests = way{
 		install:   "kubectl apply -k ../../artifacts/deploy/base",
 		uninstall: "kubectl fieldplane uninstall --yes --delete-data",
@@ -265,7 +270,7 @@ func uninstall(t *testing.T, by way, before []string) {
 	run(t, by.uninstall)
 	harness.Within(30*time.Second).Until(t, func() string {
 		left := slices.DeleteFunc(objects(t), func(object string) bool {
-			return slices.Contains(by.keeps, object) || slices.Contains(before, object)
+			return slices.Contains(slices.Concat(before, keptPolicy, by.keeps), object)
 		})
 		if len(left) > 0 {
 			return "these objects are left: " + strings.Join(left, " ")
@@ -275,11 +280,12 @@ func uninstall(t *testing.T, by way, before []string) {
 	deleteData(t)
 }
 
-// deleteData deletes the namespaces and volumes that an uninstall keeps.
+// deleteData deletes the namespaces, volumes and policy that an uninstall keeps. It fails if the policy is already gone.
 func deleteData(t *testing.T) {
 	t.Helper()
 	kubectl(t, "delete namespace site fieldplane-system --timeout=1m")
 	kubectl(t, "delete pv --all --timeout=1m")
+	kubectl(t, "delete "+strings.Join(keptPolicy, " "))
 }
 
 // objects returns the names of all objects in the cluster, except Events and the Leases of nodes.

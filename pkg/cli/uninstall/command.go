@@ -30,6 +30,9 @@ The store, the journal, and the server's namespace with your Secrets stay. A new
 the store, all objects in it, the journal on its volume, and the client certificates for OPC UA servers are deleted too.
 To keep the records, export them first: see journal. A journal in your own PostgreSQL always stays.
 
+The admission policy fieldplane-active-units and its binding always stay, and refuse nothing. If you delete them, restart each
+kube-apiserver before you install again.
+
 You need the permissions of a cluster administrator.`
 
 const example = `  # Remove fieldplane, and keep the store for a new installation
@@ -41,6 +44,7 @@ const example = `  # Remove fieldplane, and keep the store for a new installatio
 const (
 	server = "fieldplane-apiserver"
 	// activeUnits is the ConfigMap in which the server keeps the names of the Units that are not at rest, by namespace.
+	// The admission policy that reads it, and its binding, have the same name.
 	activeUnits = "fieldplane-active-units"
 	// maxNamed is the number of Units that a message names.
 	maxNamed = 10
@@ -193,7 +197,7 @@ func (u uninstallCommand) unapprove(ctx context.Context) error {
 }
 
 func (u uninstallCommand) printRest(serverAnswers bool) {
-	fmt.Fprintln(u.Out, "fieldplane is removed.")
+	fmt.Fprintf(u.Out, "fieldplane is removed. The admission policy %s and its binding stay, and refuse nothing.\n", activeUnits)
 	if !u.deleteData {
 		fmt.Fprintf(u.Out, "Its store, its journal and your Secrets stay in namespace %s. A new installation uses them.\n",
 			u.serverNamespace)

@@ -38,13 +38,15 @@ func steps(namespace string, deleteData, serverAnswers bool) []step {
 	rbac := func(name string) schema.GroupVersionResource {
 		return resource("rbac.authorization.k8s.io", "v1", name)
 	}
+	admission := func(name string) schema.GroupVersionResource {
+		return resource("admissionregistration.k8s.io", "v1", name)
+	}
 
 	var steps []step
 	if deleteData {
 		// Remove the admission policy that forbids deleting the store. Do it first, because the kube-apiserver still enforces it for
 		// about a second.
-		bindings := resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
-		steps = append(steps, step{resource: bindings, name: "fieldplane-store"})
+		steps = append(steps, step{resource: admission("validatingadmissionpolicybindings"), name: "fieldplane-store"})
 	}
 	if deleteData && serverAnswers {
 		// Delete the objects through the API, because the store may be an external etcd, which stays. Delete clusters before machines,
@@ -96,8 +98,10 @@ func steps(namespace string, deleteData, serverAnswers bool) []step {
 		step{resource: resource("scheduling.k8s.io", "v1", "priorityclasses"), labels: partOf},
 		step{resource: resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas"), labels: partOf},
 		step{resource: resource("flowcontrol.apiserver.k8s.io", "v1", "prioritylevelconfigurations"), labels: partOf},
-		step{resource: resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings"), labels: partOf},
-		step{resource: resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"), labels: partOf},
+		// Keep the policy that reads a ConfigMap. Otherwise the kube-apiserver stops watching ConfigMaps for policies until it restarts,
+		// and a new installation is unprotected (kubernetes/kubernetes#130887).
+		step{resource: admission("validatingadmissionpolicybindings"), labels: partOf, fields: "metadata.name!=" + activeUnits},
+		step{resource: admission("validatingadmissionpolicies"), labels: partOf, fields: "metadata.name!=" + activeUnits},
 	)
 	if deleteData {
 		// Delete the client certificate only with the data. Devices trust it, so a new installation with the same IOModules needs it.

@@ -166,20 +166,22 @@ func installed(t *testing.T) []runtime.Object {
 	)
 }
 
-var users = []string{"Namespace fieldplane-system", "Pod users-pod", "Secret fieldplane-device-credentials", "Secret users-bundle"}
+var alwaysKept = []string{
+	"Namespace fieldplane-system", "Pod users-pod", "Secret fieldplane-device-credentials", "Secret users-bundle",
+	"ValidatingAdmissionPolicy " + activeUnits, "ValidatingAdmissionPolicyBinding " + activeUnits,
+}
 
 // Req: I-05
 func TestUninstallLeavesOnlyWhatUsersMade(t *testing.T) {
-	for args, want := range map[string][]string{
-		"--yes": {"Namespace fieldplane-system", "PersistentVolumeClaim fieldplane-apiserver", "Pod users-pod",
-			"Secret fieldplane-client-certificate", "Secret fieldplane-device-credentials", "Secret users-bundle"},
-		"--yes --delete-data": users,
+	for args, data := range map[string][]string{
+		"--yes":               {"PersistentVolumeClaim fieldplane-apiserver", "Secret fieldplane-client-certificate"},
+		"--yes --delete-data": nil,
 	} {
 		t.Run(args, func(t *testing.T) {
 			objects := installed(t)
 			c := newCluster(t, objects)
 			c.Run(t, append([]string{"uninstall"}, strings.Fields(args)...)...).WantOK(t)
-			assert.Equal(t, want, c.left(t, objects))
+			assert.ElementsMatch(t, slices.Concat(alwaysKept, data), c.left(t, objects))
 		})
 	}
 }
@@ -221,7 +223,7 @@ func TestUninstallContinuesAfterEachInterruption(t *testing.T) {
 				break
 			}
 			c.RunUnrecorded("uninstall", "--yes", "--delete-data").WantOK(t)
-			assert.Equal(t, users, c.left(t, objects), "%s %d failed", verb, number)
+			assert.Equal(t, alwaysKept, c.left(t, objects), "%s %d failed", verb, number)
 		}
 		assert.GreaterOrEqual(t, number, 20, verb)
 	}

@@ -209,16 +209,5 @@ func runUnit(t *testing.T, namespace string) {
 	}}
 	_, err = client.ControlModules(namespace).Create(ctx, drive, create)
 	require.NoError(t, err)
-	harness.Within(2*time.Minute).NoError(t, func() error {
-		_, err := client.Units(namespace).Command(ctx, "mixing",
-			&physicalv1alpha1.UnitCommand{Spec: physicalv1alpha1.UnitCommandSpec{Command: physicalv1alpha1.CommandStart}}, create)
-		return err
-	})
-	harness.Within(time.Minute).NoError(t, func() error {
-		unit, err := client.Units(namespace).Get(ctx, "mixing", metav1.GetOptions{})
-		if err == nil && unit.Status.State != physicalv1alpha1.UnitRunning {
-			err = fmt.Errorf("the Unit is %s", unit.Status.State)
-		}
-		return err
-	})
+	commandMixing(t, namespace, physicalv1alpha1.CommandStart, physicalv1alpha1.UnitRunning)
 }

@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -31,7 +32,7 @@ import (
 
 const repo = "../../.."
 
-// Req: I-05, I-03
+// Req: I-05, I-03, S-05
 func TestUninstallAndInstallAgain(t *testing.T) {
 	// Units of other tests, whose namespaces are gone, would prevent the uninstall.
 	ensureStopped(t)
@@ -40,7 +41,6 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 	ensureRunning(t)
 	namespace := env.Namespace(t)
 	runUnit(t, namespace)
-	units := env.Admin(t).PhysicalV1alpha1().Units(namespace)
 	pods := podsOf(t, namespace)
 	hook := hookKubeconfig(t)
 
@@ -52,17 +52,7 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 	})
 
 	t.Run("leaves only the store, with the permissions of the chart's hook", func(t *testing.T) {
-		_, err := units.Command(t.Context(), "mixing",
-			&physicalv1alpha1.UnitCommand{Spec: physicalv1alpha1.UnitCommandSpec{Command: physicalv1alpha1.CommandStop}},
-			metav1.CreateOptions{})
-		require.NoError(t, err)
-		harness.Within(time.Minute).NoError(t, func() error {
-			unit, err := units.Get(t.Context(), "mixing", metav1.GetOptions{})
-			if err == nil && unit.Status.State != physicalv1alpha1.UnitStopped {
-				err = fmt.Errorf("the Unit is %s", unit.Status.State)
-			}
-			return err
-		})
+		commandMixing(t, namespace, physicalv1alpha1.CommandStop, physicalv1alpha1.UnitStopped)
 		standInForPod(t, func() { ensureStopped(t) })
 		output, err := uninstall(t, hook, "--yes")
 		require.NoError(t, err, output)
@@ -80,6 +70,17 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 			}
 			return nil
 		})
+	})
+
+	t.Run("a new installation protects the namespace of a running Unit", func(t *testing.T) {
+		deletion := func() error {
+			return env.Host().CoreV1().Namespaces().Delete(t.Context(), namespace, metav1.DeleteOptions{DryRun: []string{metav1.DryRunAll}})
+		}
+		commandMixing(t, namespace, physicalv1alpha1.CommandReset, physicalv1alpha1.UnitIdle)
+		commandMixing(t, namespace, physicalv1alpha1.CommandStart, physicalv1alpha1.UnitRunning)
+		harness.Within(30*time.Second).For(t, "the deletion is refused", func() bool { return apierrors.IsForbidden(deletion()) })
+		commandMixing(t, namespace, physicalv1alpha1.CommandStop, physicalv1alpha1.UnitStopped)
+		harness.Within(30*time.Second).NoError(t, deletion)
 	})
 
 	t.Run("your own etcd is empty after --delete-data", func(t *testing.T) {
@@ -115,6 +116,24 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 		output, err = uninstall(t, env.Cluster.Kubeconfig(), "--yes")
 		require.NoError(t, err, output)
 		expectNothingLeft(t)
+	})
+}
+
+// commandMixing sends a command to the Unit of runUnit as soon as the server accepts it, and waits for a state.
+func commandMixing(t *testing.T, namespace string, command physicalv1alpha1.UnitCommandName, want physicalv1alpha1.UnitState) {
+	t.Helper()
+	units := env.Admin(t).PhysicalV1alpha1().Units(namespace)
+	harness.Within(2*time.Minute).NoError(t, func() error {
+		_, err := units.Command(t.Context(), "mixing",
+			&physicalv1alpha1.UnitCommand{Spec: physicalv1alpha1.UnitCommandSpec{Command: command}}, metav1.CreateOptions{})
+		return err
+	})
+	harness.Within(time.Minute).NoError(t, func() error {
+		unit, err := units.Get(t.Context(), "mixing", metav1.GetOptions{})
+		if err == nil && unit.Status.State != want {
+			err = fmt.Errorf("the Unit is %s", unit.Status.State)
+		}
+		return err
 	})
 }
 
@@ -188,13 +207,17 @@ func standInForPod(t *testing.T, stop func()) {
 	t.Cleanup(func() { <-done })
 }
 
-// expectNothingLeft checks that the cluster has no object of fieldplane except the namespace, and that namespaces can be deleted.
+// expectNothingLeft checks that only the namespace and the policy for active Units are left, and that namespaces can be deleted.
 func expectNothingLeft(t *testing.T) {
 	t.Helper()
 	for _, installed := range []string{"local", "ha"} {
 		output := env.MustKubectl(t, "", "get", "-k", filepath.Join(repo, "artifacts/deploy", installed), "--ignore-not-found", "-o",
 			"name")
-		assert.Equal(t, "namespace/"+installation.Namespace, strings.TrimSpace(output), "these objects are left")
+		assert.ElementsMatch(t, []string{
+			"namespace/" + installation.Namespace,
+			"validatingadmissionpolicy.admissionregistration.k8s.io/fieldplane-active-units",
+			"validatingadmissionpolicybinding.admissionregistration.k8s.io/fieldplane-active-units",
+		}, strings.Fields(output))
 	}
 	output := env.MustKubectl(t, "", "get", "pods,configmaps,secrets", "-A", "-l", "app.kubernetes.io/managed-by=fieldplane", "-o", "name")
 	assert.Empty(t, output, "these objects are left")

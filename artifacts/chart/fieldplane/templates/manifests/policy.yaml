@@ -2,6 +2,9 @@
 # A namespace with a Unit that is not at rest cannot be deleted: Kubernetes would end the Unit's runtime first, and leave the outputs as
 # they are. The server keeps the ConfigMap that names such namespaces. The policy works while the server is away. Without the ConfigMap
 # it refuses nothing.
+#
+# An uninstall keeps this policy and its binding. If either is deleted, the kube-apiserver stops watching ConfigMaps for policies until it
+# restarts, so a new installation would be unprotected: https://github.com/kubernetes/kubernetes/issues/130887
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -9,6 +12,10 @@ metadata:
   labels:
     app.kubernetes.io/part-of: fieldplane
     {{- include "fieldplane.labels" $ | nindent 4 }}
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   paramKind:
@@ -39,6 +46,10 @@ metadata:
   labels:
     app.kubernetes.io/part-of: fieldplane
     {{- include "fieldplane.labels" $ | nindent 4 }}
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: fieldplane-active-units
   validationActions: [Deny]

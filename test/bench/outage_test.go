@@ -60,8 +60,8 @@ func BenchmarkPlantOutage(b *testing.B) {
 	finishProfile()
 
 	const what = "200 Units lose their devices"
-	peerRow(b, what+": all show Holding", allHolding.Seconds(), "s", "1 Unit", oneHolding.Seconds(), atMost(1.5))
-	peerRow(b, what+": all IOModules show Fault", allFault.Seconds(), "s", "1 Unit", oneFault.Seconds(), atMost(1.5))
+	baselineRow(b, what+": all show Holding", allHolding.Seconds(), "s", "1 Unit", oneHolding.Seconds(), atMost(1.5))
+	baselineRow(b, what+": all IOModules show Fault", allFault.Seconds(), "s", "1 Unit", oneFault.Seconds(), atMost(1.5))
 	limitRow(b, what+": HOLD of another Unit", hold.Seconds()*1000, "ms", atMost(1000))
 	limitRow(b, "those devices return: all have their hold values", site.reconnect(b, all).Seconds(), "s", atMost(3.3))
 	healthy, err := site.units.Get(b.Context(), site.names[1], metav1.GetOptions{})

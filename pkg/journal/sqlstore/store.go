@@ -20,7 +20,7 @@ import (
 const (
 	// DefaultMaxAge is a year, and a month for its audit.
 	DefaultMaxAge = 400 * 24 * time.Hour
-	// DefaultMaxBytes is enough for about 2 million records.
+	// DefaultMaxBytes is enough for about a million records.
 	DefaultMaxBytes = 1 << 30
 	// MinBytes is the lowest limit for the size of the journal.
 	MinBytes = 16 << 20

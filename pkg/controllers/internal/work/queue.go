@@ -39,10 +39,10 @@ func (q Queue) AddUrgent(key types.NamespacedName) {
 	q.Add(key)
 }
 
-// AddFirst is AddUrgent, but puts the key before all others of its namespace, unless it is being reconciled.
+// AddFirst is AddUrgent, but puts the key before all others of its namespace.
 func (q Queue) AddFirst(key types.NamespacedName) {
-	q.AddUrgent(key)
-	q.order.moveToFront(key)
+	q.order.markFirst(key)
+	q.Add(key)
 }
 
 // AddRateLimited adds a key whose reconcile failed.
@@ -72,6 +72,8 @@ type order struct {
 	mu sync.Mutex
 	// marked keys are urgent when they are added next.
 	marked map[types.NamespacedName]bool
+	// first keys are marked, and also go to the front of their line.
+	first map[types.NamespacedName]bool
 	// poppedUrgent keys were urgent when a worker got them. If the reconcile fails, its retry is urgent too.
 	poppedUrgent map[types.NamespacedName]bool
 	// waiting has each key in the queue, and whether it is urgent. A key that becomes urgent while it waits is in both lines.
@@ -85,6 +87,7 @@ var _ workqueue.Queue[types.NamespacedName] = &order{}
 func newOrder() *order {
 	return &order{
 		marked: map[types.NamespacedName]bool{}, poppedUrgent: map[types.NamespacedName]bool{}, waiting: map[types.NamespacedName]bool{},
+		first:  map[types.NamespacedName]bool{},
 		urgent: line{keys: map[string][]types.NamespacedName{}}, other: line{keys: map[string][]types.NamespacedName{}},
 	}
 }
@@ -95,14 +98,12 @@ func (o *order) mark(key types.NamespacedName) {
 	o.marked[key] = true
 }
 
-func (o *order) moveToFront(key types.NamespacedName) {
+func (o *order) markFirst(key types.NamespacedName) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	keys := o.urgent.keys[key.Namespace]
-	if i := slices.Index(keys, key); i > 0 {
-		copy(keys[1:], keys[:i])
-		keys[0] = key
-	}
+	o.marked[key] = true
+	o.first[key] = true
+	o.urgent.moveToFront(key)
 }
 
 func (o *order) retry(key types.NamespacedName) {
@@ -143,6 +144,9 @@ func (o *order) push(key types.NamespacedName) {
 	if urgent {
 		o.urgentWaiting++
 		o.urgent.push(key)
+		if o.first[key] {
+			o.urgent.moveToFront(key)
+		}
 	} else {
 		o.other.push(key)
 	}
@@ -171,6 +175,7 @@ func (o *order) Pop() types.NamespacedName {
 	}
 	delete(o.waiting, key)
 	delete(o.marked, key)
+	delete(o.first, key)
 	delete(o.poppedUrgent, key)
 	if urgent {
 		o.urgentWaiting--
@@ -191,6 +196,15 @@ func (l *line) push(key types.NamespacedName) {
 		l.namespaces = append(l.namespaces, key.Namespace)
 	}
 	l.keys[key.Namespace] = append(l.keys[key.Namespace], key)
+}
+
+// moveToFront makes a key the next one of its namespace, if it is in the line.
+func (l *line) moveToFront(key types.NamespacedName) {
+	keys := l.keys[key.Namespace]
+	if i := slices.Index(keys, key); i > 0 {
+		copy(keys[1:], keys[:i])
+		keys[0] = key
+	}
 }
 
 // pop returns the next key. It drops the keys that no longer wait in this line.

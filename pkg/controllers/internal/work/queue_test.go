@@ -45,7 +45,7 @@ func TestUrgentKeysGoFirstWithFairQueueing(t *testing.T) {
 		}
 		assert.Equal(t, want, strings.Join(got, " "), what)
 		o := q.order
-		assert.LessOrEqual(t, len(o.waiting)+len(o.marked)+len(o.poppedUrgent)+o.urgentWaiting, 0, what)
+		assert.LessOrEqual(t, len(o.waiting)+len(o.marked)+len(o.first)+len(o.poppedUrgent)+o.urgentWaiting, 0, what)
 		assert.False(t, q.UrgentWaits(), what)
 	}
 	add("a/1 a/2 a/3")
@@ -62,6 +62,12 @@ func TestUrgentKeysGoFirstWithFairQueueing(t *testing.T) {
 	q.AddFirst(key("a/3"))
 	q.AddFirst(key("a/1"))
 	drain("keys that go first in their namespace", "b/1 a/1 a/3 a/2 a/4")
+
+	urge("a/1 a/2")
+	busy, _ := q.Get()
+	q.AddFirst(busy)
+	q.Done(busy)
+	drain("a key that was being reconciled", "a/1 a/2")
 
 	urge("a/1")
 	add("a/2")

@@ -11,7 +11,7 @@ import (
 // The stages of an alarm, in the order of the list.
 const (
 	stageActive = iota
-	stageEnded
+	stageReturned
 	stageShelved
 )
 
@@ -22,11 +22,11 @@ func (a *Alarm) stage() int {
 	case a.source.Active():
 		return stageActive
 	default:
-		return stageEnded
+		return stageReturned
 	}
 }
 
-// byUrgency sorts active alarms before ended and shelved ones, and then by priority (1 is the highest). Within a priority, unsafe
+// byUrgency sorts active alarms before returned and shelved ones, and then by priority (1 is the highest). Within a priority, unsafe
 // equipment comes first. The alarm that a Unit is held comes last, so that it follows the alarm of its cause. Acknowledging an alarm does
 // not move it.
 func byUrgency(x, y *Alarm) int {

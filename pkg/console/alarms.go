@@ -34,10 +34,10 @@ type Alarm struct {
 	// Consequences are the summaries of the first alarms that this one suppresses. ConsequenceCount counts all.
 	Consequences     []string `json:"consequences,omitempty"`
 	ConsequenceCount int32    `json:"consequenceCount,omitempty"`
-	// Since and Ended are the times of the last occurrence. Ended is 0 while the alarm is active.
-	Since int64 `json:"since,omitempty"`
-	Ended int64 `json:"ended,omitempty"`
-	Count int32 `json:"count,omitempty"`
+	// Since and Returned are the times of the last occurrence. Returned is 0 while the alarm is active.
+	Since    int64 `json:"since,omitempty"`
+	Returned int64 `json:"returned,omitempty"`
+	Count    int32 `json:"count,omitempty"`
 	// Acknowledged has the time of the acknowledgement, and Shelved the end of the shelf.
 	Acknowledged *Remark `json:"acknowledged,omitempty"`
 	Shelved      *Remark `json:"shelved,omitempty"`
@@ -97,7 +97,7 @@ type alarms struct {
 	ofNoUnit []*Alarm
 }
 
-// alarmsOf arranges the Alarms of a site. It leaves out only those that have ended and are acknowledged.
+// alarmsOf arranges the Alarms of a site. It leaves out only those that have returned to normal and are acknowledged.
 func alarmsOf(s *snapshot) *alarms {
 	a := &alarms{ofUnit: map[string][]*Alarm{}}
 	for _, source := range s.alarms {
@@ -147,7 +147,7 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		Details:          prose.WithFullStop(status.Details),
 		ConsequenceCount: status.ConsequenceCount,
 		Since:            milliseconds(status.RaisedAt),
-		Ended:            milliseconds(status.ReturnedAt),
+		Returned:         milliseconds(status.ReturnedAt),
 		Count:            status.Count,
 		Link:             linkTo(spec.Kind, spec.Name),
 		MayAcknowledge:   source.AwaitsAcknowledgement() && s.permissions.allow(permissionAcknowledge, source.Name),

@@ -130,7 +130,7 @@ func TestOnlyNewUnacknowledgedAlarmsSound(t *testing.T) {
 		{"an alarm begins", false, []metav1.Object{hot()}, "1 [1 0 0] [1 0 0]"},
 		{"another one begins during the click", true, []metav1.Object{hot(), slow}, "3 [1 0 1] [1 0 1]"},
 		{"both are silenced", true, []metav1.Object{hot(), slow}, "0 [1 0 1] [1 0 1]"},
-		{"one ends", false, []metav1.Object{hot(returned), slow}, "0 [1 0 1] [0 0 1]"},
+		{"one ends", false, []metav1.Object{hot(returned), slow}, "0 [0 0 1] [0 0 1]"},
 		{"it begins again", false, []metav1.Object{hot(again)}, "1 [1 0 0] [1 0 0]"},
 		{"it is shelved", true, []metav1.Object{hot(again, shelved)}, "0 [0 0 0] [0 0 0]"},
 		{"the shelf expires", false, []metav1.Object{hot(again)}, "1 [1 0 0] [1 0 0]"},
@@ -140,7 +140,7 @@ func TestOnlyNewUnacknowledgedAlarmsSound(t *testing.T) {
 			n.silence()
 		}
 		have := n.update(alarmsOf(plantOf(step.alarms...)).list)
-		assert.Equal(t, step.want, fmt.Sprint(have.Sound, have.Alarms, have.Unacknowledged), step.name)
+		assert.Equal(t, step.want, fmt.Sprint(have.Sound, have.Active, have.Unacknowledged), step.name)
 	}
 }
 

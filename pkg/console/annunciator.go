@@ -9,8 +9,9 @@ import (
 
 // Annunciation is what every page shows and sounds of the alarms. Shelved alarms are not part of it.
 type Annunciation struct {
-	// Alarms counts the alarms of each priority. Unacknowledged counts those of them that are active and wait for an operator.
-	Alarms         [priorities]int `json:"alarms"`
+	// Active and Returned count the alarms of each priority. Unacknowledged counts the active ones that wait for an operator.
+	Active         [priorities]int `json:"active"`
+	Returned       [priorities]int `json:"returned"`
 	Unacknowledged [priorities]int `json:"unacknowledged"`
 	// Sound is the priority that the page sounds, or 0.
 	Sound int `json:"sound,omitempty"`
@@ -36,10 +37,12 @@ func (n *annunciator) update(sorted []*Alarm) Annunciation {
 		if alarm.shelved() {
 			continue
 		}
-		out.Alarms[alarm.Priority-1]++
-		if mostUrgentActive == nil && alarm.stage() == stageActive {
-			mostUrgentActive = alarm
+		if alarm.stage() == stageReturned {
+			out.Returned[alarm.Priority-1]++
+			continue
 		}
+		out.Active[alarm.Priority-1]++
+		mostUrgentActive = cmp.Or(mostUrgentActive, alarm)
 		if alarm.State != physical.AlarmUnacknowledged {
 			continue
 		}

@@ -16,11 +16,13 @@ type PlantHead struct {
 	// Machines has the alarms about machines, and Notices what machines wait for.
 	Machines SomeAlarms `json:"machines"`
 	Notices  []Notice   `json:"notices,omitempty"`
+	// FailedDevices counts the devices with the mark F.
+	FailedDevices int `json:"failedDevices,omitempty"`
 	// ValuesProblem is the reason if some tiles get no values.
 	ValuesProblem string `json:"valuesProblem,omitempty"`
 }
 
-func plantHeadOf(s *snapshot, a *alarms) PlantHead {
+func plantHeadOf(s *snapshot, a *alarms, now time.Time) PlantHead {
 	var process, machines []*Alarm
 	for _, alarm := range a.ofNoUnit {
 		if alarm.Machine {
@@ -29,7 +31,13 @@ func plantHeadOf(s *snapshot, a *alarms) PlantHead {
 			process = append(process, alarm)
 		}
 	}
-	return PlantHead{SomeAlarms: firstOf(process), Machines: firstOf(machines), Notices: waitingMachines(s)}
+	head := PlantHead{SomeAlarms: firstOf(process), Machines: firstOf(machines), Notices: waitingMachines(s)}
+	for _, module := range s.modules {
+		if markOf(module, module.OutOfServiceAt(now) != nil) == MarkFailure {
+			head.FailedDevices++
+		}
+	}
+	return head
 }
 
 // UnitRow is a Unit in the plant.
@@ -38,18 +46,23 @@ type UnitRow struct {
 	Description string `json:"description,omitempty"`
 	Area        string `json:"area,omitempty"`
 	Since       int64  `json:"since,omitempty"`
-	// Returned counts the alarms that have ended, and wait for an operator.
+	// Returned counts the alarms that have returned to normal, and wait for an operator.
 	Returned int `json:"returned,omitempty"`
 	// Subject and What are a sentence: why the Unit needs action, or what it waits for.
 	Subject string `json:"subject,omitempty"`
 	What    string `json:"what,omitempty"`
 	Todo    string `json:"todo,omitempty"`
-	// OtherAlarms counts the other active alarms.
-	OtherAlarms int `json:"otherAlarms,omitempty"`
+	// FromAlarm is true if that sentence is the summary of an alarm. OtherAlarms counts the other active alarms.
+	FromAlarm   bool `json:"fromAlarm,omitempty"`
+	OtherAlarms int  `json:"otherAlarms,omitempty"`
+	// HeldBy is the first cause of a hold in a few words, for small tiles.
+	HeldBy string `json:"heldBy,omitempty"`
 	// Step is a sentence about the step that runs. Bypassed has the bypassed interlocks and tags, and Unlocked the users who may edit.
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
 	Unlocked []string `json:"unlocked,omitempty"`
+	// BypassWarnings has a sentence for each bypassed interlock whose condition is still true.
+	BypassWarnings []string `json:"bypassWarnings,omitempty"`
 	// OwedStops has a sentence for each device that has missed its stop while it was out of service.
 	OwedStops []string `json:"owedStops,omitempty"`
 	// Tolerated has the names of the tripped interlocks that do not hold a manual run.
@@ -73,7 +86,12 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		Command:     offeredCommand(s, unit),
 		Recoverable: recoverableOf(s, unit),
 		Description: unit.Spec.Description, RunParameters: frontend.DescribeParameters(unit), Unlocked: frontend.UnlockedFor(unit, now),
-		Bypassed: unit.BypassedAt(now), OwedStops: frontend.DescribeOwedStops(unit),
+		Bypassed: unit.BypassedAt(now), BypassWarnings: frontend.BypassWarnings(unit, now), OwedStops: frontend.DescribeOwedStops(unit),
+	}
+	if cause := firstHoldCause(unit); cause != nil {
+		shown := *cause
+		shown.Object = userLabel(cause.Object) // The user name of a station is too long for a tile.
+		row.HeldBy = frontend.DescribeCause(shown)
 	}
 	if frontend.RunningSequence(unit) != nil {
 		row.Step = currentStep(s.labeled(unit))
@@ -92,20 +110,26 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	return row
 }
 
-// setStatusLine sets the sentence that explains the state of the Unit. row.Step must be set before.
+// setStatusLine sets the sentence that explains the state of the Unit.
 func (row *UnitRow) setStatusLine(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) {
-	// If the Unit has active alarms, the row shows the most urgent one, which is the first.
-	if active := a.active(unit.Name); len(active) > 0 {
-		row.What = prose.WithFullStop(active[0].Summary)
-		row.Todo = active[0].Instruction
-		row.OtherAlarms = len(active) - 1
+	active := a.active(unit.Name)
+	row.OtherAlarms = len(active)
+	lead := leadingAlarm(active, unit, row.NotSafe)
+	if lead < 0 {
+		row.Subject, row.What = textWithoutAlarm(s, unit, now)
 		return
 	}
-	row.Subject, row.What = textWithoutAlarm(s, unit, now)
-	// Users assume that the equipment of a held or stopped Unit is safe. Add a sentence if the equipment has not confirmed that.
+	row.What = prose.WithFullStop(active[lead].Summary)
+	row.Todo = active[lead].Instruction
+	row.FromAlarm = true
+	row.OtherAlarms--
+}
+
+// addSafeState extends the sentence of a tile if the equipment has not confirmed its safe state, which users would otherwise assume.
+func (row *UnitRow) addSafeState(unit *physical.Unit) {
 	safe := frontend.SafeState(unit)
 	unconfirmed := safe != nil && safe.Reason != physical.ReasonConfirmed
-	if unconfirmed && row.Step == "" {
+	if unconfirmed && !row.FromAlarm && row.Step == "" {
 		row.What = strings.TrimSpace(row.What + " " + describeSafeState(unit))
 	}
 }

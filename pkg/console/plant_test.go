@@ -13,6 +13,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
 // Req: U-02
@@ -31,7 +32,7 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
 		device("valve", "192.0.2.2:502", physical.ModuleUnknown, "NotMeasured"),
 		device("scale", "192.0.2.3:502", physical.ModuleFault, "Timeout", plugintest.OutOfService),
-		raised("silent", "IOModule/pump", medium, acknowledged), raised("held", "Unit/d-held", high),
+		raised("silent", "IOModule/pump", medium, acknowledged), raised("held", "Unit/d-held", high, because(isa18.ReasonHeld)),
 		raised("hot", "Unit/d-held/tank/temperature", low), raised("cold", "Unit/b-running/tank/temperature", high, returned),
 		mixer("j-shelved", plugintest.HeldByInterlock("overfill")), raised("full", "Unit/j-shelved", high, shelved),
 	)
@@ -57,10 +58,50 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 	}
 	assert.Equal(t, strings.Join(want, "\n"), strings.Join(have, "\n"))
 
+	assert.Equal(t, 1, plantHeadOf(s, alarmsOf(s), now).FailedDevices)
+
 	abnormal := abnormalUnits(s, alarmsOf(s), now)
 	assert.Equal(t, 8, abnormal.Count)
 	assert.Equal(t, []string{"d-held", "e-endangered", "c-held-by-hand", "f-reads"},
 		names(abnormal.First, func(unit Standing) string { return unit.Name }))
+}
+
+// Req: U-02
+func TestNothingHidesTheCauseOfHold(t *testing.T) {
+	holds := func(a *physical.Alarm) {
+		suppresses("Unit/press")(a)
+		a.Status.Consequences[0].Source.Reason = isa18.ReasonHeld
+	}
+	held := because(isa18.ReasonHeld)
+	tripped := plugintest.HeldByInterlock("overfill")
+	lost := plugintest.HeldByFault("plc")
+	moves := plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, physical.ReasonNotReached, "it moves")
+	for name, test := range map[string]struct {
+		unit  unitEdits
+		alarm *physical.Alarm
+		want  string
+	}{
+		"device":        {unitEdits{lost}, raised("silent", "IOModule/plc", medium, holds), "silent."},
+		"node":          {unitEdits{lost}, raised("down", "Controller/rack", low, holds, acknowledged), "down."},
+		"interlock":     {unitEdits{tripped}, raised("full", "Unit/press", medium, held), "full."},
+		"shelved":       {unitEdits{tripped}, raised("full", "Unit/press", medium, held, shelved), "interlock overfill"},
+		"alarm flood":   {unitEdits{tripped}, raised("n", "Namespace/a", high, holds, because(physical.ReasonTooManyAlarms)), "overfill"},
+		"operator":      {unitEdits{heldByOperator}, raised("full", "Unit/press", high, held, returned), "leak at the pump"},
+		"not safe":      {unitEdits{lost, moves}, raised("unsafe", "Unit/press", high, because(physical.ReasonNotSafe)), "unsafe."},
+		"alarm is late": {unitEdits{lost, moves}, raised("silent", "IOModule/plc", medium, holds), "NOT SAFE"},
+	} {
+		for _, priority := range []physical.AlarmPriority{high, medium, low} {
+			s := plantOf(mixer("press", test.unit...), test.alarm, raised("a-hot", "Unit/press/oil/temperature", priority),
+				wire("press", "plc", "scale"), device("scale", "192.0.2.3:502", physical.ModuleFault, "Timeout", plugintest.OutOfService))
+			a := alarmsOf(s)
+			tile := plantRows(s, a, now)[0]
+			assert.Contains(t, tile.What, test.want, "%s, %s", name, priority)
+			assert.Positive(t, tile.OtherAlarms, "%s, %s", name, priority)
+			if tile.FromAlarm {
+				assert.Equal(t, test.alarm.Name+" a-hot", outline(unitHeadOf(s, a, "press", now).Alarms), "%s, %s", name, priority)
+			}
+		}
+	}
 }
 
 // Req: U-07
@@ -93,7 +134,7 @@ func TestUnsafeUnitOffersTheCommandThatHelps(t *testing.T) {
 func TestAlarmsOfMachinesAreApart(t *testing.T) {
 	s := plantOf(raised("spare", "IOModule/spare", low), raised("dead", "TalosMachine/edge-1", medium),
 		raised("backup", "TalosCluster/plant", low))
-	head := plantHeadOf(s, alarmsOf(s))
+	head := plantHeadOf(s, alarmsOf(s), now)
 	assert.Equal(t, "spare", outline(head.Alarms))
 	assert.Equal(t, "dead backup", outline(head.Machines.Alarms))
 }

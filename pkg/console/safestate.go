@@ -11,9 +11,9 @@ import (
 
 // SafeState is the safe state on the page of its Unit.
 type SafeState struct {
-	// Label and Message are empty while the Unit does not hold.
-	Label   string `json:"label,omitempty"`
-	Message string `json:"message,omitempty"`
+	// Sentence describes the condition, and includes its Message. Both are empty while the Unit does not hold.
+	Sentence string `json:"sentence,omitempty"`
+	Message  string `json:"message,omitempty"`
 	// Urgent is true if a user must act, and Open while the equipment does not show its safe state.
 	Urgent bool `json:"urgent,omitempty"`
 	Open   bool `json:"open,omitempty"`
@@ -30,7 +30,7 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	}
 	state := &SafeState{Urgent: frontend.Unsafe(unit) != nil}
 	if safe != nil {
-		state.Label = frontend.SafeStateLabel(unit)
+		state.Sentence = describeSafeState(unit)
 		state.Message = safe.Message
 		state.Open = safe.Status != metav1.ConditionTrue
 	}

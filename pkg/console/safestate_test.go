@@ -22,8 +22,9 @@ func TestUnsafeEquipmentIsShownWithoutItsAlarm(t *testing.T) {
 			condition := plugintest.UnitCondition(physical.ConditionSafeState, status, reason, "see pump/speed")
 			s := plantOf(mixer("mixing", heldByOperator, plugintest.InState(state), condition))
 			head := unitHeadOf(s, alarmsOf(s), "mixing", now)
+			tile := plantRows(s, alarmsOf(s), now)[0]
 			repeats := slices.ContainsFunc(head.Commands, func(c AllowedCommand) bool { return c.To == string(state) })
-			assert.Regexp(t, `(NOT SAFE|Safe state not confirmed): see pump/speed\.$`, head.What, "%s, %s", state, reason)
+			assert.Regexp(t, `(NOT SAFE|Safe state not confirmed): see pump/speed\.$`, tile.What, "%s, %s", state, reason)
 			assert.True(t, repeats, "%s, %s", state, reason)
 			assert.Equal(t, status == metav1.ConditionFalse && reason != "HoldPlanOutdated", head.NotSafe, "%s, %s", state, reason)
 		}
@@ -32,16 +33,17 @@ func TestUnsafeEquipmentIsShownWithoutItsAlarm(t *testing.T) {
 
 // Req: E-05
 func TestPageShowsSafeStateAsReported(t *testing.T) {
+	const pending = "Safe state not confirmed: see plc."
 	for reason, want := range map[string]struct {
-		status      metav1.ConditionStatus
-		label, what string
-		repeats     bool
+		status     metav1.ConditionStatus
+		page, tile string
+		repeats    bool
 	}{
-		physical.ReasonConfirmed:     {metav1.ConditionTrue, "safe", "", false},
-		physical.ReasonNothingToStop: {metav1.ConditionTrue, "nothing to stop", "See plc.", false},
-		physical.ReasonPending:       {metav1.ConditionUnknown, "not confirmed", "Safe state not confirmed: see plc.", false},
-		physical.ReasonNotSupervised: {metav1.ConditionUnknown, "not supervised", "See plc.", true},
-		physical.ReasonNotReached:    {metav1.ConditionFalse, "NOT SAFE", "NOT SAFE: see plc.", true},
+		physical.ReasonConfirmed:     {metav1.ConditionTrue, "See plc.", "", false},
+		physical.ReasonNothingToStop: {metav1.ConditionTrue, "See plc.", "See plc.", false},
+		physical.ReasonPending:       {metav1.ConditionUnknown, pending, pending, false},
+		physical.ReasonNotSupervised: {metav1.ConditionUnknown, "See plc.", "See plc.", true},
+		physical.ReasonNotReached:    {metav1.ConditionFalse, "NOT SAFE: see plc.", "NOT SAFE: see plc.", true},
 	} {
 		condition := plugintest.UnitCondition(physical.ConditionSafeState, want.status, reason, "see plc")
 		unit := withLogic(plugintest.WithSafeWhen, plugintest.InState(physical.UnitStopped), condition)
@@ -49,10 +51,12 @@ func TestPageShowsSafeStateAsReported(t *testing.T) {
 		s := plantOf(unit)
 		head := unitHeadOf(s, alarmsOf(s), "mixing", now)
 		assert.Equal(t, &SafeState{
-			Label: want.label, Message: "see plc", Urgent: want.status == metav1.ConditionFalse, Open: want.status != metav1.ConditionTrue,
+			Sentence: want.page, Message: "see plc",
+			Urgent: want.status == metav1.ConditionFalse, Open: want.status != metav1.ConditionTrue,
 			When: []Condition{{Tag: "plc/state", Condition: "plc/state is 2 or 17"}}, Within: "5 min",
 		}, head.SafeState, reason)
-		assert.Equal(t, want.what, head.What, reason)
+		assert.Empty(t, head.What, "%s: the page repeats the safe state", reason)
+		assert.Equal(t, want.tile, plantRows(s, alarmsOf(s), now)[0].What, reason)
 		assert.Equal(t, want.repeats, slices.ContainsFunc(head.Commands, func(c AllowedCommand) bool { return c.Name == "STOP" }), reason)
 	}
 }

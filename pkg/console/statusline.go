@@ -10,13 +10,44 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/explain"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// textWithoutAlarm returns the status line of a Unit that has no active alarm. It reports the first that applies: a hold by an operator,
+// leadingAlarm returns the index of the alarm that a Unit shows first, or -1. alarms are sorted by urgency. An unrelated alarm must hide
+// neither unsafe equipment nor the cause of a hold.
+func leadingAlarm(alarms []*Alarm, unit *physical.Unit, notSafe bool) int {
+	held := physical.AlarmSpec{Kind: isa18.KindUnit, Name: unit.Name, Reason: isa18.ReasonHeld}
+	return slices.IndexFunc(alarms, func(alarm *Alarm) bool {
+		switch {
+		case alarm.stage() != stageActive:
+			return false
+		case notSafe:
+			return alarm.NotSafe
+		case firstHoldCause(unit) != nil:
+			// The alarm of a failed device lists the hold as its consequence. TooManyAlarms lists holds too, but has not caused them.
+			return alarm.source.Spec.Reason != physical.ReasonTooManyAlarms && slices.Contains(frontend.AlarmSources(alarm.source), held)
+		default:
+			return true
+		}
+	})
+}
+
+// firstHoldCause returns why a Unit is Holding or Held, or nil.
+func firstHoldCause(unit *physical.Unit) *physical.UnitHoldCause {
+	status := &unit.Status
+	held := status.State == physical.UnitHolding || status.State == physical.UnitHeld
+	if !held || status.Hold == nil || len(status.Hold.Causes) == 0 {
+		return nil
+	}
+	return &status.Hold.Causes[0]
+}
+
+// textWithoutAlarm returns the status line of a Unit that has no leading alarm. It reports the first that applies: the cause of a hold,
 // an unavailable device, or the state of the Unit.
 //
 // The page joins the two results into one sentence, for example "ada" and "held it: filter change." If subject is empty, rest is a
@@ -24,6 +55,9 @@ import (
 func textWithoutAlarm(s *snapshot, unit *physical.Unit, now time.Time) (subject, rest string) {
 	if operator := holdingOperator(unit.Status.Hold); operator != "" {
 		return userLabel(operator), "held it" + reasonOf(unit, physical.CommandHold)
+	}
+	if cause := firstHoldCause(unit); cause != nil && cause.Message != "" {
+		return "", "Cause – " + prose.WithFullStop(cause.Message)
 	}
 	if module, text := unavailableDevice(s, unit, now); module != "" {
 		return module, text
@@ -76,13 +110,6 @@ func unavailableDevice(s *snapshot, unit *physical.Unit, now time.Time) (subject
 func describeState(unit *physical.Unit) (subject, rest string) {
 	status := &unit.Status
 	switch status.State {
-	case physical.UnitHolding, physical.UnitHeld:
-		// An alarm normally explains a hold. Show the cause here for when that alarm is shelved, or the user may not read it.
-		hold := status.Hold
-		hasCause := hold != nil && len(hold.Causes) > 0
-		if hasCause && hold.Causes[0].Message != "" {
-			return "", "Cause – " + prose.WithFullStop(hold.Causes[0].Message)
-		}
 	case physical.UnitIdle:
 		if len(status.Blockers) > 0 {
 			return "", "Not ready – " + firstBlocker(unit)

@@ -116,14 +116,13 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	labeled := s.labeled(unit)
 	status := &unit.Status
 	head := UnitHead{
-		UnitRow:    rowOf(s, a, unit, now),
-		Runtime:    status.RuntimePodName,
-		Run:        frontend.RunID(unit),
-		Batch:      ptr.Deref(unit.Status.Run, physical.UnitRun{}).BatchID,
-		SomeAlarms: firstOf(a.ofUnit[name]),
-		Overrides:  overridesOf(s.permissions, permissionUnitOverrides, name, []string{name}, status.TimedOverrides, now),
-		Override:   s.permissions.allow(permissionOverride, name),
-		Write:      s.permissions.allow(permissionWrite, name),
+		UnitRow:   rowOf(s, a, unit, now),
+		Runtime:   status.RuntimePodName,
+		Run:       frontend.RunID(unit),
+		Batch:     ptr.Deref(unit.Status.Run, physical.UnitRun{}).BatchID,
+		Overrides: overridesOf(s.permissions, permissionUnitOverrides, name, []string{name}, status.TimedOverrides, now),
+		Override:  s.permissions.allow(permissionOverride, name),
+		Write:     s.permissions.allow(permissionWrite, name),
 
 		WritableRoles:    frontend.WritableRoles(status.State),
 		ReservedTags:     frontend.ReservedTags(unit),
@@ -137,6 +136,11 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		SafeState:        safeStateOf(labeled),
 		UnlistedBlockers: frontend.UnlistedBlockers(unit),
 	}
+	listed := a.ofUnit[name]
+	if lead := leadingAlarm(listed, unit, head.NotSafe); lead > 0 {
+		listed = slices.Concat([]*Alarm{listed[lead]}, listed[:lead], listed[lead+1:])
+	}
+	head.SomeAlarms = firstOf(listed)
 	// Do not use labeled for the commands. The user can choose new parameters when sending a command, so its steps must show the names of
 	// the parameters, and not their current values.
 	for _, command := range commandsOf(s.withTexts(unit)) {

@@ -42,7 +42,7 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	case PageDevices:
 		return viewOf(scanRows(current), deviceRows(current, now), func(row DeviceRow) string { return row.Name })
 	default:
-		head := plantHeadOf(current, a)
+		head := plantHeadOf(current, a, now)
 		head.ValuesProblem = s.valuesProblem()
 		return viewOf(head, s.plantRows(current, a, now), func(row UnitRow) string { return row.Name })
 	}
@@ -78,6 +78,7 @@ func (s *session) plantRows(current *snapshot, a *alarms, now time.Time) []UnitR
 	rows := make([]UnitRow, 0, len(current.units))
 	for _, name := range slices.Sorted(maps.Keys(current.units)) {
 		row := rowOf(current, a, current.units[name], now)
+		row.addSafeState(current.units[name])
 		row.addValues(current, a, s.streams[s.place.Site+"/"+name], now)
 		rows = append(rows, row)
 	}

@@ -16,7 +16,7 @@ await run(async page => {
   await choose('south')
   await page.getByLabel('Site', { exact: true }).locator('option', { hasText: 'devices-of-south' }).waitFor({ state: 'attached' })
   assert.equal(await page.locator('.unit', { hasText: 'only-north' }).count(), 0)
-  await page.getByRole('link', { name: 'Devices' }).click()
+  await page.getByRole('link', { name: 'Devices', exact: true }).click()
   await page.locator('main').getByRole('link', { name: 'pump' }).click()
   await page.getByRole('button', { name: 'Take out of service: pump' }).click()
   await page.getByLabel('Reason').fill('new seal')

@@ -7,7 +7,7 @@ await run(async page => {
   await page.getByText('Out of service or suppressed by design').click()
   await page.getByText('These limits do not apply: mixing/mixer-speed.').waitFor()
   await page.getByText(/^Shelved until .* by bob: the load cell is ordered/).waitFor()
-  await page.locator('.alarm', { hasText: 'Ended, not acknowledged' }).getByText('3 times').waitFor()
+  await page.locator('.alarm', { hasText: 'Returned –' }).getByText('3 times').waitFor()
   await check(page, 'states-of-alarms')
 
   await page.getByRole('link', { name: 'Journal' }).click()

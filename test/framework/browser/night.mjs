@@ -13,7 +13,7 @@ await run(async page => {
   await step('hot')
   await hot.getByText('Unacknowledged').waitFor()
   await step('cool')
-  await hot.getByText('Ended, not acknowledged').waitFor()
+  await hot.getByText('Returned –').waitFor()
 
   await page.locator('.tag', { hasText: 'mixing/speed' }).getByText('900').waitFor()
   await button('Write mixing/speed').click()

@@ -78,7 +78,7 @@ await run(async page => {
   await page.getByText('kind: ControlModule').waitFor()
   await picture(page, 'channels')
   await accessible(page, 'the channels of a device')
-  await page.getByRole('link', { name: 'mixing', exact: true }).click()
+  await page.locator('.facts').getByRole('link', { name: 'mixing', exact: true }).click()
   const current = page.locator('.tag', { hasText: 'mixing/temperature' }).locator('.value:not(.hatched)')
   await current.waitFor()
 

@@ -1,6 +1,6 @@
 // 50 Units on one screen. Neither an alarm nor a filter moves a tile, and nothing urgent is out of sight, also on a telephone.
 import assert from 'node:assert/strict'
-import { accessible, picture, run, step } from './page.mjs'
+import { accessible, inSight, picture, run, settled, step } from './page.mjs'
 
 const screen = { width: 1920, height: 1080 }
 const telephone = { width: 390, height: 844 }
@@ -9,26 +9,9 @@ await run(
   async page => {
     const tile = name => page.locator('.unit:not(.vacant)', { has: page.getByRole('link', { name, exact: true }) })
     const banner = page.locator('.banner')
-    // settled waits for the font, and until the list has measured its rows.
-    const settled = () =>
-      page.evaluate(async () => {
-        await document.fonts.ready
-        for (let calm = 0; calm < 6; calm = document.querySelector('.outdated') ? 0 : calm + 1) await new Promise(requestAnimationFrame)
-      })
     const places = async () => {
-      await settled()
+      await settled(page)
       return page.locator('.unit').evaluateAll(all => all.map(one => one.getBoundingClientRect().toJSON()))
-    }
-    // inSight fails if a part of a text or button is outside the screen, clipped, or covered.
-    const inSight = async part => {
-      await part.waitFor()
-      await settled()
-      const seen = await part.evaluate(one => {
-        const { left, right, top, bottom } = one.getBoundingClientRect()
-        const corners = [document.elementFromPoint(left + 4, top + 4), document.elementFromPoint(right - 4, bottom - 4)]
-        return corners.every(at => one.contains(at)) && one.scrollHeight <= one.clientHeight && one.scrollWidth <= one.clientWidth
-      })
-      assert.ok(seen, `${part} is out of sight`)
     }
 
     await page

@@ -95,6 +95,25 @@ export async function accessible(page, where) {
   )
 }
 
+// settled waits for the font, and until the lists have measured their rows.
+export const settled = page =>
+  page.evaluate(async () => {
+    await document.fonts.ready
+    for (let calm = 0; calm < 6; calm = document.querySelector('.outdated') ? 0 : calm + 1) await new Promise(requestAnimationFrame)
+  })
+
+// inSight fails if a part of a text or button is outside the screen, clipped, or covered.
+export async function inSight(part) {
+  await part.waitFor()
+  await settled(part.page())
+  const seen = await part.evaluate(one => {
+    const { left, right, top, bottom } = one.getBoundingClientRect()
+    const corners = [document.elementFromPoint(left + 4, top + 4), document.elementFromPoint(right - 4, bottom - 4)]
+    return corners.every(at => one.contains(at)) && one.scrollHeight <= one.clientHeight && one.scrollWidth <= one.clientWidth
+  })
+  assert.ok(seen, `${part} is out of sight`)
+}
+
 function cutTexts(page) {
   return page.evaluate(async () => {
     // Lists need some frames to measure and place their rows.

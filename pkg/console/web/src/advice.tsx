@@ -2,7 +2,7 @@
 import type { AdvisedStep, AllowedCommand, UnitHead } from './model'
 import { OverrideButton } from './overrides'
 import { Next } from './parts'
-import { to } from './route'
+import { route, to } from './route'
 
 type Props = { unit: UnitHead; site: string }
 
@@ -19,13 +19,14 @@ export function NextSteps({ unit, site }: Props) {
   const advised = [...advice.steps, advice.fallback].map(step => step?.command)
   const isRare = ({ label, blocked, overridable }: AllowedCommand) => (blocked ? overridable && unit.override : label === 'MANUAL RESET')
   const rare = unit.commands?.filter(command => isRare(command) && !advised.includes(command.label)) ?? []
+  const reviewing = unit.commands?.some(command => command.label === route.value.command)
   return (
     <div class="advice">
       <h2>Next steps</h2>
       <ol>
         {advice.steps.map(step => (
           <li key={step.text}>
-            <Step of={step} unit={unit} site={site} />
+            <Step of={step} unit={unit} site={site} main={!reviewing} />
           </li>
         ))}
       </ol>
@@ -44,9 +45,9 @@ export function NextSteps({ unit, site }: Props) {
   )
 }
 
-const Step = ({ of, unit, site }: Props & { of: AdvisedStep }) => (
+const Step = ({ of, unit, site, main }: Props & { of: AdvisedStep; main?: boolean }) => (
   <p>
-    {of.text} {of.command && <Next unit={unit.name} command={of.command} />}
+    {of.text} {of.command && <Next unit={unit.name} command={of.command} main={main} />}
     {of.bypass && unit.mayBeginOverride && <OverrideButton name={unit.name} type="Bypass" subject={of.bypass} step="begin" />}
     {of.device && <a href={to(site, 'devices', of.device)}>Open {of.device}</a>}
   </p>

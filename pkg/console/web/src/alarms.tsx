@@ -9,18 +9,23 @@ import { clock, counted, isLengthy, since } from './text'
 
 export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
 
-// Counts are the numbers of alarms, on each page.
+// Counts are the numbers of alarms, on each page. A priority without an active alarm shows its returned ones.
 export const Counts = ({ of }: { of: Frame }) => (
   <a class="counts" href={to(of.site, 'alarms')}>
     {known(of) ? (
-      <span class="hidden">{of.alarms.some(count => count) ? 'Alarms:' : 'No alarms'}</span>
+      <span class="hidden">{[...of.active, ...of.returned].some(count => count) ? 'Alarms:' : 'No alarms'}</span>
     ) : (
       <span class="flag">alarms not known</span>
     )}
-    {of.alarms.map((count, index) =>
+    {of.active.map((count, index) =>
       count > 0 ? (
         <span key={index} class="count">
           <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} /> {count}
+        </span>
+      ) : of.returned[index] > 0 ? (
+        <span key={index} class="count dim" title="Returned, not acknowledged">
+          <Priority of={index + 1} hollow /> {of.returned[index]}
+          <span class="hidden"> returned</span>
         </span>
       ) : (
         known(of) && <span key={index} class="count" />
@@ -198,7 +203,7 @@ function Group({ first, others, open, toggle }: { first: Alarm; others: Alarm[];
       <button type="button" class="plain" aria-expanded={open} onClick={toggle}>
         {open ? '▾' : '▸'} {counted(others.length, 'similar alarm')}
       </button>
-      {!open && <Priority of={first.priority} blinks={waiting} hollow={Boolean(first.ended)} />}
+      {!open && <Priority of={first.priority} blinks={waiting} hollow={Boolean(first.returned)} />}
       <span class="space" />
       <span class="do">
         <AcknowledgeMany alarms={[first, ...others]}>Acknowledge group</AcknowledgeMany>
@@ -212,20 +217,20 @@ const remarkOf = ({ user, reason }: Remark) => `by ${user}${reason ? `: ${reason
 function stateOf({ state, shelved, acknowledged }: Alarm) {
   if (shelved) return `Shelved until ${clock(shelved.time)} ${remarkOf(shelved)}`
   if (state === 'Acknowledged' && acknowledged) return `Acknowledged ${remarkOf(acknowledged)}`
-  return state === 'Returned' ? 'Ended, not acknowledged' : state
+  return state === 'Returned' ? 'Not acknowledged' : state
 }
 
 // AlarmLine has the summary, the instruction and the command that helps. The name of its source opens the details.
 function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
-  const { ended, count = 1, consequences = [], consequenceCount = 0 } = alarm
-  const summary = ended ? <span class="dim">Ended – {alarm.summary}.</span> : <b>{alarm.summary}.</b>
+  const { returned, count = 1, consequences = [], consequenceCount = 0 } = alarm
+  const summary = returned ? <span class="dim">Returned – {alarm.summary}.</span> : <b>{alarm.summary}.</b>
   const unlisted = consequenceCount - consequences.length
   return (
-    <div class={`alarm${member ? ' member' : ''}${alarm.notSafe ? ' unsafe' : ''}`}>
-      <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(ended || alarm.shelved)} />
+    <div class={`alarm${member ? ' member' : ''}${alarm.notSafe ? ' unsafe' : returned ? ' returned' : ''}`}>
+      <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(returned || alarm.shelved)} />
       <div class="sentence">
         {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{summary}</a> : summary}
-        {!ended && <span class={alarm.shelved ? 'todo dim' : 'todo'}> {alarm.instruction}</span>}
+        {!returned && <span class={alarm.shelved ? 'todo dim' : 'todo'}> {alarm.instruction}</span>}
       </div>
       <Answers alarm={alarm} />
       <div class="about dim">
@@ -235,7 +240,7 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
         />
         <small>
           {stateOf(alarm)}
-          {alarm.since && ` · ${ended ? `${clock(alarm.since)} to ${clock(ended)}` : `since ${clock(alarm.since)}`}`}
+          {alarm.since && ` · ${returned ? `${clock(alarm.since)} to ${clock(returned)}` : `since ${clock(alarm.since)}`}`}
           {count > 1 && ` · ${count} times`}
         </small>
       </div>
@@ -259,7 +264,7 @@ function AlarmLines({ of, label }: { of: Alarm[]; label: string }) {
 // urgencyOf returns the class of a panel with some alarms.
 export function urgencyOf({ alarms }: SomeAlarms) {
   const first = alarms?.[0]
-  return first && !first.ended && !first.shelved ? `urgent${first.priority}` : ''
+  return first && !first.returned && !first.shelved ? `urgent${first.priority}` : ''
 }
 
 // AlarmsInBrief are the first alarms of a Unit, or of those that affect no Unit.

@@ -48,6 +48,8 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
     close()
   }
   const unsafe = command.name === 'RESET' && unit.safeState?.open
+  const bypassWarnings = command.to === 'Running' ? unit.bypassWarnings : undefined
+  const hasOtherBypasses = unit.bypassed?.length !== bypassWarnings?.length
   const overridable = unit.override && command.overridable
   return (
     <section
@@ -66,6 +68,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
         {(command.name === 'STOP' || command.name === 'ABORT') &&
           ' The Unit sends its hold values and stop commands. Before the next START the Unit needs a RESET.'}
       </p>
+      {bypassWarnings && <BypassWarnings of={bypassWarnings} />}
       {command.warning && <p class="warning">{command.warning}</p>}
       {manualRun &&
         unit.interlocks
@@ -76,7 +79,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
             </p>
           ))}
       {command.steps && <Planned command={command.name} steps={command.steps} />}
-      {command.starts && unit.bypassed && <p class="warning">Bypassed: {unit.bypassed.join(', ')}.</p>}
+      {command.starts && unit.bypassed && hasOtherBypasses && <p class="warning">Bypassed: {unit.bypassed.join(', ')}.</p>}
       {command.starts && unit.unlocked && <p class="warning">The Unit is unlocked for {unit.unlocked.join(', ')}.</p>}
       {unsafe && <p class="warning">RESET ends the supervision of the safe state, but {unit.safeState?.message}.</p>}
       {command.starts &&
@@ -91,7 +94,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
             {unit.unlistedBlockers && <p>The Unit has {unit.unlistedBlockers} more problems.</p>}
           </>
         ) : (
-          !unsafe && <p>{label} is possible. Check the equipment first.</p>
+          !unsafe && !bypassWarnings && <p>{label} is possible. Check the equipment first.</p>
         ))}
       {(!refused || overridable) && (
         <>
@@ -125,8 +128,8 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
       )}
       <div class="buttons">
         {!refused && (
-          <Act main run={() => send(false)}>
-            {label}
+          <Act main={!bypassWarnings} run={() => send(false)}>
+            {bypassWarnings ? `${label} anyway` : label}
           </Act>
         )}
         <button type="button" onClick={close}>
@@ -136,6 +139,15 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
     </section>
   )
 }
+
+// BypassWarnings lists the interlocks that would prevent a run if they were not bypassed.
+export const BypassWarnings = ({ of }: { of: string[] }) => (
+  <ul class="warning bypass-warnings" tabIndex={0} aria-label="Bypassed interlocks">
+    {of.map(warning => (
+      <li key={warning}>{warning}.</li>
+    ))}
+  </ul>
+)
 
 const Problem = ({ of }: { of: Blocker }) => (
   <li>

@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { act, frame, head, order, row } from './connection'
+import { compare } from './layout'
 import { List, narrow } from './list'
 import type { DeviceRow, IOModuleChannels, ModuleChannel, ScanRow } from './model'
 import { ActiveOverrides, OverrideButton } from './overrides'
@@ -14,12 +15,11 @@ export function Devices() {
   const { site } = frame.value!
   const search = useSignal('')
   const text = search.value.toLowerCase()
-  const keys = order.value.filter(key => {
-    const device = row<DeviceRow>(key)?.value
-    return (
-      !text || `${key} ${device?.endpoint} ${device?.description ?? ''} ${device?.product} ${device?.state}`.toLowerCase().includes(text)
-    )
+  const keys = order.value.toSorted(compare).filter(key => {
+    const { endpoint, description, product, state, protocol, units } = row<DeviceRow>(key)!.value
+    return [key, endpoint, description, product, state, protocol, units].join(' ').toLowerCase().includes(text)
   })
+  const failed = order.value.filter(key => row<DeviceRow>(key)!.value.mark === 'F').length
   const chosen = row<DeviceRow>(route.value.item)?.value
   const scans = (head.value as ScanRow[] | null) ?? []
   if (!order.value.length)
@@ -32,11 +32,18 @@ export function Devices() {
     )
   return (
     <div class={chosen || scans.length ? 'columns even' : ''}>
-      <section class="panel">
+      <section class="panel device-list">
         <div class="line wraps">
           <h1>Devices</h1>
-          <span class="space" />
-          <Search of={search} label="Search devices" hint="Name, address, product" />
+          <b class="space">{failed > 0 && `${failed} of ${order.value.length} failed`}</b>
+          <Search of={search} label="Search devices" />
+        </div>
+        <div class="device-heads">
+          <span class="name">Device</span>
+          <span class="state">State</span>
+          <span class="protocol">Protocol</span>
+          <span class="used-by">Unit</span>
+          <span class="text">Details</span>
         </div>
         <List keys={keys} size={() => (narrow.value ? 104 : 58)} label="Devices">
           {key => <Row name={key} site={site} chosen={chosen?.name === key} />}
@@ -56,15 +63,34 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
       <a class="name" href={to(site, 'devices', name)} aria-current={chosen}>
         {name}
       </a>
-      <span>
+      <span class="state">
         {device.mark ? <b>{device.state}</b> : device.state}
         {device.mark && device.since ? <small>for {since(device.since)}</small> : null}
+      </span>
+      <span class="protocol">{device.protocol}</span>
+      <span class="used-by">
+        <UnitLinks of={device.units} site={site} most={2} />
       </span>
       <span class="text">
         {device.what?.replace(/^(?=[a-z])/, 'It ') || device.description || device.product}
         <small class="dim">{device.endpoint}</small>
       </span>
     </div>
+  )
+}
+
+function UnitLinks({ of, site, most = Infinity }: { of?: string[]; site: string; most?: number }) {
+  if (!of?.length) return <span class="dim">no Unit</span>
+  return (
+    <>
+      {of.slice(0, most).map((unit, index) => (
+        <span key={unit}>
+          {index > 0 && ', '}
+          <a href={to(site, 'unit', unit)}>{unit}</a>
+        </span>
+      ))}
+      {of.length > most && ` and ${of.length - most} more`}
+    </>
   )
 }
 
@@ -96,16 +122,7 @@ function Details({ device, site }: { device: DeviceRow; site: string }) {
         </dd>
         <dt>Used by</dt>
         <dd>
-          {device.units?.length
-            ? device.units.map((unit, index) => (
-                <>
-                  {index > 0 && ', '}
-                  <a key={unit} href={to(site, 'unit', unit)}>
-                    {unit}
-                  </a>
-                </>
-              ))
-            : 'no Unit'}
+          <UnitLinks of={device.units} site={site} />
         </dd>
       </dl>
       <ActiveOverrides of={device} />

@@ -14,7 +14,7 @@ type Size = keyof typeof sizes
 const stackedHeight = 410
 const valueWidth = 100
 
-const { compare } = new Intl.Collator('en', { numeric: true })
+export const { compare } = new Intl.Collator('en', { numeric: true })
 
 // byPlace sorts Units by area and name. Those without an area are last.
 export const byPlace = (x: Placed, y: Placed) =>

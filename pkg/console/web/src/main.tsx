@@ -126,7 +126,7 @@ function Console() {
   const View = views[route.value.view] ?? Plant
   const hidden = Object.entries(needed).flatMap(([resource, name]) => (now.denied?.includes(resource) ? [name] : []))
   const ready = shown.value && now.ready
-  document.title = `${now.alarms[0] ? `(${now.alarms[0]}) ` : ''}${route.value.item || now.site} – fieldplane`
+  document.title = `${now.active[0] ? `(${now.active[0]}) ` : ''}${route.value.item || now.site} – fieldplane`
   return (
     <div class={lost ? 'console outdated' : 'console'}>
       <Header of={now} />

@@ -114,7 +114,7 @@ export interface Alarm extends Occurrence {
   consequences?: string[]
   consequenceCount?: number /* int32 */
   since?: number /* int64 */
-  ended?: number /* int64 */
+  returned?: number /* int64 */
   count?: number /* int32 */
   acknowledged?: Remark
   shelved?: Remark
@@ -147,7 +147,8 @@ export interface SomeAlarms {
 // source: annunciator.go
 
 export interface Annunciation {
-  alarms: number /* int */[]
+  active: number /* int */[]
+  returned: number /* int */[]
   unacknowledged: number /* int */[]
   sound?: number /* int */
   newest?: string
@@ -429,6 +430,7 @@ export interface TimedOverride {
 export interface PlantHead extends SomeAlarms {
   machines: SomeAlarms
   notices?: Notice[]
+  failedDevices?: number /* int */
   valuesProblem?: string
 }
 export interface UnitRow extends Standing {
@@ -439,10 +441,13 @@ export interface UnitRow extends Standing {
   subject?: string
   what?: string
   todo?: string
+  fromAlarm?: boolean
   otherAlarms?: number /* int */
+  heldBy?: string
   step?: string
   bypassed?: string[]
   unlocked?: string[]
+  bypassWarnings?: string[]
   owedStops?: string[]
   tolerated?: string[]
   runParameters?: string
@@ -482,7 +487,7 @@ export interface Recoverable {
 // source: safestate.go
 
 export interface SafeState {
-  label?: string
+  sentence?: string
   message?: string
   urgent?: boolean
   open?: boolean

@@ -20,7 +20,7 @@ const shapes = [
 ]
 
 // Priority is the sign of an alarm: a shape with its number. It blinks until an operator acknowledges the alarm, and is hollow if the
-// alarm has ended or is shelved.
+// alarm has returned to normal or is shelved.
 export function Priority({ of, blinks, hollow }: { of: number; blinks?: boolean; hollow?: boolean }) {
   const { points, baseline } = shapes[of - 1]
   return (
@@ -133,13 +133,13 @@ export const Search = ({ of, label, hint = 'Search' }: { of: Signal<string>; lab
 )
 
 // Next is the command that the user would send next. HOLD is sent at once. The others first show what they do.
-export const Next = ({ unit, command }: { unit: string; command: string }) =>
+export const Next = ({ unit, command, main }: { unit: string; command: string; main?: boolean }) =>
   command === 'HOLD' ? (
-    <Act label={`HOLD ${unit}`} run={() => sendCommand({ unit, name: 'HOLD' })}>
+    <Act main={main} label={`HOLD ${unit}`} run={() => sendCommand({ unit, name: 'HOLD' })}>
       HOLD
     </Act>
   ) : (
-    <a class="button" aria-label={`${command} ${unit}`} href={to(frame.value!.site, 'unit', unit, command)}>
+    <a class={main ? 'button main' : 'button'} aria-label={`${command} ${unit}`} href={to(frame.value!.site, 'unit', unit, command)}>
       {command}
     </a>
   )

@@ -24,7 +24,7 @@ export function Plant() {
     <>
       <div class="overview">
         <h1>{counted(units.length, 'Unit')}</h1>
-        <States of={units} notices={plant.notices?.length ?? 0} lacksValues={Boolean(plant.valuesProblem)} />
+        <States of={units} plant={plant} />
         <label>
           <input type="checkbox" checked={onlyAbnormal} onChange={event => (onlyAbnormal.value = event.currentTarget.checked)} />
           Only abnormal
@@ -50,21 +50,27 @@ export function Plant() {
   )
 }
 
-// States counts the Units in each state, and the notices below the tiles. The usual states are always there, and keep their places.
-function States({ of, notices, lacksValues }: { of: UnitRow[]; notices: number; lacksValues: boolean }) {
+// States counts the Units in each state, the failed devices, and the notices below the tiles. The usual states keep their places.
+function States({ of, plant: { failedDevices, notices, valuesProblem } }: { of: UnitRow[]; plant: PlantHead }) {
+  const { site } = frame.value!
   const byState = Map.groupBy(of, stateWord)
   const unsafe = of.filter(unit => unit.notSafe).length
   return (
     <p class="states" tabIndex={0}>
       {[...new Set(['Running', 'Idle', 'Held', ...[...byState.keys()].sort()])].map(state => (
-        <span key={state}>
+        <span key={state} class={byState.has(state) ? '' : 'none'}>
           <State of={{ state }} /> {byState.get(state)?.length ?? 0}
         </span>
       ))}
       <RestartMany units={of} />
       {unsafe > 0 && <b class="unsafe">NOT SAFE {unsafe}</b>}
-      {notices > 0 && <a href={to(frame.value!.site, 'machines')}>{counted(notices, 'notice')}</a>}
-      {lacksValues && <span class="flag">values missing</span>}
+      {failedDevices && (
+        <a class="failed-devices" href={to(site, 'devices')}>
+          {counted(failedDevices, 'failed device')}
+        </a>
+      )}
+      {notices && <a href={to(site, 'machines')}>{counted(notices.length, 'notice')}</a>}
+      {valuesProblem && <span class="flag">values missing</span>}
     </p>
   )
 }

@@ -1,6 +1,7 @@
 // The restart of all Units held only by devices.
 import { useSignal } from '@preact/signals'
 import { Ask, Form } from './answers'
+import { BypassWarnings } from './command'
 import { act } from './connection'
 import type { UnitRow } from './model'
 import { Field } from './parts'
@@ -37,12 +38,16 @@ function Recovery({ units, blocked }: { units: UnitRow[]; blocked: UnitRow[] }) 
     }
     if (failed.length) throw new Error(`RESTART has not succeeded for ${failed.length} of ${units.length} Units.`)
   }
+  const what = counted(units.length, 'Unit')
+  // In a long list of Units, a warning would be out of sight.
+  const warnings = units.flatMap(unit => unit.bypassWarnings?.map(warning => `${unit.name}: ${warning}`) ?? [])
   return (
-    <Form verb="Restart" what={counted(units.length, 'Unit')} run={restart} once>
+    <Form verb={warnings.length ? 'Restart anyway' : 'Restart'} what={what} title={`Restart ${what}`} run={restart} once>
       <p>
         Only devices have held these Units. They start one after the other: <b>check the equipment first.</b> If you cancel, or open another
         page or form, no further Unit starts.
       </p>
+      {warnings.length > 0 && <BypassWarnings of={warnings} />}
       <ol class="recovery" tabIndex={0} aria-label="Units to restart">
         {[...units, ...blocked].map(unit => (
           <Entry key={unit.name} unit={unit} result={results.value.get(unit.name)} />

@@ -17,8 +17,6 @@ export function Tile({ name, layout: { size, values }, vacant }: { name: string;
   // Dozens of buttons would hide the values. But without a connection, the page of the Unit may not open.
   const urgent = unit.notSafe || outage.value !== null
   const command = (!small || urgent) && unit.command
-  // A part of an instruction could mislead.
-  const todo = isLengthy(unit.todo) ? 'Open the Unit to read the instruction.' : unit.todo
   return (
     <div class={`unit ${vacant ? 'vacant' : lookOf(unit)}`}>
       <span class={name.length > 30 ? 'name lengthy' : 'name'}>
@@ -41,12 +39,7 @@ export function Tile({ name, layout: { size, values }, vacant }: { name: string;
             ),
           )}
       </div>
-      <div class="news">
-        {unit.priority ? <Sentence subject={unit.what} todo={large ? todo : ''} /> : unit.notSafe && <b>NOT SAFE</b>}
-        {!unit.priority && large && <Doing unit={unit} />}
-        {(large || !unit.priority) && <Flags unit={unit} />}
-        {!large && !unit.priority && !unit.notSafe && <span class="dim about">{unit.description}</span>}
-      </div>
+      <div class="news">{large ? <News unit={unit} /> : <BriefNews unit={unit} />}</div>
       <span class="state">
         <State of={unit} />
         {large && !['Running', 'Idle', 'Monitoring'].includes(unit.state) && unit.since && (
@@ -58,9 +51,34 @@ export function Tile({ name, layout: { size, values }, vacant }: { name: string;
   )
 }
 
-// Doing is what a Unit without an alarm does, or waits for.
+function News({ unit }: { unit: UnitRow }) {
+  // A part of an instruction could mislead.
+  const todo = isLengthy(unit.todo) ? 'Open the Unit to read the instruction.' : unit.todo
+  return (
+    <>
+      {unit.notSafe && !unit.fromAlarm && <b>NOT SAFE</b>}
+      {unit.fromAlarm ? <Sentence subject={unit.what} todo={todo} /> : <Doing unit={unit} />}
+      <Flags unit={unit} />
+    </>
+  )
+}
+
+// BriefNews fits into three short lines.
+function BriefNews({ unit }: { unit: UnitRow }) {
+  if (unit.fromAlarm) return <Sentence subject={unit.what} />
+  const problem = unit.notSafe ? 'NOT SAFE' : unit.heldBy && `Cause: ${unit.heldBy}`
+  return (
+    <>
+      {problem && <b>{problem}</b>}
+      {!unit.priority && <Flags unit={unit} />}
+      {!problem && <span class="dim about">{unit.description}</span>}
+    </>
+  )
+}
+
+// Doing is why a Unit is held, what it does, or what it waits for.
 const Doing = ({ unit }: { unit: UnitRow }) => (
-  <div class="dim">
+  <div class={unit.heldBy ? '' : 'dim'}>
     <Sentence subject={unit.subject} what={unit.what} />
     {unit.manualUntil && (
       <div>
@@ -79,11 +97,11 @@ const Doing = ({ unit }: { unit: UnitRow }) => (
 function Flags({ unit }: { unit: UnitRow }) {
   const flags = [
     unit.mark && markWords[unit.mark],
-    unit.otherAlarms && counted(unit.otherAlarms, 'more alarm'),
+    unit.otherAlarms && counted(unit.otherAlarms, unit.fromAlarm ? 'more alarm' : 'alarm'),
     unit.bypassed && (unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`),
     unit.owedStops && 'stop owed',
     unit.unlocked && 'unlocked',
-    unit.returned && counted(unit.returned, 'ended alarm'),
+    unit.returned && counted(unit.returned, 'returned alarm'),
   ]
   return <span class="flags">{flags.map(flag => flag && <span class="flag">{flag}</span>)}</span>
 }

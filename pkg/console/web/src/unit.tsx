@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useRef } from 'preact/hooks'
 import { NextSteps, withoutAdvice } from './advice'
-import { AlarmsInBrief, known, urgencyOf } from './alarms'
+import { AlarmsInBrief, known } from './alarms'
 import { Review } from './command'
 import { frame, head, now, order, outage, row, sendCommand } from './connection'
 import { Control, manualRemark, mayWrite } from './controls'
@@ -127,30 +127,27 @@ const Key = ({ name, unit }: { name: string; unit: UnitHead }) => (
   <KeyValue unit={unit.name} tag={row<TagValue>(name)!.value} old={!unit.tagsCurrent} />
 )
 
-// Now has all that comes and goes, the most urgent first. It is as high as its text.
+// Now has all that comes and goes, beginning with the next steps and their cause. It is as high as its text.
 function Now({ unit, site }: { unit: UnitHead; site: string }) {
   const safe = unit.safeState
   return (
-    <section class={`panel now ${urgencyOf(unit)}`} aria-label="What needs attention">
-      <AlarmsInBrief of={withoutAdvice(unit)} label={`Alarms of ${unit.name}`} unit={unit.name} />
+    <section class={`panel now ${unit.priority ? `urgent${unit.priority}` : ''}`} aria-label="What needs attention">
+      <NextSteps unit={unit} site={site} />
       {unit.failedStop && (
         <p class="warning">
           <b>The stop needs attention.</b> {unit.failedStop}
         </p>
       )}
-      {!unit.priority && unit.what && (
+      {!unit.fromAlarm && unit.what && (
         <p class="line">
           {unit.mark && <Mark of={unit.mark} />}
           <Sentence subject={unit.subject} what={unit.what} />
         </p>
       )}
-      <NextSteps unit={unit} site={site} />
+      {safe?.open && !unit.alarms?.[0]?.notSafe && <p class="warning">{safe.sentence}</p>}
+      <AlarmsInBrief of={withoutAdvice(unit)} label={`Alarms of ${unit.name}`} unit={unit.name} />
       {!unit.alarms?.length && <p class="dim">{known(frame.value!) ? 'The Unit has no alarm.' : 'Its alarms are not known.'}</p>}
-      {safe?.label && !unit.alarms?.[0]?.notSafe && (
-        <div class={safe.open ? 'warning' : ''}>
-          <Cause what={`Safe state: ${safe.label}`} details={[safe.message]} />
-        </div>
-      )}
+      {safe?.sentence && !safe.open && <p>{safe.sentence}</p>}
       {!unit.tagsCurrent && order.value.length > 0 && !outage.value && (
         <p class="warning" role="status">
           The runtime does not answer. These are the last known values.

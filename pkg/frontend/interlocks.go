@@ -75,22 +75,30 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 	return all
 }
 
-// BypassWarnings returns a warning for each bypassed interlock whose condition is still true. Users confirm them before START and RESTART.
+// BypassWarnings returns a warning for each bypassed interlock whose condition is, or may be, still true. Users confirm them before START
+// and RESTART.
 func BypassWarnings(unit *physical.Unit, now time.Time) []string {
 	steps := ptr.Deref(unit.Status.Advice, physical.UnitAdvice{}).Steps
 	var warnings []string
+	reminders := 0
 	for _, i := range Interlocks(unit, now) {
-		isReminder := func(step physical.AdviceStep) bool {
+		reminded := i.Bypass != nil && slices.ContainsFunc(steps, func(step physical.AdviceStep) bool {
 			return step.Action == physical.AdviceCheck && step.Object == i.Name
+		})
+		if reminded {
+			reminders++
 		}
+		i.For = nil // The warning is about the condition, without its delay.
 		switch {
 		case i.Bypass == nil:
 		case i.Trip != nil && i.Trip.BlindTag == "":
-			warnings = append(warnings, Clean(plantconfig.BypassWarning(i.Name, i.Trip.Message)))
-		case slices.ContainsFunc(steps, isReminder):
+			warnings = append(warnings, Clean(plantconfig.BypassWarning(i.Name, "at the trip, "+i.Trip.Message)))
+		case reminded:
 			// The interlock is not armed yet, or its delay still runs. Only the advice shows that its condition is true.
-			i.For = nil
 			warnings = append(warnings, Clean(plantconfig.BypassWarning(i.Name, i.Describe())))
+		case i.Trip == nil && reminders >= plantconfig.MaxBypassReminders:
+			// The reminders are in the order of the spec, and the advice had no room for this one.
+			warnings = append(warnings, Clean(i.Name+" is bypassed too. Check whether "+i.Describe()))
 		}
 	}
 	return warnings

@@ -19,6 +19,9 @@ func AdvisedSteps(unit *v1alpha1.Unit) string {
 	return advice.Describe()
 }
 
+// MaxBypassReminders limits the steps of an advice that name a bypassed interlock. The API allows eight steps, and the rest can be six.
+const MaxBypassReminders = 2
+
 // BypassWarning returns the warning of a start for a bypassed interlock whose condition is true. values describes that condition.
 func BypassWarning(interlock, values string) string {
 	return interlock + " is bypassed, and its condition is still true: " + values

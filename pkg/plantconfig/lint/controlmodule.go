@@ -96,6 +96,7 @@ func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.
 		}
 		r, _ := channels.ResolveDeclared(m.Name, tag)
 		c.rangeAndAlarm(path, tag, channels, &r)
+		c.unreachableBounds(path.Child("validRange"), channels, &r)
 		if tag.Address != "" {
 			addressed = append(addressed, r.Channel)
 			paths = append(paths, path)

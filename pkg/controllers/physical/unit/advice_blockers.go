@@ -149,8 +149,7 @@ func (a advisor) checkOfBypasses() []v1alpha1.AdviceStep {
 			steps = append(steps, checkStep(name, "End the bypass of "+name+", unless the sensor is broken: the condition is still true."))
 		}
 	}
-	// The API allows eight steps, and the rest of the advice can have six.
-	return steps[:min(len(steps), 2)]
+	return steps[:min(len(steps), plantconfig.MaxBypassReminders)]
 }
 
 // repairSensor applies if a condition or a step of the command has no good value.

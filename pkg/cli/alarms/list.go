@@ -16,10 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const listLong = `List the alarms, the most urgent first, each with what to do. An alarm whose condition is over stays as Returned
+const listLong = `List the alarms, the most urgent first, each with what to do. An alarm that is back to normal stays as Returned
 until it is acknowledged.
 
-Unacknowledged: it is active and new. Acknowledged: it is active, and a user has seen it. Returned: it has ended, and no user has
+Unacknowledged: it is active and new. Acknowledged: it is active, and a user has seen it. Returned: it is back to normal, and no user has
 seen it. -o wide adds the details, the alarms that it suppresses, and how often it has begun. Shelved alarms are listed only with
 --shelved.
 

@@ -23,7 +23,7 @@ const statusLong = `Show the state of the plant, worst first: all Units, alarms,
 not ready, machines and TalosClusters that need a user, and all timed overrides. The first lines count everything. With the name
 of a Unit, show only this Unit, with its alarms, its run and parameters, the first cause of its hold, its safe state,
 its step, its conditions, and what to do next. MANUAL marks a manual run.
-An alarm whose condition is over is listed as Returned until a user acknowledges it. Shelved alarms are only counted.
+An alarm that is back to normal is listed as Returned until a user acknowledges it. Shelved alarms are only counted.
 
 With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in
 every state of the plant. -o wide adds columns, and prints each row on one line.`

@@ -163,7 +163,7 @@ func (s *liveSite) reconnect(b *testing.B, devices []*modbustest.Device) time.Du
 // restartHeld waits until no Unit is blocked, and restarts all with one command.
 func (s *liveSite) restartHeld(b *testing.B) {
 	s.awaitUnits(b, func(status v1alpha1.UnitStatus) bool {
-		return isRunning(status) || status.State == v1alpha1.UnitHeld && len(status.Blockers) == 0
+		return isRunning(status) || (status.State == v1alpha1.UnitHeld && len(status.Blockers) == 0)
 	})
 	output, err := env.Plugin(b.Context(), s.namespace, "restart", "--held-by-devices", "--yes").CombinedOutput()
 	require.NoError(b, err, "%s", output)

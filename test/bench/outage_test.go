@@ -96,10 +96,13 @@ func startTankFarm(b *testing.B) *liveSite {
 	n := healthyUnits + outageUnits
 	site := startCustomSite(b, siteSize{units: n, devices: n, tagsPerDevice: 100}, addOutputs, withInterlock)
 	site.awaitUnits(b, func(status v1alpha1.UnitStatus) bool { return len(status.Blockers) == 0 })
-	require.NoError(b, inParallel(b.Context(), 0, len(site.names), func(ctx context.Context, i int) error {
-		_, err := harness.Command(ctx, site.units, site.names[i], v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart})
-		return err
-	}))
+	for _, name := range site.names {
+		// A START can expire while the cores are still busy with the new pods.
+		harness.Within(time.Minute).NoError(b, func() error {
+			_, err := harness.Command(b.Context(), site.units, name, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart})
+			return err
+		})
+	}
 	site.awaitUnits(b, isRunning)
 	return site
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
@@ -98,9 +99,10 @@ func startTankFarm(b *testing.B) *liveSite {
 	site.awaitUnits(b, func(status v1alpha1.UnitStatus) bool { return len(status.Blockers) == 0 })
 	for _, name := range site.names {
 		// A START can expire while the cores are still busy with the new pods.
-		harness.Within(time.Minute).NoError(b, func() error {
-			_, err := harness.Command(b.Context(), site.units, name, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart})
-			return err
+		harness.Within(time.Minute).Until(b, func() string {
+			result, err := harness.Command(b.Context(), site.units, name, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart})
+			done := err == nil && result.Status.Record.Outcome == v1alpha1.CommandDone
+			return testkit.Unless(done, "START of %s: %v %v", name, result, err)
 		})
 	}
 	site.awaitUnits(b, isRunning)

@@ -113,7 +113,7 @@ func startTankFarm(b *testing.B) *liveSite {
 func (s *liveSite) measureRest(b *testing.B) {
 	const what = "200 Units at rest"
 	pods := append(s.probes(b), s.runtimes...)
-	// The store compacts the history of the start within two minutes.
+	// Report the first two minutes separately, because the store still compacts the history of the start.
 	serverWrites := countDiskWrites(b, s.server)
 	time.Sleep(2 * time.Minute)
 	report(b, serverWrites(), "MiB/day-of-server-after-start", "")

@@ -29,7 +29,7 @@ func (d *decision) setDrift(m *member) {
 	switch {
 	case m.running.hash == "":
 		d.setUnknownDrift(m, withDetail(cannotRead, m.configProblem))
-	case m.running.hash != m.Status.ConfigHash && !m.isTrialOf(m.running.hash):
+	case m.foreignRunningHash() != "":
 		d.setDrifted(m, "the machine runs a configuration that the server did not send", m.running.config)
 	case m.foreignStagedHash() != "":
 		d.setDrifted(m, "the machine has another configuration for its next boot", m.running.staged)
@@ -51,8 +51,19 @@ func (d *decision) setDrifted(m *member, message string, seen []byte) {
 	const hashDigits = 16
 	d.setCondition(m, v1alpha1.ConditionDrifted, yes, v1alpha1.ReasonChangedOnTheMachine, message+d.differences(m.desired.config, seen))
 	since := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionDrifted).LastTransitionTime
-	difference := fmt.Appendf(nil, "%s %s %s %d", m.running.hash, m.foreignStagedHash(), m.desired.hash, since.Unix())
+	// One edit has the same hash whether it is staged, running or both. The server reads the two in separate calls, so it can see an edit
+	// as staged first, and an acceptance must remain valid after the next read.
+	edits := m.foreignRunningHash() + m.foreignStagedHash()
+	difference := fmt.Appendf(nil, "%s %s %d", edits, m.desired.hash, since.Unix())
 	m.Status.Drift = render.HashOf(difference)[:hashDigits]
+}
+
+// foreignRunningHash returns the hash of the running configuration, if the server did not send it. Otherwise it is "".
+func (m *member) foreignRunningHash() string {
+	if m.running.hash == m.Status.ConfigHash || m.isTrialOf(m.running.hash) {
+		return ""
+	}
+	return m.running.hash
 }
 
 // foreignStagedHash returns the hash of the configuration for the machine's next boot, if the server does not want it. Otherwise it is "".

@@ -10,7 +10,7 @@ spec:
   description: Dosing pump and inlet valve
   unitRef: {name: mixing}
   tags:
-  - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
+  - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Switches the pump on}
   # A Setpoint stays while the Unit holds. Users can also write it before the start.
   - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
@@ -19,9 +19,9 @@ spec:
      engineeringUnit: l/min, range: {low: 0, high: 400}, description: Flow into the tank}
   - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, engineeringUnit: l,
      period: 500ms, description: Amount dosed in this batch}
-  - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false",
+  - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Sets the dosed amount to 0}
-  - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, holdValue: "0",
+  - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, safeValue: "0",
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Setpoint of the inlet valve}
   - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Measured opening of the inlet valve}
@@ -39,14 +39,14 @@ spec:
   tags:
   # A tag inherits the data type, scaling and unit of its channel.
   - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}, description: Amount in the tank}
-  - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
+  - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Switches the heater on}
-  - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false",
+  - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Opens the drain}
   - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
      description: Sign of life for the I/O of the tank}
 ---
-# HOLD sets the speed of the mixer to its hold value. So START and RESTART must write it before they switch the heater on.
+# HOLD sets the speed of the mixer to its safe value. So START and RESTART must write it before they switch the heater on.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: mixer-drive, namespace: site-a}
@@ -56,7 +56,7 @@ spec:
   tags:
   - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100},
      description: Temperature of the product}
-  - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, holdValue: "0", description: Speed setpoint of the mixer}
+  - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, safeValue: "0", description: Speed setpoint of the mixer}
   - {name: watchdog, ioModuleRef: {name: mixer}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
      description: Sign of life for the mixer}
 ---

@@ -6,7 +6,7 @@ spec:
   unitRef: {name: pressing}
   tags:
   - {name: setpoint, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force/Setpoint", dataType: float64,
-     access: ReadWrite, holdValue: "0", engineeringUnit: kN, description: Force setpoint}
+     access: ReadWrite, safeValue: "0", engineeringUnit: kN, description: Force setpoint}
   # The press clears its setpoint if this bit stands still for 20 s.
   - {name: watchdog, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Watchdog", dataType: bool,
      access: ReadWrite, role: Watchdog, description: Sign of life for the press}

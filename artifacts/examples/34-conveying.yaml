@@ -7,7 +7,7 @@ spec:
   unitRef: {name: conveying}
   tags:
   # A new runtime begins a new simulation, which has forgotten this value.
-  - {name: running, ioModuleRef: {name: conveyor}, channel: running, access: ReadWrite, holdValue: "false",
+  - {name: running, ioModuleRef: {name: conveyor}, channel: running, access: ReadWrite, safeValue: "false",
      onDifference: Accept, description: Switches the belt on}
   - {name: load, ioModuleRef: {name: conveyor}, channel: load, range: {low: 0, high: 120}, description: Weight on the belt}
 ---

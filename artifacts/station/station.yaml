@@ -30,8 +30,8 @@ metadata: {name: pump-1}
 spec:
   unitRef: {name: pump-1}
   tags:
-  # An Output. It gets its hold value whenever the Unit holds.
-  - {name: run, ioModuleRef: {name: pump-1}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
+  # An Output. It gets its safe value whenever the Unit holds.
+  - {name: run, ioModuleRef: {name: pump-1}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Run signal}
   - {name: speed, ioModuleRef: {name: pump-1}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Speed setpoint}
@@ -97,7 +97,7 @@ metadata: {name: pump-2}
 spec:
   unitRef: {name: pump-2}
   tags:
-  - {name: run, ioModuleRef: {name: pump-2}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
+  - {name: run, ioModuleRef: {name: pump-2}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Run signal}
   - {name: speed, ioModuleRef: {name: pump-2}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Speed setpoint}

@@ -1049,7 +1049,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users may write, in engineering units. Hold values must be in the range too.",
+							Description: "Values that users may write, in engineering units. Safe values must be in the range too.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -3401,7 +3401,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Override\"` : a timed override has begun or ended.\n - `\"Run\"` : a run has begun or ended, or has got its parameters, its rules or its result.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a step of a sequence.\n - `\"Stop\"` : the runtime has written hold values, or has repeated a stop command.\n - `\"Write\"` : a user wrote a value to a tag.",
+							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Override\"` : a timed override has begun or ended.\n - `\"Run\"` : a run has begun or ended, or has got its parameters, its rules or its result.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a step of a sequence.\n - `\"Stop\"` : the runtime has written safe values, or has repeated a stop command.\n - `\"Write\"` : a user wrote a value to a tag.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4835,7 +4835,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the sequences hold, stop, abort and complete, each Output gets its safe value, the holdValue of its tag. The sequences hold, stop and abort may write only Commands and hold values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.",
+				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the sequences hold, stop, abort and complete, each Output gets its safe value, the safeValue of its tag. The sequences hold, stop and abort may write only Commands and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"start": {
@@ -4917,7 +4917,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the hold values at once, and then executes the steps of stop.",
+							Description: "Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values at once, and then executes the steps of stop.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4953,7 +4953,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in Resetting. If one fails, the Unit is held. They must leave each Output at its hold value.",
+							Description: "Steps in Resetting. If one fails, the Unit is held. They must leave each Output at its safe value.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5126,22 +5126,22 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Format:      "",
 						},
 					},
-					"holdValue": {
+					"safeValue": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as text (\"0\", \"false\"). A tag with a hold value is an Output.",
+							Description: "Value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as text (\"0\", \"false\"). A tag with a safe value is an Output.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The hold value and the limits of conditions must be in the range too.",
+							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe value and the limits of conditions must be in the range too.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
 					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output. Every other writable tag must name its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. The runtime does not verify it. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a lasting value that the Unit controls, such as the position of a valve. It needs a holdValue. If the device loses the value in a run, the Unit is held.\n - `\"Setpoint\"` : a lasting value that may stay while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
+							Description: "What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must name its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. The runtime does not verify it. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a lasting value that the Unit controls, such as the position of a valve. It needs a safeValue. If the device loses the value in a run, the Unit is held.\n - `\"Setpoint\"` : a lasting value that may stay while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Command", "Output", "Setpoint", "Watchdog"},
@@ -5224,7 +5224,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"onDifference": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output that differs holds a running Unit, and gets its hold value again. A Setpoint that differs raises an alarm. Both block a start.",
+							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. An Output that a run has not written must show its safe value. The runtime corrects only safe values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a safe value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output that differs holds a running Unit, and gets its safe value again. A Setpoint that differs raises an alarm. Both block a start.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
@@ -7151,7 +7151,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"safeWithin": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence. After it, the stop has failed. 1s to 10m, default 10s.",
+							Description: "Time that the equipment needs until safeWhen is true and the Outputs show their safe values, from the end of the sequence. After it, the stop has failed. 1s to 10m, default 10s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},

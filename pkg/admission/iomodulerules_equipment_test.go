@@ -38,7 +38,7 @@ const (
 var validSkids = map[string][]string{
 	"buttons": nil,
 	"relay": {
-		skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`, skidPressStop, "stop: [", skidSafeWhen, "",
+		skidButton, `safeValue: "false"`, "role: Command, pulse: 100ms", `safeValue: "false"`, skidPressStop, "stop: [", skidSafeWhen, "",
 		skidClear, skidClear + "\n    - write: {tag: c/clear, value: \"false\"}",
 	},
 	"other names": {"pump-stop", "stop-button", "pump-runs", "running"},
@@ -47,8 +47,8 @@ var validSkids = map[string][]string{
 // carelessSkids are versions that would not stop, or would not notice a problem.
 var carelessSkids = map[string][]string{
 	"buttons without a role":   {", " + skidButton, ""},
-	"buttons as Outputs":       {skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`, skidSafeWhen, ""},
-	"Outputs and safeWhen":     {skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`},
+	"buttons as Outputs":       {skidButton, `safeValue: "false"`, "role: Command, pulse: 100ms", `safeValue: "false"`, skidSafeWhen, ""},
+	"Outputs and safeWhen":     {skidButton, `safeValue: "false"`, "role: Command, pulse: 100ms", `safeValue: "false"`},
 	"buttons as Setpoints":     {skidButton, "role: Setpoint"},
 	"nothing presses stop":     {skidPressStop, "stop: ["},
 	"abort only closes":        {"restart: *fill", "restart: *fill\n    abort: [{write: {tag: c/inlet, value: \"false\"}}]"},

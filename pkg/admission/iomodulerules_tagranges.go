@@ -35,7 +35,7 @@ func (r *IOModuleRules) validateControlModule(ctx context.Context, a admission.A
 	return r.validateUnitCanStop(ctx, modules, updated)
 }
 
-// validateTags refuses tags that can never be read, or whose range or hold value is outside the range of their channel. If the IOModule
+// validateTags refuses tags that can never be read, or whose range or safe value is outside the range of their channel. If the IOModule
 // does not exist yet, the ControlModule's status reports such tags later.
 func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.ControlModule) error {
 	specOf := modules.lookup(ctx)

@@ -19,7 +19,7 @@ import (
 )
 
 // Req: S-06
-func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
+func TestSafeValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 	pump := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolModbus,
 		Channels: []physical.Channel{
@@ -27,7 +27,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 		},
 	}}
 	for _, tc := range []struct {
-		name, module, holdValue string
+		name, module, safeValue string
 		broken                  bool
 		refused                 func(error) bool
 	}{
@@ -52,7 +52,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 						Address:     "holding:1",
 						DataType:    "uint16",
 						Access:      physical.AccessReadWrite,
-						HoldValue:   &tc.holdValue,
+						SafeValue:   &tc.safeValue,
 					},
 				}},
 			}
@@ -87,7 +87,7 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{
 			Tags: []physical.Tag{{
 				Name: "rate", IOModuleRef: physical.IOModuleReference{Name: "pump"}, Address: "holding:1",
-				DataType: "uint16", HoldValue: ptr.To("0"),
+				DataType: "uint16", SafeValue: ptr.To("0"),
 			}},
 		},
 	}
@@ -99,8 +99,8 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 			nil, false, nil), nil)
 	}
 	assert.NoError(t, update(func(m *physical.ControlModule) { m.Finalizers = nil }), "without its finalizer")
-	err := update(func(m *physical.ControlModule) { m.Spec.Tags[0].HoldValue = ptr.To("1") })
-	assert.True(t, apierrors.IsInvalid(err), "another hold value: %v", err)
+	err := update(func(m *physical.ControlModule) { m.Spec.Tags[0].SafeValue = ptr.To("1") })
+	assert.True(t, apierrors.IsInvalid(err), "another safe value: %v", err)
 }
 
 // Req: R-05

@@ -86,7 +86,7 @@ func (e *edit) groupAndWarn(
 		if len(current.effects) == 0 {
 			// The edit needs no protection in this state. Only warn if the runtime stops writing the safe value of an output.
 			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && !plantconfig.SendsNoStop(u) {
-				e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
+				e.warn("%s: it loses the safe value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
 			}
 			continue
 		}

@@ -107,7 +107,7 @@ func TestSafeWhenIsGuardedExceptInIdle(t *testing.T) {
 
 // Req: E-02, E-05, S-16
 func TestTagsUsedAtRestAreGuarded(t *testing.T) {
-	drive := changed(storedControlModule(), func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = nil })
+	drive := changed(storedControlModule(), func(c *physical.ControlModule) { c.Spec.Tags[0].SafeValue = nil })
 	press := storedIOModule()
 	edited := func(edit func(*physical.ControlModuleSpec)) *physical.ControlModule {
 		return changed(drive, func(c *physical.ControlModule) { edit(&c.Spec) })
@@ -125,7 +125,7 @@ func TestTagsUsedAtRestAreGuarded(t *testing.T) {
 		"range narrowed":        {drive, edited(func(s *spec) { s.Tags[0].Range = &physical.ValueRange{Low: ptr.To(5.)} }), true},
 		"tag removed":           {drive, edited(func(s *spec) { s.Tags = s.Tags[1:] }), true},
 		"another Unit":          {drive, edited(func(s *spec) { s.UnitRef.Name = "other" }), true},
-		"hold value removed":    {storedControlModule(), drive, true},
+		"safe value removed":    {storedControlModule(), drive, true},
 		"ControlModule created": {nil, drive, true},
 		"ControlModule deleted": {drive, nil, true},
 		"another device":        {press, changed(press, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.2" }), true},
@@ -201,7 +201,7 @@ func TestSafeWhenFromTagsFromIsGuarded(t *testing.T) {
 
 // Req: E-05, S-16
 func TestSecondWriterOfStopCommandNeedsOverride(t *testing.T) {
-	drive := changed(storedControlModule(), func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = nil })
+	drive := changed(storedControlModule(), func(c *physical.ControlModule) { c.Spec.Tags[0].SafeValue = nil })
 	thief := changed(storedControlModule(), func(c *physical.ControlModule) {
 		c.Name = "thief"
 		c.Spec.UnitRef.Name = "other"
@@ -245,9 +245,9 @@ func TestUnsafeUnitIsGuardedLikeAnActiveOne(t *testing.T) {
 	}{
 		"latched":           {physical.UnitStatus{FailedStop: &physical.FailedStop{}}, true},
 		"cleared":           {physical.UnitStatus{FailedStop: &physical.FailedStop{ClearedAt: &metav1.Time{}}}, false},
-		"device is lost":    {missing(physical.ReasonHoldValuesUnreachable), true},
+		"device is lost":    {missing(physical.ReasonSafeValuesUnreachable), true},
 		"plan is outdated":  {missing(physical.ReasonHoldPlanOutdated), false},
-		"output is skipped": {missing(physical.ReasonHoldValuesSkipped), false},
+		"output is skipped": {missing(physical.ReasonSafeValuesSkipped), false},
 	} {
 		tc.status.State = physical.UnitStopped
 		for _, w := range writes() {

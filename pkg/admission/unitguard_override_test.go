@@ -64,10 +64,10 @@ func TestStartedEquipmentCannotLeaveService(t *testing.T) {
 	controlModule := &physical.ControlModule{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "m"},
 		Spec: physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: "mixer"}, Tags: []physical.Tag{
-			{Name: "run", IOModuleRef: press, HoldValue: new("0")},
+			{Name: "run", IOModuleRef: press, SafeValue: new("0")},
 			{Name: "command", IOModuleRef: press, Role: physical.TagRoleCommand},
 			{Name: "speed", IOModuleRef: press, Role: physical.TagRoleSetpoint},
-			{Name: "other", IOModuleRef: physical.IOModuleReference{Name: "pump"}, HoldValue: new("0")},
+			{Name: "other", IOModuleRef: physical.IOModuleReference{Name: "pump"}, SafeValue: new("0")},
 		}},
 	}
 	for name, c := range map[string]struct {

@@ -23,7 +23,7 @@ type skidModel struct {
 	// These are in the Unit.
 	stopValue, limit, zone int
 	// These are in the ControlModule.
-	holdValue, factor, commandAddress, inputAddress, period int
+	safeValue, factor, commandAddress, inputAddress, period int
 	// These are in the IOModule. The Output inherits its address and type from a channel.
 	host, unitID, outputAddress, signed, timeout, inputChannel int
 }
@@ -31,7 +31,7 @@ type skidModel struct {
 // writes returns what the runtime sends in Stopped.
 func (m skidModel) writes() sets.Set[string] {
 	return sets.New(
-		fmt.Sprint("hold value", m.host, m.unitID, m.outputAddress, m.signed, m.factor, m.holdValue),
+		fmt.Sprint("safe value", m.host, m.unitID, m.outputAddress, m.signed, m.factor, m.safeValue),
 		fmt.Sprint("stop command", m.host, m.unitID, m.commandAddress, m.stopValue))
 }
 
@@ -39,7 +39,7 @@ func (m skidModel) writes() sets.Set[string] {
 func (m *skidModel) fields() [][]*int {
 	return [][]*int{
 		{&m.stopValue, &m.limit, &m.zone},
-		{&m.holdValue, &m.factor, &m.commandAddress, &m.inputAddress, &m.period},
+		{&m.safeValue, &m.factor, &m.commandAddress, &m.inputAddress, &m.period},
 		{&m.host, &m.unitID, &m.outputAddress, &m.signed, &m.timeout, &m.inputChannel},
 	}
 }
@@ -57,7 +57,7 @@ func (m skidModel) objects(state physical.UnitState) []runtime.Object {
 	output.Address = ""
 	output.DataType = ""
 	output.Channel = "speed"
-	output.HoldValue = ptr.To(fmt.Sprint(m.holdValue))
+	output.SafeValue = ptr.To(fmt.Sprint(m.safeValue))
 	output.Scaling.Factor = ptr.To(1 / float64(m.factor+1))
 	output.Period.Duration += time.Duration(m.period) * time.Second
 	drive.Spec.Tags[1].Address = fmt.Sprint("holding:", 10+m.inputAddress)

@@ -236,7 +236,7 @@ func storedControlModule() *physical.ControlModule {
 				DataType:        physical.DataTypeUint16,
 				Access:          physical.AccessReadWrite,
 				Period:          &scalar.Duration{Duration: time.Second},
-				HoldValue:       ptr.To("0"),
+				SafeValue:       ptr.To("0"),
 				Scaling:         &physical.Scaling{Factor: ptr.To(0.1)},
 				EngineeringUnit: "1/min",
 			},
@@ -318,7 +318,7 @@ func writes() []write {
 		edit(&tag)
 		return module("new tag "+name, needs, func(c *physical.ControlModule) { c.Spec.Tags = append(c.Spec.Tags, tag) })
 	}
-	twoOutputs := changed(c, func(c *physical.ControlModule) { c.Spec.Tags[1].HoldValue = ptr.To("1") })
+	twoOutputs := changed(c, func(c *physical.ControlModule) { c.Spec.Tags[1].SafeValue = ptr.To("1") })
 	reverse := func(c *physical.ControlModule) { slices.Reverse(c.Spec.Tags) }
 	const heldFirst = "the Unit is held first, because it loses the output of tag drive/speed"
 
@@ -345,13 +345,13 @@ func writes() []write {
 			c.Spec.Tags[1].Address = "holding:9"
 		}),
 		module("output moved", heldFirst, func(c *physical.ControlModule) { c.Spec.Tags[0].Address = "holding:9" }),
-		module("hold value removed", heldFirst, func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = nil }),
-		module("another hold value", "holdValue 0 → 100", func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = ptr.To("100") }),
-		{"ControlModule: hold value added", c, twoOutputs, "tag drive/level: holdValue none → 1"},
+		module("safe value removed", heldFirst, func(c *physical.ControlModule) { c.Spec.Tags[0].SafeValue = nil }),
+		module("another safe value", "safeValue 0 → 100", func(c *physical.ControlModule) { c.Spec.Tags[0].SafeValue = ptr.To("100") }),
+		{"ControlModule: safe value added", c, twoOutputs, "tag drive/level: safeValue none → 1"},
 		{"ControlModule: outputs reordered", twoOutputs, changed(twoOutputs, reverse), "another order"},
 		module("inputs reordered", "", reverse),
 		newTag("that only reads", "tag drive/new: new", func(*physical.Tag) {}),
-		newTag("with a hold value", "tag drive/new: new", func(t *physical.Tag) { t.HoldValue = ptr.To("100") }),
+		newTag("with a safe value", "tag drive/new: new", func(t *physical.Tag) { t.SafeValue = ptr.To("100") }),
 		newTag("with a pulse", "tag drive/new: new", func(t *physical.Tag) { t.Pulse = &scalar.Duration{Duration: time.Second} }),
 		newTag("that users write", "tag drive/new: new", func(t *physical.Tag) { t.Access = physical.AccessWrite }),
 		{"ControlModule: new", nil, changed(c, func(c *physical.ControlModule) {
@@ -397,8 +397,8 @@ func (w write) drives() bool {
 // rewrites reports whether the runtime would then write something else in these states.
 func (w write) rewrites() bool {
 	return slices.Contains([]string{
-		"ControlModule: output moved", "ControlModule: another hold value", "ControlModule: hold value added",
-		"ControlModule: new tag with a hold value", "ControlModule: new, with an output",
+		"ControlModule: output moved", "ControlModule: another safe value", "ControlModule: safe value added",
+		"ControlModule: new tag with a safe value", "ControlModule: new, with an output",
 		"IOModule: new, with an output", "ControlModule: new tag with a pulse",
 	}, w.name)
 }
@@ -412,7 +412,7 @@ func (w write) in(state physical.UnitState) (write, []runtime.Object) {
 		}
 	}
 	valve := controlModule("valve", "mixer", "missing")
-	valve.Spec.Tags[0].HoldValue = ptr.To("0")
+	valve.Spec.Tags[0].SafeValue = ptr.To("0")
 	heated := &physical.IOModule{ObjectMeta: objectMeta("heater"), Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolSimulation, ControllerRef: &physical.ControllerReference{Name: "sim"},
 	}}
@@ -630,7 +630,7 @@ func TestSharedModuleAtRestNeedsVerbOrUnlock(t *testing.T) {
 	for i, name := range []string{"a", "b", "c"} {
 		c := controlModule(name, name, "press")
 		c.Spec.Tags[0].Address = fmt.Sprint("holding:", i)
-		c.Spec.Tags[0].HoldValue = ptr.To("0")
+		c.Spec.Tags[0].SafeValue = ptr.To("0")
 		objects = append(objects, c, servedUnit(name, physical.UnitStopped))
 	}
 	for _, tc := range []struct {
@@ -839,7 +839,7 @@ func TestLateProfileIsGuarded(t *testing.T) {
 		c.Spec.Tags[0].Address = ""
 		c.Spec.Tags[0].Channel = channel
 		c.Spec.Tags[0].Access = physical.AccessReadWrite
-		c.Spec.Tags[0].HoldValue = ptr.To("0")
+		c.Spec.Tags[0].SafeValue = ptr.To("0")
 		return c
 	}
 	profile := &physical.DeviceProfile{

@@ -12,7 +12,7 @@ import (
 
 // This file decides which effects of an edit need protection in the current state of a Unit. While a Unit runs, almost all of them do. A
 // stopped Unit needs some protection too, because its runtime pod keeps writing to the devices so that they stay stopped. For example, a
-// change of a pump's hold value (the safe value of its output) from 0 to 1 would start the pump of a Stopped Unit.
+// change of a pump's safe value (the safe value of its output) from 0 to 1 would start the pump of a Stopped Unit.
 //
 // There are two levels of protection. The weaker one requires the RBAC verb override, which is permanent. The stronger one requires an
 // unlock, which allows one user to edit for a limited time.
@@ -74,7 +74,7 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []s
 	active := isa88.Active(isa88.State(u.Status.State))
 	if e.deletesUnit() && !active {
 		if inUse(u) || stopUnconfirmed(u) {
-			return []string{"its equipment may still run, and the deletion ends the hold values, the stop commands and the alarm"}
+			return []string{"its equipment may still run, and the deletion ends the safe values, the stop commands and the alarm"}
 		}
 	}
 	if inUse(u) {
@@ -109,7 +109,7 @@ func effectsOnUnusedUnit(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects
 		return nil
 	}
 	if len(effects.AtRest) > 0 {
-		return append([]string{"its runtime writes hold values and applies the edit at once"}, effects.AtRest...)
+		return append([]string{"its runtime writes safe values and applies the edit at once"}, effects.AtRest...)
 	}
 	if onLogic := effects.OnLogicAtRest(&u.Spec); len(onLogic) > 0 {
 		return append([]string{"until it is Idle or deleted, its runtime watches safeWhen and can send commands"}, onLogic...)

@@ -55,7 +55,7 @@ func TestPlantMetrics(t *testing.T) {
 		unit := &physicalv1alpha1.Unit{ObjectMeta: named("site-a", fmt.Sprint(i)), Status: physicalv1alpha1.UnitStatus{State: state}}
 		if state == physicalv1alpha1.UnitHeld {
 			unit.Status.Conditions = []metav1.Condition{{
-				Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept",
+				Type: "SafeState", Status: metav1.ConditionFalse, Reason: "SafeValuesNotKept",
 			}}
 		}
 		add(physical.Units().Informer().GetIndexer().Add(unit))
@@ -155,7 +155,7 @@ fieldplane_modules{namespace="site-a",reason="",state="Unknown"} 1
 fieldplane_modules{namespace="site-a",reason="Connected",state="Online"} 1
 fieldplane_modules{namespace="site-a",reason="Timeout",state="Fault"} 2
 fieldplane_modules_out_of_service{namespace="site-a"} 1
-fieldplane_unit_safe_state_unconfirmed{namespace="site-a",reason="HoldValuesNotKept",unit="2"} 1
+fieldplane_unit_safe_state_unconfirmed{namespace="site-a",reason="SafeValuesNotKept",unit="2"} 1
 fieldplane_unit_state{namespace="site-a",state="Held",unit="2"} 1
 fieldplane_unit_state{namespace="site-a",state="Idle",unit="3"} 1
 fieldplane_unit_state{namespace="site-a",state="Running",unit="0"} 1

@@ -32,8 +32,8 @@ func TestUnquotedTextIsExplained(t *testing.T) {
 		name, resource, subresource, contentType, body string
 		refused                                        bool
 	}{
-		{"hold value", "controlmodules", "", "application/json", `{"spec":{"tags":[{"name":"a"},{"holdValue":0}]}}`, true},
-		{"boolean", "controlmodules", "", "application/json", `{"spec":{"tags":[{"holdValue":false}]}}`, true},
+		{"safe value", "controlmodules", "", "application/json", `{"spec":{"tags":[{"name":"a"},{"safeValue":0}]}}`, true},
+		{"boolean", "controlmodules", "", "application/json", `{"spec":{"tags":[{"safeValue":false}]}}`, true},
 		{"address in YAML", "iomodules", "", "application/apply-patch+yaml", "spec:\n  channels:\n  - address: 40001\n", true},
 		{"value that YAML changes", "iomodules", "", "application/apply-patch+yaml", "spec:\n  channels:\n  - address: 40010.10\n", true},
 		{"node label", "units", "", "application/merge-patch+json", `{"spec":{"nodeSelector":{"line":1}}}`, true},
@@ -53,7 +53,7 @@ func TestUnquotedTextIsExplained(t *testing.T) {
 		{"inlined setting", "iomodules", "", "application/json", `{"spec":{"modbus":{"closeAfterPoll":"false"}}}`, true},
 		{"quoted whole number", "iomodules", "", "application/json", `{"spec":{"modbus":{"unitID":"1"}}}`, true},
 		{"quoted boolean", "controllers", "", "application/json", `{"spec":{"simulation":"true"}}`, true},
-		{"quoted", "controlmodules", "", "application/json", `{"spec":{"tags":[{"holdValue":"0","address":"40001"}]}}`, false},
+		{"quoted", "controlmodules", "", "application/json", `{"spec":{"tags":[{"safeValue":"0","address":"40001"}]}}`, false},
 		{
 			"valid numbers", "iomodules", "", "application/json",
 			`{"spec":{"modbus":{"unitID":1},"channels":[{"scaling":{"factor":0.1}}],"probe":{"period":"1s"}}}`, false,

@@ -60,7 +60,7 @@ func longPlant() []runtime.Object {
 		unit("carbonation-mixer-2",
 			plugintest.HeldByFault("carbonation-plc-main", "carbonation-flow-meter", "carbonation-pressure", "valve-island-7"),
 			plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionFalse, "ModuleFault", ""),
-			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", ""),
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "SafeValuesRefused", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeDeployed, metav1.ConditionFalse, "RuntimeUnschedulable", ""),
 			func(u *physical.Unit) {

@@ -39,7 +39,7 @@ type declaration struct {
 	// Role is empty for a read-only tag. Pulse is true for a Command with a pulse.
 	Role      physical.TagRole
 	Pulse     bool
-	HoldValue *string
+	SafeValue *string
 	Type      physical.DataType
 	Texts     map[string]string
 	// Description is that of the tag, and ModuleDescription that of its ControlModule.
@@ -116,7 +116,7 @@ func (d *dependencies) resolveTags(unit string) map[physical.TagReference]declar
 		one := declaration{
 			Type: resolved.DataType, Texts: resolved.Texts, Alarm: tag.Alarm, IOModule: tag.IOModule,
 			EngineeringUnit: resolved.EngineeringUnit,
-			Role:            physical.RoleOf(tag.Role, tag.HoldValue), Pulse: tag.Pulse != nil, HoldValue: tag.HoldValue,
+			Role:            physical.RoleOf(tag.Role, tag.SafeValue), Pulse: tag.Pulse != nil, SafeValue: tag.SafeValue,
 
 			Description: descriptions[tag.ControlModule](tag.Name), ModuleDescription: parts[tag.ControlModule].Spec.Description,
 		}

@@ -28,7 +28,7 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 			part.Spec.Tags[i].IOModuleRef.Name = "io"
 			part.Spec.Tags[i].Role = ""
 		}
-		part.Spec.Tags[9999].HoldValue = new("0")
+		part.Spec.Tags[9999].SafeValue = new("0")
 		unit := mixer("mixing", func(u *physical.Unit) { u.Spec.KeyValues = []string{"mixing/t09000"} })
 		current := plantOf(unit, part, device("io", "192.0.2.1:502", physical.ModuleOnline, ""))
 
@@ -56,7 +56,7 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 		page := show(Place{Site: "site-a", View: PageUnit, Item: "mixing"})
 		require.Len(t, page.rows, maxTagRows+1)
 		assert.Equal(t, "mixing/t09000", page.rows[maxTagRows-1].key, "the key value")
-		assert.Equal(t, "mixing/t09999", page.rows[maxTagRows].key, "the tag with a hold value")
+		assert.Equal(t, "mixing/t09999", page.rows[maxTagRows].key, "the tag with a safe value")
 		assert.Contains(t, page.head.(UnitHead).TagsProblem, "only 5001 of 10000 tags")
 	})
 }

@@ -33,7 +33,7 @@ func nextCommand(unit *physical.Unit) (command physical.UnitCommandName, manual 
 	case advised.Command == physical.CommandClear:
 		// CLEAR ends a failed stop. It is the only advice that is followed while the equipment is not safe.
 		return advised.Command, advised.Manual
-	case unsafe.Reason == physical.ReasonHoldPlanOutdated, unsafe.Reason == physical.ReasonHoldValuesSkipped:
+	case unsafe.Reason == physical.ReasonHoldPlanOutdated, unsafe.Reason == physical.ReasonSafeValuesSkipped:
 		// Offer no command, because only an edit of the configuration solves these problems.
 		return "", false
 	default:

@@ -111,8 +111,8 @@ func TestUnsafeUnitOffersTheCommandThatHelps(t *testing.T) {
 		physical.UnitStopping: "STOP", physical.UnitStopped: "STOP", physical.UnitAborting: "ABORT", physical.UnitAborted: "ABORT",
 	} {
 		for reason, want := range map[string]string{
-			physical.ReasonNotReached: repeated, physical.ReasonHoldValuesUnreachable: repeated, physical.ReasonStopFailed: repeated,
-			physical.ReasonHoldValuesSkipped: "", physical.ReasonHoldPlanOutdated: "",
+			physical.ReasonNotReached: repeated, physical.ReasonSafeValuesUnreachable: repeated, physical.ReasonStopFailed: repeated,
+			physical.ReasonSafeValuesSkipped: "", physical.ReasonHoldPlanOutdated: "",
 		} {
 			unit := mixer("mixing", plugintest.InState(state),
 				plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, reason, "see plc"))

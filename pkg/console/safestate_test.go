@@ -15,8 +15,8 @@ import (
 func TestUnsafeEquipmentIsShownWithoutItsAlarm(t *testing.T) {
 	for _, state := range []physical.UnitState{physical.UnitHeld, physical.UnitStopped, physical.UnitAborted} {
 		for reason, status := range map[string]metav1.ConditionStatus{
-			"NotReached": metav1.ConditionFalse, "HoldValuesNotKept": metav1.ConditionFalse, "HoldValuesRefused": metav1.ConditionFalse,
-			"HoldValuesUnreachable": metav1.ConditionFalse, "HoldValuesSkipped": metav1.ConditionFalse,
+			"NotReached": metav1.ConditionFalse, "SafeValuesNotKept": metav1.ConditionFalse, "SafeValuesRefused": metav1.ConditionFalse,
+			"SafeValuesUnreachable": metav1.ConditionFalse, "SafeValuesSkipped": metav1.ConditionFalse,
 			"HoldPlanOutdated": metav1.ConditionFalse, "RuntimeUnreachable": metav1.ConditionUnknown,
 		} {
 			condition := plugintest.UnitCondition(physical.ConditionSafeState, status, reason, "see pump/speed")

@@ -43,7 +43,7 @@ type TagValue struct {
 	// Role is empty for a read-only tag. Pulse is true for a Command with a pulse.
 	Role      physical.TagRole  `json:"role,omitempty"`
 	Pulse     bool              `json:"pulse,omitempty"`
-	HoldValue *string           `json:"holdValue,omitempty"`
+	SafeValue *string           `json:"safeValue,omitempty"`
 	Type      physical.DataType `json:"type,omitempty"`
 	Texts     map[string]string `json:"texts,omitempty"`
 	// Description is that of the tag, and Module that of its ControlModule.
@@ -172,7 +172,7 @@ func tagRows(tags map[physical.TagReference]physical.TagValue, declared map[phys
 		rows[i].Texts = declared[key].textsFor(rows[i].Value)
 		rows[i].Role = declared[key].Role
 		rows[i].Pulse = declared[key].Pulse
-		rows[i].HoldValue = declared[key].HoldValue
+		rows[i].SafeValue = declared[key].SafeValue
 		rows[i].Module = declared[key].ModuleDescription
 	}
 	return rows

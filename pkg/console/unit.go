@@ -27,7 +27,7 @@ type UnitHead struct {
 	WritableRoles []physical.TagRole `json:"writableRoles,omitempty"`
 	ReservedTags  []string           `json:"reservedTags,omitempty"`
 	Parameters    []Parameter        `json:"parameters,omitempty"`
-	// Commanded has the last value that a user or a step has written to a tag. An Output without one should have its hold value.
+	// Commanded has the last value that a user or a step has written to a tag. An Output without one should have its safe value.
 	Commanded map[string]string `json:"commanded,omitempty"`
 	// FailedStop is a sentence about a failed stop or a pause of the watchdogs.
 	FailedStop string      `json:"failedStop,omitempty"`

@@ -6,7 +6,7 @@ import (
 )
 
 // Dial opens a TCP connection that discards unsent data when it is closed (RST). Otherwise the kernel could deliver an abandoned write
-// after a later one on a new connection, such as a user's value after the hold value.
+// after a later one on a new connection, such as a user's value after the safe value.
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
 	if err != nil {

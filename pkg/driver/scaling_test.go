@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Req: P-15, P-16b (hold values)
+// Req: P-15, P-16b (safe values)
 func TestRawValues(t *testing.T) {
 	none := Scaling{}
 	scale := NewScaling

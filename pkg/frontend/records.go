@@ -74,8 +74,8 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 		return join(" ", record.Subject, verb, outcome), "", record.Message
 	case record.Type == physical.RecordStep:
 		return join(" ", "Step of sequence", record.Action, outcome), "", record.Message
-	case record.Type == physical.RecordStop && record.Action == physical.ActionHoldValues:
-		return "Hold values written", RecordChanges(record), ""
+	case record.Type == physical.RecordStop && record.Action == physical.ActionSafeValues:
+		return "Safe values written", RecordChanges(record), ""
 	case record.Type == physical.RecordStop:
 		return join(" ", "Stop command", outcome, "sent"), "", cmp.Or(record.Message, RecordChanges(record))
 	case record.Type == physical.RecordHold:
@@ -195,7 +195,7 @@ func describeWrite(record *physical.JournalRecord) string {
 func describeRun(record *physical.JournalRecord, changes string) string {
 	switch {
 	case record.Action == physical.ActionRules:
-		return "Recorded the conditions, steps and hold values of the run"
+		return "Recorded the conditions, steps and safe values of the run"
 	case record.Action == physical.ActionParameters && record.Subject == physical.ReasonManual:
 		return join(" ", "MANUAL run", parentheses(changes))
 	case record.Action == physical.ActionParameters:

@@ -32,7 +32,7 @@ func Unsafe(unit *physical.Unit) *metav1.Condition {
 }
 
 // SafeStateLabel returns the condition SafeState in a few words, or "" without that condition. The label is "safe" only for a Unit with
-// spec.safeWhen, which lists the sensors that prove a stop. Without such sensors, it is only known that the outputs have their hold
+// spec.safeWhen, which lists the sensors that prove a stop. Without such sensors, it is only known that the outputs have their safe
 // values: the values that the runtime writes to stop the equipment.
 func SafeStateLabel(unit *physical.Unit) string {
 	switch safe := SafeState(unit); {
@@ -49,7 +49,7 @@ func SafeStateLabel(unit *physical.Unit) string {
 	case safe.Reason == physical.ReasonNothingToStop:
 		return "nothing to stop"
 	case len(unit.Spec.SafeWhen) == 0:
-		return "outputs have their hold values"
+		return "outputs have their safe values"
 	default:
 		return "safe"
 	}

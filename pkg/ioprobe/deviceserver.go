@@ -18,7 +18,7 @@ import (
 // that connection over HTTP. The connection belongs to the device's supervisor, which is replaced when an edit changes the IOModule's
 // settings. A request has one of three priorities:
 //
-//	hold        brings the equipment of a Unit into its safe state, for example by writing hold values
+//	hold        brings the equipment of a Unit into its safe state, for example by writing safe values
 //	condition   reads the tags of a condition, such as an interlock
 //	ordinary    any other request
 
@@ -138,7 +138,7 @@ func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Cont
 		ctx, slots := limit.withPriority(ctx, r.Header)
 		decode := json.Unmarshal
 		if verb == "write" && !driver.OptionsOf(ctx).Hold {
-			// Reject unknown fields, because a newer client may use one to restrict the write. The write of a hold value is exempt,
+			// Reject unknown fields, because a newer client may use one to restrict the write. The write of a safe value is exempt,
 			// because it makes the equipment safe.
 			decode = device.Decode
 		}

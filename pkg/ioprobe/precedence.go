@@ -28,7 +28,7 @@ import (
 //	silent, not yet lost   true          nil           waits for the next check, and fails if that gets no response
 //	silent and lost        any           set           fails at once
 //
-// Writes and the calls of a hold do not wait here: a hold value is always sent.
+// Writes and the calls of a hold do not wait here: a safe value is always sent.
 type precedence struct {
 	// checkNow has one element if the next check should start at once.
 	checkNow chan struct{}

@@ -43,7 +43,7 @@ type Options struct {
 //	has become invalid                             with the previous entry   yes
 //	was never valid, or is refused by the driver   no                        yes
 //
-// The second case exists so that a bad edit cannot keep a Unit from writing its hold values, which make its equipment safe.
+// The second case exists so that a bad edit cannot keep a Unit from writing its safe values, which make its equipment safe.
 type Probe struct {
 	options Options
 	// states has the results of the checks, and catalogue has the discovered channels. Clients read both.
@@ -275,7 +275,7 @@ func (p *Probe) startSupervisor(next replacement) {
 }
 
 // serveLastValidEntry continues with the entry of old after the new entry has turned out invalid. The probe may have the device's only
-// connection, which a Unit needs to write its hold values. The results go to throwaway stores, so that clients still see the error.
+// connection, which a Unit needs to write its safe values. The results go to throwaway stores, so that clients still see the error.
 func (p *Probe) serveLastValidEntry(old *supervisor, reopened driver.Device) {
 	m := old.module
 	m.Baseline = old.baseline

@@ -103,7 +103,7 @@ func TestStateProperties(t *testing.T) {
 }
 
 // Req: E-02, E-03
-func TestStatesOfHoldValuesAndSetpoints(t *testing.T) {
+func TestStatesOfSafeValuesAndSetpoints(t *testing.T) {
 	where := func(is func(State) bool) []State {
 		return slices.DeleteFunc(States(), func(s State) bool { return !is(s) })
 	}

@@ -20,17 +20,17 @@ func TestBitFieldsAndBCDLimitTheirTags(t *testing.T) {
 		tag  v1alpha1.Tag
 		rule string
 	}{
-		{v1alpha1.Tag{Channel: "status.20-22", HoldValue: new("7")}, ""},
-		{v1alpha1.Tag{Channel: "status.20-22", HoldValue: new("8")}, "0 to 7"},
-		{v1alpha1.Tag{Channel: "status.4-6", HoldValue: new("0.7"), Scaling: tenths}, ""},
-		{v1alpha1.Tag{Channel: "status.4-6", HoldValue: new("0.8"), Scaling: tenths}, "0 to 7"},
+		{v1alpha1.Tag{Channel: "status.20-22", SafeValue: new("7")}, ""},
+		{v1alpha1.Tag{Channel: "status.20-22", SafeValue: new("8")}, "0 to 7"},
+		{v1alpha1.Tag{Channel: "status.4-6", SafeValue: new("0.7"), Scaling: tenths}, ""},
+		{v1alpha1.Tag{Channel: "status.4-6", SafeValue: new("0.8"), Scaling: tenths}, "0 to 7"},
 		{v1alpha1.Tag{Channel: "status.14-17"}, "must end at bit 15"},
 		{v1alpha1.Tag{Channel: "status.4-6", Role: v1alpha1.TagRoleWatchdog}, "bit field"},
 		{v1alpha1.Tag{Address: "holding:3.6-4"}, "lowest and then"},
 		{v1alpha1.Tag{Address: "holding:3.6-16"}, "0 to 15"},
 		{v1alpha1.Tag{Address: "holding:3.4-6", DataType: v1alpha1.DataTypeInt16}, "must be uint16"},
-		{v1alpha1.Tag{Channel: "preset", HoldValue: new("9999")}, ""},
-		{v1alpha1.Tag{Channel: "preset", HoldValue: new("10000")}, "0 to 9999"},
+		{v1alpha1.Tag{Channel: "preset", SafeValue: new("9999")}, ""},
+		{v1alpha1.Tag{Channel: "preset", SafeValue: new("10000")}, "0 to 9999"},
 		{v1alpha1.Tag{Channel: "preset", NoValue: []string{"0x9999"}}, "decimal number"},
 		{v1alpha1.Tag{Channel: "preset.0-3"}, "only a part"},
 	} {

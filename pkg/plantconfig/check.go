@@ -210,7 +210,7 @@ func (c Channels) CheckAdmitted(tag *v1alpha1.Tag, path *field.Path) field.Error
 	return slices.Concat(c.CheckAddress(tag, path), c.CheckWritten(tag, path), c.CheckAlarm(tag, path))
 }
 
-// CheckWritten returns errors of the hold value, the pulse and the range of a tag, so that HOLD does not fail on them later. It also
+// CheckWritten returns errors of the safe value, the pulse and the range of a tag, so that HOLD does not fail on them later. It also
 // refuses a tag that writes the heartbeat. A tag that cannot be resolved has no such errors.
 func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	t := tagOf(anyControlModule, tag)
@@ -219,8 +219,8 @@ func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 		return nil
 	}
 	var errs field.ErrorList
-	if tag.HoldValue != nil {
-		errs = append(errs, c.checkValue(&r, *tag.HoldValue, path.Child("holdValue"))...)
+	if tag.SafeValue != nil {
+		errs = append(errs, c.checkValue(&r, *tag.SafeValue, path.Child("safeValue"))...)
 	}
 	if tag.Pulse != nil && !c.acceptsZero(&r) {
 		errs = append(errs, field.Forbidden(path.Child("pulse"), "ends with 0 or false, which must fit the tag's dataType and range"))

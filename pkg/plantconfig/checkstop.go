@@ -16,7 +16,7 @@ import (
 
 // This file checks that a Unit can stop everything that it starts. How it stops depends on the role of the written tag:
 //
-//	Output     has a hold value, such as "closed" for a valve, which the runtime writes by itself
+//	Output     has a safe value, such as "closed" for a valve, which the runtime writes by itself
 //	Command    is an event, such as a start button; only another Command in the sequence hold, stop or abort can undo it
 //	Setpoint   is a setting, such as a speed, which these sequences must not write
 //
@@ -89,13 +89,13 @@ func (c Config) checkStopSequence(
 		case tag == nil:
 			// The unknown tag has its own error. Assume that it stops the equipment, to avoid a second one.
 			sendsStopCommand = true
-		case tag.HoldValue != nil && !SameValue(r.Write.Value, *tag.HoldValue):
+		case tag.SafeValue != nil && !SameValue(r.Write.Value, *tag.SafeValue):
 			errs = append(errs, field.Invalid(r.Parent.Child("value"), physicalrules.Cut(r.Write.Value), fmt.Sprintf(
-				`must be %q: %s must not switch Output %s on. For a button, replace its holdValue by "role: Command, pulse: 300ms"`,
-				physicalrules.Cut(*tag.HoldValue), name, tag.Path())))
+				`must be %q: %s must not switch Output %s on. For a button, replace its safeValue by "role: Command, pulse: 300ms"`,
+				physicalrules.Cut(*tag.SafeValue), name, tag.Path())))
 		case tag.Role == v1alpha1.TagRoleSetpoint:
 			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
-				`is a Setpoint, which %s must not write. If it stops the equipment, give it a holdValue or "role: Command"`, name)))
+				`is a Setpoint, which %s must not write. If it stops the equipment, give it a safeValue or "role: Command"`, name)))
 		case tag.Pulse != nil:
 			pulseTime += tag.Pulse.Duration
 			// A tag with a pulse is a button. Writing 0 only releases the button, which stops nothing.
@@ -118,7 +118,7 @@ func (c Config) checkStopSequence(
 	return errs
 }
 
-// checkReset checks that the last write of each Output in the reset sequence is its hold value. Nothing supervises an Output in Idle.
+// checkReset checks that the last write of each Output in the reset sequence is its safe value. Nothing supervises an Output in Idle.
 func checkReset(references []Reference, tags map[runtimeapi.TagKey]*Tag) field.ErrorList {
 	var errs field.ErrorList
 	writtenLater := map[runtimeapi.TagKey]bool{}
@@ -127,12 +127,12 @@ func checkReset(references []Reference, tags map[runtimeapi.TagKey]*Tag) field.E
 			continue
 		}
 		switch tag := tags[r.Tag]; {
-		case tag == nil || tag.HoldValue == nil: // Not an Output.
+		case tag == nil || tag.SafeValue == nil: // Not an Output.
 		case writtenLater[r.Tag]: // The loop runs backwards, so it has already checked the last write.
-		case r.Write.ValueParameter != "" || !SameValue(r.Write.Value, *tag.HoldValue):
+		case r.Write.ValueParameter != "" || !SameValue(r.Write.Value, *tag.SafeValue):
 			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
-				"would stay on in Idle: reset must leave each Output at its hold value. Add a step that writes %q",
-				physicalrules.Cut(*tag.HoldValue))))
+				"would stay on in Idle: reset must leave each Output at its safe value. Add a step that writes %q",
+				physicalrules.Cut(*tag.SafeValue))))
 		}
 		writtenLater[r.Tag] = true
 	}

@@ -49,7 +49,7 @@ type Tag struct {
 	Period    *scalar.Duration     `json:"period,omitempty"`
 	Scaling   *v1alpha1.Scaling    `json:"scaling,omitempty"`
 	Unit      string               `json:"unit,omitempty"`
-	HoldValue *string              `json:"holdValue,omitempty"`
+	SafeValue *string              `json:"safeValue,omitempty"`
 	Range     *v1alpha1.ValueRange `json:"range,omitempty"`
 	NoValue   []string             `json:"noValue,omitempty"`
 	ScaleFrom string               `json:"scaleFrom,omitempty"`
@@ -156,7 +156,7 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		Period:        tag.Period,
 		Scaling:       tag.Scaling,
 		Unit:          tag.EngineeringUnit,
-		HoldValue:     tag.HoldValue,
+		SafeValue:     tag.SafeValue,
 		Range:         tag.Range,
 		NoValue:       tag.NoValue,
 		ValidRange:    tag.ValidRange,
@@ -178,10 +178,10 @@ func (t *Tag) reads() bool { return t.Access != v1alpha1.AccessWrite }
 // writes reports whether the runtime may write the tag, for a user or at HOLD.
 func (t *Tag) writes() bool {
 	writable := t.Access == v1alpha1.AccessWrite || t.Access == v1alpha1.AccessReadWrite
-	return writable || t.HoldValue != nil
+	return writable || t.SafeValue != nil
 }
 
-func (t *Tag) role() v1alpha1.TagRole { return v1alpha1.RoleOf(t.Role, t.HoldValue) }
+func (t *Tag) role() v1alpha1.TagRole { return v1alpha1.RoleOf(t.Role, t.SafeValue) }
 
 // ControllerOf returns the name of an IOModule's Controller, or "".
 func ControllerOf(module *v1alpha1.IOModule) string {
@@ -197,6 +197,6 @@ func Writes(controlModule *v1alpha1.ControlModule) bool {
 }
 
 func writes(tag *v1alpha1.Tag) bool {
-	t := Tag{Access: tag.Access, HoldValue: tag.HoldValue}
+	t := Tag{Access: tag.Access, SafeValue: tag.SafeValue}
 	return t.writes()
 }

@@ -25,7 +25,7 @@ type Writer struct {
 	Unit string
 }
 
-// Conflict means that two tags write the same output. Which hold value the output gets would be random.
+// Conflict means that two tags write the same output. Which safe value the output gets would be random.
 type Conflict struct {
 	// Newer belongs to the ControlModule that was created later, or comes later in the same one.
 	Newer, Older Writer

@@ -10,10 +10,10 @@ import (
 )
 
 // This file finds out whether an edit changes where or how tags write. Admission needs to know that, because the runtime writes some tags
-// without a command: hold values, which make outputs safe, and watchdogs, which show a device that the runtime is alive.
+// without a command: safe values, which make outputs safe, and watchdogs, which show a device that the runtime is alive.
 //
 // Each write gets a text key, made of its device, address and encoding. The keys before and after the edit are then compared. For example,
-// if a valve moves from coil 1 to coil 2, the key of coil 1 disappears, which shows that this coil no longer gets a hold value.
+// if a valve moves from coil 1 to coil 2, the key of coil 1 disappears, which shows that this coil no longer gets a safe value.
 
 // resolver finds where tags write. It parses the channels of each IOModule once.
 type resolver struct {
@@ -39,19 +39,19 @@ func (r resolver) channelsOf(name string) Channels {
 
 // destinations maps the key of each write to the name of its tag.
 type destinations struct {
-	// holdValues has a key for each output that gets a hold value, and watchdogs one for each watchdog.
-	holdValues, watchdogs map[string]string
+	// safeValues has a key for each output that gets a safe value, and watchdogs one for each watchdog.
+	safeValues, watchdogs map[string]string
 	// The keys of these two maps also include the written value. atRest has the tags that the runtime writes by itself while the Unit is
 	// at rest, such as in Stopped. inSteps has the other writable tags, which only the step of a sequence or a user writes.
 	atRest, inSteps map[string]string
-	// unresolved are the tags with a hold value that have no address on their IOModule. The runtime keeps their previous outputs.
+	// unresolved are the tags with a safe value that have no address on their IOModule. The runtime keeps their previous outputs.
 	unresolved []string
 }
 
 // destinationsOf returns the keys of all writes of a ControlModule.
 func (r resolver) destinationsOf(controlModule *v1alpha1.ControlModule) destinations {
 	d := destinations{
-		holdValues: map[string]string{}, watchdogs: map[string]string{}, atRest: map[string]string{}, inSteps: map[string]string{},
+		safeValues: map[string]string{}, watchdogs: map[string]string{}, atRest: map[string]string{}, inSteps: map[string]string{},
 	}
 	for _, declared := range controlModule.Spec.Tags {
 		tag := tagOf(controlModule.Name, &declared)
@@ -63,15 +63,15 @@ func (r resolver) destinationsOf(controlModule *v1alpha1.ControlModule) destinat
 		switch {
 		case tag.Role == v1alpha1.TagRoleWatchdog:
 			d.watchdogs[r.watchdogKey(&tag, &declared)] = nameOf(&tag)
-		case tag.HoldValue != nil:
-			r.addHoldValue(&d, &tag)
+		case tag.SafeValue != nil:
+			r.addSafeValue(&d, &tag)
 		}
 	}
 	return d
 }
 
-// addHoldValue adds a key to d for each output that gets the hold value of a tag. It adds nothing if the IOModule is missing.
-func (r resolver) addHoldValue(d *destinations, tag *Tag) {
+// addSafeValue adds a key to d for each output that gets the safe value of a tag. It adds nothing if the IOModule is missing.
+func (r resolver) addSafeValue(d *destinations, tag *Tag) {
 	channels := r.channelsOf(tag.IOModule)
 	if channels.module == nil {
 		return
@@ -81,7 +81,7 @@ func (r resolver) addHoldValue(d *destinations, tag *Tag) {
 		d.unresolved = append(d.unresolved, nameOf(tag))
 	}
 	for _, written := range outputs {
-		d.holdValues[fmt.Sprintln(r.devices[tag.IOModule], written)] = nameOf(tag)
+		d.safeValues[fmt.Sprintln(r.devices[tag.IOModule], written)] = nameOf(tag)
 	}
 }
 
@@ -102,7 +102,7 @@ func (r resolver) watchdogKey(tag *Tag, declared *v1alpha1.Tag) string {
 
 // writeKey returns a text that changes if a tag writes another value, or to another address, or becomes valid.
 func (r resolver) writeKey(tag *Tag, declared *v1alpha1.Tag) string {
-	write := []any{tag.TagKey, tag.role(), tag.HoldValue, tag.Pulse != nil, tag.RefreshPeriod != nil}
+	write := []any{tag.TagKey, tag.role(), tag.SafeValue, tag.Pulse != nil, tag.RefreshPeriod != nil}
 	if channels := r.channelsOf(tag.IOModule); channels.module != nil {
 		resolved, _ := channels.Resolve(tag)
 		write = append(write, r.devices[tag.IOModule], locationOf(resolved.Address, channels.module),
@@ -112,11 +112,11 @@ func (r resolver) writeKey(tag *Tag, declared *v1alpha1.Tag) string {
 	return string(text)
 }
 
-// compareOutputs adds to the effects the outputs that lose their hold value, those that get a watchdog, and those that are written
-// differently. The outputs of a deleted IOModule count as losing their hold value.
+// compareOutputs adds to the effects the outputs that lose their safe value, those that get a watchdog, and those that are written
+// differently. The outputs of a deleted IOModule count as losing their safe value.
 func (e *Effects) compareOutputs(before, after destinations) {
-	for _, name := range onlyIn(before.holdValues, after.holdValues) {
-		// Skip a tag whose new address cannot be resolved, because the runtime keeps writing its hold value to the previous output.
+	for _, name := range onlyIn(before.safeValues, after.safeValues) {
+		// Skip a tag whose new address cannot be resolved, because the runtime keeps writing its safe value to the previous output.
 		if !slices.Contains(after.unresolved, name) {
 			e.Leaving = append(e.Leaving, name)
 		}

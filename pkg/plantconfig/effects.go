@@ -15,7 +15,7 @@ import (
 // and refuses a risky edit unless the user has unlocked the Unit or may override the protection.
 //
 // The risk depends on the state of the Unit. While the Unit is active, as in Running, almost every change matters. A Unit is "at rest" in
-// Idle, Stopped, Aborted and Complete. In the last three states, its runtime still writes hold values (the safe values of outputs), watches
+// Idle, Stopped, Aborted and Complete. In the last three states, its runtime still writes safe values (the safe values of outputs), watches
 // spec.safeWhen, and can repeat stop commands. Changes of these things therefore matter at rest too.
 //
 // Effects has the answers for all states, and admission selects those for the current state.
@@ -33,7 +33,7 @@ type Effects struct {
 	Watchdogs []string
 	// Owners describes the new entries in metadata.ownerReferences of the Unit.
 	Owners []string
-	// Leaving are the tags whose previous output no longer gets a hold value.
+	// Leaving are the tags whose previous output no longer gets a safe value.
 	Leaving []string
 	// Growth is the change of the number of tags.
 	Growth int
@@ -44,13 +44,13 @@ type Effects struct {
 	// affected. The lookup is deferred because only OnLogicAtRest gets the Unit's spec, and so knows which tags to ask for.
 	tagChangeLookups []func(runtimeapi.TagKey) []string
 	// These two lists have the tags whose written value or address the edit changes. Rewrites combines them.
-	//	rewritten          tags that the runtime writes by itself at rest, for example with a hold value
+	//	rewritten          tags that the runtime writes by itself at rest, for example with a safe value
 	//	rewrittenInSteps   other writable tags, which matter only if the stop or abort sequence writes them
 	rewritten, rewrittenInSteps []string
 }
 
 // Rewrites returns the tags for which the edit would make the runtime write another value, or write to another address, although no user
-// has sent a command. An example is a changed hold value in a Stopped Unit. The result is empty for an Idle Unit that has no stop left to
+// has sent a command. An example is a changed safe value in a Stopped Unit. The result is empty for an Idle Unit that has no stop left to
 // deliver.
 func (e *Effects) Rewrites(unit *v1alpha1.Unit) []string {
 	if SendsNoStop(unit) {
@@ -146,8 +146,8 @@ func (x *Index) EffectsOf(before, after metav1.Object) map[string]*Effects {
 // restarted runtime writes 0 or false to end a pulse that may have been interrupted.
 func writtenAtRest(tag v1alpha1.Tag) bool {
 	periodic := tag.Role == v1alpha1.TagRoleWatchdog || tag.RefreshPeriod != nil
-	hasHoldValueOrPulse := tag.HoldValue != nil || tag.Pulse != nil
-	return periodic || hasHoldValueOrPulse
+	hasSafeValueOrPulse := tag.SafeValue != nil || tag.Pulse != nil
+	return periodic || hasSafeValueOrPulse
 }
 
 // inUnitOf returns version, the old or new version of a ControlModule, if it belongs to the same Unit as c. Otherwise, or if version is

@@ -13,7 +13,7 @@ import (
 // "listed" tags, which are in spec.tags, and "sourced" tags, which spec.tagsFrom generates from the channels of an IOModule.
 //
 // A Unit is "at rest" in Idle, Stopped, Aborted and Complete. Fewer changes matter then, but the runtime can still write some tags, such as
-// those with a hold value (the safe value of an output).
+// those with a safe value (the safe value of an output).
 
 // controlModuleEffects compares two versions of a ControlModule in one Unit. A version that does not exist is empty, not nil.
 func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Effects {
@@ -56,8 +56,8 @@ func (e *Effects) addTagChanges(before, after *v1alpha1.ControlModule) map[strin
 	for i, tag := range before.Spec.Tags {
 		remaining[tag.Name] = i
 	}
-	// Hold values are written in the order of the tags, so a new order is a change. The order is the same as long as the old positions
-	// keep rising: 0, 2, 5 is the same order, and 0, 5, 2 is not. Only tags with a hold value count.
+	// Safe values are written in the order of the tags, so a new order is a change. The order is the same as long as the old positions
+	// keep rising: 0, 2, 5 is the same order, and 0, 5, 2 is not. Only tags with a safe value count.
 	lastOldPosition := -1
 	for _, tag := range after.Spec.Tags {
 		var changes, atRest []string
@@ -67,7 +67,7 @@ func (e *Effects) addTagChanges(before, after *v1alpha1.ControlModule) map[strin
 			previous := before.Spec.Tags[i]
 			changes = tagChanges(previous, tag)
 			atRest = tagChanges(previous, tag, "alarm") // A changed alarm is harmless at rest.
-			if previous.HoldValue != nil && tag.HoldValue != nil {
+			if previous.SafeValue != nil && tag.SafeValue != nil {
 				if i < lastOldPosition {
 					changes = append(changes, "another order in tags")
 					atRest = changes
@@ -78,8 +78,8 @@ func (e *Effects) addTagChanges(before, after *v1alpha1.ControlModule) map[strin
 			changes = []string{"new"}
 			atRest = changes
 		}
-		if tag.HoldValue != nil {
-			effect = "how hold values are written"
+		if tag.SafeValue != nil {
+			effect = "how safe values are written"
 		}
 		name := "tag " + after.Name + "/" + tag.Name
 		e.Active = append(e.Active, describe(name, changes, effect)...)

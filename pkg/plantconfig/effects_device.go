@@ -114,7 +114,7 @@ func (d *deviceEdit) addEffectsOnTags(e *Effects, user affectedUser) {
 	if user.direct && len(user.Spec.TagsFrom) > 0 {
 		e.Growth += countTags(user.ControlModule, d.stored.with(d.newModules)) - countTags(user.ControlModule, d.stored.with(d.oldModules))
 	}
-	// The edit also matters to a stopped Unit if the runtime still writes one of the affected tags then, such as a hold value.
+	// The edit also matters to a stopped Unit if the runtime still writes one of the affected tags then, such as a safe value.
 	for _, tag := range user.Spec.Tags {
 		if d.onLines[tag.IOModuleRef.Name] && writtenAtRest(tag) {
 			e.AtRest = e.Active

@@ -62,7 +62,7 @@ func onMixer(x *Index, before, after metav1.Object) Effects {
 	return ptr.Deref(x.EffectsOf(before, after)["mixer"], Effects{})
 }
 
-func withHoldValue(tag *v1alpha1.Tag) { tag.HoldValue = ptr.To("0") }
+func withSafeValue(tag *v1alpha1.Tag) { tag.SafeValue = ptr.To("0") }
 
 // Req: S-16
 func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
@@ -161,7 +161,7 @@ func TestAliasesAreOneLineAndDevice(t *testing.T) {
 				other := module("other", at(host))
 				far := module("other", at("far"))
 				other.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: "other"}
-				x := indexWith(module("press", at(aliases[0])), other, writer("mixer", 1, "press", address, withHoldValue))
+				x := indexWith(module("press", at(aliases[0])), other, writer("mixer", 1, "press", address, withSafeValue))
 				for what, count := range map[string]int{
 					"conflict":        len(x.Conflicts(writer("second", 2, "other", address))),
 					"created":         len(onMixer(x, nil, other).Active),
@@ -185,7 +185,7 @@ func TestModuleEditsMoveOutputsAndWatchdogs(t *testing.T) {
 	before := module("press", modbusAt("tcp://192.0.2.1"))
 	watchdog := writer("mixer", 1, "press", "holding:1", func(tag *v1alpha1.Tag) { tag.Role = v1alpha1.TagRoleWatchdog })
 	watchdog.Name = "alive"
-	x := indexWith(before, watchdog, writer("mixer", 1, "press", "holding:2", withHoldValue))
+	x := indexWith(before, watchdog, writer("mixer", 1, "press", "holding:2", withSafeValue))
 	for name, tc := range map[string]struct {
 		after              metav1.Object
 		leaving, watchdogs int
@@ -222,7 +222,7 @@ func TestTextsConcernOnlyUsersOfModule(t *testing.T) {
 	before := module("press", modbusAt("tcp://gateway"))
 	before.Spec.Channels = []v1alpha1.Channel{{Name: "force", Address: "holding:1"}}
 	neighbour := module("other", modbusAt("tcp://gateway"))
-	x := indexWith(before, neighbour, writer("mixer", 1, "press", "holding:1"), writer("dryer", 2, "other", "holding:2", withHoldValue))
+	x := indexWith(before, neighbour, writer("mixer", 1, "press", "holding:1"), writer("dryer", 2, "other", "holding:2", withSafeValue))
 	after := before.DeepCopy()
 	after.Spec.Channels[0].EngineeringUnit = "kN"
 	assert.Equal(t, []string{"mixer"}, slices.Sorted(maps.Keys(x.EffectsOf(after, before))))

@@ -13,7 +13,7 @@ import (
 // This file computes the Effects of an edit of the Unit itself, from which admission decides whether to allow the edit.
 //
 // A Unit is "at rest" in Idle, Stopped, Aborted and Complete. Fewer changes matter then, but the runtime can still write some tags, such as
-// those with a hold value (the safe value of an output).
+// those with a safe value (the safe value of an output).
 
 // unitEffects returns the effects of the creation, edit or deletion of a Unit on that Unit.
 func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
@@ -23,7 +23,7 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 		return map[string]*Effects{after.GetName(): {Active: owners, Owners: owners}}
 	}
 	if after == nil {
-		return map[string]*Effects{before.GetName(): {Active: []string{"its runtime writes the hold values and ends"}}}
+		return map[string]*Effects{before.GetName(): {Active: []string{"its runtime writes the safe values and ends"}}}
 	}
 	const effect = "when and from where the Unit is held, or what it shows"
 	e := &Effects{Active: describe("spec", objectChanges(before, after), effect), Owners: newOwners(before, after)}

@@ -16,10 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// HoldPlan summarizes how a runtime makes its Unit safe: which hold values it writes to which outputs, and the Unit's logic (its
+// HoldPlan summarizes how a runtime makes its Unit safe: which safe values it writes to which outputs, and the Unit's logic (its
 // interlocks, sequences and other conditions). It serves to compare two configurations.
 type HoldPlan struct {
-	// Digest is equal for plans that do the same. It is empty if no tag has a hold value and the logic is empty.
+	// Digest is equal for plans that do the same. It is empty if no tag has a safe value and the logic is empty.
 	Digest string
 	writes []holdWrite
 	// resolved has an entry for each tag that the logic uses. The value is false if the tag, or its IOModule, profile or channel, is
@@ -27,7 +27,7 @@ type HoldPlan struct {
 	resolved map[runtimeapi.TagKey]bool
 }
 
-// holdWrite is the write of one hold value.
+// holdWrite is the write of one safe value.
 type holdWrite struct {
 	tag    runtimeapi.TagKey
 	device string
@@ -60,10 +60,10 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 		}
 		return problem == nil
 	}
-	// First part of the digest: the hold values, in the order in which they are written.
+	// First part of the digest: the safe values, in the order in which they are written.
 	for i := range c.Tags {
 		tag := &c.Tags[i]
-		if tag.HoldValue == nil {
+		if tag.SafeValue == nil {
 			continue
 		}
 		write := holdWrite{tag: tag.TagKey}
@@ -72,7 +72,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 			write.outputs = outputsAt(tag, channelsOf(tag.IOModule))
 		}
 		onDifference := cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite)
-		_ = encoder.Encode([]any{tag.TagKey, tag.HoldValue, onDifference, tag.RefreshPeriod, write.outputs})
+		_ = encoder.Encode([]any{tag.TagKey, tag.SafeValue, onDifference, tag.RefreshPeriod, write.outputs})
 		plan.writes = append(plan.writes, write)
 	}
 	// Second part: each tag that the logic uses, and then the logic itself.
@@ -101,7 +101,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 
 // Missing returns the tags of p whose outputs the next plan does not write.
 //
-//   - removed has the tags that were deleted, have lost their hold value, or now write to another address.
+//   - removed has the tags that were deleted, have lost their safe value, or now write to another address.
 //   - unresolved has the tags that the next plan declares, but whose address is unknown. It also has the tags that the logic of the
 //     next plan needs and cannot find, unless they were already missing in p.
 func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {

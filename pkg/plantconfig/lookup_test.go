@@ -10,7 +10,7 @@ import (
 
 func TestHoldPlanIsWholeWhileItsModuleIsDeleted(t *testing.T) {
 	config := Config{Tags: []Tag{{
-		IOModule: "plc", Address: "pump", DataType: v1alpha1.DataTypeBool, Access: v1alpha1.AccessReadWrite, HoldValue: new("false"),
+		IOModule: "plc", Address: "pump", DataType: v1alpha1.DataTypeBool, Access: v1alpha1.AccessReadWrite, SafeValue: new("false"),
 	}}}
 	planWithDeletionAfter := func(reads int) HoldPlan {
 		moduleOf := func(string) *v1alpha1.IOModule {

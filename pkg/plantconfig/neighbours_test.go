@@ -26,7 +26,7 @@ func fittingOutput(tag *v1alpha1.Tag) {
 	case strings.Contains(tag.Address, "."), strings.HasPrefix(tag.Address, "coil"):
 		tag.DataType = ""
 	}
-	tag.HoldValue = new("0")
+	tag.SafeValue = new("0")
 }
 
 // Req: F-09

@@ -35,7 +35,7 @@ func AllowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Comm
 	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
 }
 
-// RepeatedStop returns the command with which a user sends the hold values and stop commands again: the first of HOLD, STOP and ABORT that
+// RepeatedStop returns the command with which a user sends the safe values and stop commands again: the first of HOLD, STOP and ABORT that
 // the state allows.
 func RepeatedStop(state v1alpha1.UnitState) v1alpha1.UnitCommandName {
 	for _, command := range []isa88.Command{isa88.Hold, isa88.Stop} {

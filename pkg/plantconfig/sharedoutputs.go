@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// TakenOutputs returns the tags of a Unit that would write a hold value or a command to an output that belongs to another tag.
+// TakenOutputs returns the tags of a Unit that would write a safe value or a command to an output that belongs to another tag.
 //
 // An output is a location in a device, such as a coil. If another tag writes the same output, that tag owns it in two cases: its
 // ControlModule is older (or it comes earlier in the same one), or it is in another Unit for which inUse returns true.
@@ -18,7 +18,7 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 	x.outputsMu.Lock()
 	defer x.outputsMu.Unlock()
 	return x.tagsWith(unit, func(o *output) bool {
-		// Skip watchdogs and Setpoints, because they write neither a hold value nor a command.
+		// Skip watchdogs and Setpoints, because they write neither a safe value nor a command.
 		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Role == v1alpha1.TagRoleWatchdog || tag.Role == v1alpha1.TagRoleSetpoint {
 			return false
 		}

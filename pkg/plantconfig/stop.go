@@ -10,16 +10,16 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// A Unit stops its equipment with hold values (the safe values of outputs) and with the sequences hold, stop and abort. The sensors in
+// A Unit stops its equipment with safe values (the safe values of outputs) and with the sequences hold, stop and abort. The sensors in
 // spec.safeWhen confirm the stop, and the condition SafeState has the result. A failed stop is "latched": it stays in the status until it
 // is cleared. The functions in this file interpret that status.
 
 // NotSafe reports whether the stop of a Unit has failed, or its condition SafeState is False. Edits of such a Unit need an unlock, as if
-// it were running. Two reasons do not count, because they show nothing about the Unit's equipment: an outdated hold plan, and hold values
+// it were running. Two reasons do not count, because they show nothing about the Unit's equipment: an outdated hold plan, and safe values
 // that were skipped because the outputs belong to another Unit.
 func NotSafe(unit *v1alpha1.Unit) bool {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
-	notAboutEquipment := []string{v1alpha1.ReasonHoldPlanOutdated, v1alpha1.ReasonHoldValuesSkipped}
+	notAboutEquipment := []string{v1alpha1.ReasonHoldPlanOutdated, v1alpha1.ReasonSafeValuesSkipped}
 	isFalse := safe != nil && safe.Status == metav1.ConditionFalse
 	missed := isFalse && !slices.Contains(notAboutEquipment, safe.Reason)
 	return missed || unit.Status.FailedStop.Latched()

@@ -49,7 +49,7 @@ func (m machine) refusedFields() []string {
 		}
 	}
 	reads := func(tag *v1alpha1.Tag) { tag.Access = v1alpha1.AccessRead }
-	add("valve", "plc", "holding:1", withHoldValue)
+	add("valve", "plc", "holding:1", withSafeValue)
 	add("speed", "plc", "holding:2", withRole(v1alpha1.TagRoleSetpoint))
 	add("alive", "plc", "holding:3", withRole(v1alpha1.TagRoleWatchdog))
 	add("word", "plc", "holding:4", withRole(v1alpha1.TagRoleCommand))

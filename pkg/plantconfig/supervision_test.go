@@ -83,7 +83,7 @@ func TestGapsInSupervisionAreFoundFromBothSides(t *testing.T) {
 
 		x.Update(nil, edited)
 		assert.Equal(t, warnings, gaps(x, plc, nil), name)
-		assert.Empty(t, gaps(x, plc, writer("mixer", 2, "plc", "holding:9", withHoldValue)), name)
+		assert.Empty(t, gaps(x, plc, writer("mixer", 2, "plc", "holding:9", withSafeValue)), name)
 	}
 }
 

@@ -87,7 +87,7 @@ const (
 	readinessSeconds = 2
 )
 
-// runtimeGrace is the number of seconds in which a runtime writes its hold values and closes its connections.
+// runtimeGrace is the number of seconds in which a runtime writes its safe values and closes its connections.
 const runtimeGrace = int64(runtimeapi.EndLimit/time.Second) + 10
 
 // program describes the program of a pod.

@@ -53,7 +53,7 @@ func TestRuntimePodDiffersInProgramAndState(t *testing.T) {
 	assert.Len(t, pod.Spec.Tolerations, 2)
 	assert.Nil(t, pod.Spec.Affinity)
 	grace := time.Duration(*pod.Spec.TerminationGracePeriodSeconds) * time.Second
-	assert.Greater(t, grace, runtimeapi.EndLimit, "want enough time to write hold values")
+	assert.Greater(t, grace, runtimeapi.EndLimit, "want enough time to write safe values")
 	probe := Build(shared())
 	alike := func(pod *corev1.Pod) *corev1.PodSpec {
 		rest := pod.Spec.DeepCopy()

@@ -38,7 +38,7 @@ func BenchmarkReload(b *testing.B) {
 		modules = append(modules, module)
 		for j := range benchTags {
 			tags = append(tags, fmt.Sprintf(
-				`{"controlModule":"m%d","name":"t%d","ioModule":"d%d",%s,"access":"ReadWrite","holdValue":"0"}`, i, j, i, tag(j)))
+				`{"controlModule":"m%d","name":"t%d","ioModule":"d%d",%s,"access":"ReadWrite","safeValue":"0"}`, i, j, i, tag(j)))
 		}
 	}
 	file := []byte(configFile(modules, tags...))

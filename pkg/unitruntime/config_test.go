@@ -27,7 +27,7 @@ func TestParseConfig(t *testing.T) {
 		},
 		tagEntry("b/level", "io", ""),
 		tagEntry("a/set", "io",
-			`"dataType":"int16","access":"ReadWrite","period":"250ms","scaling":{"factor":0.1},"unit":"bar","holdValue":"0"`),
+			`"dataType":"int16","access":"ReadWrite","period":"250ms","scaling":{"factor":0.1},"unit":"bar","safeValue":"0"`),
 		tagEntry("a/elsewhere", "nowhere", ""),
 	)))
 	require.NoError(t, err)
@@ -52,7 +52,7 @@ func TestParseConfig(t *testing.T) {
 	assert.Equal(t, 250*time.Millisecond, set.Period)
 	assert.Equal(t, driver.AccessReadWrite, set.Access)
 	assert.Equal(t, driver.NewScaling(0.1, 0), set.Scaling)
-	assert.Equal(t, "0", *set.HoldValue)
+	assert.Equal(t, "0", *set.SafeValue)
 	assert.Equal(t, "bar", set.Unit)
 	assert.Equal(t, driver.Int16, set.Channel.DataType)
 	assert.Equal(t, time.Second, level.Period, "the settings that the module declares are missing")
@@ -75,10 +75,10 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 		{"period too long", `"period":"1000000h"`, "must be from"},
 		{"invalid access", `"access":"Execute"`, "must be Read, Write or ReadWrite"},
 		{"unknown role", `"access":"Write","role":"Counter"`, "must be Output, Setpoint, Command or Watchdog"},
-		{"Setpoint with hold value", `"access":"Write","role":"Setpoint","holdValue":"0"`, "no other role can have one"},
+		{"Setpoint with safe value", `"access":"Write","role":"Setpoint","safeValue":"0"`, "no other role can have one"},
 		{"a factor of zero", `"scaling":{"factor":0}`, "scaling.factor must not be 0"},
 		{"a bool that is scaled", `"dataType":"bool","scaling":{"factor":2}`, "scaling is not possible"},
-		{"read-only tag with hold value", `"holdValue":"0"`, "need access"},
+		{"read-only tag with safe value", `"safeValue":"0"`, "need access"},
 		{"number instead of text", `"unit":7`, "cannot unmarshal"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestParseConfigRejectsInvalidFiles(t *testing.T) {
 
 func FuzzConfigFilesNeverPanic(f *testing.F) {
 	f.Add([]byte(
-		configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"scaling":{"factor":0.1},"holdValue":"0","access":"Write"`))))
+		configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"scaling":{"factor":0.1},"safeValue":"0","access":"Write"`))))
 	f.Add([]byte(`{"unit":{"name":"a","uid":"b"},"modules":[{"name":"x","via":{}},null,7],"tags":[null,{"name":"x","controlModule":"y",` +
 		`"period":1}]}`))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -39,7 +39,7 @@ func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 	for i := range devices {
 		name := fmt.Sprint("d", i)
 		modules = append(modules, moduleEntry(name, 1))
-		tags = append(tags, tagEntry("m/"+name, name, `"dataType":"int16","access":"ReadWrite","holdValue":"0","period":"10ms"`))
+		tags = append(tags, tagEntry("m/"+name, name, `"dataType":"int16","access":"ReadWrite","safeValue":"0","period":"10ms"`))
 		d := s.device("uid-" + name)
 		d.values[name] = int16(0)
 		random := rand.New(rand.NewPCG(1, uint64(i)))
@@ -108,7 +108,7 @@ func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 	assert.LessOrEqual(t, forbidden.Load(), int64(0))
 	assert.NotZero(t, userWrites.Load())
 	assert.GreaterOrEqual(t, holdWrites.Load(), int64(rounds))
-	t.Logf("%d writes of users, %d hold values", userWrites.Load(), holdWrites.Load())
+	t.Logf("%d writes of users, %d safe values", userWrites.Load(), holdWrites.Load())
 }
 
 // Req: P-16b (even if a write was accepted and waits)
@@ -154,7 +154,7 @@ func TestWaitingWritesAreNotSentAfterHold(t *testing.T) {
 	})
 }
 
-// Req: P-16b (hold values wait for the current write to their device, but not for other devices)
+// Req: P-16b (safe values wait for the current write to their device, but not for other devices)
 func TestHangingWriteDoesNotBlockOtherDevices(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()

@@ -13,9 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// output returns the entry of a tag of IOModule io with the hold value 0.
+// output returns the entry of a tag of IOModule io with the safe value 0.
 func output(name, more string) string {
-	return tagEntry("m/"+name, "io", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`+more)
+	return tagEntry("m/"+name, "io", `"dataType":"int16","access":"ReadWrite","safeValue":"0"`+more)
 }
 
 // runWith starts a Unit with one device. The outputs pump and discharge are at 30.

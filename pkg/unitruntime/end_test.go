@@ -104,7 +104,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 }
 
 // Req: S-05
-func TestReplacedUnitGetsItsHoldValues(t *testing.T) {
+func TestReplacedUnitGetsItsSafeValues(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, _ := plant(s)
 		s.putState(1, isa88.Running, "")

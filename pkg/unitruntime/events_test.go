@@ -64,7 +64,7 @@ func TestLaterCommandsAddNothingToAFinishedRun(t *testing.T) {
 // Req: R-07, E-08
 func TestFailedStopBelongsToItsFinishedRun(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		s.runAway(`"safeWithin":"8s"`, tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`))
+		s.runAway(`"safeWithin":"8s"`, tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false"`))
 		finished := func(d *runtimeapi.DesiredState) {
 			withRunID(d)
 			d.RunFinished = true
@@ -102,7 +102,7 @@ func TestRunIsRecordedWithoutTheServer(t *testing.T) {
 			"Step/complete m/pump Done m/pump=false",
 			"Step/complete m/flow Failed",
 		}, lines[:3])
-		assert.ElementsMatch(t, []string{"Stop/Command m/command Done m/command=4", "Stop/HoldValues m/pump=false m/valve=0"}, lines[3:5])
+		assert.ElementsMatch(t, []string{"Stop/Command m/command Done m/command=4", "Stop/SafeValues m/pump=false m/valve=0"}, lines[3:5])
 		assert.Equal(t, "Run/Result Complete m/level=51 % m/flow=8 m/pump=false m/valve=0", lines[5])
 		assert.Equal(t, "completeWhen: m/flow was 8, above 7", all[5].Message)
 		assert.Equal(t, "run", all[4].RunID)

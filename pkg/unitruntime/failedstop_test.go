@@ -82,7 +82,7 @@ func withRunaway(t *testing.T, test func(t *testing.T, s *site, motor *runaway, 
 	}{
 		"ignored command":    {byCommand, commanded, "", "m/state"},
 		"refused command":    {byCommand, commanded, "command", "m/state"},
-		"ignored hold value": {`"safeWithin":"8s"`, owned, "", "m/pump"},
+		"ignored safe value": {`"safeWithin":"8s"`, owned, "", "m/pump"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -234,11 +234,11 @@ func TestNewRuntimeContinuesTimeToStop(t *testing.T) {
 }
 
 // Req: E-08
-func TestOnlyEnforcedHoldValueFailsStop(t *testing.T) {
+func TestOnlyEnforcedSafeValueFailsStop(t *testing.T) {
 	for policy, fails := range map[string]bool{"Rewrite": true, "Report": false, "Accept": false} {
 		bubble(t, func(t *testing.T, s *site) {
 			plc := s.equip(overfill, time.Second,
-				tagEntry("m/lamp", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false","onDifference":"`+policy+`"`))
+				tagEntry("m/lamp", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false","onDifference":"`+policy+`"`))
 			s.next(isa88.Holding)
 			after(time.Minute)
 			plc.with(func(f *fakeDevice) { f.onWrite = func(string, any) { f.values["lamp"] = true } })

@@ -20,7 +20,7 @@ func onePump(shared bool) string {
 		probe = `,"via":{"address":"127.0.0.1:9443"}}`
 	}
 	return configFile([]string{strings.TrimSuffix(moduleEntry("io", 1), "}") + probe},
-		tagEntry("m/speed", "io", `"dataType":"int16","access":"ReadWrite","holdValue":"5"`))
+		tagEntry("m/speed", "io", `"dataType":"int16","access":"ReadWrite","safeValue":"5"`))
 }
 
 // runPump starts a Unit with onePump at speed 1480.
@@ -33,7 +33,7 @@ func (s *site) runPump(shared bool) *fakeDevice {
 	return d
 }
 
-// holding returns the state of onePump's hold value in the reported state.
+// holding returns the state of onePump's safe value in the reported state.
 func (s *site) holding() string {
 	reported := s.ReportedState()
 	switch {
@@ -49,7 +49,7 @@ func (s *site) holding() string {
 }
 
 // Req: S-02
-func TestHoldValuesUseOtherPathAfterLoss(t *testing.T) {
+func TestSafeValuesUseOtherPathAfterLoss(t *testing.T) {
 	silent := &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
 	busy := &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("too many requests at once")}
 	for _, c := range []struct {
@@ -85,7 +85,7 @@ func TestHoldValuesUseOtherPathAfterLoss(t *testing.T) {
 					} else if written != "" {
 						break
 					} else if !strings.HasPrefix(have, "waits") {
-						t.Fatalf("have state %s and no hold value in the device", have)
+						t.Fatalf("have state %s and no safe value in the device", have)
 					}
 					after(100 * time.Millisecond)
 				}
@@ -114,7 +114,7 @@ func TestHoldValuesUseOtherPathAfterLoss(t *testing.T) {
 }
 
 // Req: S-02
-func TestHoldValuesAreWrittenWithoutKnownProbe(t *testing.T) {
+func TestSafeValuesAreWrittenWithoutKnownProbe(t *testing.T) {
 	unknown := strings.Replace(onePump(true), "127.0.0.1:9443", "", 1)
 	for _, c := range []struct {
 		name    string
@@ -141,7 +141,7 @@ func TestHoldValuesAreWrittenWithoutKnownProbe(t *testing.T) {
 	}
 }
 
-// A hanging probe may still execute its last write. The hold value must come after it.
+// A hanging probe may still execute its last write. The safe value must come after it.
 //
 // Req: S-02
 func TestFallbackWaitsForLastWriteOfProbe(t *testing.T) {
@@ -200,7 +200,7 @@ func TestDeviceLostOnAllPathsIsReported(t *testing.T) {
 }
 
 // Req: S-02
-func TestRefusedHoldValueOnOtherPathIsReported(t *testing.T) {
+func TestRefusedSafeValueOnOtherPathIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		d := s.runPump(true)
@@ -235,7 +235,7 @@ func TestUserValueIsWrittenOnceWithoutProbe(t *testing.T) {
 	})
 }
 
-// A driver that hangs in a write may still send it. The hold value uses the other path after that.
+// A driver that hangs in a write may still send it. The safe value uses the other path after that.
 //
 // Req: S-02
 func TestOtherPathWaitsForHangingWrite(t *testing.T) {

@@ -24,8 +24,8 @@ func TestStepWaitsTwoSecondsForLease(t *testing.T) {
 		want string
 	}{
 		"renewed in time": {wait + runtimeapi.RenewalWait - time.Millisecond, false, "pump=true"},
-		"renewed late":    {wait + runtimeapi.RenewalWait + time.Millisecond, false, holdValues},
-		"an old renewal":  {wait + time.Second, true, holdValues},
+		"renewed late":    {wait + runtimeapi.RenewalWait + time.Millisecond, false, safeValues},
+		"an old renewal":  {wait + time.Second, true, safeValues},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -38,7 +38,7 @@ func TestStepWaitsTwoSecondsForLease(t *testing.T) {
 				s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.Heard = heard })
 				after(time.Minute)
 				assert.Equal(t, tc.want, plc.writes())
-				assert.Equal(t, tc.want == holdValues, s.heldFor() == "Sequence start")
+				assert.Equal(t, tc.want == safeValues, s.heldFor() == "Sequence start")
 			})
 		})
 	}
@@ -52,7 +52,7 @@ func TestWaitingWriteEndsWithItsLease(t *testing.T) {
 		after(2400 * time.Millisecond)
 		plc.with(func(f *fakeDevice) { f.delay = 700 * time.Millisecond })
 		after(time.Minute)
-		assert.Equal(t, holdValues, plc.writes())
+		assert.Equal(t, safeValues, plc.writes())
 	})
 }
 

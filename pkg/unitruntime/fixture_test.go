@@ -358,7 +358,7 @@ func (s *site) apply(file string) {
 	s.Apply(c)
 }
 
-// switchedOn explains why an Output of a fixture does not begin with its hold value.
+// switchedOn explains why an Output of a fixture does not begin with its safe value.
 func (s *site) switchedOn(name, value string) {
 	write := runtimeapi.TagWrite{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Value: value}
 	s.inherited = append(s.inherited, runtimeapi.WrittenValue{TagWrite: write})

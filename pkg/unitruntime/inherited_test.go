@@ -27,7 +27,7 @@ func TestWrittenRawValues(t *testing.T) {
 		celsius = `,"scaling":{"factor":0.5,"offset":-40}`
 	)
 	scalings := []string{none, empty, one, tenth, celsius}
-	// The hold value is 10, and a user writes 20. Rows are the scalings of the tag, columns those of the channel.
+	// The safe value is 10, and a user writes 20. Rows are the scalings of the tag, columns those of the channel.
 	type raw struct{ hold, user string }
 	plain := raw{"10", "20"}
 	tens := raw{"100", "200"}
@@ -51,7 +51,7 @@ func TestWrittenRawValues(t *testing.T) {
 							name := fmt.Sprintf("%d%d-%s-%d%d", row, column, dataType, n, source)
 							channels = append(channels, fmt.Sprintf(`{"name":%[1]q,"address":%[1]q,"dataType":%[2]q%[3]s%[4]s}`,
 								name, dataType, channelScaling, limits))
-							entry := tagEntry("m/"+name, "io", `"access":"ReadWrite","holdValue":"10"`+tagScaling+limits)
+							entry := tagEntry("m/"+name, "io", `"access":"ReadWrite","safeValue":"10"`+tagScaling+limits)
 							tags = append(tags, strings.Replace(entry, fmt.Sprintf(`"address":%q`, name), fmt.Sprintf(where, name), 1))
 							keys = append(keys, "m/"+name)
 							held = append(held, name+"="+table[row][column].hold)
@@ -85,7 +85,7 @@ func TestWrittenRawValues(t *testing.T) {
 		check("a user's value", written)
 		s.putState(2, isa88.Holding, "e")
 		after(5 * time.Second)
-		check("a hold value", held)
+		check("a safe value", held)
 	})
 }
 

@@ -40,7 +40,7 @@ func TestInterlockHoldsWithinOnePeriod(t *testing.T) {
 					require.Empty(t, plc.writes(), "before the delay has passed")
 				}
 				after(period + 100*time.Millisecond)
-				assert.Equal(t, holdValues, plc.writes())
+				assert.Equal(t, safeValues, plc.writes())
 				require.NotNil(t, s.ReportedState().Latch)
 				assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "m/level was 93 %, above 90")
 			})
@@ -80,7 +80,7 @@ func TestInterlockWithoutGoodValueTrips(t *testing.T) {
 				after(3900 * time.Millisecond)
 				assert.Empty(t, plc.writes(), "within the fault time")
 				after(2200 * time.Millisecond)
-				assert.Equal(t, holdValues, plc.writes())
+				assert.Equal(t, safeValues, plc.writes())
 				require.Len(t, s.ReportedState().Interlocks, 1)
 				assert.Contains(t, s.ReportedState().Interlocks[0].Message, "no good value")
 			})
@@ -102,7 +102,7 @@ func TestTrippedInterlockPrecedesEachDesiredState(t *testing.T) {
 				_, refusal := s.write("m/pump", "true")
 				assert.ErrorContains(t, refusal, "interlock overfill")
 				after(time.Second)
-				assert.Equal(t, holdValues, plc.writes())
+				assert.Equal(t, safeValues, plc.writes())
 			})
 		})
 	}
@@ -120,7 +120,7 @@ func TestRunningInterlockIsArmedAfterStart(t *testing.T) {
 		after(6900 * time.Millisecond)
 		assert.Empty(t, plc.writes())
 		after(200 * time.Millisecond)
-		assert.Equal(t, holdValues, plc.writes())
+		assert.Equal(t, safeValues, plc.writes())
 		assert.Empty(t, s.ReportedState().Interlocks, "it is not armed while the Unit holds")
 	})
 }
@@ -137,7 +137,7 @@ func TestBypassEndsWithoutServer(t *testing.T) {
 		assert.Empty(t, plc.writes())
 		assert.Len(t, s.ReportedState().Interlocks, 1)
 		after(1300 * time.Millisecond)
-		assert.Equal(t, holdValues, plc.writes())
+		assert.Equal(t, safeValues, plc.writes())
 	})
 }
 
@@ -228,7 +228,7 @@ func TestInterlockWorksWhileProbeIsAway(t *testing.T) {
 		require.Nil(t, s.ReportedState().Latch, inJSON(s.ReportedState().Latch))
 		plc.set("level", uint16(93))
 		after(2 * time.Second)
-		assert.Equal(t, holdValues, plc.writes())
+		assert.Equal(t, safeValues, plc.writes())
 		assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "above 90")
 	})
 }

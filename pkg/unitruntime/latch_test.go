@@ -98,7 +98,7 @@ func TestLatchStaysUntilAcknowledged(t *testing.T) {
 		require.Equal(t, ioHolds, io.writes())
 		drive.restore()
 		after(10 * time.Second)
-		assert.Equal(t, driveHolds, drive.writes(), "after recovery: want the hold values and a latch")
+		assert.Equal(t, driveHolds, drive.writes(), "after recovery: want the safe values and a latch")
 		assert.NotNil(t, s.ReportedState().Latch, "after recovery")
 
 		// The latch survives a restart.
@@ -147,7 +147,7 @@ func TestLatchStaysUntilAcknowledged(t *testing.T) {
 }
 
 // Req: P-16b (killed after the latch is stored and before the devices are written)
-func TestLatchWritesHoldValuesAgainAfterRestart(t *testing.T) {
+func TestLatchWritesSafeValuesAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.stop()
 		require.NoError(t, outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{

@@ -107,7 +107,7 @@ func TestLostOutputHoldsInEachStateThatRuns(t *testing.T) {
 				require.Equal(t, "valve=80", plc.writes())
 				plc.set("valve", uint16(0))
 				after(3100 * time.Millisecond)
-				assert.Equal(t, holdValues, plc.writes(), "%s, after %s", state, closesAfter)
+				assert.Equal(t, safeValues, plc.writes(), "%s, after %s", state, closesAfter)
 				assert.Equal(t, "Output m/valve: m/valve has lost its value: wrote 80, but the device reported 0", s.causes())
 			})
 		}
@@ -154,7 +154,7 @@ func TestHealthyOutputsHoldNothing(t *testing.T) {
 
 // Req: E-09
 func TestOnDifferenceDecidesAboutLostValues(t *testing.T) {
-	const output, setpoint = `"holdValue":"0"`, `"role":"Setpoint"`
+	const output, setpoint = `"safeValue":"0"`, `"role":"Setpoint"`
 	for _, tc := range []struct {
 		role, policy          string
 		holds, alarms, blocks bool
@@ -315,7 +315,7 @@ func TestOnlyAStopCancelsSetpoints(t *testing.T) {
 
 // Req: E-09
 func TestNothingOvertakesSetpointsOfARun(t *testing.T) {
-	const holdValues = "pump=false valve=0"
+	const safeValues = "pump=false valve=0"
 	for name, c := range map[string]struct {
 		logic     string
 		setpoints int
@@ -331,8 +331,8 @@ func TestNothingOvertakesSetpointsOfARun(t *testing.T) {
 			_, refusal := s.write("m/pump", "true")
 			assert.NotNil(s.t, refusal)
 		}, "size=1 size=1 size=1 size=1 size=1 size=1"},
-		"a start fails if they take long": {startsWith, 20, func(*site) {}, "size=1 size=1 size=1 size=1 size=1 " + holdValues},
-		"HOLD cancels them":               {startsWith, 3, func(s *site) { s.next(isa88.Holding) }, holdValues},
+		"a start fails if they take long": {startsWith, 20, func(*site) {}, "size=1 size=1 size=1 size=1 size=1 " + safeValues},
+		"HOLD cancels them":               {startsWith, 3, func(s *site) { s.next(isa88.Holding) }, safeValues},
 		"a new runtime cancels them": {"", 3, func(s *site) {
 			s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" })
 		}, ""},
@@ -415,7 +415,7 @@ func TestUncertainWriteLeavesSetpointLost(t *testing.T) {
 func TestCompleteSequenceRefreshesNoLostOutput(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"completeWhen":{"tag":"m/level","above":80},"sequences":{"complete":[{"wait":"2m"}]}`, time.Second,
-			tagEntry("m/fan", "plc", `"dataType":"bool","access":"Write","holdValue":"false","refreshPeriod":"10s"`))
+			tagEntry("m/fan", "plc", `"dataType":"bool","access":"Write","safeValue":"false","refreshPeriod":"10s"`))
 		s.next(isa88.Running)
 		defer s.keepAlive()()
 		s.operate("fan", "true")

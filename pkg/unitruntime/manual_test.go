@@ -196,7 +196,7 @@ func TestManualRunEndsWithoutServer(t *testing.T) {
 			after(5*time.Minute - time.Second)
 			assert.Empty(t, plc.writes())
 			after(1500 * time.Millisecond)
-			assert.Equal(t, holdValues, plc.writes())
+			assert.Equal(t, safeValues, plc.writes())
 			assert.Contains(t, s.causes(), "Manual until")
 		})
 	}
@@ -215,7 +215,7 @@ func TestManualRunIsHeldWhenCompleteWhenBecomesTrue(t *testing.T) {
 				after(6 * time.Second)
 			}
 			assert.Contains(t, s.causes(), "Manual completeWhen")
-			assert.Equal(t, holdValues, plc.writes(), "no complete sequence")
+			assert.Equal(t, safeValues, plc.writes(), "no complete sequence")
 		})
 	}
 }

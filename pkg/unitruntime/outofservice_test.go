@@ -27,8 +27,8 @@ func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
 		io, drive := plant(s)
 		s.switchedOn("set", "500")
 		s.apply(configFile([]string{moduleEntry("io", 1), outOfService(moduleEntry("drive", 2), 5*time.Minute)},
-			tagEntry("m/set", "io", `"dataType":"int16","access":"ReadWrite","holdValue":"25"`),
-			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`)))
+			tagEntry("m/set", "io", `"dataType":"int16","access":"ReadWrite","safeValue":"25"`),
+			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"ReadWrite","safeValue":"0"`)))
 		assert.Equal(t, 1, s.opened["uid-drive"])
 		s.putState(1, isa88.Idle, "")
 		s.putState(2, isa88.Running, "")
@@ -66,11 +66,11 @@ func TestHoldIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 		drive := s.device("uid-drive")
 		drive.ignored = map[string]bool{"speed": true}
 		config := configFile([]string{moduleEntry("drive", 1)},
-			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","holdValue":"0"`))
+			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","safeValue":"0"`))
 		s.apply(config)
 		s.putState(1, isa88.Holding, "e")
 		after(30 * time.Second)
-		require.False(t, s.ReportedState().Applied, "have an applied desired state without its hold value, want it not applied")
+		require.False(t, s.ReportedState().Applied, "have an applied desired state without its safe value, want it not applied")
 		s.apply(outOfService(config, time.Hour))
 		r := s.ReportedState()
 		assert.True(t, r.Applied, "want an applied desired state")

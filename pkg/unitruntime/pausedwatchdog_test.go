@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-const pumpOutput = `"dataType":"bool","access":"ReadWrite","holdValue":"false"`
+const pumpOutput = `"dataType":"bool","access":"ReadWrite","safeValue":"false"`
 
 // pumpStation is a drive whose flow ends 3 s after its stop, and a PLC whose watchdog also serves another Unit.
 type pumpStation struct {
@@ -33,7 +33,7 @@ func (p *pumpStation) expectNeighbourRuns(t *testing.T) {
 func withPumpStation(t *testing.T, test func(t *testing.T, s *site, p *pumpStation)) {
 	const safeWhen = `"safeWhen":[{"tag":"m/flow","below":1}]`
 	for name, tc := range map[string]struct{ logic, tag string }{
-		"hold value": {safeWhen, tagEntry("m/pump", "drive", pumpOutput)},
+		"safe value": {safeWhen, tagEntry("m/pump", "drive", pumpOutput)},
 		"command":    {safeWhen + "," + stopsWith(write("command", "4")), tagEntry("m/command", "drive", commandWord)},
 	} {
 		for _, meter := range []string{"drive", "plc"} {
@@ -178,7 +178,7 @@ func TestHaltedDeviceCancelsConfirmedStop(t *testing.T) {
 	})
 }
 
-// The motor never answers its hold value, so only its start by the watchdog can latch.
+// The motor never answers its safe value, so only its start by the watchdog can latch.
 //
 // Req: S-23
 func TestStartAfterPauseLatchesAtOnce(t *testing.T) {
@@ -197,7 +197,7 @@ func TestClearRecoversCouplerThatNeedsItsWatchdog(t *testing.T) {
 	for name, output := range map[string]string{
 		"readable":     pumpOutput,
 		"written once": pumpOutput + `,"onDifference":"Report"`,
-		"write-only":   `"dataType":"bool","access":"Write","holdValue":"false"`,
+		"write-only":   `"dataType":"bool","access":"Write","safeValue":"false"`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {

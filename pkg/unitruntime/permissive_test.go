@@ -143,7 +143,7 @@ func TestRunWithDeadMeterIsHeld(t *testing.T) {
 			after(3900 * time.Millisecond)
 			assert.Empty(t, plc.writes(), "within the fault time")
 			after(2200 * time.Millisecond)
-			assert.Equal(t, holdValues, plc.writes())
+			assert.Equal(t, safeValues, plc.writes())
 			assert.Equal(t, v1alpha1.ObjectCompleteWhen, s.ReportedState().Latch.Causes[0].Object)
 		})
 	}

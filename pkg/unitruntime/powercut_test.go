@@ -53,7 +53,7 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 					}
 					require.NotNil(t, latch)
 					assert.Equal(t, v1alpha1.ObjectSupervision, latch.Causes[0].Object)
-					assert.True(t, strings.HasPrefix(writes, "speed=0 "), "have writes %q, want the hold value first", writes)
+					assert.True(t, strings.HasPrefix(writes, "speed=0 "), "have writes %q, want the safe value first", writes)
 				})
 			})
 		}

@@ -75,7 +75,7 @@ func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
 		assert.Equal(t, "Device Good", history.Current("HoldCause"))
 		assert.Equal(t, "sensor Good", history.Current("HoldObject"))
 		assert.Equal(t, "0 Good", history.Current("m/pump"))
-		assert.Equal(t, "HoldValues Good", history.Current("SafeState"))
+		assert.Equal(t, "SafeValues Good", history.Current("SafeState"))
 	})
 }
 
@@ -124,7 +124,7 @@ func TestNoBrokerAndNoSettingDelaysHold(t *testing.T) {
 			s.putState(1, isa88.Running, "")
 			after(2 * time.Second)
 			broker.Cut(true)
-			s.apply(strings.Replace(publishingConfig(settings), `"holdValue":"0"`, `"holdValue":"7"`, 1))
+			s.apply(strings.Replace(publishingConfig(settings), `"safeValue":"0"`, `"safeValue":"7"`, 1))
 			after(time.Second)
 
 			began := time.Now()

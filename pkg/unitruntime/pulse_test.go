@@ -180,7 +180,7 @@ func TestPulseEndsWhenDeviceIsBack(t *testing.T) {
 }
 
 // Req: E-05, E-08
-func TestHoldValueReplacesOpenPulse(t *testing.T) {
+func TestSafeValueReplacesOpenPulse(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"sequences":{"start":[`+write("on", "true")+`]}`, time.Second, tagEntry("m/on", "plc", pushButton))
 		s.next(isa88.Starting)
@@ -188,7 +188,7 @@ func TestHoldValueReplacesOpenPulse(t *testing.T) {
 		plc.cut()
 		s.next(isa88.Holding)
 		after(time.Minute)
-		s.apply(strings.Replace(string(s.Config().File), `"role":"Command","pulse":"2s"`, `"holdValue":"false"`, 1))
+		s.apply(strings.Replace(string(s.Config().File), `"role":"Command","pulse":"2s"`, `"safeValue":"false"`, 1))
 		plc.restore()
 		after(time.Minute)
 		assert.Equal(t, "on=true on=false", buttons(plc))

@@ -77,14 +77,14 @@ func TestUserWritesOutsideRangesAreRefused(t *testing.T) {
 }
 
 // Req: S-06 (START is refused, HOLD is not)
-func TestHoldValueOutsideRangeIsWrittenAtHold(t *testing.T) {
+func TestSafeValueOutsideRangeIsWrittenAtHold(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		io := s.device("uid-io")
 		io.ranges = map[string]*driver.Range{"speed": {Low: 10, High: 1000}}
 		s.apply(configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
-			tagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","holdValue":"0","range":{"low":5}`),
-			tagEntry("m/other", "io", `"dataType":"int32","access":"ReadWrite","holdValue":"0"`)))
+			tagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","safeValue":"0","range":{"low":5}`),
+			tagEntry("m/other", "io", `"dataType":"int32","access":"ReadWrite","safeValue":"0"`)))
 		after(5 * time.Second)
 		reported := s.ReportedState()
 		require.Len(t, reported.OutOfRange, 1, "out of range")

@@ -14,7 +14,7 @@ import (
 )
 
 // Req: S-06
-func TestHoldValueThatIsNotKeptIsReported(t *testing.T) {
+func TestSafeValueThatIsNotKeptIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		io, _ := plant(s)
@@ -51,7 +51,7 @@ func TestHoldValueThatIsNotKeptIsReported(t *testing.T) {
 }
 
 // Req: S-06
-func TestHoldValuesAreReadBack(t *testing.T) {
+func TestSafeValuesAreReadBack(t *testing.T) {
 	for _, c := range []struct {
 		name, tag string
 		// reported is the device's value after a write.
@@ -59,15 +59,15 @@ func TestHoldValuesAreReadBack(t *testing.T) {
 		refused  bool
 		applied  bool
 	}{
-		{"register that is never kept, access Write", `"dataType":"int16","access":"Write","holdValue":"0"`, int16(9), false, true},
-		{"register that is never kept, access ReadWrite", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`, int16(9), false,
+		{"register that is never kept, access Write", `"dataType":"int16","access":"Write","safeValue":"0"`, int16(9), false, true},
+		{"register that is never kept, access ReadWrite", `"dataType":"int16","access":"ReadWrite","safeValue":"0"`, int16(9), false,
 			false},
-		{"REAL that is declared as float64", `"dataType":"float64","access":"ReadWrite","holdValue":"25.1"`, float64(float32(25.1)), false,
+		{"REAL that is declared as float64", `"dataType":"float64","access":"ReadWrite","safeValue":"25.1"`, float64(float32(25.1)), false,
 			true},
-		{"REAL without a declared type", `"access":"ReadWrite","holdValue":"25.1"`, float32(25.1), false, true},
-		{"REAL with another value", `"dataType":"float32","access":"ReadWrite","holdValue":"25.1"`, float32(25.2), false, false},
-		{"text of fixed length", `"dataType":"string","access":"ReadWrite","holdValue":"off"`, "off  ", false, true},
-		{"value that cannot be read", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`, nil, true, true},
+		{"REAL without a declared type", `"access":"ReadWrite","safeValue":"25.1"`, float32(25.1), false, true},
+		{"REAL with another value", `"dataType":"float32","access":"ReadWrite","safeValue":"25.1"`, float32(25.2), false, false},
+		{"text of fixed length", `"dataType":"string","access":"ReadWrite","safeValue":"off"`, "off  ", false, true},
+		{"value that cannot be read", `"dataType":"int16","access":"ReadWrite","safeValue":"0"`, nil, true, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -113,7 +113,7 @@ func TestDelayedReadbackIsNotReported(t *testing.T) {
 		for range 30 {
 			after(100 * time.Millisecond)
 			for _, w := range s.ReportedState().Outstanding {
-				require.Empty(t, w.Reason, "have a reported hold value %+v, want none", w)
+				require.Empty(t, w.Reason, "have a reported safe value %+v, want none", w)
 			}
 		}
 		assert.True(t, s.ReportedState().Applied)

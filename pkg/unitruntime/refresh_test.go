@@ -17,9 +17,9 @@ import (
 
 // Declarations of the tag of an inverter.
 const (
-	comparedLimit  = `"access":"ReadWrite","holdValue":"0"`
+	comparedLimit  = `"access":"ReadWrite","safeValue":"0"`
 	acceptedLimit  = comparedLimit + `,"onDifference":"Accept"`
-	writeOnlyLimit = `"access":"Write","holdValue":"0"`
+	writeOnlyLimit = `"access":"Write","safeValue":"0"`
 
 	comparedSetpoint  = `"access":"ReadWrite","role":"Setpoint"`
 	acceptedSetpoint  = comparedSetpoint + `,"onDifference":"Accept"`
@@ -41,7 +41,7 @@ func withInverter(t *testing.T, declaration, logic string, test func(*testing.T,
 		i := inverter{site: s, plc: s.equip(logic, time.Second, limit), loseServer: s.keepAlive()}
 		defer i.loseServer()
 		s.next(isa88.Running)
-		require.Regexp(t, "^(0 0 0)?$", i.limitsIn(10*time.Second), "only a hold value is refreshed before the first write")
+		require.Regexp(t, "^(0 0 0)?$", i.limitsIn(10*time.Second), "only a safe value is refreshed before the first write")
 		i.set("40")
 		test(t, i)
 	})
@@ -168,7 +168,7 @@ func TestRefreshNeverFollowsNewerValue(t *testing.T) {
 }
 
 // Req: F-13
-func TestHoldValueIsRefreshedWithoutServer(t *testing.T) {
+func TestSafeValueIsRefreshedWithoutServer(t *testing.T) {
 	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
 		i.next(isa88.Held)
 		i.loseServer()

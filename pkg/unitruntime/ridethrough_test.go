@@ -127,7 +127,7 @@ func TestTagsThatFailInTurnsTripInterlock(t *testing.T) {
 			repair(plc, addresses[1-i%2])
 			after(2 * time.Second)
 		}
-		assert.Equal(t, holdValues, plc.writes())
+		assert.Equal(t, safeValues, plc.writes())
 	})
 }
 

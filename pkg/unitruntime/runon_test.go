@@ -30,7 +30,7 @@ func withCooler(t *testing.T, hold time.Duration, test func(*testing.T, cooler))
 		overfill, steps(50*time.Second), steps(hold), steps(time.Second))
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(logic, time.Second,
-			tagEntry("m/fan", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false","refreshPeriod":"2s"`),
+			tagEntry("m/fan", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false","refreshPeriod":"2s"`),
 			tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","role":"Watchdog"`))
 		s.next(isa88.Running, byHand())
 		s.operate("pump", "true")

@@ -215,7 +215,7 @@ func TestHangingDeviceBlocksNothing(t *testing.T) {
 		d.values["a"] = int16(1)
 		other.values["b"] = int16(2)
 		tags := []string{
-			tagEntry("m/a", "io", `"access":"ReadWrite","holdValue":"0"`), tagEntry("m/b", "other", `"access":"ReadWrite","holdValue":"0"`),
+			tagEntry("m/a", "io", `"access":"ReadWrite","safeValue":"0"`), tagEntry("m/b", "other", `"access":"ReadWrite","safeValue":"0"`),
 		}
 		s.apply(configFile([]string{moduleEntry("io", 1), moduleEntry("other", 1)}, tags...))
 		after(3 * time.Second)

@@ -18,8 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// holdValues are the writes of a hold at the device of equip.
-const holdValues = "pump=false valve=0"
+// safeValues are the writes of a hold at the device of equip.
+const safeValues = "pump=false valve=0"
 
 // closeGently stops the pump, waits for the flow to end, and closes the valve.
 var closeGently = `[` + write("pump", "false") + `,{"until":{"tag":"m/flow","below":1,"timeout":"5s"}},` + write("command", "4") + `]`
@@ -40,8 +40,8 @@ func (s *site) equip(logic string, period time.Duration, moreTags ...string) *fa
 	tags := append([]string{
 		tagEntry("m/level", "plc", fmt.Sprintf(`"unit":"%%","period":%q`, period)),
 		tagEntry("m/flow", "plc", fmt.Sprintf(`"period":%q`, period)),
-		tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
-		tagEntry("m/valve", "plc", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`),
+		tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false"`),
+		tagEntry("m/valve", "plc", `"dataType":"uint16","access":"ReadWrite","safeValue":"0"`),
 		tagEntry("m/command", "plc", commandWord),
 		tagEntry("m/size", "plc", `"dataType":"uint16","access":"Write","role":"Setpoint"`),
 	}, moreTags...)
@@ -101,7 +101,7 @@ func (s *site) sequence() string {
 }
 
 // Req: E-02
-func TestHoldValuesFollowTheSteps(t *testing.T) {
+func TestSafeValuesFollowTheSteps(t *testing.T) {
 	for _, state := range []isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting} {
 		t.Run(string(state), func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -118,13 +118,13 @@ func TestHoldValuesFollowTheSteps(t *testing.T) {
 
 				plc.set("flow", uint16(0))
 				after(time.Second)
-				assert.Equal(t, "command=4 "+holdValues, plc.writes())
+				assert.Equal(t, "command=4 "+safeValues, plc.writes())
 				after(time.Second)
 				assert.True(t, s.ReportedState().Applied)
 
 				s.next(isa88.HoldOf(state), func(d *runtimeapi.DesiredState) { d.Command = "again" })
 				after(time.Minute)
-				assert.Equal(t, "command=4 "+holdValues, sortedWrites(plc), "a repeated command")
+				assert.Equal(t, "command=4 "+safeValues, sortedWrites(plc), "a repeated command")
 				assert.Equal(t, string(name)+" sequence done", s.sequence())
 			})
 		})
@@ -132,16 +132,16 @@ func TestHoldValuesFollowTheSteps(t *testing.T) {
 }
 
 // Req: E-02
-func TestHoldValuesComeWhenStepFails(t *testing.T) {
+func TestSafeValuesComeWhenStepFails(t *testing.T) {
 	refusal := &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 	for name, tc := range map[string]struct {
 		spoil         func(*fakeDevice)
 		writes, cause string
 	}{
-		"timeout":     {func(f *fakeDevice) { f.values["flow"] = uint16(8) }, "command=4 pump=false " + holdValues, "step 2 of 3"},
-		"bad value":   {func(f *fakeDevice) { f.refused["flow"] = refusal }, "command=4 pump=false " + holdValues, "no good value"},
-		"refused":     {func(f *fakeDevice) { f.refused["command"] = refusal }, "pump=false " + holdValues, "step 3 of 3"},
-		"no response": {func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} }, "pump=false " + holdValues, "may or may not"},
+		"timeout":     {func(f *fakeDevice) { f.values["flow"] = uint16(8) }, "command=4 pump=false " + safeValues, "step 2 of 3"},
+		"bad value":   {func(f *fakeDevice) { f.refused["flow"] = refusal }, "command=4 pump=false " + safeValues, "no good value"},
+		"refused":     {func(f *fakeDevice) { f.refused["command"] = refusal }, "pump=false " + safeValues, "step 3 of 3"},
+		"no response": {func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} }, "pump=false " + safeValues, "may or may not"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -160,7 +160,7 @@ func TestHoldValuesComeWhenStepFails(t *testing.T) {
 	}
 }
 
-// sortedWrites returns the writes since the last call, for a test in which stop commands and hold values have no order.
+// sortedWrites returns the writes since the last call, for a test in which stop commands and safe values have no order.
 func sortedWrites(plc *fakeDevice) string {
 	return strings.Join(slices.Sorted(strings.FieldsSeq(plc.writes())), " ")
 }
@@ -175,12 +175,12 @@ func threeSteps() string {
 	return `"sequences":{` + strings.Join(members, ",") + `}`
 }
 
-// commands returns the values of the command register since the last call, and H for the hold values.
+// commands returns the values of the command register since the last call, and H for the safe values.
 func commands(plc *fakeDevice) string {
-	return strings.NewReplacer("command=", "", holdValues, "H").Replace(plc.writes())
+	return strings.NewReplacer("command=", "", safeValues, "H").Replace(plc.writes())
 }
 
-// outline returns the values of the command register since the last call. It ends with H if the hold values came last, and otherwise
+// outline returns the values of the command register since the last call. It ends with H if the safe values came last, and otherwise
 // with R: they did not wait for the commands, so these were a repetition.
 func outline(plc *fakeDevice) string {
 	var values []string

@@ -261,7 +261,7 @@ func FuzzRequestsNeverPanic(f *testing.F) {
 	s.boot()
 	f.Cleanup(func() { s.stop() })
 	c, err := config.Parse([]byte(
-		configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"access":"ReadWrite","dataType":"int16","holdValue":"0"`))))
+		configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"access":"ReadWrite","dataType":"int16","safeValue":"0"`))))
 	require.NoError(f, err)
 	s.Apply(c)
 	handler := s.Handler()

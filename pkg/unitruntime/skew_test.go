@@ -21,13 +21,13 @@ const fullConfig = `{"unit":{"name":"mixer","uid":"unit-1","generation":1},
 	"channels":[{"name":"c","address":"holding:1","dataType":"uint16","scaling":{},"range":{}}]}},
 "modules":[{"name":"io","uid":"uid-io","generation":1,"via":{"address":"127.0.0.1:9443"},"baseline":{"identity":{}},
   "spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"probe":{},"profileRef":{"name":"p"},"allowedIdentities":[{}]}}],
-"tags":[{"controlModule":"m","name":"pump","ioModule":"io","address":"holding:0","dataType":"uint16","access":"ReadWrite","holdValue":"0",
+"tags":[{"controlModule":"m","name":"pump","ioModule":"io","address":"holding:0","dataType":"uint16","access":"ReadWrite","safeValue":"0",
   "scaling":{},"range":{},"alarm":{"high":1,"instruction":"r"}}],
 "tagsFrom":[{"controlModule":"m","ioModule":"io","channels":["*"]}]}`
 
 // Req: S-16
 func TestUnknownConfigLeavesPreviousPlanInForce(t *testing.T) {
-	next := strings.Replace(fullConfig, `"holdValue":"0"`, `"holdValue":"7"`, 1)
+	next := strings.Replace(fullConfig, `"safeValue":"0"`, `"safeValue":"7"`, 1)
 	variants := skewtest.Variants([]byte(next))
 	variants["unknown access"] = []byte(strings.Replace(next, "ReadWrite", "Pulse", 1))
 	variants["missing profile"] = []byte(strings.Replace(next, `{"name":"p"}`, `{"name":"q"}`, 1))
@@ -56,7 +56,7 @@ func TestUnknownConfigLeavesPreviousPlanInForce(t *testing.T) {
 }
 
 // Req: S-16
-func TestUnknownFieldsAllowOnlyHoldValues(t *testing.T) {
+func TestUnknownFieldsAllowOnlySafeValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""))

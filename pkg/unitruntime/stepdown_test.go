@@ -58,10 +58,10 @@ func TestOnlyActiveRuntimeWritesUserValues(t *testing.T) {
 					assert.Contains(t, refused.Message, tc.want, "refused")
 					assert.Empty(t, io.writes(), "refused")
 				}
-				// Any runtime may write hold values.
+				// Any runtime may write safe values.
 				s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e", ActiveRuntime: d.ActiveRuntime})
 				after(time.Second)
-				assert.Equal(t, ioHolds, io.writes(), "during a hold: want the hold values")
+				assert.Equal(t, ioHolds, io.writes(), "during a hold: want the safe values")
 			})
 		})
 	}
@@ -119,15 +119,15 @@ func TestReplacedRuntimeStepsDown(t *testing.T) {
 	}
 }
 
-// A previous runtime may write its hold values before or after the failover.
+// A previous runtime may write its safe values before or after the failover.
 //
 // Req: S-11, E-09
-func TestHoldValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
+func TestSafeValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		// written is the value in the Unit's status, and write the one that a user writes later. Both may be empty.
 		written, write string
-		// first and later are the raw values of the output. 25 is the hold value.
+		// first and later are the raw values of the output. 25 is the safe value.
 		first, later int16
 		want         string
 	}{
@@ -135,7 +135,7 @@ func TestHoldValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
 		{"after the failover", "55", "", 500, 25, "Output m/set"},
 		{"after a user's write", "", "55", 25, 25, "Output m/set"},
 		{"the device keeps the value", "55", "", 500, 500, ""},
-		{"a user writes the hold value", "55", "7.5", 500, 25, ""},
+		{"a user writes the safe value", "55", "7.5", 500, 25, ""},
 		{"the output was never written", "", "", 25, 25, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

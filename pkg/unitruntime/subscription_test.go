@@ -22,7 +22,7 @@ import (
 // pulseLength is longer than the sampling interval of the server, and much shorter than the period of the tags.
 const pulseLength = 150 * time.Millisecond
 
-// subscribe gives an Idle Unit an OPC UA server. The tags m/level and m/flow have an alarm above 80, and m/pump has a hold value.
+// subscribe gives an Idle Unit an OPC UA server. The tags m/level and m/flow have an alarm above 80, and m/pump has a safe value.
 // The write-only m/valve has one too.
 func (s *site) subscribe(options opcuatest.Options, logic string, period time.Duration) (*opcuatest.Server, *mqtttest.History) {
 	options.Address = "127.0.0.1:4840"
@@ -54,8 +54,8 @@ func subscribedConfig(server *opcuatest.Server, logic string, period time.Durati
 	file := configFile(
 		[]string{moduleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"`+server.Endpoint()+`","securityPolicy":"None"}}`)},
 		tag("level", alarm), tag("flow", alarm), tag("door", ""),
-		tag("pump", `,"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
-		tag("valve", `,"dataType":"bool","access":"Write","holdValue":"false"`))
+		tag("pump", `,"dataType":"bool","access":"ReadWrite","safeValue":"false"`),
+		tag("valve", `,"dataType":"bool","access":"Write","safeValue":"false"`))
 	file = strings.Replace(file, `"uid":"unit-1"`, `"uid":"unit-1","publish":`+publishAll, 1)
 	return strings.TrimSuffix(file, "}") + `,"logic":{` + logic + `}}`
 }
@@ -225,7 +225,7 @@ func TestBeginningSubscriptionTripsNoInterlock(t *testing.T) {
 	})
 }
 
-func TestBeginningSubscriptionDelaysNoHoldValue(t *testing.T) {
+func TestBeginningSubscriptionDelaysNoSafeValue(t *testing.T) {
 	for offset := time.Duration(0); offset < time.Second; offset += 300 * time.Millisecond {
 		bubble(t, func(t *testing.T, s *site) {
 			server, _ := s.subscribe(opcuatest.Options{}, "", time.Second)

@@ -162,7 +162,7 @@ func TestMeterWithoutPowerMakesAmountUncertain(t *testing.T) {
 			s.device("uid-drive").set("pump", false)
 			config := configFile([]string{moduleEntry("plc", 1), moduleEntry("drive", 1)},
 				tagEntry("m/meter", "plc", `"dataType":"uint32","scaling":{"factor":0.1}`),
-				tagEntry("m/pump", tc.pumpAt, `"dataType":"bool","access":"ReadWrite","holdValue":"false"`))
+				tagEntry("m/pump", tc.pumpAt, `"dataType":"bool","access":"ReadWrite","safeValue":"false"`))
 			s.apply(strings.TrimSuffix(config, "}") + `,"logic":{"completeWhen":{"tag":"m/meter","above":60,"counter":"Batch"}}}`)
 			after(3 * time.Second)
 			b.start()

@@ -15,7 +15,7 @@ import (
 
 // drain returns the entry of an Output. more has further JSON members.
 func drain(more string) string {
-	return tagEntry("m/drain", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`+more)
+	return tagEntry("m/drain", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false"`+more)
 }
 
 // Req: E-12
@@ -104,7 +104,7 @@ func TestStartWaitsForLateReadbackOfReset(t *testing.T) {
 }
 
 // Req: E-12
-func TestExplainedDifferenceLastsUntilHoldValueShows(t *testing.T) {
+func TestExplainedDifferenceLastsUntilSafeValueShows(t *testing.T) {
 	for name, begin := range map[string]func(*site){
 		"a manual START": func(s *site) { s.next(isa88.Running, byHand()) },
 		"writes that the server does not know": func(s *site) {
@@ -131,7 +131,7 @@ func TestExplainedDifferenceLastsUntilHoldValueShows(t *testing.T) {
 func TestTripInIdleReportsEquipmentThatRuns(t *testing.T) {
 	for want, values := range map[string]map[string]any{
 		"": {},
-		"m/pump did not have its hold value false": {"pump": true},
+		"m/pump did not have its safe value false": {"pump": true},
 		"m/flow was not below 1":                   {"flow": uint16(8)},
 	} {
 		bubble(t, func(t *testing.T, s *site) {

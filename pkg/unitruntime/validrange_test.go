@@ -28,7 +28,7 @@ func TestBrokenWireHoldsAfterFaultTime(t *testing.T) {
 		assert.Contains(t, s.tag("m/heat").Message, "-40")
 		assert.Empty(t, plc.writes(), "within the fault time")
 		after(2200 * time.Millisecond)
-		assert.Equal(t, holdValues, plc.writes())
+		assert.Equal(t, safeValues, plc.writes())
 		after(10 * time.Second)
 		reported := s.ReportedState()
 		require.Len(t, reported.Interlocks, 1)

@@ -142,7 +142,7 @@ func TestWatchAgreesWithRequests(t *testing.T) {
 			entries := []string{
 				tagEntry("m/plain", "io", ""),
 				tagEntry("m/fast", "io", `"period":"100ms"`),
-				tagEntry("m/output", "io", `"access":"ReadWrite","dataType":"int16","holdValue":"0"`),
+				tagEntry("m/output", "io", `"access":"ReadWrite","dataType":"int16","safeValue":"0"`),
 				tagEntry("n/named", "io", `"texts":{"0":"off","1":"on"}`),
 				tagEntry("n/text", "io", ""),
 			}

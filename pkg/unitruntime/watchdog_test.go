@@ -13,12 +13,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// driveWithWatchdog returns a drive with a hold value and a watchdog that changes every second.
+// driveWithWatchdog returns a drive with a safe value and a watchdog that changes every second.
 func driveWithWatchdog(s *site) *fakeDevice {
 	drive := s.device("uid-drive")
 	s.apply(configFile([]string{moduleEntry("drive", 1)},
 		tagEntry("m/alive", "drive", `"dataType":"uint16","access":"Write","role":"Watchdog"`),
-		tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","holdValue":"0"`)))
+		tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","safeValue":"0"`)))
 	return drive
 }
 
@@ -67,7 +67,7 @@ func TestOnlyActiveRuntimeWritesWatchdogs(t *testing.T) {
 }
 
 // Req: S-12
-func TestWatchdogStopsIfHoldValueIsRefused(t *testing.T) {
+func TestWatchdogStopsIfSafeValueIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := driveWithWatchdog(s)
@@ -90,7 +90,7 @@ func TestWatchdogStopsIfHoldValueIsRefused(t *testing.T) {
 // A returning device may resume its last outputs together with its watchdog.
 //
 // Req: S-12
-func TestReturningDeviceGetsHoldValuesBeforeWatchdog(t *testing.T) {
+func TestReturningDeviceGetsSafeValuesBeforeWatchdog(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := driveWithWatchdog(s)

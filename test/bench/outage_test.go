@@ -64,7 +64,7 @@ func BenchmarkPlantOutage(b *testing.B) {
 	baselineRow(b, what+": all show Holding", allHolding.Seconds(), "s", "1 Unit", oneHolding.Seconds(), atMost(1.5))
 	baselineRow(b, what+": all IOModules show Fault", allFault.Seconds(), "s", "1 Unit", oneFault.Seconds(), atMost(1.5))
 	limitRow(b, what+": HOLD of another Unit", hold.Seconds()*1000, "ms", atMost(1000))
-	limitRow(b, "those devices return: all have their hold values", site.reconnect(b, all).Seconds(), "s", atMost(3.3))
+	limitRow(b, "those devices return: all have their safe values", site.reconnect(b, all).Seconds(), "s", atMost(3.3))
 	healthy, err := site.units.Get(b.Context(), site.names[1], metav1.GetOptions{})
 	require.NoError(b, err)
 	assert.Equal(b, v1alpha1.UnitRunning, healthy.Status.State, "the Unit with a healthy device: %+v", healthy.Status.Hold)

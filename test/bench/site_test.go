@@ -50,7 +50,7 @@ func startSite(b *testing.B, size siteSize, spec v1alpha1.UnitSpec) *liveSite {
 func valveTag(device v1alpha1.IOModuleReference) v1alpha1.Tag {
 	return v1alpha1.Tag{
 		Name: "valve", IOModuleRef: device, Address: "coil:0", DataType: v1alpha1.DataTypeBool,
-		Access: v1alpha1.AccessReadWrite, HoldValue: ptr.To("false"),
+		Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("false"),
 	}
 }
 

@@ -58,7 +58,7 @@ type loadedProgram struct {
 	probe   *probeclient.Client
 }
 
-// newLoadedProgram starts the devices of a workload. Each Modbus device also has an output with a hold value.
+// newLoadedProgram starts the devices of a workload. Each Modbus device also has an output with a safe value.
 func newLoadedProgram(b *testing.B, w workload) *loadedProgram {
 	p := &loadedProgram{workload: w, dir: b.TempDir(), profile: v1alpha1.DeviceProfileSpec{Protocol: w.protocol}}
 	for i := range w.channels {
@@ -131,7 +131,7 @@ func (p *loadedProgram) addTags(module string, spec *v1alpha1.IOModuleSpec) {
 	if spec.Modbus != nil {
 		output := tag("output", fmt.Sprint("holding:", p.channels))
 		output.Access = v1alpha1.AccessReadWrite
-		output.HoldValue = new("1")
+		output.SafeValue = new("1")
 		p.configured.Tags = append(p.configured.Tags, output)
 	}
 	if !p.explicit {

@@ -30,7 +30,7 @@ const highAlarm = `fieldplane_high_alarm_info{alarm="mixing.hot",kind="Unit",nam
 var alertCases = map[string][]alertCase{
 	"FieldplaneUnitNotSafe": {
 		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="NotReached"} _x180 1
-		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="HoldValuesNotKept"} _x180 1`,
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="SafeValuesNotKept"} _x180 1`,
 			"Unit site-a/dosing is NOT SAFE; Unit site-a/mixing is NOT SAFE"},
 		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="Pending"} 1x180
 		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="NotSupervised"} 1x180

@@ -42,7 +42,7 @@ func disarmings() []disarming {
 		{"another module for a tag", "ControlModule", "drive", tag(func(tag fields) { tag["ioModuleRef"] = fields{"name": "other"} })},
 		{"another address for a tag", "ControlModule", "drive", tag(func(tag fields) { tag["address"] = "holding:0" })},
 		{"another type for a tag", "ControlModule", "drive", tag(func(tag fields) { tag["dataType"] = "float32" })},
-		{"another hold value", "ControlModule", "drive", func(spec fields) { spec["tags"].([]any)[0].(fields)["holdValue"] = "100" }},
+		{"another safe value", "ControlModule", "drive", func(spec fields) { spec["tags"].([]any)[0].(fields)["safeValue"] = "100" }},
 		{"another Controller", "IOModule", "tank", func(spec fields) { spec["controllerRef"] = fields{"name": "other"} }},
 		{"another protocol", "IOModule", "tank", func(spec fields) {
 			spec["protocol"] = "modbus"
@@ -134,14 +134,14 @@ func TestDisarmingActiveUnitNeedsUnlockOnEveryPath(t *testing.T) {
 			_, err = env.Admin(t).PhysicalV1alpha1().Units(e.namespace).Override(t.Context(), "mixer", end, metav1.CreateOptions{})
 			require.NoError(t, err)
 
-			// In Idle the change is allowed. In Aborted the runtime still writes hold values.
+			// In Idle the change is allowed. In Aborted the runtime still writes safe values.
 			_, err = e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandAbort})
 			require.NoError(t, err)
 			e.waitForState(t, v1alpha1.UnitAborted)
-			if d.name == "another hold value" {
+			if d.name == "another safe value" {
 				err := attempt(writes()[1], true)
-				require.True(t, apierrors.IsForbidden(err), "another hold value in Aborted: %v", err)
-				assert.ErrorContains(t, err, "needs an unlock", "another hold value in Aborted")
+				require.True(t, apierrors.IsForbidden(err), "another safe value in Aborted: %v", err)
+				assert.ErrorContains(t, err, "needs an unlock", "another safe value in Aborted")
 			}
 			_, err = e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandReset})
 			require.NoError(t, err)

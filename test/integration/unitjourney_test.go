@@ -62,8 +62,8 @@ spec:
   unitRef: {name: mixing}
   tags:
   - {name: temperature, ioModuleRef: {name: pump}, channel: temperature}
-  - {name: speed, ioModuleRef: {name: pump}, address: "holding:1", dataType: uint16, access: ReadWrite, holdValue: "5"}
-  - {name: valve, ioModuleRef: {name: valve}, address: "holding:1", dataType: uint16, access: ReadWrite, holdValue: "7"}
+  - {name: speed, ioModuleRef: {name: pump}, address: "holding:1", dataType: uint16, access: ReadWrite, safeValue: "5"}
+  - {name: valve, ioModuleRef: {name: valve}, address: "holding:1", dataType: uint16, access: ReadWrite, safeValue: "7"}
 `
 )
 
@@ -135,7 +135,7 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	// The server stays up from here on, so other tests can run during the waits.
 	t.Parallel()
 
-	t.Log("A silent device holds the Unit, and the other device gets its hold value.")
+	t.Log("A silent device holds the Unit, and the other device gets its safe value.")
 	history := harness.RecordObject[*v1alpha1.Unit](t, "mixing", units.Watch)
 	require.NoError(t, devices.Fault("pump", "silent"))
 	waitForModule("pump", v1alpha1.ModuleFault)
@@ -147,7 +147,7 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	assert.Contains(t, u.pluginFails("write", "mixing", "mixer/valve=50", "--reason", "too early"), "Running")
 	assert.Contains(t, u.pluginFails("restart", "mixing"), "Fault")
 
-	t.Log("The device returns and gets its hold value. Only an operator restarts the Unit.")
+	t.Log("The device returns and gets its safe value. Only an operator restarts the Unit.")
 	require.NoError(t, devices.Heal("pump"))
 	waitForUnit(v1alpha1.UnitHeld, v1alpha1.ConditionEquipmentHealthy, v1alpha1.ConditionSafeState)
 	assert.EqualValues(t, 5, pump.Holding(output))

@@ -64,7 +64,7 @@ func newEquipment(t *testing.T, online bool) equipment {
 				Address:     "holding:0",
 				DataType:    v1alpha1.DataTypeFloat64,
 				Access:      v1alpha1.AccessReadWrite,
-				HoldValue:   ptr.To("0"),
+				SafeValue:   ptr.To("0"),
 			},
 			{
 				Name:        "level",
@@ -498,7 +498,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 		}
 	}
 
-	// After HOLD, users cannot write tags, and the outputs have their hold values.
+	// After HOLD, users cannot write tags, and the outputs have their safe values.
 	_, err = e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandHold})
 	require.NoError(t, err)
 	err = write("9", "")

@@ -12,7 +12,7 @@ import (
 func TestNumberInTextFieldIsExplained(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
-	manifest := func(address, holdValue string) string {
+	manifest := func(address, safeValue string) string {
 		return fmt.Sprintf(`
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
@@ -20,8 +20,8 @@ metadata: {name: drive, namespace: %s}
 spec:
   unitRef: {name: mixing}
   tags:
-  - {name: speed, ioModuleRef: {name: mixer}, address: %s, access: ReadWrite, holdValue: %s}
-`, namespace, address, holdValue)
+  - {name: speed, ioModuleRef: {name: mixer}, address: %s, access: ReadWrite, safeValue: %s}
+`, namespace, address, safeValue)
 	}
 	refused := func(want, manifest string, args ...string) {
 		t.Helper()
@@ -32,14 +32,14 @@ spec:
 	}
 	const (
 		address   = `spec.tags[0].address: must be text, not 40001`
-		holdValue = `spec.tags[0].holdValue: must be text, not 0`
+		safeValue = `spec.tags[0].safeValue: must be text, not 0`
 	)
 	for _, args := range [][]string{{"create", "-f", "-"}, {"apply", "-f", "-"}, {"apply", "--server-side", "-f", "-"}} {
 		refused(address, manifest("40001", `"0"`), args...)
 	}
 	env.MustKubectl(t, manifest(`"40001"`, `"1"`), "apply", "-f", "-")
-	refused(holdValue, manifest(`"40001"`, "0"), "apply", "-f", "-")
-	refused(holdValue, manifest(`"40001"`, "0"), "replace", "-f", "-")
-	refused(holdValue, "", "patch", "controlmodules.physical.fieldplane.dev", "drive", "-n", namespace, "--type=merge", "-p",
-		`{"spec":{"tags":[{"holdValue":0}]}}`)
+	refused(safeValue, manifest(`"40001"`, "0"), "apply", "-f", "-")
+	refused(safeValue, manifest(`"40001"`, "0"), "replace", "-f", "-")
+	refused(safeValue, "", "patch", "controlmodules.physical.fieldplane.dev", "drive", "-n", namespace, "--type=merge", "-p",
+		`{"spec":{"tags":[{"safeValue":0}]}}`)
 }

@@ -34,7 +34,7 @@ func (r *run) startDevices() error {
 		r.devices = append(r.devices, device)
 		r.history.Devices = append(r.history.Devices, started)
 	}
-	r.plant.SetHoldValues(r.devices)
+	r.plant.SetSafeValues(r.devices)
 	return nil
 }
 

@@ -68,7 +68,7 @@ func (r *run) awaitEnd(ctx context.Context, name string, state v1alpha1.UnitStat
 
 // Plugin is a Form that has the kubectl plugin. Run uses it for HOLD, STOP and ABORT.
 type Plugin interface {
-	// RunPlugin sends a command and waits for the hold values. It returns an error unless the exit code is 0.
+	// RunPlugin sends a command and waits for the safe values. It returns an error unless the exit code is 0.
 	RunPlugin(ctx context.Context, namespace, unit string, command v1alpha1.UnitCommandName) error
 }
 

@@ -37,7 +37,7 @@ const (
 	ConditionRuntimeDeployed = "RuntimeDeployed"
 	// ConditionRuntimeReady is True when the runtime is in contact and has loaded its configuration.
 	ConditionRuntimeReady = "RuntimeReady"
-	// ConditionSafeState is True while each output has its hold value and spec.safeWhen is true. It is set while the Unit holds.
+	// ConditionSafeState is True while each output has its safe value and spec.safeWhen is true. It is set while the Unit holds.
 	ConditionSafeState = "SafeState"
 	// ConditionWatchdogFailed is True while a device does not take the values of a watchdog tag. Otherwise it is absent.
 	ConditionWatchdogFailed = "WatchdogFailed"

@@ -131,9 +131,9 @@ func SetDefaults_DeviceHeartbeat(heartbeat *DeviceHeartbeat) {
 // DefaultSafeWithin is the time for spec.safeWithin of a Unit that sets none.
 const DefaultSafeWithin = 10 * time.Second
 
-// RoleOf returns the role of a tag from its fields role and holdValue. A tag with a hold value needs no declared role: it is an Output.
-func RoleOf(declared TagRole, holdValue *string) TagRole {
-	if declared == "" && holdValue != nil {
+// RoleOf returns the role of a tag from its fields role and safeValue. A tag with a safe value needs no declared role: it is an Output.
+func RoleOf(declared TagRole, safeValue *string) TagRole {
+	if declared == "" && safeValue != nil {
 		return TagRoleOutput
 	}
 	return declared

@@ -5063,10 +5063,10 @@ func (m *Tag) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x52
 	}
-	if m.HoldValue != nil {
-		i -= len(*m.HoldValue)
-		copy(dAtA[i:], *m.HoldValue)
-		i = encodeVarintGenerated(dAtA, i, uint64(len(*m.HoldValue)))
+	if m.SafeValue != nil {
+		i -= len(*m.SafeValue)
+		copy(dAtA[i:], *m.SafeValue)
+		i = encodeVarintGenerated(dAtA, i, uint64(len(*m.SafeValue)))
 		i--
 		dAtA[i] = 0x4a
 	}
@@ -9366,8 +9366,8 @@ func (m *Tag) Size() (n int) {
 	}
 	l = len(m.EngineeringUnit)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.HoldValue != nil {
-		l = len(*m.HoldValue)
+	if m.SafeValue != nil {
+		l = len(*m.SafeValue)
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	if m.Range != nil {
@@ -11656,7 +11656,7 @@ func (this *Tag) String() string {
 		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "scalar.Duration", 1) + `,`,
 		`Scaling:` + strings.Replace(this.Scaling.String(), "Scaling", "Scaling", 1) + `,`,
 		`EngineeringUnit:` + fmt.Sprintf("%v", this.EngineeringUnit) + `,`,
-		`HoldValue:` + valueToStringGenerated(this.HoldValue) + `,`,
+		`SafeValue:` + valueToStringGenerated(this.SafeValue) + `,`,
 		`Range:` + strings.Replace(this.Range.String(), "ValueRange", "ValueRange", 1) + `,`,
 		`Role:` + fmt.Sprintf("%v", this.Role) + `,`,
 		`Channel:` + fmt.Sprintf("%v", this.Channel) + `,`,
@@ -27932,7 +27932,7 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 9:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field HoldValue", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field SafeValue", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -27961,7 +27961,7 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			s := string(dAtA[iNdEx:postIndex])
-			m.HoldValue = &s
+			m.SafeValue = &s
 			iNdEx = postIndex
 		case 10:
 			if wireType != 2 {

@@ -12,7 +12,7 @@ const (
 	ActionCauseAdded = "CauseAdded"
 	// ActionParameters is for the parameters, the Setpoints and the mode with which a run begins or continues.
 	ActionParameters = "Parameters"
-	// ActionRules is for the conditions, sequences, hold values and alarm limits with which a run begins.
+	// ActionRules is for the conditions, sequences, safe values and alarm limits with which a run begins.
 	ActionRules = "Rules"
 	// ActionResult is for the single record of why a run has ended. It includes the counted amount and the final key values.
 	ActionResult = "Result"
@@ -20,8 +20,8 @@ const (
 	// ActionTripped and ActionCleared are for interlocks.
 	ActionTripped = "Tripped"
 	ActionCleared = "Cleared"
-	// ActionHoldValues and ActionCommand are for stops.
-	ActionHoldValues = "HoldValues"
+	// ActionSafeValues and ActionCommand are for stops.
+	ActionSafeValues = "SafeValues"
 	ActionCommand    = "Command"
 
 	// ActionCreated, ActionUpdated and ActionDeleted are for edits.

@@ -103,16 +103,16 @@ const (
 // Reasons of SafeState of a Unit, besides StopFailed and Bypassed. Only Confirmed means that safeWhen is true.
 const (
 	ReasonConfirmed             = "Confirmed"
-	ReasonHoldValuesConfirmed   = "HoldValuesConfirmed"
+	ReasonSafeValuesConfirmed   = "SafeValuesConfirmed"
 	ReasonNothingToStop         = "NothingToStop"
 	ReasonPending               = "Pending"
 	ReasonNotSupervised         = "NotSupervised"
 	ReasonNotReached            = "NotReached"
-	ReasonHoldValuesUnreachable = "HoldValuesUnreachable"
-	ReasonHoldValuesRefused     = "HoldValuesRefused"
-	ReasonHoldValuesNotKept     = "HoldValuesNotKept"
-	ReasonHoldValuesSent        = "HoldValuesSent"
-	ReasonHoldValuesSkipped     = "HoldValuesSkipped"
+	ReasonSafeValuesUnreachable = "SafeValuesUnreachable"
+	ReasonSafeValuesRefused     = "SafeValuesRefused"
+	ReasonSafeValuesNotKept     = "SafeValuesNotKept"
+	ReasonSafeValuesSent        = "SafeValuesSent"
+	ReasonSafeValuesSkipped     = "SafeValuesSkipped"
 	ReasonHoldPlanOutdated      = "HoldPlanOutdated"
 )
 

@@ -12,7 +12,7 @@ import (
 // The runtime brings equipment to rest in three parts:
 //
 //	1. It runs a sequence once (Steps).
-//	2. It writes the hold values. These are the safe values that users have declared for the outputs.
+//	2. It writes the safe values. These are the safe values that users have declared for the outputs.
 //	3. While the equipment has not stopped, it repeats the stop commands (StopSteps).
 
 // SequenceNames returns the names of all sequences.
@@ -42,8 +42,8 @@ func (s UnitState) Sequence() SequenceName {
 	}
 }
 
-// EndsWithHoldValues reports whether the outputs get their safe values after the sequence.
-func (n SequenceName) EndsWithHoldValues() bool {
+// EndsWithSafeValues reports whether the outputs get their safe values after the sequence.
+func (n SequenceName) EndsWithSafeValues() bool {
 	return n.Stops() || n == SequenceComplete
 }
 
@@ -52,8 +52,8 @@ func (n SequenceName) Stops() bool {
 	return slices.Contains([]SequenceName{SequenceHold, SequenceStop, SequenceAbort}, n)
 }
 
-// Steps returns the steps that run once, before any hold values are written. The stop sequence replaces a missing hold or complete
-// sequence. It does not replace a missing abort sequence here, because ABORT then writes the hold values at once. s may be nil.
+// Steps returns the steps that run once, before any safe values are written. The stop sequence replaces a missing hold or complete
+// sequence. It does not replace a missing abort sequence here, because ABORT then writes the safe values at once. s may be nil.
 func (s *Sequences) Steps(name SequenceName) []Step {
 	steps := s.Declared(name)
 	defaultsToStop := name == SequenceHold || name == SequenceComplete

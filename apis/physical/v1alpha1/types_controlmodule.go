@@ -153,17 +153,17 @@ type Tag struct {
 	// +k8s:maxLength=32
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,8,opt,name=engineeringUnit"`
 	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
-	// in engineering units and as text ("0", "false"). A tag with a hold value is an Output.
+	// in engineering units and as text ("0", "false"). A tag with a safe value is an Output.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
-	HoldValue *string `json:"holdValue,omitempty" protobuf:"bytes,9,opt,name=holdValue"`
+	SafeValue *string `json:"safeValue,omitempty" protobuf:"bytes,9,opt,name=safeValue"`
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
-	// The hold value and the limits of conditions must be in the range too.
+	// The safe value and the limits of conditions must be in the range too.
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,10,opt,name=range"`
-	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output.
+	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output.
 	// Every other writable tag must name its role.
 	// +optional
 	// +k8s:optional
@@ -213,7 +213,7 @@ type Tag struct {
 	// +k8s:optional
 	Alarm *TagAlarm `json:"alarm,omitempty" protobuf:"bytes,18,opt,name=alarm"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.
+	// Report or Accept. An Output that a run has not written must show its safe value. The runtime corrects only safe values.
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
@@ -239,7 +239,7 @@ type Tag struct {
 type TagRole string
 
 const (
-	// TagRoleOutput: a lasting value that the Unit controls, such as the position of a valve. It needs a holdValue.
+	// TagRoleOutput: a lasting value that the Unit controls, such as the position of a valve. It needs a safeValue.
 	// If the device loses the value in a run, the Unit is held.
 	TagRoleOutput TagRole = "Output"
 	// TagRoleSetpoint: a lasting value that may stay while the Unit holds. Users can also write it in Idle and Held.
@@ -258,12 +258,12 @@ const (
 type DifferencePolicy string
 
 const (
-	// DifferenceRewrite: an Output that differs holds a running Unit, and gets its hold value again.
+	// DifferenceRewrite: an Output that differs holds a running Unit, and gets its safe value again.
 	// A Setpoint that differs raises an alarm. Both block a start.
 	DifferenceRewrite DifferencePolicy = "Rewrite"
 	// DifferenceReport: only raise an alarm.
 	DifferenceReport DifferencePolicy = "Report"
-	// DifferenceAccept: the device may change the value. For a hold value, it is the same as Report.
+	// DifferenceAccept: the device may change the value. For a safe value, it is the same as Report.
 	DifferenceAccept DifferencePolicy = "Accept"
 )
 

@@ -683,7 +683,7 @@ type Channel struct {
 	// +k8s:optional
 	// +k8s:maxLength=32
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,8,opt,name=engineeringUnit"`
-	// Values that users may write, in engineering units. Hold values must be in the range too.
+	// Values that users may write, in engineering units. Safe values must be in the range too.
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,9,opt,name=range"`

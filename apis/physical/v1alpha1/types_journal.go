@@ -122,7 +122,7 @@ const (
 	RecordInterlock RecordType = "Interlock"
 	// RecordStep: the runtime has executed a step of a sequence.
 	RecordStep RecordType = "Step"
-	// RecordStop: the runtime has written hold values, or has repeated a stop command.
+	// RecordStop: the runtime has written safe values, or has repeated a stop command.
 	RecordStop RecordType = "Stop"
 	// RecordWrite: a user wrote a value to a tag.
 	RecordWrite RecordType = "Write"

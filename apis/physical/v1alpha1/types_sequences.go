@@ -226,8 +226,8 @@ const (
 )
 
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the sequences hold,
-// stop, abort and complete, each Output gets its safe value, the holdValue of its tag. The sequences hold, stop and abort may write only
-// Commands and hold values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than
+// stop, abort and complete, each Output gets its safe value, the safeValue of its tag. The sequences hold, stop and abort may write only
+// Commands and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than
 // 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.
 type Sequences struct {
 	// Steps in Starting. If one fails, the Unit is held.
@@ -254,7 +254,7 @@ type Sequences struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Stop []Step `json:"stop,omitempty" protobuf:"bytes,4,rep,name=stop"`
-	// Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the hold values at once, and then executes
+	// Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values at once, and then executes
 	// the steps of stop.
 	// +optional
 	// +listType=atomic
@@ -267,7 +267,7 @@ type Sequences struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Complete []Step `json:"complete,omitempty" protobuf:"bytes,6,rep,name=complete"`
-	// Steps in Resetting. If one fails, the Unit is held. They must leave each Output at its hold value.
+	// Steps in Resetting. If one fails, the Unit is held. They must leave each Output at its safe value.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional

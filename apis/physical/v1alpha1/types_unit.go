@@ -12,7 +12,7 @@ import (
 //	runtime     The pod that reads and writes the devices of one Unit.
 //	tag         A named value in a device. A writable tag is an Output, a Setpoint, a Command or a Watchdog: see TagRole.
 //	hold        An interruption of a run that brings the equipment to its safe state. RESTART continues the run.
-//	hold value  The safe value of an Output, such as "closed" for a valve.
+//	safe value  The safe value of an Output, such as "closed" for a valve.
 //	interlock   A condition on tags that holds the Unit when it becomes true (trips).
 //	watchdog    A value that the runtime keeps changing. The device switches off if the changes stop.
 
@@ -105,7 +105,7 @@ type UnitSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=16
 	SafeWhen []TagCondition `json:"safeWhen,omitempty" protobuf:"bytes,12,rep,name=safeWhen"`
-	// Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence.
+	// Time that the equipment needs until safeWhen is true and the Outputs show their safe values, from the end of the sequence.
 	// After it, the stop has failed. 1s to 10m, default 10s.
 	// +optional
 	// +k8s:optional

@@ -2197,8 +2197,8 @@ func (in *Tag) DeepCopyInto(out *Tag) {
 		*out = new(Scaling)
 		(*in).DeepCopyInto(*out)
 	}
-	if in.HoldValue != nil {
-		in, out := &in.HoldValue, &out.HoldValue
+	if in.SafeValue != nil {
+		in, out := &in.SafeValue, &out.SafeValue
 		*out = new(string)
 		**out = **in
 	}

@@ -10765,7 +10765,7 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("engineeringUnit"), &obj.EngineeringUnit, oldVal, oldObj != nil)...)
 	}
 
-	{ // field Tag.HoldValue
+	{ // field Tag.SafeValue
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -10791,9 +10791,9 @@ func Validate_Tag(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *Tag) *string {
-				return oldObj.HoldValue
+				return oldObj.SafeValue
 			})
-		errs = append(errs, fn(fldPath.Child("holdValue"), obj.HoldValue, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("safeValue"), obj.SafeValue, oldVal, oldObj != nil)...)
 	}
 
 	{ // field Tag.Range

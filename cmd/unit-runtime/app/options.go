@@ -65,7 +65,7 @@ and only the controllers:
   PUT /v1/tags                           values to write in Running; parameters also in Idle and Held
 
 When the state changes, the runtime executes the Unit's sequence for the new state. When the Unit holds, stops, aborts or
-completes, it then writes the hold value of every tag that has one.
+completes, it then writes the safe value of every tag that has one.
 
 The runtime holds the Unit itself if an interlock trips, or if a device is lost and no desired state came for 10 s. The Unit stays
 held, also after a restart (--state-file), until the controllers confirm that they know.`,

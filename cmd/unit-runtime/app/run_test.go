@@ -192,9 +192,9 @@ const (
 	temperature = `{"controlModule":"tank","name":"temperature","ioModule":"io","address":"holding:0","dataType":"int16",` +
 		`"period":"100ms","scaling":{"factor":0.1},"unit":"°C"}`
 	speed = `{"controlModule":"stirrer","name":"speed","ioModule":"io","address":"holding:1","dataType":"uint16",` +
-		`"access":"ReadWrite","period":"100ms","holdValue":"0"}`
+		`"access":"ReadWrite","period":"100ms","safeValue":"0"}`
 	valve = `{"controlModule":"tank","name":"valve","ioModule":"io","address":"coil:0","dataType":"bool","access":"ReadWrite",` +
-		`"period":"100ms","holdValue":"false"}`
+		`"period":"100ms","safeValue":"false"}`
 )
 
 // Req: P-14, P-15, P-16b
@@ -246,7 +246,7 @@ func TestHoldWritesSingleBitsOfRegisters(t *testing.T) {
 	plc := newDevice(t)
 	plc.Unit(1).SetHolding(1, 0xFFFF)
 	bit := `{"controlModule":"stirrer","name":"run","ioModule":"io","address":"holding:1.3","dataType":"bool","access":"ReadWrite",` +
-		`"period":"100ms","holdValue":"false"}`
+		`"period":"100ms","safeValue":"false"}`
 	p := start(t, configFile(plc.Endpoint(), bit))
 	hold := func(revision int64, condition func(runtimeapi.ReportedState) bool) {
 		t.Helper()
@@ -346,7 +346,7 @@ func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
 
 	var units [2]*program
 	// Both write the same register, which must not hold the other.
-	sharedSpeed := strings.Replace(speed, `"holdValue"`, `"onDifference":"Report","holdValue"`, 1)
+	sharedSpeed := strings.Replace(speed, `"safeValue"`, `"onDifference":"Report","safeValue"`, 1)
 	for i := range units {
 		units[i] = startAs(t, ca,
 			fmt.Sprintf(`{"unit":{"name":"mixer","uid":"unit-1","generation":1},"modules":[{%s,"via":{"address":%q}}],"tags":[%s,%s]}`,

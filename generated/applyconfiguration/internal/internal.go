@@ -1364,7 +1364,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: engineeringUnit
       type:
         scalar: string
-    - name: holdValue
+    - name: safeValue
       type:
         scalar: string
     - name: ioModuleRef

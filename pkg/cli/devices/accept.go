@@ -19,7 +19,7 @@ import (
 const acceptLong = `Show the device that answers at the address of an IOModule and the expected ones, and ask whether to accept it.
 
 An exchanged device holds its Units and gets no writes. The command adds its identity to spec.allowedIdentities. Units that hold then write
-their hold values to it. They run again only after a command. The command unlocks Units in use for this edit.`
+their safe values to it. They run again only after a command. The command unlocks Units in use for this edit.`
 
 const acceptExample = `  # Use the device that has replaced another one
   kubectl fieldplane device accept mixer`

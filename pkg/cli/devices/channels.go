@@ -25,7 +25,7 @@ With --values, the device's probe reads the values once, scaled as in the tags o
 channels: select them with --filter. With -w, it reads them again every 2 seconds until Ctrl-C.
 
 With -o controlmodule, print a ControlModule with a read-only tag for each channel. Apply it to make the values tags of a Unit. If the
-Unit does not exist yet, the command prints it too. --hold-value makes a tag writable and sets its hold value.
+Unit does not exist yet, the command prints it too. --safe-value makes a tag writable and sets its safe value.
 HOLD writes the values in the order of the flags.`
 
 const channelsExample = `  # List the channels of a device
@@ -41,7 +41,7 @@ const channelsExample = `  # List the channels of a device
   kubectl fieldplane device channels meter --values --filter holding:0
 
   # Make all channels tags of Unit mixing, which sets the speed to 0 when it is held
-  kubectl fieldplane device channels mixer -o controlmodule --unit mixing --hold-value speed=0 | kubectl apply -f -
+  kubectl fieldplane device channels mixer -o controlmodule --unit mixing --safe-value speed=0 | kubectl apply -f -
 
   # Print only the addresses
   kubectl fieldplane device channels mixer -o address`
@@ -57,8 +57,8 @@ type channelsCommand struct {
 	watching bool
 	output   terminal.Output
 	unit     string
-	// holdValues are texts such as "speed=0".
-	holdValues []string
+	// safeValues are texts such as "speed=0".
+	safeValues []string
 	noHeaders  bool
 }
 
@@ -78,8 +78,8 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 			switch {
 			case command.unit != "" && command.output.Format != "controlmodule":
 				return frontend.NewError("--unit is only for -o controlmodule", "Add -o controlmodule, or remove --unit.")
-			case len(command.holdValues) > 0 && command.output.Format != "controlmodule":
-				return frontend.NewError("--hold-value is only for -o controlmodule", "Add -o controlmodule, or remove --hold-value.")
+			case len(command.safeValues) > 0 && command.output.Format != "controlmodule":
+				return frontend.NewError("--safe-value is only for -o controlmodule", "Add -o controlmodule, or remove --safe-value.")
 			case command.watching && !command.values:
 				return frontend.NewError("-w is only for values", "Add --values, or remove -w.")
 			case command.watching && !command.output.IsTable():
@@ -101,7 +101,7 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "With --values: follow the values until Ctrl-C")
 	command.output.AddFlag(cmd, "wide", "address", "controlmodule")
 	cmd.Flags().StringVar(&command.unit, "unit", "", "With -o controlmodule: Unit of the tags")
-	cmd.Flags().StringArrayVar(&command.holdValues, "hold-value", nil,
+	cmd.Flags().StringArrayVar(&command.safeValues, "safe-value", nil,
 		"With -o controlmodule: CHANNEL=VALUE that HOLD writes. Repeat it for each output")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
 	return cmd

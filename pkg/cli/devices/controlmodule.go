@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// printControlModule prints a ControlModule with a tag for each channel that a tag can read or that has a hold value. It also prints the
+// printControlModule prints a ControlModule with a tag for each channel that a tag can read or that has a safe value. It also prints the
 // Unit, unless that exists: applying an empty Unit would remove its settings.
 func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.IOModuleChannels) error {
 	tags, skipped, err := c.tagsOf(all.Items)
@@ -35,13 +35,13 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	if len(skipped) > 0 {
 		fmt.Fprintf(c.ErrOut, "Without a tag, because they are refused, write-only or not single values: %s\n", strings.Join(skipped, ", "))
 	}
-	if len(c.holdValues) == 0 {
-		fmt.Fprintln(c.ErrOut, "All tags are read-only, so HOLD writes nothing. For each output, add --hold-value CHANNEL=VALUE.")
+	if len(c.safeValues) == 0 {
+		fmt.Fprintln(c.ErrOut, "All tags are read-only, so HOLD writes nothing. For each output, add --safe-value CHANNEL=VALUE.")
 	}
 	return nil
 }
 
-// checkReplacement refuses tags that would remove hold values of the existing ControlModule, or take it from another Unit.
+// checkReplacement refuses tags that would remove safe values of the existing ControlModule, or take it from another Unit.
 // A manifest without a Unit cannot be applied, so it replaces nothing.
 func (c channelsCommand) checkReplacement(ctx context.Context, tags []v1alpha1.Tag) error {
 	if c.unit == "" {
@@ -59,11 +59,11 @@ func (c channelsCommand) checkReplacement(ctx context.Context, tags []v1alpha1.T
 		return frontend.NewError(fmt.Sprintf("ControlModule %s belongs to Unit %s", existing.Name, existing.Spec.UnitRef.Name), rename)
 	}
 	for _, previous := range existing.Spec.Tags {
-		kept := slices.ContainsFunc(tags, func(tag v1alpha1.Tag) bool { return tag.Name == previous.Name && tag.HoldValue != nil })
-		if previous.HoldValue != nil && !kept {
+		kept := slices.ContainsFunc(tags, func(tag v1alpha1.Tag) bool { return tag.Name == previous.Name && tag.SafeValue != nil })
+		if previous.SafeValue != nil && !kept {
 			return frontend.NewError(
-				fmt.Sprintf("the manifest would remove the hold value of %s/%s", existing.Name, frontend.Clean(previous.Name)),
-				"Repeat each --hold-value. "+rename)
+				fmt.Sprintf("the manifest would remove the safe value of %s/%s", existing.Name, frontend.Clean(previous.Name)),
+				"Repeat each --safe-value. "+rename)
 		}
 	}
 	return nil
@@ -87,17 +87,17 @@ func (c channelsCommand) missingUnit(ctx context.Context) []runtime.Object {
 	return nil
 }
 
-// tagsOf returns the tags for channels, and the names of channels without one. The outputs come first, in the order of the hold values,
+// tagsOf returns the tags for channels, and the names of channels without one. The outputs come first, in the order of the safe values,
 // because HOLD writes them in the declared order.
 func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alpha1.Tag, skipped []string, err error) {
 	outputs := map[string]bool{}
-	for _, text := range c.holdValues {
+	for _, text := range c.safeValues {
 		tag, err := c.outputOf(channels, text)
 		if err != nil {
 			return nil, nil, err
 		}
 		if outputs[tag.Name] {
-			return nil, nil, frontend.NewError(frontend.Clean(tag.Name)+" has two hold values", "Remove one --hold-value.")
+			return nil, nil, frontend.NewError(frontend.Clean(tag.Name)+" has two safe values", "Remove one --safe-value.")
 		}
 		outputs[tag.Name] = true
 		tags = append(tags, tag)
@@ -117,14 +117,14 @@ func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alp
 // outputOf returns the writable tag for a text such as "speed=0". The server checks the value.
 func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string) (v1alpha1.Tag, error) {
 	refuse := func(problem, advice string) (v1alpha1.Tag, error) {
-		return v1alpha1.Tag{}, frontend.NewError(fmt.Sprintf("--hold-value %s: %s", frontend.Clean(text), problem), advice)
+		return v1alpha1.Tag{}, frontend.NewError(fmt.Sprintf("--safe-value %s: %s", frontend.Clean(text), problem), advice)
 	}
 	list := "List the channels with: kubectl fieldplane device channels " + frontend.Clean(c.module) + " -o wide"
 	name, value, hasValue := strings.Cut(text, "=")
 	i := slices.IndexFunc(channels, func(channel v1alpha1.ModuleChannel) bool { return channel.Name == name })
 	switch {
 	case !hasValue:
-		return refuse("the value is missing", "Write for example: --hold-value speed=0")
+		return refuse("the value is missing", "Write for example: --safe-value speed=0")
 	case i < 0 && c.filter != "":
 		return refuse("--filter selects no such channel", list)
 	case i < 0:
@@ -137,9 +137,9 @@ func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string
 	channel := channels[i]
 	tag := frontend.TagOf(c.module, channel)
 	tag.Access = cmp.Or(channel.Access, v1alpha1.AccessReadWrite)
-	tag.HoldValue = &value
+	tag.SafeValue = &value
 	if channel.Source == v1alpha1.ChannelFromDevice {
-		// With the type, the server can check the hold value, and HOLD needs no read.
+		// With the type, the server can check the safe value, and HOLD needs no read.
 		tag.DataType = channel.DataType
 	}
 	return tag, nil

@@ -44,29 +44,29 @@ func TestOnlyMissingUnitIsPrinted(t *testing.T) {
 }
 
 // Req: F-07, S-16
-func TestSecondManifestRemovesNoHoldValue(t *testing.T) {
+func TestSecondManifestRemovesNoSafeValue(t *testing.T) {
 	var existing v1alpha1.ControlModule
-	first := printTags(t, newSession(plugintest.Mixer()), "--hold-value", "pump=false").WantOK(t)
+	first := printTags(t, newSession(plugintest.Mixer()), "--safe-value", "pump=false").WantOK(t)
 	require.NoError(t, yaml.UnmarshalStrict([]byte(first.Out), &existing))
 
 	printTags(t, newSession(&existing)).WantRefused(t)
 	printTags(t, newSession(&existing), "--unit", "other").WantRefused(t)
-	printTags(t, newSession(&existing), "--hold-value", "pump=true", "--hold-value", "discharge=0").WantOK(t)
+	printTags(t, newSession(&existing), "--safe-value", "pump=true", "--safe-value", "discharge=0").WantOK(t)
 	printTags(t, newSession(&existing), "--unit=").WantOK(t)
 }
 
 // Req: F-07, S-14
-func TestOutputsHaveOrderOfHoldValues(t *testing.T) {
-	s := printTags(t, newSession(plugintest.Mixer()), "--hold-value", "pump=false", "--hold-value", "discharge=0").WantOK(t)
+func TestOutputsHaveOrderOfSafeValues(t *testing.T) {
+	s := printTags(t, newSession(plugintest.Mixer()), "--safe-value", "pump=false", "--safe-value", "discharge=0").WantOK(t)
 	var controlModule v1alpha1.ControlModule
 	require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &controlModule))
 	module := v1alpha1.IOModuleReference{Name: "dosing"}
 	assert.Equal(t, []v1alpha1.Tag{
 		{
 			Name: "pump", IOModuleRef: module, Address: "Pump", DataType: v1alpha1.DataTypeBool,
-			Access: v1alpha1.AccessReadWrite, HoldValue: ptr.To("false"),
+			Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("false"),
 		},
-		{Name: "discharge", IOModuleRef: module, Channel: "discharge", Access: v1alpha1.AccessWrite, HoldValue: ptr.To("0")},
+		{Name: "discharge", IOModuleRef: module, Channel: "discharge", Access: v1alpha1.AccessWrite, SafeValue: ptr.To("0")},
 		{Name: "flow", IOModuleRef: module, Channel: "flow"},
 	}, controlModule.Spec.Tags)
 	assert.NotContains(t, s.ErrOut, "HOLD writes nothing")
@@ -74,15 +74,15 @@ func TestOutputsHaveOrderOfHoldValues(t *testing.T) {
 }
 
 // Req: F-07
-func TestImpossibleHoldValuesAreRefused(t *testing.T) {
+func TestImpossibleSafeValuesAreRefused(t *testing.T) {
 	for _, flags := range []string{
-		"--hold-value pump",
-		"--hold-value pomp=0",
-		"--hold-value pomp=0 --filter p*",
-		"--hold-value flow=0",
-		"--hold-value recipe=0",
-		"--hold-value pump=0 --hold-value pump=1",
-		"--hold-value pump=0 -o json --unit=",
+		"--safe-value pump",
+		"--safe-value pomp=0",
+		"--safe-value pomp=0 --filter p*",
+		"--safe-value flow=0",
+		"--safe-value recipe=0",
+		"--safe-value pump=0 --safe-value pump=1",
+		"--safe-value pump=0 -o json --unit=",
 	} {
 		s := printTags(t, newSession(), strings.Fields(flags)...)
 		s.WantRefused(t)

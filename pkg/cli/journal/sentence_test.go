@@ -45,7 +45,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Interlock", Action: "Cleared", Subject: "overfill"},
 		{Type: "Step", Action: "start", Outcome: "Done", Message: "write true to pump/on"},
 		{Type: "Step", Action: "stop", Outcome: "Failed", Message: "wait until pump/flow is 0", OccurredAt: ago(time.Minute), Until: until},
-		{Type: "Stop", Action: "HoldValues", Changes: changed("pump/on", "", "false")},
+		{Type: "Stop", Action: "SafeValues", Changes: changed("pump/on", "", "false")},
 		{Type: "Stop", Action: "Command", Outcome: "Done", Message: "write true to pump/stop", Count: 30, Until: until},
 		{Type: "Device", Action: "Fault", Subject: "plc"},
 		{Type: "Edit", Action: "Created", Object: of("ControlModule", "tank"), Changes: changed("alarm.high", "", "60")},

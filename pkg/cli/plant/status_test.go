@@ -82,7 +82,7 @@ func ailing() []runtime.Object {
 				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice\x1b"}},
 			}
 		}, plugintest.UnitCondition(physical.ConditionTransientStateTimeout, metav1.ConditionTrue, "HoldTimeout", ""),
-			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", "")),
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "SafeValuesRefused", "")),
 		unit("f-aborted", plugintest.InState(physical.UnitAborted)),
 		unit("g-overridden", func(u *physical.Unit) {
 			u.Status.Overridden = []physical.OverriddenObject{{Name: "plc-1"}}

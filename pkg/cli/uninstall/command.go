@@ -117,7 +117,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 		return err
 	}
 
-	// The Units are not checked again. If a user starts one from now on, its runtime still writes the hold values before it ends.
+	// The Units are not checked again. If a user starts one from now on, its runtime still writes the safe values before it ends.
 	if u.deleteData && serverAnswers {
 		if err := u.unapprove(ctx); err != nil {
 			return explain(err, terminal.ExitUnfinished)

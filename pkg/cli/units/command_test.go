@@ -227,16 +227,16 @@ func TestCommandWaitsForNewState(t *testing.T) {
 			answer: plugintest.Done(v1alpha1.UnitHolding),
 			then: []func(*v1alpha1.Unit){func(u *v1alpha1.Unit) {
 				u.Status.State = v1alpha1.UnitHolding
-				plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused",
+				plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, "SafeValuesRefused",
 					"not taken: pump-3/speed")(u)
 			}},
 			code: terminal.ExitUnfinished,
 		},
 		{
-			name: "missing hold values are shown", args: []string{"hold", "mixer"}, answer: plugintest.Done(v1alpha1.UnitHolding),
+			name: "missing safe values are shown", args: []string{"hold", "mixer"}, answer: plugintest.Done(v1alpha1.UnitHolding),
 			then: []func(*v1alpha1.Unit){func(u *v1alpha1.Unit) {
 				u.Status.State = v1alpha1.UnitHeld
-				plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, "HoldValuesUnreachable",
+				plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, "SafeValuesUnreachable",
 					"no path reaches the device: dosing/speed of pump-3")(u)
 			}},
 			code: terminal.ExitUnfinished,

@@ -132,7 +132,7 @@ func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Conditio
 	case safe.Status != metav1.ConditionTrue:
 		return frontend.NewUnfinished(problem, "Check locally that the equipment is safe.")
 	case safe.Reason == v1alpha1.ReasonNothingToStop:
-		c.Warn("the Unit has neither hold values nor safeWhen. All outputs keep their values.")
+		c.Warn("the Unit has neither safe values nor safeWhen. All outputs keep their values.")
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func TestExitCodeFollowsConditionAfterCommand(t *testing.T) {
 				code   int
 			}{
 				{confirmed, terminal.ExitDone},
-				{safeState(metav1.ConditionTrue, "HoldValuesSent"), terminal.ExitDone},
+				{safeState(metav1.ConditionTrue, "SafeValuesSent"), terminal.ExitDone},
 				{safeState(metav1.ConditionTrue, "NothingToStop"), terminal.ExitDone},
 				{safeState(metav1.ConditionFalse, "NotReached"), terminal.ExitUnfinished},
 				{safeState(metav1.ConditionFalse, "NewReason"), terminal.ExitUnfinished},
@@ -87,7 +87,7 @@ func TestNotSupervisedEndsTheWait(t *testing.T) {
 
 // Req: E-05
 func TestUnsafeEquipmentIsShownWhileWaiting(t *testing.T) {
-	refused := safeState(metav1.ConditionFalse, v1alpha1.ReasonHoldValuesRefused)
+	refused := safeState(metav1.ConditionFalse, v1alpha1.ReasonSafeValuesRefused)
 	s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(v1alpha1.UnitHolding), refused))
 	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil).ThenUnit(t).ThenUnit(t)
 	s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed).Run(t, "hold", "mixer").WantOK(t)
@@ -137,10 +137,10 @@ func TestEveryFailureAdvisesLocalStop(t *testing.T) {
 // Req: S-13
 func TestUnsafeUnitComesFirst(t *testing.T) {
 	for _, state := range holdingCommands {
-		unit := plugintest.Mixer(plugintest.InState(state), safeState(metav1.ConditionFalse, "HoldValuesNotKept"))
+		unit := plugintest.Mixer(plugintest.InState(state), safeState(metav1.ConditionFalse, "SafeValuesNotKept"))
 		row := Row(unit, nil, plugintest.Now())
 		assert.Equal(t, RankAlarm, row.Rank, state)
-		assert.Contains(t, row.State, "HoldValuesNotKept", state)
+		assert.Contains(t, row.State, "SafeValuesNotKept", state)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestEachWarningHasItsOwnLine(t *testing.T) {
 // Req: E-08
 func TestOnlySafeWhenShowsSafe(t *testing.T) {
 	for want, edit := range map[string]func(*v1alpha1.Unit){
-		"safe": plugintest.WithSafeWhen, "outputs have their hold values": func(*v1alpha1.Unit) {},
+		"safe": plugintest.WithSafeWhen, "outputs have their safe values": func(*v1alpha1.Unit) {},
 	} {
 		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed, edit))
 		s.AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).RunUnrecorded("hold", "mixer")
@@ -167,8 +167,8 @@ func TestOnlySafeWhenShowsSafe(t *testing.T) {
 }
 
 func TestSafeStateIsSaidOnce(t *testing.T) {
-	const message = "the outputs have their hold values"
-	held := plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionTrue, v1alpha1.ReasonHoldValuesConfirmed, message)
+	const message = "the outputs have their safe values"
+	held := plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionTrue, v1alpha1.ReasonSafeValuesConfirmed, message)
 	assert.Equal(t, message, describeSafeState(plugintest.Mixer(held)))
 }
 

@@ -13,7 +13,7 @@ import (
 func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	sequence := unit.Status.Sequence
 	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
-	if !failed || !sequence.Name.EndsWithHoldValues() {
+	if !failed || !sequence.Name.EndsWithSafeValues() {
 		return nil
 	}
 	return sequence

@@ -103,7 +103,7 @@ func TestRolesAreShownAndCompleted(t *testing.T) {
 	pump := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
 		UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 		Tags: []v1alpha1.Tag{
-			{Name: "speed", Access: v1alpha1.AccessReadWrite, HoldValue: ptr.To("0")},
+			{Name: "speed", Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("0")},
 			{Name: "temp", Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleSetpoint},
 			{Name: "horn", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleCommand},
 			{Name: "alive", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},

@@ -34,7 +34,7 @@ func completeTags(
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
 				path := tagName(controlModule.Name, tag.Name)
-				if strings.HasPrefix(path+suffix, toComplete) && offers(found, path, v1alpha1.RoleOf(tag.Role, tag.HoldValue)) {
+				if strings.HasPrefix(path+suffix, toComplete) && offers(found, path, v1alpha1.RoleOf(tag.Role, tag.SafeValue)) {
 					description := strings.TrimSpace(string(tag.DataType) + " " + tag.EngineeringUnit)
 					out = append(out, cobra.CompletionWithDesc(path+suffix, frontend.Clean(description)))
 				}

@@ -149,7 +149,7 @@ func (c *tagsCommand) readDeclarations(ctx context.Context) {
 			c.descriptions[controlModule.Name] = plantconfig.Descriptions(&controlModule, specOf)
 		}
 		for _, tag := range controlModule.Spec.Tags {
-			if role := v1alpha1.RoleOf(tag.Role, tag.HoldValue); role != "" {
+			if role := v1alpha1.RoleOf(tag.Role, tag.SafeValue); role != "" {
 				c.roles[tagName(controlModule.Name, tag.Name)] = role
 			}
 		}

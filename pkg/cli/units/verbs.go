@@ -23,7 +23,7 @@ func (v unitVerb) takesSeveral() bool {
 func unitVerbs() []unitVerb {
 	return []unitVerb{
 		{command: v1alpha1.CommandHold, short: "Hold Units now",
-			long: `Hold a Unit. It executes its hold sequence, or else its stop sequence, and its Outputs get their hold values.
+			long: `Hold a Unit. It executes its hold sequence, or else its stop sequence, and its Outputs get their safe values.
 The command is sent at once, without confirmation. It ends a manual run, and a start, restart, complete or reset sequence.
 An idle Unit refuses HOLD. To reach its equipment too, use stop.` + safeLong,
 			example: `  # Hold a Unit
@@ -37,7 +37,7 @@ An idle Unit refuses HOLD. To reach its equipment too, use stop.` + safeLong,
 		{command: v1alpha1.CommandRestart, starts: true, short: "Restart held Units",
 			long: `Restart a held Unit.` + startLong + `
 
-The run keeps its parameters, except those that --set changes. Outputs keep their hold values until a step or a user writes them.
+The run keeps its parameters, except those that --set changes. Outputs keep their safe values until a step or a user writes them.
 After restart --manual, hold and restart continue the automatic run. A run that began with start --manual stays manual.
 
 With several names or --held-by-devices, the command instead lists the Units, asks once, and restarts them one after the other. It skips
@@ -75,8 +75,8 @@ Parameters without --set have their defaults. --manual also starts a stopped, ab
   # Move the equipment by hand
   kubectl fieldplane start mixing --manual`},
 		{command: v1alpha1.CommandStop, short: "Stop Units",
-			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its Outputs get their hold values.
-An idle Unit sends only its stop commands and hold values. The command is sent at once, without confirmation. Reset a stopped Unit
+			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its Outputs get their safe values.
+An idle Unit sends only its stop commands and safe values. The command is sent at once, without confirmation. Reset a stopped Unit
 before you start it again.` + safeLong,
 			example: `  # Stop a Unit
   kubectl fieldplane stop mixing`},
@@ -104,9 +104,9 @@ the verb manual on units/command.`,
   # Reset it although the equipment does not show its safe state
   kubectl fieldplane reset mixing --override --reason 'the drive is switched off and locked'`},
 		{command: v1alpha1.CommandClear, short: "Clear the failed stop of a Unit",
-			long: `Clear the failed stop of a Unit. A stop has failed if the equipment has contradicted safeWhen or a hold value for
+			long: `Clear the failed stop of a Unit. A stop has failed if the equipment has contradicted safeWhen or a safe value for
 safeWithin. The Unit then stops its watchdogs, and refuses RESET and RESTART. Only CLEAR ends that. CLEAR also ends a pause of the
-watchdogs, for a device that takes no hold value until its watchdog runs.
+watchdogs, for a device that takes no safe value until its watchdog runs.
 
 CLEAR sends the stop again, and lets the watchdogs run for safeWithin, so equipment may move. Repair the cause first. The command asks
 before it sends CLEAR. You need the verbs create and start on units/command. You need --override while the equipment contradicts
@@ -136,8 +136,8 @@ Until it has cleared, you can switch on only the tags that it allows.`
 // safeLong is the common help of commands that lead to the safe state.
 const safeLong = `
 
-The exit code is 0 only if the equipment shows its safe state after this command: each Output has its hold value, and safeWhen
-is true. Without safeWhen, it proves only the hold values. If you repeat the command, the hold values and stop commands are sent again.
+The exit code is 0 only if the equipment shows its safe state after this command: each Output has its safe value, and safeWhen
+is true. Without safeWhen, it proves only the safe values. If you repeat the command, the safe values and stop commands are sent again.
 After a failed stop, the exit code is 2 until a user runs clear.
 
 With several names, -l or --all, all Units get the command at the same time. Each failure is printed at once. The exit code is

@@ -93,7 +93,7 @@ func (d *drill) runtimesLose(connection runtimeapi.ModuleConnection) {
 		}
 		d.symptom(8, 8, d.status(unit, heldBy(v1alpha1.HoldCauseInterlock, "a"), blind),
 			d.status(unit, func(s *v1alpha1.UnitStatus) { s.Interlocks = nil }), unit+".held", unit+".sequence-failed")
-		d.symptom(12, 12, d.status(unit, setCondition("SafeState", "False", "HoldValuesUnreachable")),
+		d.symptom(12, 12, d.status(unit, setCondition("SafeState", "False", "SafeValuesUnreachable")),
 			d.status(unit, setCondition("SafeState", "True", "Confirmed")), unit+".not-safe")
 		d.symptom(8, 8, d.status(unit, setCondition("WatchdogFailed", "True", "WatchdogRefused")),
 			d.status(unit, setCondition("WatchdogFailed", "False", "None")), unit+".watchdog-failed")

@@ -153,7 +153,7 @@ func unitCases() []ruleCase {
 		{"stop owed", unit(in("Idle"), owes(v1alpha1.OwedStopPending)), ""},
 		{"owed stop ignored", unit(in("Idle"), owes(v1alpha1.OwedStopOverdue)), "x.not-safe High"},
 		{"not safe at rest", unit(in("Stopped"), with("SafeState", "False", "NotReached", 0)), "x.not-safe High"},
-		{"hold values unreachable", unit(with("SafeState", "False", "HoldValuesUnreachable", 0)), "x.not-safe High"},
+		{"safe values unreachable", unit(with("SafeState", "False", "SafeValuesUnreachable", 0)), "x.not-safe High"},
 		{"plan is loading", unit(with("SafeState", "False", "HoldPlanOutdated", 0)), "x.not-safe High†"},
 		{"stopping", unit(with("SafeState", "Unknown", "Pending", time.Hour)), "x.not-safe?"},
 		{"out of service", unit(with("SafeState", "Unknown", "NotSupervised", time.Hour)), ""},

@@ -312,14 +312,14 @@ func TestAcknowledgedAlarmHidesNoNewProblem(t *testing.T) {
 // Req: R-07
 func TestKnownProblemsKeepTheirAcknowledgement(t *testing.T) {
 	withFailedDevice(t, func(t *testing.T, p *plant, high, bad runtimeapi.Alarm) {
-		p.changeUnit(setCondition("SafeState", "False", "HoldValuesUnreachable"))
+		p.changeUnit(setCondition("SafeState", "False", "SafeValuesUnreachable"))
 		p.wait(time.Second)
 		p.act(device, acknowledge)
 		p.act("mixing.not-safe", acknowledge)
 		p.report(site, high, bad, p.bad("t2", "plc"))
 		p.changeUnit(setCondition("SafeState", "Unknown", "RuntimeUnreachable"))
 		p.wait(time.Minute)
-		p.changeUnit(setCondition("SafeState", "False", "HoldValuesUnreachable"))
+		p.changeUnit(setCondition("SafeState", "False", "SafeValuesUnreachable"))
 		p.wait(time.Minute)
 		assert.Equal(t, "Acknowledged", shownAs(p.alarm(device)))
 		assert.Equal(t, "Acknowledged", shownAs(p.alarm("mixing.not-safe")))

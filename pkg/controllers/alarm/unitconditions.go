@@ -160,7 +160,7 @@ func (s *survey) sourcesOfDevices(unit *v1alpha1.Unit) (devices, probesAndNodes,
 // instructionFor returns what to do for the reason of a Unit's condition.
 func instructionFor(reason string) string {
 	switch reason {
-	case v1alpha1.ReasonHoldValuesSkipped:
+	case v1alpha1.ReasonSafeValuesSkipped:
 		return "Give each output only one tag."
 	case v1alpha1.ReasonHoldPlanOutdated:
 		return "Check the runtime's version and the last edit of the tags."

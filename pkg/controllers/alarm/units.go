@@ -93,7 +93,7 @@ func notSafeFinding(unit *v1alpha1.Unit, safe *metav1.Condition) finding {
 		priority: v1alpha1.AlarmHigh, instruction: instructionIfNotSafe(unit, safe),
 		details: notice.Sentence(safe.Message), since: safe.LastTransitionTime.Time,
 	}
-	summary := "NAME lacks its hold values"
+	summary := "NAME lacks its safe values"
 	switch {
 	case safe.Status == metav1.ConditionUnknown:
 		summary = "NAME is not observed"
@@ -103,7 +103,7 @@ func notSafeFinding(unit *v1alpha1.Unit, safe *metav1.Condition) finding {
 		f.keepsSummary = true
 	case safe.Reason == v1alpha1.ReasonHoldPlanOutdated:
 		// After each edit, the runtime needs a moment to load the new plan.
-		summary = "NAME has outdated hold values"
+		summary = "NAME has outdated safe values"
 		f.wait = settleDelay
 	case safe.Reason == v1alpha1.ReasonStopFailed:
 		summary = "NAME has not stopped"
@@ -117,7 +117,7 @@ func notSafeFinding(unit *v1alpha1.Unit, safe *metav1.Condition) finding {
 // instructionIfNotSafe returns the advice of the Unit, unless an engineer must correct the runtime or the tags.
 func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	switch safe.Reason {
-	case v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonHoldValuesSkipped, v1alpha1.ReasonHoldPlanOutdated:
+	case v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonSafeValuesSkipped, v1alpha1.ReasonHoldPlanOutdated:
 		return plantconfig.MakeSafeLocally + " " + instructionFor(safe.Reason)
 	default:
 		return cmp.Or(plantconfig.AdvisedSteps(unit), plantconfig.MakeSafeLocally)
@@ -144,7 +144,7 @@ func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
 func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	sequence := unit.Status.Sequence
 	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
-	if failed && sequence.Name.EndsWithHoldValues() {
+	if failed && sequence.Name.EndsWithSafeValues() {
 		return sequence
 	}
 	return nil

@@ -173,7 +173,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				wanted.Overridden = nil
 				wanted.Hold.Episode = w.unit(t, "reactor").Status.Hold.Episode
 				wanted.Hold.Causes = append(wanted.Hold.Causes, restored)
-				assert.NotEqual(t, "previous", wanted.Hold.Episode, "want a new one, so that the hold values are written again")
+				assert.NotEqual(t, "previous", wanted.Hold.Episode, "want a new one, so that the safe values are written again")
 				assert.NotEmpty(t, wanted.Hold.Episode)
 			}
 			unit := w.unit(t, "reactor")

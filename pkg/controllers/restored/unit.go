@@ -103,7 +103,7 @@ func setRestoredCondition(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.Unit
 //
 //   - Starting, Running, Restarting and unknown states: Holding, with the restore as a cause. Also Resetting with a
 //     sequence, whose steps must not begin now.
-//   - Holding, Held: the state stays, and the restore becomes a further cause. The runtime writes the hold values again, because the
+//   - Holding, Held: the state stays, and the restore becomes a further cause. The runtime writes the safe values again, because the
 //     devices may have other values since the snapshot.
 //   - Completing, Stopping, Aborting, Resetting without a sequence: no change. These states never lead to Running, whereas a hold would
 //     allow a RESTART.
@@ -120,7 +120,7 @@ func holdIfNeeded(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() 
 			return "", false // This restore has been applied already.
 		}
 		renewHold(status, cause, now, newID())
-		message = fmt.Sprintf("%s. The Unit stays held, and writes its hold values again", mark)
+		message = fmt.Sprintf("%s. The Unit stays held, and writes its safe values again", mark)
 	default:
 		status.Hold = &v1alpha1.UnitHold{
 			StartedAt: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},
@@ -145,7 +145,7 @@ func renewHold(status *v1alpha1.UnitStatus, cause v1alpha1.UnitHoldCause, now me
 		status.Hold.Causes = slices.Delete(status.Hold.Causes, 1, 1+excess)
 	}
 	status.Hold.Causes = append(status.Hold.Causes, cause)
-	// The episode identifies one hold. A new id makes the runtime write the hold values again.
+	// The episode identifies one hold. A new id makes the runtime write the safe values again.
 	status.Hold.Episode = episode
 }
 

@@ -158,7 +158,7 @@ func (d *device) writeWhole(ctx context.Context, channel driver.Channel, at addr
 }
 
 // writesDespiteFailedRead reports whether a write is sent although the read before it failed with err. A device that refuses or ignores
-// reads may still take a hold value.
+// reads may still take a safe value.
 func (d *device) writesDespiteFailedRead(ctx context.Context, err error) bool {
 	// A hold goes on after a refusal such as "busy". A configuration error is excluded, because it shows that the address or the type is
 	// wrong.

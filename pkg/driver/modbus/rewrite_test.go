@@ -128,7 +128,7 @@ func TestConcurrentRewritesLoseNoBit(t *testing.T) {
 }
 
 // Req: F-09
-func TestLateReadbackDoesNotUndoHoldValue(t *testing.T) {
+func TestLateReadbackDoesNotUndoSafeValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t, 1)
 		u := dev.Unit(1).SetHolding(10, 50, 60)

@@ -53,9 +53,9 @@ var harmlessFields = map[string]string{
 	"TagComparison":          "tag in aboveParameter belowParameter aboveTag belowTag",
 	"WriteStep":              "tag value valueParameter",
 	"ControlModuleSpec":      "description",
-	"Tag": "name address dataType access engineeringUnit holdValue role channel wordOrder " +
+	"Tag": "name address dataType access engineeringUnit safeValue role channel wordOrder " +
 		"noValue scaleFrom texts onDifference description",
-	"Channel": "name address dataType access engineeringUnit holdValue role channel wordOrder " +
+	"Channel": "name address dataType access engineeringUnit safeValue role channel wordOrder " +
 		"noValue scaleFrom texts onDifference description",
 	"TagSource":          "channels prefix",
 	"TagAlarm":           "limit priority summary instruction when in",

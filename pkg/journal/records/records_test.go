@@ -286,9 +286,9 @@ func TestRecordsOfEdits(t *testing.T) {
 	l.step("eve", func(m module) {
 		m.Spec.Tags[0].Alarm = nil
 		m.Spec.Tags[0].Scaling = &physical.Scaling{}
-		m.Spec.Tags[0].HoldValue = new("")
+		m.Spec.Tags[0].SafeValue = new("")
 		m.Spec.Tags[0].NoValue = []string{"0", "-1"}
-	}, `Edit Updated spec.tags[level].scaling:→{} spec.tags[level].holdValue:→"" spec.tags[level].noValue:→[0, -1] `+
+	}, `Edit Updated spec.tags[level].scaling:→{} spec.tags[level].safeValue:→"" spec.tags[level].noValue:→[0, -1] `+
 		"spec.tags[level].alarm.high:99→"+byEve)
 	l.step("eve", func(m module) {
 		m.Spec.TagsFrom = []physical.TagSource{{Period: &scalar.Duration{Duration: time.Second}}}
@@ -432,7 +432,7 @@ func TestRunBeginsWithItsRules(t *testing.T) {
 	running := idle.DeepCopy()
 	running.Status.Run = &physical.UnitRun{ID: "R1", BatchID: "B7"}
 	tank := &physical.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "tank"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
-		{Name: "valve", HoldValue: new("0")}, {Name: "level", Alarm: &physical.TagAlarm{High: new(80.), Instruction: "Drain it."}},
+		{Name: "valve", SafeValue: new("0")}, {Name: "level", Alarm: &physical.TagAlarm{High: new(80.), Instruction: "Drain it."}},
 	}}}
 	plc := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "plc"}}
 	plc.Status.TimedOverrides = []physical.TimedOverride{repair(physical.OverrideOutOfService, "", time.Hour)}
@@ -450,7 +450,7 @@ func TestRunBeginsWithItsRules(t *testing.T) {
 		{Field: "complete when", To: "pump/dosed is above parameter size"},
 		{Field: "device plc", To: "out of service until 2026-03-01T13:00:00Z (repair)"},
 		{Field: "start step 1", To: "write true to pump/on"},
-		{Field: "hold value of tank/valve", To: "0"},
+		{Field: "safe value of tank/valve", To: "0"},
 		{Field: "alarm of tank/level", To: "high 80, delay 10s"},
 	}, found[1].Changes)
 

@@ -48,7 +48,7 @@ func (c Change) runBegins(unit *physical.Unit, command *physical.UnitCommandReco
 	return []*record{began, rules}
 }
 
-// rules lists the settings that govern a run, such as interlocks, steps and hold values, each with a name and a sentence. The many
+// rules lists the settings that govern a run, such as interlocks, steps and safe values, each with a name and a sentence. The many
 // settings of tags come last, because the caller cuts a long list.
 func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	var rules []physical.RecordChange
@@ -88,8 +88,8 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	for _, controlModule := range controlModules {
 		for i := range controlModule.Spec.Tags {
 			tag := &controlModule.Spec.Tags[i]
-			if tag.HoldValue != nil {
-				add("hold value of "+controlModule.Name+"/"+tag.Name, *tag.HoldValue)
+			if tag.SafeValue != nil {
+				add("safe value of "+controlModule.Name+"/"+tag.Name, *tag.SafeValue)
 			}
 			if tag.Alarm != nil {
 				add("alarm of "+controlModule.Name+"/"+tag.Name, describeAlarm(tag.Alarm))

@@ -103,7 +103,7 @@ type RuntimeModule struct {
 	Module
 	// Via is the probe through which the runtime uses the device, or nil if the runtime connects to the device itself.
 	Via *Via `json:"via,omitempty"`
-	// Probe is the host:port of the IOModule's probe if Via is nil. The runtime writes hold values through it after it has lost the device.
+	// Probe is the host:port of the IOModule's probe if Via is nil. The runtime writes safe values through it after it has lost the device.
 	// It is empty while the address is not known.
 	Probe string `json:"probe,omitempty"`
 	// OutOfServiceUntil is when the device is in service again, or zero.

@@ -96,8 +96,8 @@ func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plan
 	}
 }
 
-// warnIfStartIsIneffective warns if the start sequence writes only hold values, apart from Setpoints. Either the step or the holdValue is
-// then probably inverted, and an inverted holdValue would switch the equipment on at a hold.
+// warnIfStartIsIneffective warns if the start sequence writes only safe values, apart from Setpoints. Either the step or the safeValue is
+// then probably inverted, and an inverted safeValue would switch the equipment on at a hold.
 func (c *check) warnIfStartIsIneffective(references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
 	var ineffective *plantconfig.Reference
 	for _, r := range references {
@@ -106,7 +106,7 @@ func (c *check) warnIfStartIsIneffective(references []plantconfig.Reference, tag
 		case tag == nil:
 			return // The effect of this write is unknown.
 		case tag.Role == v1alpha1.TagRoleSetpoint: // A Setpoint switches nothing on.
-		case tag.HoldValue != nil && plantconfig.SameValue(r.Write.Value, *tag.HoldValue):
+		case tag.SafeValue != nil && plantconfig.SameValue(r.Write.Value, *tag.SafeValue):
 			ineffective = &r
 		default:
 			return // This write starts something.
@@ -114,6 +114,6 @@ func (c *check) warnIfStartIsIneffective(references []plantconfig.Reference, tag
 	}
 	if ineffective != nil {
 		c.warn(ineffective.Parent.Child("value"), ineffective.Write.Value,
-			"is the holdValue of the tag, so start switches nothing on: correct one")
+			"is the safeValue of the tag, so start switches nothing on: correct one")
 	}
 }

@@ -134,7 +134,7 @@ type Changes struct {
 }
 
 // WriteRequest asks the probe to write one value. The probe executes a client's writes to a device one at a time, in the order of their
-// Sequence. It skips a write if it already received a later one. So a client that gives up a write can send the next one, such as a hold
+// Sequence. It skips a write if it already received a later one. So a client that gives up a write can send the next one, such as a safe
 // value, and be sure that the first is not executed after it.
 type WriteRequest struct {
 	// Client is unique for each client and each start of its program.

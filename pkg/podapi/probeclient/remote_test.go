@@ -212,7 +212,7 @@ func TestStoppedProbeIsUnavailable(t *testing.T) {
 	})
 }
 
-// Req: P-15, P-16 (a hold value must be the last value)
+// Req: P-15, P-16 (a safe value must be the last value)
 func TestAbandonedWriteIsNotExecutedAfterNextOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plc := newDevice(t)

@@ -17,7 +17,7 @@ const (
 	RenewalWait = 2 * time.Second
 	// ContactTimeout is the time without a desired state after which the runtime assumes that the server is away.
 	ContactTimeout = 10 * time.Second
-	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for hold values
+	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for safe values
 	// before it removes the runtime of a deleted Unit.
 	EndLimit = 30 * time.Second
 	// SwitchoverLimit is how long a runtime that was asked to end waits for a standby runtime. After that it holds the Unit while it still
@@ -31,7 +31,7 @@ const (
 // A Unit can have two runtimes during a move to another node. Only the active runtime operates the equipment, and it needs a lease to
 // start anything. The other one is a standby.
 //
-// A Unit "holds" while the runtime brings the equipment to its safe state and keeps it there. The runtime then writes the hold value,
+// A Unit "holds" while the runtime brings the equipment to its safe state and keeps it there. The runtime then writes the safe value,
 // which is the safe value, to each output. A Latch is the runtime's own decision to hold or complete the Unit.
 type DesiredState struct {
 	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
@@ -62,17 +62,17 @@ type DesiredState struct {
 	// WrittenIncomplete is true if the run may have written an Output that has no certain value in Written.
 	WrittenIncomplete bool `json:"writtenIncomplete,omitempty"`
 
-	// Episode identifies the hold. Each episode begins with a write of all hold values.
+	// Episode identifies the hold. Each episode begins with a write of all safe values.
 	Episode string `json:"episode,omitempty"`
 	// Cause is the first cause of that hold. The runtime only publishes it.
 	Cause HoldCause `json:"cause,omitzero"`
-	// Command is the ID of the last HOLD, STOP, ABORT or CLEAR while the Unit holds. A new one repeats all hold values and stop commands.
+	// Command is the ID of the last HOLD, STOP, ABORT or CLEAR while the Unit holds. A new one repeats all safe values and stop commands.
 	Command string `json:"command,omitempty"`
 	// Clear is true if that command is CLEAR. Only the runtime that sees it arrive ends a pause of the watchdogs.
 	Clear bool `json:"clear,omitempty"`
 	// Stop is the state in the Unit's status. A new active runtime continues from it.
 	Stop v1alpha1.StopState `json:"stop,omitempty"`
-	// Skipped has the tags that get no hold value and no command, because their output belongs to another tag.
+	// Skipped has the tags that get no safe value and no command, because their output belongs to another tag.
 	Skipped []TagKey `json:"skipped,omitempty"`
 	// FailedStop is the one in the Unit's status, or nil. Each runtime keeps it latched until it has ClearedAt.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
@@ -80,7 +80,7 @@ type DesiredState struct {
 	// state allows it to.
 	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
 
-	// ActiveRuntime is the UID of the pod whose runtime operates the Unit. Other runtimes that get this desired state write only hold
+	// ActiveRuntime is the UID of the pod whose runtime operates the Unit. Other runtimes that get this desired state write only safe
 	// values, and a previous active runtime steps down.
 	ActiveRuntime string `json:"activeRuntime,omitempty"`
 	// Phase is the state of the failover or switchover to that runtime.

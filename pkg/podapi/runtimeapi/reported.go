@@ -10,7 +10,7 @@ import (
 
 // ReportedState is what the runtime observes of itself and its Unit. The controllers derive the status of the Unit from it.
 //
-// A Unit "holds" in the states in which the runtime brings the equipment to its safe state (isa88.Holds). The runtime then writes the hold
+// A Unit "holds" in the states in which the runtime brings the equipment to its safe state (isa88.Holds). The runtime then writes the safe
 // value of each output, sends the stop commands, and checks that spec.safeWhen becomes true within spec.safeWithin.
 type ReportedState struct {
 	Runtime RuntimeInfo `json:"runtime"`
@@ -35,7 +35,7 @@ type ReportedState struct {
 	RecentlyTrue []string `json:"recentlyTrue,omitempty"`
 	// Count is the amount of the run that the server stores. Unlike Progress.Count, it changes only about ten times in a run.
 	Count Count `json:"count,omitzero"`
-	// IdleActivity describes equipment that may run although the Unit is Idle: an Output without its hold value, or a false safeWhen.
+	// IdleActivity describes equipment that may run although the Unit is Idle: an Output without its safe value, or a false safeWhen.
 	// It is set only while an interlock is tripped.
 	IdleActivity string `json:"idleActivity,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.
@@ -63,19 +63,19 @@ type ReportedState struct {
 	OutOfService []v1alpha1.DeviceOutOfService `json:"outOfService,omitempty"`
 	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
 	Equipment *Equipment `json:"equipment,omitempty"`
-	// HoldPlan is a digest of the settings that decide what a hold does. It is empty if the Unit has no hold values and no logic.
+	// HoldPlan is a digest of the settings that decide what a hold does. It is empty if the Unit has no safe values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
-	// BeforeHoldValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
-	BeforeHoldValues bool `json:"beforeHoldValues,omitempty"`
-	// Confirmed is the number of outputs that show their hold value now.
+	// BeforeSafeValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
+	BeforeSafeValues bool `json:"beforeSafeValues,omitempty"`
+	// Confirmed is the number of outputs that show their safe value now.
 	Confirmed int `json:"confirmed,omitempty"`
-	// Sent are the outputs that cannot be read, and whose devices have accepted their hold value.
+	// Sent are the outputs that cannot be read, and whose devices have accepted their safe value.
 	Sent []TagKey `json:"sent,omitempty"`
 	// Outstanding are the outputs that are neither Confirmed nor Sent while the Unit holds.
 	Outstanding []HoldWrite `json:"outstanding,omitempty"`
 	// Watchdogs are the watchdog tags whose device answers but rejects their values.
 	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
-	// OutOfRange are the hold values and the values of steps outside the range that their device reports. START is then refused.
+	// OutOfRange are the safe values and the values of steps outside the range that their device reports. START is then refused.
 	OutOfRange []HoldWrite `json:"outOfRange,omitempty"`
 	// Latch is a hold or completion that the runtime has begun without the server, or nil. It survives a restart of the program.
 	Latch *Latch `json:"latch,omitempty"`
@@ -251,7 +251,7 @@ type RuntimeInfo struct {
 	Uptime time.Duration `json:"uptime,omitempty"`
 }
 
-// ReasonNotKept means that the device confirmed a hold value but then reports another one.
+// ReasonNotKept means that the device confirmed a safe value but then reports another one.
 const ReasonNotKept = "NotKept"
 
 // ReasonStepOutOfRange means that the value of a step is outside the range that its device reports.
@@ -260,13 +260,13 @@ const ReasonStepOutOfRange = "StepOutOfRange"
 // ReasonSkipped means that the tag is in DesiredState.Skipped.
 const ReasonSkipped = "Skipped"
 
-// ReasonOutOfService means that the output does not show its hold value, and that its device is out of service.
+// ReasonOutOfService means that the output does not show its safe value, and that its device is out of service.
 const ReasonOutOfService = "OutOfService"
 
 // ReasonUnobserved means that the output cannot be observed after a confirmed stop.
 const ReasonUnobserved = "Unobserved"
 
-// HoldWrite is a hold value or watchdog that its device has not confirmed, or that is out of range.
+// HoldWrite is a safe value or watchdog that its device has not confirmed, or that is out of range.
 type HoldWrite struct {
 	ControlModule string `json:"controlModule"`
 	Name          string `json:"name"`

@@ -9,14 +9,14 @@ import (
 // SafeState reports whether the equipment of a Unit that holds shows its safe state. The Unit's condition and MQTT both use it.
 func (r *ReportedState) SafeState() metav1.ConditionStatus {
 	equipment := r.equipmentState()
-	// An outstanding output does not show its hold value (its safe value). With one of these reasons, the result is Unknown instead of
+	// An outstanding output does not show its safe value (its safe value). With one of these reasons, the result is Unknown instead of
 	// False. The reason is empty during the first attempts to write.
 	inconclusive := []string{"", ReasonOutOfService, ReasonUnobserved}
 	outputFailed := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return !slices.Contains(inconclusive, w.Reason) })
 	switch {
 	case outputFailed, equipment == EquipmentNotSafe:
 		return metav1.ConditionFalse
-	case len(r.Outstanding) > 0, equipment != EquipmentSafe, r.BeforeHoldValues:
+	case len(r.Outstanding) > 0, equipment != EquipmentSafe, r.BeforeSafeValues:
 		return metav1.ConditionUnknown
 	default:
 		return metav1.ConditionTrue
@@ -27,7 +27,7 @@ func (r *ReportedState) SafeState() metav1.ConditionStatus {
 func (r *ReportedState) AtGoal() bool {
 	equipment := r.equipmentState()
 	stopped := equipment == EquipmentSafe || equipment == EquipmentUnsupervised
-	outputsDone := !r.BeforeHoldValues && !slices.ContainsFunc(r.Outstanding, HoldWrite.Supervised)
+	outputsDone := !r.BeforeSafeValues && !slices.ContainsFunc(r.Outstanding, HoldWrite.Supervised)
 	return stopped && outputsDone
 }
 

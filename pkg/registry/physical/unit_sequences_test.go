@@ -176,7 +176,7 @@ func TestTrippedInterlocksLimitManualWrites(t *testing.T) {
 	write := func(tag, value string, role physical.TagRole) declaredWrite {
 		w := declaredWrite{TagWrite: physical.TagWrite{Tag: tag, Value: value}, role: role}
 		if role == "" {
-			w.holdValue = new("4")
+			w.safeValue = new("4")
 		}
 		return w
 	}

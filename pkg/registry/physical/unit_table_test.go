@@ -43,13 +43,13 @@ func TestTableOfUnits(t *testing.T) {
 			},
 		},
 		{
-			name: "output without its hold value",
+			name: "output without its safe value",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
 				State: physical.UnitHeld, Hold: &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: "Operator"}}},
-				Conditions: []metav1.Condition{{Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
+				Conditions: []metav1.Condition{{Type: "SafeState", Status: metav1.ConditionFalse, Reason: "SafeValuesNotKept"}},
 			}},
 			want: []any{
-				"reactor", "Held", "<none>", "<none>", "False(HoldValuesNotKept)", "Operator", int64(0), "<none>", "<none>", "<none>",
+				"reactor", "Held", "<none>", "<none>", "False(SafeValuesNotKept)", "Operator", int64(0), "<none>", "<none>", "<none>",
 				"<none>", "<none>", "<none>", "60m",
 			},
 		},
@@ -105,7 +105,7 @@ func TestTableNamesInterlockAndStep(t *testing.T) {
 func TestTableShowsSafeOnlyWithSafeWhen(t *testing.T) {
 	for want, safe := range map[string]metav1.Condition{
 		"True":                {Status: metav1.ConditionTrue, Reason: "Confirmed"},
-		"HoldValuesConfirmed": {Status: metav1.ConditionTrue, Reason: "HoldValuesConfirmed"},
+		"SafeValuesConfirmed": {Status: metav1.ConditionTrue, Reason: "SafeValuesConfirmed"},
 		"NothingToStop":       {Status: metav1.ConditionTrue, Reason: "NothingToStop"},
 		"False(NotReached)":   {Status: metav1.ConditionFalse, Reason: "NotReached"},
 		"Unknown(Pending)":    {Status: metav1.ConditionUnknown, Reason: "Pending"},

@@ -74,7 +74,7 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 		if device.outOfService {
 			return nil, refuseCommand(unit, "%s cannot be written while IOModule %s is out of service", write.Tag, tag.IOModuleRef.Name)
 		}
-		writes = append(writes, declaredWrite{TagWrite: write, role: tag.Role, holdValue: tag.HoldValue})
+		writes = append(writes, declaredWrite{TagWrite: write, role: tag.Role, safeValue: tag.SafeValue})
 		errs = append(errs, device.channels.CheckValue(tag, write.Value, path.Child("value"))...)
 	}
 	if len(errs) > 0 {

@@ -21,7 +21,7 @@ import (
 type declaredWrite struct {
 	physical.TagWrite
 	role      physical.TagRole
-	holdValue *string
+	safeValue *string
 }
 
 // checkAllowed returns why the state or the mode of a Unit refuses a request to write, or nil.
@@ -84,14 +84,14 @@ func brokenInterlockRule(unit *physical.Unit, write declaredWrite, now time.Time
 	return ""
 }
 
-// startsNothing reports whether the write cannot switch equipment on. For a tag with a hold value (its safe value), that is true only for
+// startsNothing reports whether the write cannot switch equipment on. For a tag with a safe value (its safe value), that is true only for
 // this value. For other tags, it is true for two kinds of values:
 //   - 0, which ends a pulse, like the release of a push button
 //   - a value that a hold, stop or abort sequence writes to the same tag, such as the stop command of a drive
 func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {
 	switch {
-	case w.holdValue != nil:
-		return plantconfig.SameValue(w.Value, *w.holdValue)
+	case w.safeValue != nil:
+		return plantconfig.SameValue(w.Value, *w.safeValue)
 	case plantconfig.SameValue(w.Value, "0"):
 		return true
 	}

@@ -52,7 +52,7 @@ func writer(unit, module string) *physical.ControlModule {
 	tag := &controlModule.Spec.Tags[0]
 	tag.DataType = physical.DataTypeUint16
 	tag.Access = physical.AccessReadWrite
-	tag.HoldValue = new("0")
+	tag.SafeValue = new("0")
 	return controlModule
 }
 

@@ -26,7 +26,7 @@ type Config struct {
 	Modules map[string]Module
 	// Tags are sorted by ControlModule and name.
 	Tags []*Tag
-	// Outputs are the tags with a hold value, in the order in which HOLD writes them. HoldPlan is the digest of their plan.
+	// Outputs are the tags with a safe value, in the order in which HOLD writes them. HoldPlan is the digest of their plan.
 	Outputs  []*Tag
 	HoldPlan string
 	// Logic has the interlocks, completeWhen and the sequences. References are its uses of tags.
@@ -77,7 +77,7 @@ func (c *Config) CheckReplaces(previous *Config) error {
 	}
 	for _, t := range c.Outputs {
 		old := previous.Tag(t.TagKey)
-		wasOutput := old != nil && old.HoldValue != nil
+		wasOutput := old != nil && old.SafeValue != nil
 		wasWritable := wasOutput && previous.problemOf(old) == ""
 		if wasWritable && c.problemOf(t) != "" {
 			return fmt.Errorf("tag %s: %s", t.Path(), c.problemOf(t))

@@ -54,10 +54,10 @@ func TestPublishedTagsAreLimited(t *testing.T) {
 // Devices may pad a text of fixed length.
 //
 // Req: S-11
-func TestPaddedTextEqualsHoldValue(t *testing.T) {
+func TestPaddedTextEqualsSafeValue(t *testing.T) {
 	hold := "off"
-	tag := &Tag{settings: &settings{HoldValue: &hold}}
+	tag := &Tag{settings: &settings{SafeValue: &hold}}
 	for raw, want := range map[string]bool{"off": true, "off  ": true, "on": false} {
-		assert.Equal(t, want, tag.IsHoldValue(raw), "%q", raw)
+		assert.Equal(t, want, tag.IsSafeValue(raw), "%q", raw)
 	}
 }

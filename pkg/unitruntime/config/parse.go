@@ -169,12 +169,12 @@ func (c *Config) addTags(entries []json.RawMessage, channels map[string]plantcon
 		if err != nil {
 			c.noteUnknown("tag "+entry.Path(), err)
 			t.Problem = "entry in the config file: " + err.Error()
-		} else if t.HoldValue != nil || referenced[t.TagKey] {
+		} else if t.SafeValue != nil || referenced[t.TagKey] {
 			planned = append(planned, entry)
 		}
 		byKey[t.TagKey] = t
 		c.Tags = append(c.Tags, t)
-		if t.HoldValue != nil {
+		if t.SafeValue != nil {
 			c.Outputs = append(c.Outputs, t)
 		}
 	}

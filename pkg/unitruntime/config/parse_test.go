@@ -58,7 +58,7 @@ func fileOf(choices [8]int) []byte {
 		"profiles":{"meter":{"protocol":"modbus","modbus":{"wordOrder":"ABCD"},"channels":[
 			{"name":"a","address":"holding:0","dataType":"uint32"},{"name":"b","address":"holding:2","dataType":"uint16"%s}%s]}},
 		"modules":[%s,%s],
-		"tags":[{"controlModule":"y","name":%q,"ioModule":"one","channel":"b","access":"ReadWrite","holdValue":"0"}],
+		"tags":[{"controlModule":"y","name":%q,"ioModule":"one","channel":"b","access":"ReadWrite","safeValue":"0"}],
 		"tagsFrom":[{"controlModule":"x","ioModule":%q,"channels":["a"]},{"controlModule":"y","ioModule":"two","channels":["*"]%s},
 			{"controlModule":"x","ioModule":"one","channels":[%q]}],
 		"logic":{%s}}`,

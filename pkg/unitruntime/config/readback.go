@@ -14,12 +14,12 @@ import (
 // This file compares a value that was read from a device with a value that was written. The two can differ although the write has worked,
 // because devices round and convert values. A raw value is in the device's own type, before scaling. REAL is a PLC's 32-bit float.
 
-// IsHoldValue reports whether a device's raw value is the hold value of a tag.
-func (t *Tag) IsHoldValue(raw any) bool {
-	if t.HoldValue == nil || driver.TypeOf(raw) == "" {
+// IsSafeValue reports whether a device's raw value is the safe value of a tag.
+func (t *Tag) IsSafeValue(raw any) bool {
+	if t.SafeValue == nil || driver.TypeOf(raw) == "" {
 		return false
 	}
-	hold, err := t.Scaling.Raw(*t.HoldValue, driver.TypeOf(raw))
+	hold, err := t.Scaling.Raw(*t.SafeValue, driver.TypeOf(raw))
 	return err == nil && SameRaw(hold, raw)
 }
 
@@ -40,8 +40,8 @@ func (t *Tag) Shows(raw any, written string) bool {
 	if dataType == driver.String || isCodeOrCount {
 		return false
 	}
-	// Never take 0 or the hold value (the safe value) for a rounded value, because the device may have dropped the written one.
-	if shown == 0 || t.IsHoldValue(raw) {
+	// Never take 0 or the safe value (the safe value) for a rounded value, because the device may have dropped the written one.
+	if shown == 0 || t.IsSafeValue(raw) {
 		return false
 	}
 	// Accept a difference of half the last shown digit, or of a thousandth of the value, which is the step of a 10-bit converter.

@@ -61,8 +61,8 @@ type settings struct {
 	Unit    string
 	Access  driver.Access
 	Period  time.Duration
-	// HoldValue is in engineering units, or nil.
-	HoldValue *string
+	// SafeValue is in engineering units, or nil.
+	SafeValue *string
 	// OnDifference is what the runtime does if the device shows another value than was written.
 	OnDifference v1alpha1.DifferencePolicy
 	// Role is empty for a tag that is never written.
@@ -82,8 +82,8 @@ type settings struct {
 func newTag(entry *plantconfig.Tag, channels map[string]plantconfig.Channels) *Tag {
 	t := &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: &settings{
 		Period:       plantconfig.DefaultPeriod,
-		HoldValue:    entry.HoldValue,
-		Role:         v1alpha1.RoleOf(entry.Role, entry.HoldValue),
+		SafeValue:    entry.SafeValue,
+		Role:         v1alpha1.RoleOf(entry.Role, entry.SafeValue),
 		Alarm:        entry.Alarm,
 		Description:  entry.Description,
 		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite),
@@ -146,15 +146,15 @@ func (t *Tag) roleProblem(scaled bool) string {
 	roles := []v1alpha1.TagRole{v1alpha1.TagRoleOutput, v1alpha1.TagRoleSetpoint, v1alpha1.TagRoleCommand, v1alpha1.TagRoleWatchdog}
 	canCount := t.Channel.DataType == driver.Bool || t.Channel.DataType.Integer()
 	isOutput := t.Role == v1alpha1.TagRoleOutput
-	hasHoldValue := t.HoldValue != nil
+	hasSafeValue := t.SafeValue != nil
 	fitsWatchdog := canCount && !scaled
 	switch {
 	case t.Role != "" && t.Access == driver.AccessRead:
-		return "holdValue and role need access Write or ReadWrite"
+		return "safeValue and role need access Write or ReadWrite"
 	case t.Role != "" && !slices.Contains(roles, t.Role):
 		return fmt.Sprintf("role %q must be Output, Setpoint, Command or Watchdog", t.Role)
-	case isOutput != hasHoldValue:
-		return "role Output needs holdValue, and no other role can have one"
+	case isOutput != hasSafeValue:
+		return "role Output needs safeValue, and no other role can have one"
 	case t.Role == v1alpha1.TagRoleWatchdog && !fitsWatchdog:
 		return "role Watchdog needs dataType bool or an integer, without scaling"
 	default:
@@ -226,9 +226,9 @@ func (t *Tag) SameValue(o *Tag) bool {
 	return sameExponent && sameWhole
 }
 
-// SameHold reports whether a confirmed hold value of one tag is valid for the other.
+// SameHold reports whether a confirmed safe value of one tag is valid for the other.
 func (t *Tag) SameHold(o *Tag) bool {
-	sameWrite := t.SameOutput(o) && ptr.Equal(t.HoldValue, o.HoldValue)
+	sameWrite := t.SameOutput(o) && ptr.Equal(t.SafeValue, o.SafeValue)
 	sameRole := t.Role == o.Role && t.Writable() == o.Writable()
 	return sameWrite && sameRole
 }

@@ -55,9 +55,9 @@ func TestRoundedValueIsNotLost(t *testing.T) {
 }
 
 // Req: E-09
-func TestCodesAndHoldValuesAreNoRounding(t *testing.T) {
+func TestCodesAndSafeValuesAreNoRounding(t *testing.T) {
 	output := newTag(&plantconfig.Tag{}, nil)
-	output.HoldValue = new("4")
+	output.SafeValue = new("4")
 	for _, c := range []struct {
 		written string
 		shown   any

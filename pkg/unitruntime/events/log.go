@@ -26,7 +26,7 @@ const (
 	// After maxRepeats equal events in repeatWindow, further ones are only counted.
 	maxRepeats   = 10
 	repeatWindow = time.Minute
-	// A hold writes a safe value, the hold value, to each output. The writes within gatherWindow become one event with up to maxChanges
+	// A hold writes a safe value, the safe value, to each output. The writes within gatherWindow become one event with up to maxChanges
 	// values.
 	gatherWindow = time.Second
 	maxChanges   = 100
@@ -122,7 +122,7 @@ func (l *Log) Add(e runtimeapi.Event) bool {
 	e.At = cmp.Or(e.At, now)
 	e.RunID = cmp.Or(e.RunID, l.runID)
 	switch {
-	case e.Action == v1alpha1.ActionHoldValues:
+	case e.Action == v1alpha1.ActionSafeValues:
 		l.gather(e, l.seriesOf(e, now.Add(gatherWindow)))
 	case e.Type == v1alpha1.RecordStep, e.Type == v1alpha1.RecordRun:
 		// Only commands cause these events, so they cannot flood the journal.
@@ -163,7 +163,7 @@ func (l *Log) seriesOf(e runtimeapi.Event, endsAt time.Time) *series {
 	return l.series[key]
 }
 
-// gather adds a written hold value to the merged event of its series. If that event is full, gather appends it and begins another.
+// gather adds a written safe value to the merged event of its series. If that event is full, gather appends it and begins another.
 func (l *Log) gather(e runtimeapi.Event, s *series) {
 	switch {
 	case s.merged == nil:

@@ -11,7 +11,7 @@ import (
 // condenses each of these into a small enumeration, and collects them in the snapshot circumstances.
 //
 // Terms:
-//   - A hold value is the safe value of an Output. To enforce it means to write it, read it back, and correct it.
+//   - A safe value is the safe value of an Output. To enforce it means to write it, read it back, and correct it.
 //   - To feed a watchdog means to write a changing value. A device that is not fed goes to its own safe state.
 //   - safeWithin is the time that the Unit's equipment has to stop.
 //   - A device is owed a stop if a user took it out of service before its equipment had stopped. The runtime still sends that stop.
@@ -21,10 +21,10 @@ import (
 type authority uint8
 
 const (
-	// standby: another runtime is active. This one writes only hold values and the ends of pulses.
+	// standby: another runtime is active. This one writes only safe values and the ends of pulses.
 	standby authority = iota
 	// restored: the program has restarted, and knows only from its state file that it was active. It also sends stop commands, and
-	// refreshes hold values.
+	// refreshes safe values.
 	restored
 	// fenced: the server has named this runtime as active, but the runtime has no valid lease. It also feeds watchdogs.
 	fenced
@@ -42,8 +42,8 @@ const (
 	phaseIdle
 	// phaseStopSteps: a hold, stop or abort sequence runs.
 	phaseStopSteps
-	// phaseHoldValues: all hold values are enforced.
-	phaseHoldValues
+	// phaseSafeValues: all safe values are enforced.
+	phaseSafeValues
 )
 
 // link is whether a device responds to requests.
@@ -80,7 +80,7 @@ type circumstances struct {
 	epoch     *epoch
 	authority authority
 	phase     phase
-	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their hold values early.
+	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their safe values early.
 	runOn runOn
 	stop  stopPhase
 	grace grace
@@ -93,17 +93,17 @@ type circumstances struct {
 	commandedAt time.Time
 }
 
-// enforces reports whether a tag is an Output that must get its hold value now.
+// enforces reports whether a tag is an Output that must get its safe value now.
 func (c *circumstances) enforces(p *point) bool {
-	if p.tag.HoldValue == nil {
+	if p.tag.SafeValue == nil {
 		return false
 	}
-	return c.phase == phaseHoldValues || c.runOn.enforced[p.tag.TagKey]
+	return c.phase == phaseSafeValues || c.runOn.enforced[p.tag.TagKey]
 }
 
-// enforcesAny reports whether any Output must get its hold value now.
+// enforcesAny reports whether any Output must get its safe value now.
 func (c *circumstances) enforcesAny() bool {
-	return c.phase == phaseHoldValues || len(c.runOn.enforced) > 0
+	return c.phase == phaseSafeValues || len(c.runOn.enforced) > 0
 }
 
 // awaitsOwedStop reports whether the device does not yet show the effect of a stop that it is owed.
@@ -127,7 +127,7 @@ func (m *mode) authority(now time.Time) authority {
 func (m *mode) phase() phase {
 	switch {
 	case m.enforced:
-		return phaseHoldValues
+		return phaseSafeValues
 	case m.stopping():
 		return phaseStopSteps
 	case m.observedState() == isa88.Idle:
@@ -140,9 +140,9 @@ func (m *mode) phase() phase {
 // goals returns circumstances in which only phase and runOn are set. That is enough for enforces and enforcesAny. The caller holds the
 // lock.
 func (w *writer) goals() circumstances {
-	// A device that is owed a stop gets its hold values in every state of the Unit.
+	// A device that is owed a stop gets its safe values in every state of the Unit.
 	if w.service.state == stopOwed {
-		return circumstances{phase: phaseHoldValues}
+		return circumstances{phase: phaseSafeValues}
 	}
 	return circumstances{phase: w.current.phase(), runOn: w.current.runOn}
 }
@@ -163,7 +163,7 @@ func (w *writer) circumstances() circumstances {
 	return c
 }
 
-// holdInputs returns what the state of the device means for all its Outputs. enforcing is true if hold values are enforced now. Only then
+// holdInputs returns what the state of the device means for all its Outputs. enforcing is true if safe values are enforced now. Only then
 // are the results of the attempts to deliver them (w.hold.paths) up to date.
 func (w *writer) holdInputs(enforcing bool) holdInputs {
 	in := holdInputs{now: w.now()}

@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// While a Unit holds (keeps its equipment stopped), each output must have its hold value: its safe value, such as "valve closed". The
+// While a Unit holds (keeps its equipment stopped), each output must have its safe value: its safe value, such as "valve closed". The
 // runtime writes that value, reads it back periodically, and rewrites it a few times if the device shows another value. This file decides
 // for one output what is known about it, and which write or read is due.
 //
@@ -23,7 +23,7 @@ const (
 	// retryDelay is the time until a write that got no response is repeated. It grows to maxRetryDelay.
 	retryDelay    = time.Second
 	maxRetryDelay = 3 * time.Second
-	// quietPeriod is the time without a rewrite after which an output that shows its hold value gets a new budget of maxRewrites.
+	// quietPeriod is the time without a rewrite after which an output that shows its safe value gets a new budget of maxRewrites.
 	quietPeriod = 30 * time.Second
 	// showDifferenceFor is how long a corrected difference is still reported, so that it reaches the status and its alarm.
 	showDifferenceFor = 5 * time.Second
@@ -47,19 +47,19 @@ type state uint8
 const (
 	// pending: the first attempts have not ended.
 	pending state = iota
-	// confirmed: a recent reading shows the hold value.
+	// confirmed: a recent reading shows the safe value.
 	confirmed
-	// sent: the device has accepted the hold value, and the output cannot be read.
+	// sent: the device has accepted the safe value, and the output cannot be read.
 	sent
-	// differs: the device shows another value, or does not accept the hold value.
+	// differs: the device shows another value, or does not accept the safe value.
 	differs
 	// unreachable: the output can no longer be observed.
 	unreachable
 )
 
-func (s state) hasHoldValue() bool { return s == confirmed || s == sent }
+func (s state) hasSafeValue() bool { return s == confirmed || s == sent }
 
-// outputProblem explains why an output is not known to have its hold value. The zero value is none.
+// outputProblem explains why an output is not known to have its safe value. The zero value is none.
 type outputProblem struct{ reason, message string }
 
 func problemOf(err error) outputProblem {
@@ -95,7 +95,7 @@ type holdInputs struct {
 type comparison struct {
 	state state
 	outputProblem
-	// safe is true if the output has its hold value now, as far as the device can show it.
+	// safe is true if the output has its safe value now, as far as the device can show it.
 	safe bool
 	// write and read are true if they are due. An urgent read goes first on the connection to the device (the line), because the state
 	// depends on it.
@@ -104,8 +104,8 @@ type comparison struct {
 	refresh, lapsed bool
 }
 
-// compare compares the hold value of an output with what was observed. It decides everything about an output while its Unit holds.
-// The hold value is the safe value of the output, such as "off". The result has its state, and the reads and writes that are due.
+// compare compares the safe value of an output with what was observed. It decides everything about an output while its Unit holds.
+// The safe value is the safe value of the output, such as "off". The result has its state, and the reads and writes that are due.
 func compare(h history, c holdInputs) comparison {
 	// A reading that is older than maxAge counts as no reading.
 	age := c.now.Sub(h.readAt)
@@ -125,13 +125,13 @@ func compare(h history, c holdInputs) comparison {
 		result.lapsed = c.now.Sub(h.renewedAt) > lapsePeriods*c.refreshPeriod
 	}
 	result.state, result.outputProblem = h.state(readback, result.lapsed, c)
-	if result.state.hasHoldValue() && c.aliveAt.Before(h.firstWriteAt) {
+	if result.state.hasSafeValue() && c.aliveAt.Before(h.firstWriteAt) {
 		// Wait for a sign that the device's program has run since the write. A stopped PLC stores the value, but does not act on it.
 		result.state = pending
 	}
 	// An output can be safe in the state differs, because a corrected difference is still reported for showDifferenceFor.
-	showsHoldValue := result.state != unreachable && readback == holdValue
-	result.safe = result.state == sent || showsHoldValue
+	showsSafeValue := result.state != unreachable && readback == safeValue
+	result.safe = result.state == sent || showsSafeValue
 	return result
 }
 
@@ -144,11 +144,11 @@ func (h history) state(readback observation, lapsed bool, c holdInputs) (state, 
 	case c.lost != none:
 		return unreachable, c.lost
 	case c.halted != none && h.response != notSent:
-		// A halted device still gets the hold value, so the output stays pending until that write was sent.
+		// A halted device still gets the safe value, so the output stays pending until that write was sent.
 		return unreachable, c.halted
-	case readback == holdValue && h.difference == "":
+	case readback == safeValue && h.difference == "":
 		return confirmed, none
-	case readback != holdValue && writeFails:
+	case readback != safeValue && writeFails:
 		return differs, h.failure
 	case h.difference != "":
 		// The device shows another value, or did so less than showDifferenceFor ago.
@@ -183,15 +183,15 @@ func (h history) stateWithoutReading(lapsed bool, c holdInputs) (state, outputPr
 // withoutSupervision changes a comparison for a device that is out of service. The Unit does not wait for it, and a difference is no fault.
 func withoutSupervision(c comparison) comparison {
 	c.lapsed = false
-	if !c.state.hasHoldValue() {
+	if !c.state.hasSafeValue() {
 		c.state = unreachable
 		c.outputProblem = outputProblem{runtimeapi.ReasonOutOfService, "the device is out of service"}
 	}
 	return c
 }
 
-// withoutWrites changes a comparison for a released device: one that is out of service and gets no hold values, because people may be
-// working on it. Only a reading can then confirm a hold value.
+// withoutWrites changes a comparison for a released device: one that is out of service and gets no safe values, because people may be
+// working on it. Only a reading can then confirm a safe value.
 func withoutWrites(c comparison, l link) comparison {
 	c.write = false
 	switch {
@@ -205,10 +205,10 @@ func withoutWrites(c comparison, l link) comparison {
 	return withoutSupervision(c)
 }
 
-// writeDue reports whether to write the hold value now, for the first time or again.
+// writeDue reports whether to write the safe value now, for the first time or again.
 func (h history) writeDue(readback observation, c holdInputs) bool {
 	waited := c.now.Sub(h.wroteAt)
-	stillRefused := h.response == refused && h.readback != holdValue
+	stillRefused := h.response == refused && h.readback != safeValue
 	switch {
 	case h.response == notSent:
 		return true

@@ -38,7 +38,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 			switch {
 			case step == 0 && !result.write:
 				t.Fatalf("seed %d: the hold does not begin with a write", seed)
-			case result.state == confirmed && (lastRead != holdValue || c.now.Sub(lastReadAt) > c.maxAge):
+			case result.state == confirmed && (lastRead != safeValue || c.now.Sub(lastReadAt) > c.maxAge):
 				t.Fatalf("seed %d: confirmed without a recent reading: %+v", seed, h)
 			case result.state == sent && (lastResponse != accepted || lastRead != nothing):
 				t.Fatalf("seed %d: sent, but the output was read or the write failed: %+v", seed, h)
@@ -57,7 +57,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 			case result.read && hides():
 				h.recordReading(c.now, nothing, "")
 			case result.read:
-				lastRead = pick(changes(), otherValue, holdValue)
+				lastRead = pick(changes(), otherValue, safeValue)
 				lastReadAt = c.now
 				h.recordReading(c.now, lastRead, "another value")
 			}

@@ -12,7 +12,7 @@ import (
 )
 
 // A device gets one write at a time. The pure functions in this file choose the next one. There are two kinds of work:
-//   - dueHoldWork lists the writes and reads that bring Outputs to their hold values (safe values) while the Unit is being stopped.
+//   - dueHoldWork lists the writes and reads that bring Outputs to their safe values (safe values) while the Unit is being stopped.
 //   - due picks one task from all other writes: a request (a user's value or a step of a sequence), the end of a pulse (the release of a
 //     push button), the next value of a watchdog, or a refresh.
 //
@@ -27,15 +27,15 @@ const (
 	noGoal goal = iota
 	// keepLevel: the level is refreshed while the device has it. A changed value is never corrected, because that could start equipment.
 	keepLevel
-	// reachHoldValue: the hold value. It is written until the device has it.
-	reachHoldValue
+	// reachSafeValue: the safe value. It is written until the device has it.
+	reachSafeValue
 )
 
 // goalOfTag returns the one goal that a tag has now.
 func goalOfTag(p *point, c circumstances) goal {
 	switch {
 	case c.enforces(p) && c.service != released:
-		return reachHoldValue
+		return reachSafeValue
 	case p.level == nil || c.authority == standby:
 		return noGoal
 	case !p.isOutput():
@@ -49,16 +49,16 @@ func goalOfTag(p *point, c circumstances) goal {
 		return noGoal
 	case c.phase == phaseRun:
 		return keepLevel
-	case p.atHoldValue() || c.runOn.running[p.tag.TagKey]:
+	case p.atSafeValue() || c.runOn.running[p.tag.TagKey]:
 		// A stop sequence runs. The Output is already safe, or must run on until a later step, like a cooling fan.
 		return keepLevel
 	default:
-		// The Output is about to get its hold value.
+		// The Output is about to get its safe value.
 		return noGoal
 	}
 }
 
-// action is a kind of write, apart from hold values.
+// action is a kind of write, apart from safe values.
 type action uint8
 
 const (
@@ -157,15 +157,15 @@ func mayRefresh(p *point, c circumstances) bool {
 		// The write may never have arrived, and no reading can show that. A refresh could start the equipment late.
 		return false
 	case c.service != inService:
-		// Refresh only a hold value that is read back, because people who work on the device may have changed it.
-		return p.compared() && p.atHoldValue()
+		// Refresh only a safe value that is read back, because people who work on the device may have changed it.
+		return p.compared() && p.atSafeValue()
 	default:
-		// Any value but the hold value can keep equipment running, and so needs the server's lease.
-		return c.authority == leased || p.atHoldValue()
+		// Any value but the safe value can keep equipment running, and so needs the server's lease.
+		return c.authority == leased || p.atSafeValue()
 	}
 }
 
-// holdWork has the hold values that are due at one device. Writes and reads are in the declared order.
+// holdWork has the safe values that are due at one device. Writes and reads are in the declared order.
 type holdWork struct {
 	writes, refreshes, reads []*point
 	// lastWrites and lastRefreshes are for Outputs whose writes have repeatedly disconnected the device. They are sent after the others.
@@ -182,7 +182,7 @@ func (w holdWork) hasWrites() bool { return len(w.writes)+len(w.lastWrites) > 0 
 // sends reports whether a write or a refresh is due.
 func (w holdWork) sends() bool { return w.hasWrites() || len(w.refreshes)+len(w.lastRefreshes) > 0 }
 
-// dueHoldWork returns what is due for the hold values of a device.
+// dueHoldWork returns what is due for the safe values of a device.
 func dueHoldWork(points []*point, c circumstances) holdWork {
 	var work holdWork
 	var refreshes []*point
@@ -219,7 +219,7 @@ func dueHoldWork(points []*point, c circumstances) holdWork {
 	return work
 }
 
-// compareAll yields the comparison of each Output whose hold value is enforced, in the declared order.
+// compareAll yields the comparison of each Output whose safe value is enforced, in the declared order.
 func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] {
 	return func(yield func(*point, comparison) bool) {
 		if !c.enforcesAny() {
@@ -237,12 +237,12 @@ func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] 
 func compareOutput(p *point, c circumstances) comparison {
 	inputs := c.holdInputs
 	inputs.readable = p.tag.Readable()
-	// A user's CLEAR resumes paused watchdogs. Then retry a refused hold value even for an Output that is normally written only once,
+	// A user's CLEAR resumes paused watchdogs. Then retry a refused safe value even for an Output that is normally written only once,
 	// because the device may have refused all writes while its watchdog was expired.
 	retry := c.grace == graceAfterClear && p.hold.response == refused
 	inputs.writeOnce = p.writeOnce() && !retry
 	inputs.refreshPeriod = p.tag.RefreshPeriod
-	inputs.refreshes = c.authority != standby && goalOfTag(p, c) == reachHoldValue
+	inputs.refreshes = c.authority != standby && goalOfTag(p, c) == reachSafeValue
 	switch result := compare(p.hold.history, inputs); {
 	case c.skipped[p.tag.TagKey]:
 		// This tag is not written. It counts as safe, so that it does not pause the watchdogs of the device.
@@ -252,7 +252,7 @@ func compareOutput(p *point, c circumstances) comparison {
 	case p.tag.Problem != "":
 		return comparison{state: unreachable, outputProblem: outputProblem{reasonNotWritable, p.tag.Problem}}
 	case c.service == stopOwed:
-		// The device was taken out of service before it had stopped. It still gets its hold values, but the Unit does not wait for it.
+		// The device was taken out of service before it had stopped. It still gets its safe values, but the Unit does not wait for it.
 		return withoutSupervision(result)
 	case c.service == released:
 		return withoutWrites(result, c.link)

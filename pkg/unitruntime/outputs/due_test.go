@@ -35,22 +35,22 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		{"running", func(*circumstances) {}},
 		{"no lease", func(c *circumstances) { c.authority = fenced }},
 		{"stop sequence", func(c *circumstances) { c.phase = phaseStopSteps }},
-		{"held", func(c *circumstances) { c.phase = phaseHoldValues }},
-		{"held, out of service", func(c *circumstances) { c.phase, c.service = phaseHoldValues, released }},
-		{"held, values missing", func(c *circumstances) { c.phase, c.stop = phaseHoldValues, stopOverdue }},
-		{"held, stop failed", func(c *circumstances) { c.phase, c.stop = phaseHoldValues, stopFailed }},
+		{"held", func(c *circumstances) { c.phase = phaseSafeValues }},
+		{"held, out of service", func(c *circumstances) { c.phase, c.service = phaseSafeValues, released }},
+		{"held, values missing", func(c *circumstances) { c.phase, c.stop = phaseSafeValues, stopOverdue }},
+		{"held, stop failed", func(c *circumstances) { c.phase, c.stop = phaseSafeValues, stopFailed }},
 		{"device lost", func(c *circumstances) { c.link = linkDown }},
 		{"standby", func(c *circumstances) { c.authority = standby }},
-		{"standby, held", func(c *circumstances) { c.authority, c.phase = standby, phaseHoldValues }},
+		{"standby, held", func(c *circumstances) { c.authority, c.phase = standby, phaseSafeValues }},
 	}
-	// A cell has the goal (K: keep the level, H: reach the hold value), and what is due an hour after the last write (r: refresh,
-	// p: end of a pulse, w: watchdog, h: hold value).
+	// A cell has the goal (K: keep the level, H: reach the safe value), and what is due an hour after the last write (r: refresh,
+	// p: end of a pulse, w: watchdog, h: safe value).
 	const refreshed = `,"refreshPeriod":"1s"`
 	for _, row := range []struct{ name, members, value, want string }{
-		{"Output, not written", `"holdValue":"0"` + refreshed, "", "-  -  -  Hh -  Hh Hh -  -  Hh"},
-		{"Output, on", `"holdValue":"0"`, "1", "K  K  -  Hh -  Hh Hh K  -  Hh"},
-		{"Output, on, refreshed", `"holdValue":"0"` + refreshed, "1", "Kr K  -  Hh -  Hh Hh K  -  Hh"},
-		{"Output, off, refreshed", `"holdValue":"0"` + refreshed, "0", "Kr Kr Kr Hh Kr Hh Hh K  -  Hh"},
+		{"Output, not written", `"safeValue":"0"` + refreshed, "", "-  -  -  Hh -  Hh Hh -  -  Hh"},
+		{"Output, on", `"safeValue":"0"`, "1", "K  K  -  Hh -  Hh Hh K  -  Hh"},
+		{"Output, on, refreshed", `"safeValue":"0"` + refreshed, "1", "Kr K  -  Hh -  Hh Hh K  -  Hh"},
+		{"Output, off, refreshed", `"safeValue":"0"` + refreshed, "0", "Kr Kr Kr Hh Kr Hh Hh K  -  Hh"},
 		{"Setpoint, not written", `"role":"Setpoint"` + refreshed, "", "-  -  -  -  -  -  -  -  -  -"},
 		{"Setpoint", `"role":"Setpoint"`, "1", "K  K  K  K  K  K  K  K  -  -"},
 		{"Setpoint, refreshed", `"role":"Setpoint"` + refreshed, "1", "Kr K  Kr Kr K  Kr Kr K  -  -"},
@@ -65,7 +65,7 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 			c := circumstances{holdInputs: holdInputs{now: now.Add(time.Hour)}, authority: leased}
 			column.change(&c)
 			points := []*point{pointOf(t, row.members, row.value, now)}
-			have := map[goal]string{noGoal: "-", keepLevel: "K", reachHoldValue: "H"}[goalOfTag(points[0], c)]
+			have := map[goal]string{noGoal: "-", keepLevel: "K", reachSafeValue: "H"}[goalOfTag(points[0], c)]
 			have += map[action]string{refreshLevel: "r", endPulse: "p", feedWatchdog: "w"}[due(points, nil, c).action]
 			if dueHoldWork(points, c).hasWrites() {
 				have += "h"

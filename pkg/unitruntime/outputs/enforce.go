@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// While a Unit holds (keeps its equipment stopped), each Output must get and keep its hold value, which is its safe value. due.go decides
+// While a Unit holds (keeps its equipment stopped), each Output must get and keep its safe value, which is its safe value. due.go decides
 // which writes, refreshes (periodic repetitions) and reads that takes. This file sends them to one device.
 //
 // It distinguishes two kinds of failure. If the device refuses or ignores a single Output, that is recorded for the Output, and the work
@@ -24,14 +24,14 @@ func withPriority(ctx context.Context) context.Context {
 	return driver.With(ctx, driver.Options{Hold: true})
 }
 
-// maxDelay is how long other writes wait for the hold values of their device.
+// maxDelay is how long other writes wait for the safe values of their device.
 const maxDelay = 500 * time.Millisecond
 
 // attempt is one try to do the due work on one path.
 type attempt struct {
 	*writer
 	mode *mode
-	// round is the writer's round when the attempt began. A new hold or a repeated command begins a new round, in which all hold values are
+	// round is the writer's round when the attempt began. A new hold or a repeated command begins a new round, in which all safe values are
 	// due again. Results from an earlier round are dropped.
 	round int
 	// route is whether path is the device's usual connection or the fallback.
@@ -39,7 +39,7 @@ type attempt struct {
 	path  driver.Device
 }
 
-// enforce does the work for hold values on the first path that reaches the device.
+// enforce does the work for safe values on the first path that reaches the device.
 func (w *writer) enforce(ctx context.Context, m *mode) {
 	started := w.now()
 	a := attempt{writer: w, mode: m}
@@ -73,7 +73,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 		w.hold.paths.recordFailure(w.device, started, w.now(), errs)
 		return
 	}
-	// The device answers again after failed attempts. It may have restarted meanwhile, and lost its hold values.
+	// The device answers again after failed attempts. It may have restarted meanwhile, and lost its safe values.
 	if w.hold.paths.failures > 0 {
 		w.recordReconnect(w.hold.paths.triedAt)
 	}
@@ -102,7 +102,7 @@ func (a attempt) run(ctx context.Context) error {
 		return d.CheckNow(withPriority(ctx), a.path)
 	}
 	if work.hasWrites() && len(work.observed) > 0 {
-		// Read the other Outputs before a correction. If several have lost their hold values, they are then all corrected in the declared
+		// Read the other Outputs before a correction. If several have lost their safe values, they are then all corrected in the declared
 		// order, and not in the order in which the differences happen to be noticed.
 		if err := a.read(driver.WithRead(withPriority(ctx), driver.ReadOptions{WithoutWaiting: true}), work.observed); err != nil {
 			return err
@@ -133,7 +133,7 @@ func (a attempt) readDue(ctx context.Context) error {
 	return a.read(ctx, work.reads)
 }
 
-// writeAll writes hold values, and then refreshes others. It leaves refreshes to the next attempt when a write or an urgent read is due.
+// writeAll writes safe values, and then refreshes others. It leaves refreshes to the next attempt when a write or an urgent read is due.
 func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error {
 	for _, p := range writes {
 		if err := a.write(ctx, kindHold, p); err != nil {
@@ -160,7 +160,7 @@ func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error
 	return nil
 }
 
-// write writes or refreshes one hold value.
+// write writes or refreshes one safe value.
 func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	a.beforeWrite(ctx, p)
 	ctx = withPriority(ctx)
@@ -169,12 +169,12 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 		return err
 	}
 	t := a.tagsOf(p)[0]
-	// An edit of the config may have removed the hold value since the work was planned.
-	if t.HoldValue == nil {
+	// An edit of the config may have removed the safe value since the work was planned.
+	if t.SafeValue == nil {
 		return nil
 	}
 	answering := !a.device.State().Failing
-	result := a.send(ctx, a.path, &request{kind: kind, tag: t, value: *t.HoldValue, epoch: a.mode.epoch})
+	result := a.send(ctx, a.path, &request{kind: kind, tag: t, value: *t.SafeValue, epoch: a.mode.epoch})
 	// The state of the Unit or the tag has changed meanwhile. That is no failure of the path, so go on unless ctx has ended.
 	if result.superseded() {
 		return ctx.Err()
@@ -195,20 +195,20 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 		}
 		// Log only the first of several unanswered writes in a row.
 		if o.silences == 0 || result.response != unanswered {
-			a.options.Log.Info("Hold value written", "tag", t.Path(), "value", *t.HoldValue, "outcome", result.outcome())
+			a.options.Log.Info("Safe value written", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.outcome())
 		}
 		o.recordWrite(ended, result.response, result.problem())
 	})
 	return nil
 }
 
-// beforeWrite does what cannot wait until a hold value is written. Many hold values can take long on a slow line, so it sends one other
+// beforeWrite does what cannot wait until a safe value is written. Many safe values can take long on a slow line, so it sends one other
 // write, such as a stop command, that has waited for maxDelay.
 func (a attempt) beforeWrite(ctx context.Context, p *point) {
 	var next task
 	a.locked(func() {
 		if !p.evidence.leftAt.IsZero() {
-			// The Output had its hold value and has left it, which may mean that the stop has failed. Judge that now, because this write is
+			// The Output had its safe value and has left it, which may mean that the stop has failed. Judge that now, because this write is
 			// about to correct the Output and so erase the evidence.
 			a.assessStop(a.now())
 		}

@@ -35,10 +35,10 @@ func (o *Outputs) recordStep(ctx context.Context, event runtimeapi.Event, step *
 	o.options.Events.Add(event)
 }
 
-// recordHoldValue records a hold value that a device has accepted.
-func (o *Outputs) recordHoldValue(r *request) {
+// recordSafeValue records a safe value that a device has accepted.
+func (o *Outputs) recordSafeValue(r *request) {
 	o.options.Events.Add(runtimeapi.Event{
-		Type: v1alpha1.RecordStop, Action: v1alpha1.ActionHoldValues, At: r.sentAt,
+		Type: v1alpha1.RecordStop, Action: v1alpha1.ActionSafeValues, At: r.sentAt,
 		Changes: []v1alpha1.RecordChange{{Field: r.tag.Path(), To: r.value}},
 	})
 }

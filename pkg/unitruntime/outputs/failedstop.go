@@ -71,7 +71,7 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 		o.clear(now)
 	case s.failed != nil:
 		// Only CLEAR ends a failed stop.
-	case !m.goal.EndsWithHoldValues(), !m.isActive():
+	case !m.goal.EndsWithSafeValues(), !m.isActive():
 		// The Unit is not being stopped, or another runtime is responsible. So there is no stop to follow.
 		s.state = stopState{}
 	case !before.isActive():

@@ -20,15 +20,15 @@ type observation uint8
 
 const (
 	nothing observation = iota
-	holdValue
+	safeValue
 	otherValue
 )
 
-// history has the writes and readings of one output while the Unit holds, that is, while the output must have its safe value (hold value).
+// history has the writes and readings of one output while the Unit holds, that is, while the output must have its safe value (safe value).
 // The function compare derives from it the state of the output, and when to write or read again. The lifecycle is:
 //  1. In the zero value, response is notSent, which makes the first write due.
 //  2. recordWrite stores the response, and discards the last reading, because only a later reading can show the effect.
-//  3. recordReading stores the readings. The hold value confirms the output. Another value is a difference.
+//  3. recordReading stores the readings. The safe value confirms the output. Another value is a difference.
 //  4. A difference makes a rewrite due, which leads back to stage 2. There is a budget of maxRewrites rewrites.
 //
 // Some outputs are also refreshed: written periodically, so that the device does not fall back to a value of its own. Refreshes do not use
@@ -58,7 +58,7 @@ type history struct {
 	// readFailures counts the failed reads in a row.
 	readFailures int
 	// wasRead is true once any read has brought a value, which proves that the output is readable.
-	// wasConfirmed is true once a reading has shown the hold value. A rewrite resets neither flag.
+	// wasConfirmed is true once a reading has shown the safe value. A rewrite resets neither flag.
 	wasRead, wasConfirmed bool
 
 	// difference is the message for the first reading of another value, or "". Later readings do not update the text, because each update
@@ -71,7 +71,7 @@ type history struct {
 // dependsOnRequest reports whether the state of the output rests only on the device's response to the write, and not on a reading. An edit
 // of the write settings makes such a state invalid, because the device may respond differently to the new request.
 func (h *history) dependsOnRequest() bool {
-	if h.readback == holdValue {
+	if h.readback == safeValue {
 		return false
 	}
 	return h.response == refused || !h.wasRead
@@ -113,7 +113,7 @@ func (h *history) recordRefresh(at time.Time, r response) {
 	}
 	h.renewedAt = at
 	h.response = accepted
-	// The accepted refresh has delivered the hold value, so it counts as the first write if the device has answered no other.
+	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has answered no other.
 	h.writes = max(h.writes, 1)
 	h.silences = 0
 	h.interrupted = false
@@ -139,7 +139,7 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 	}
 	h.readback = readback
 	h.readAt = at
-	if readback == holdValue {
+	if readback == safeValue {
 		h.confirm(at)
 		return
 	}
@@ -150,7 +150,7 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 	}
 }
 
-// confirm records that the output shows its hold value.
+// confirm records that the output shows its safe value.
 func (h *history) confirm(at time.Time) {
 	if h.response == unanswered {
 		// The write has arrived, and only its response was lost.
@@ -172,7 +172,7 @@ func (h *history) confirm(at time.Time) {
 	}
 }
 
-// recordReconnect records that the device answers again, and so may have restarted and lost the hold value. failedAt is the end of the
+// recordReconnect records that the device answers again, and so may have restarted and lost the safe value. failedAt is the end of the
 // failure. writeOnce is true if the tag's configuration forbids rewrites.
 func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 	switch {

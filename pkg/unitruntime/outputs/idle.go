@@ -6,9 +6,9 @@ import (
 )
 
 // In Idle, the runtime writes no Output, so people can move the equipment at its panel. This file notices such activity in two ways: an
-// Output is not at its hold value (safe value), or a condition of safeWhen, which describes the standstill, is false.
+// Output is not at its safe value (safe value), or a condition of safeWhen, which describes the standstill, is false.
 
-// differs reports whether an Output that no run has written has left its hold value, in at least the given number of readings in a row. It
+// differs reports whether an Output that no run has written has left its safe value, in at least the given number of readings in a row. It
 // returns false if the tag cannot be read now, because the count is then outdated. The caller holds the lock.
 func (o *Outputs) differs(p *point, readings int) bool {
 	if !p.unwritten() || p.level.differences < readings {
@@ -18,10 +18,10 @@ func (o *Outputs) differs(p *point, readings int) bool {
 	return p.compared() && !o.options.Store.Current(p.tag.TagKey).Status.Bad()
 }
 
-// describeMissingHoldValue returns the message for an Output that has left its hold value. It leaves out the present value, because each
+// describeMissingSafeValue returns the message for an Output that has left its safe value. It leaves out the present value, because each
 // new value would cause an update of the Unit's status.
-func describeMissingHoldValue(t *config.Tag) string {
-	return t.Path() + " does not have its hold value " + physicalrules.Cut(*t.HoldValue)
+func describeMissingSafeValue(t *config.Tag) string {
+	return t.Path() + " does not have its safe value " + physicalrules.Cut(*t.SafeValue)
 }
 
 // idleActivity describes the first sign that equipment in service runs, or returns "". It is reported while an interlock is tripped in
@@ -32,7 +32,7 @@ func (o *Outputs) idleActivity() string {
 	for w, p := range m.points() {
 		// Require as many readings in a row as for a lost value, so that one odd reading does not count.
 		if o.differs(p, lostReadings) && !w.outOfService() {
-			return p.tag.Path() + " did not have its hold value " + physicalrules.Cut(*p.tag.HoldValue)
+			return p.tag.Path() + " did not have its safe value " + physicalrules.Cut(*p.tag.SafeValue)
 		}
 	}
 	for _, f := range m.checkSafeWhen(o.options.Conditions.Feedback(), o.now()).supervised {

@@ -15,7 +15,7 @@ import (
 // expect at each Output and Setpoint. That value is the level of the tag. A write of this runtime sets the level (point.go). This file sets
 // the levels that have another source:
 //   - After a failover, the level is the last value that a previous runtime has written. The server lists these in the desired state.
-//   - An Output that the present run has not written is called unwritten. Its level is its hold value (safe value), such as "off".
+//   - An Output that the present run has not written is called unwritten. Its level is its safe value (safe value), such as "off".
 //
 // A refresh writes a level again periodically, for a device that would otherwise fall back to its own value. All callers hold the lock.
 
@@ -38,7 +38,7 @@ func (t transition) followLevels() {
 	for w, p := range m.points() {
 		switch {
 		case !p.isOutput() || !p.tag.Writable():
-			// Only writable Outputs are expected at their hold values.
+			// Only writable Outputs are expected at their safe values.
 		case w.simulates() && p.level == nil:
 			// Expect no value, because a simulated tag follows a curve until it is written.
 		case m.phase() == phaseIdle:
@@ -66,8 +66,8 @@ func (p *plan) points() iter.Seq2[*writer, *point] {
 	}
 }
 
-// forgetOwnWrites drops the levels from this program's time as a standby runtime, in which it may have written hold values. The active
-// runtime may have written newer values since. The levels stay if the hold values are still enforced.
+// forgetOwnWrites drops the levels from this program's time as a standby runtime, in which it may have written safe values. The active
+// runtime may have written newer values since. The levels stay if the safe values are still enforced.
 func (m *mode) forgetOwnWrites() {
 	if m.enforced {
 		return
@@ -93,7 +93,7 @@ func (m *mode) inheritWrites(now time.Time) {
 		unverifiable := last.Uncertain && !p.compared()
 		switch {
 		case !listed || unverifiable:
-			// The last written value is unknown, so expect none. An unwritten Output must still have its hold value.
+			// The last written value is unknown, so expect none. An unwritten Output must still have its safe value.
 			if !p.unwritten() {
 				p.level = nil
 			}
@@ -135,23 +135,23 @@ func (m *mode) continuesRefresh(w *writer, p *point) bool {
 	return m.switchedOver && slices.Contains(m.refreshed, p.checksum(w.device))
 }
 
-// endRun makes an Output unwritten in Idle, so that its hold value is expected. If the hold value has already been written successfully,
+// endRun makes an Output unwritten in Idle, so that its safe value is expected. If the safe value has already been written successfully,
 // the level is kept, because it records how much time the device still has to show that write.
 func (p *point) endRun(now time.Time) {
-	if !p.atHoldValue() || !p.level.reliable() {
-		p.expect(*p.tag.HoldValue, now)
+	if !p.atSafeValue() || !p.level.reliable() {
+		p.expect(*p.tag.SafeValue, now)
 	}
 	p.level.unwritten = true
 }
 
-// superviseOutput expects the hold value at an Output that the run has not written.
+// superviseOutput expects the safe value at an Output that the run has not written.
 func (t transition) superviseOutput(p *point) {
 	if p.level != nil && !p.unwritten() {
 		return
 	}
-	newlyExpected := !p.atHoldValue()
+	newlyExpected := !p.atSafeValue()
 	if newlyExpected {
-		p.expect(*p.tag.HoldValue, t.now)
+		p.expect(*p.tag.SafeValue, t.now)
 		p.level.unwritten = true
 	}
 	switch {
@@ -159,14 +159,14 @@ func (t transition) superviseOutput(p *point) {
 		// From now on, another value is a fault.
 		p.level.uncertain = false
 	case newlyExpected || t.leftIdle():
-		// An uncertain level tolerates other values until a reading shows the hold value. Set the flag only when the supervision begins, so
+		// An uncertain level tolerates other values until a reading shows the safe value. Set the flag only when the supervision begins, so
 		// that a later call does not undo the effect of such a reading.
 		p.level.uncertain = true
 	}
 }
 
 // mayDiffer reports whether an unwritten Output can have another value for a good reason. It is then supervised from the first reading
-// that shows its hold value.
+// that shows its safe value.
 func (m *mode) mayDiffer(p *point) bool {
 	switch {
 	case m.desired.Manual() != nil:

@@ -18,7 +18,7 @@ import (
 // The mode combines all that decides what the runtime may write: the desired state from the server, the runtime's own decisions, and the
 // config. This file defines the mode and the questions that other files ask about it. transition.go changes it.
 //
-// To hold a Unit means to stop its equipment, and to give each Output its hold value (safe value). The goal is the sequence of steps that
+// To hold a Unit means to stop its equipment, and to give each Output its safe value (safe value). The goal is the sequence of steps that
 // the Unit's state asks for, such as start, hold or abort.
 //
 // During a failover a Unit has two runtime pods, of which only one is active. These predicates describe the role of this pod:
@@ -101,9 +101,9 @@ type mode struct {
 	// steppedDown is true once this pod has given way to another runtime. It then only releases the push buttons (pulses) that it has
 	// pressed.
 	steppedDown bool
-	// enforced is true while Outputs must have their hold values: from the end of a stop sequence until the Unit no longer holds.
+	// enforced is true while Outputs must have their safe values: from the end of a stop sequence until the Unit no longer holds.
 	enforced bool
-	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their hold values early.
+	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their safe values early.
 	runOn runOn
 	// lastContact is when the server sent the last desired state.
 	// leaseEnd is when the permission to start equipment (the lease) expires, unless another desired state renews it.
@@ -201,9 +201,9 @@ func (m *mode) nextActivity() (activity, int) {
 	case m.executes():
 		return stepping, m.execution.goalNumber
 	case m.due:
-		// A sequence is due, but has not begun here. Wait, because the hold values must not overtake its steps.
+		// A sequence is due, but has not begun here. Wait, because the safe values must not overtake its steps.
 		return waiting, 0
-	case m.goal.EndsWithHoldValues():
+	case m.goal.EndsWithSafeValues():
 		return holding, m.goalNumber
 	case m.operates() && m.desired.State == isa88.Running:
 		return running, 0
@@ -236,11 +236,11 @@ func (m *mode) stopping() bool {
 	return m.goal.Stops() || usesStop
 }
 
-// stops reports whether a write is known to stop equipment: it writes the tag's hold value, or a Command that a step of the given stop
+// stops reports whether a write is known to stop equipment: it writes the tag's safe value, or a Command that a step of the given stop
 // sequences also writes.
 func (m *mode) stops(t *config.Tag, value string, sequences ...v1alpha1.SequenceName) bool {
-	if t.HoldValue != nil {
-		return plantconfig.SameValue(value, *t.HoldValue)
+	if t.SafeValue != nil {
+		return plantconfig.SameValue(value, *t.SafeValue)
 	}
 	same := func(step v1alpha1.Step) bool {
 		return m.command(step) == t && plantconfig.SameValue(step.Write.Value, value)

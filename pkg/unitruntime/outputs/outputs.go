@@ -1,4 +1,4 @@
-// Package outputs writes to the devices of a Unit: users' values, steps, pulses, refreshes, watchdogs, hold values and stop commands
+// Package outputs writes to the devices of a Unit: users' values, steps, pulses, refreshes, watchdogs, safe values and stop commands
 // (requirements P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, E-12, F-13).
 //
 //	desired state, latch ─▶ mode ─┬─▶ steps, stop commands, users' values ─▶ requests ─┐
@@ -9,7 +9,7 @@
 // overtakes another. The pure function due returns its next write.
 //
 // Terms:
-//   - A hold value is the safe value of an Output. A stop command is a write of a Command tag in a stop sequence.
+//   - A safe value is the safe value of an Output. A stop command is a write of a Command tag in a stop sequence.
 //   - A pulse is a Command that is set back after a time, like a push button.
 //   - A refresh repeats a value for a device that would otherwise fall back to its own.
 //   - A latch is the runtime's own decision to hold or complete a run.
@@ -149,7 +149,7 @@ func (o *Outputs) Apply(set *values.Set) {
 	previous := o.mode().writers
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}, keyTags: keyTagsOf(set.Config)}
 	// Each device with a written tag needs a writer. Reuse the existing writer, because it knows what was written to the device.
-	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
+	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.SafeValue != nil }))
 	for _, name := range slices.Sorted(maps.Keys(written)) {
 		next.writers[name] = previous[name]
 		if previous[name] == nil {
@@ -230,10 +230,10 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 	if done := o.await(ctx, stepsGrace, o.mayEnd); done || ctx.Err() != nil {
 		return
 	}
-	// Time is running out. Cut the running sequence short, so that the remaining seconds are left for the hold values.
+	// Time is running out. Cut the running sequence short, so that the remaining seconds are left for the safe values.
 	o.endWaits()
 	if done := o.await(ctx, runtimeapi.EndLimit-stepsGrace, o.mayEnd); !done && ctx.Err() == nil {
-		o.options.Log.Info("Time limit reached: the program ends although devices may not have their hold values")
+		o.options.Log.Info("Time limit reached: the program ends although devices may not have their safe values")
 	}
 	o.locked(o.recordResult)
 }

@@ -14,7 +14,7 @@ import (
 
 // A user can take a device out of service before its equipment has stopped, for example a drive that lost its connection while it ran. The
 // Unit then goes on without the device, but the runtime still owes the device a stop, in every state of the Unit:
-//  1. The runtime keeps trying to send the device's stop commands and hold values (the safe values of its Outputs), and to end its open
+//  1. The runtime keeps trying to send the device's stop commands and safe values (the safe values of its Outputs), and to end its open
 //     pulses (push buttons that are still pressed).
 //  2. When all of these have had their effect, a device with a watchdog must also pass a probation.
 //  3. The device has now "taken" its stop, and service.go drops the owedStop.
@@ -87,11 +87,11 @@ func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) 
 		s.overdue = false
 	}
 	delivered := commandsTaken && !w.hasOpenPulse()
-	showsHoldValues := answers && w.hasHoldValues()
+	showsSafeValues := answers && w.hasSafeValues()
 	if !w.hasWatchdog() {
-		return delivered && showsHoldValues
+		return delivered && showsSafeValues
 	}
-	s.probation.mayFeed = delivered && showsHoldValues
+	s.probation.mayFeed = delivered && showsSafeValues
 	return w.judgeProbation(check, now)
 }
 
@@ -116,7 +116,7 @@ func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool
 }
 
 // movement returns a reading that shows that the equipment has not stopped, or nil. That is a false condition of safeWhen if the device has
-// stop commands, or an Output that does not keep its hold value.
+// stop commands, or an Output that does not keep its safe value.
 func (w *writer) movement(check safeWhenCheck) *contradiction {
 	if f := w.contradictionOfCommands(check); f != nil && len(w.current.owedSteps(w.module)) > 0 {
 		return &contradiction{tag: f.Tag, message: f.PastMessage, readAt: f.ReadAt}
@@ -197,7 +197,7 @@ func (w *writer) contradictionOfCommands(check safeWhenCheck) *conditions.Feedba
 	return summarize(all).contradiction
 }
 
-// resistsStop reports whether the device refuses, ignores or does not keep the write that stops this tag: its hold value or the end of its
+// resistsStop reports whether the device refuses, ignores or does not keep the write that stops this tag: its safe value or the end of its
 // pulse.
 func (p *point) resistsStop() bool {
 	if p.pulse != nil {
@@ -207,12 +207,12 @@ func (p *point) resistsStop() bool {
 	return rejected || p.hold.difference != ""
 }
 
-// hasHoldValues reports whether no Output needs a further write. The caller holds the lock.
-func (w *writer) hasHoldValues() bool {
+// hasSafeValues reports whether no Output needs a further write. The caller holds the lock.
+func (w *writer) hasSafeValues() bool {
 	for p, result := range compareAll(w.points, w.catchUp()) {
 		// An Output that is configured to be written only once needs nothing more after that write, whatever it shows.
 		hasOnlyWrite := p.writeOnce() && p.hold.response == accepted
-		if !result.state.hasHoldValue() && !hasOnlyWrite {
+		if !result.state.hasSafeValue() && !hasOnlyWrite {
 			return false
 		}
 	}

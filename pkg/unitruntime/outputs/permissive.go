@@ -20,7 +20,7 @@ import (
 // The runtime reads the relevant tags again, and answers with the permissive: a list of blockers, which is empty if the Unit may start.
 //
 // Package conditions finds the blockers among the Unit's conditions, such as interlocks. This file adds the tags that do not have their
-// expected value (level): a Setpoint that the device has forgotten, or an Output that is not at its hold value (safe value).
+// expected value (level): a Setpoint that the device has forgotten, or an Output that is not at its safe value (safe value).
 
 // maxReadbackWait is how long a start waits until a device shows a new value. The command must not expire meanwhile.
 const maxReadbackWait = 5 * time.Second
@@ -199,7 +199,7 @@ func (o *Outputs) startBlockers(check runtimeapi.Check, setpointReadings int) []
 		case p.isOutput():
 			if o.differs(p, oneReading) {
 				blockers = append(blockers, v1alpha1.UnitBlocker{
-					Reason: v1alpha1.ReasonOutputDiffers, Object: p.tag.Path(), Message: describeMissingHoldValue(p.tag),
+					Reason: v1alpha1.ReasonOutputDiffers, Object: p.tag.Path(), Message: describeMissingSafeValue(p.tag),
 				})
 			}
 		case p.isLost() || l.differences >= setpointReadings:

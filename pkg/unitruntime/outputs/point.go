@@ -18,7 +18,7 @@ import (
 // what was written to each tag, and compares the readings with it.
 //
 // Terms:
-//   - An Output is a tag that moves equipment. Its hold value is its safe value, such as "off". A hold stops the Unit's equipment.
+//   - An Output is a tag that moves equipment. Its safe value is its safe value, such as "off". A hold stops the Unit's equipment.
 //   - The level of an Output or a Setpoint is the value that the runtime expects the device to have.
 //   - A level is lost if the device no longer has that value. This raises an alarm, and for an Output it normally holds a running Unit.
 //   - A refresh writes the level again periodically, for a device that would otherwise fall back to a value of its own.
@@ -34,13 +34,13 @@ const causeEdit = "an edit has changed the tag or its IOModule"
 // point is a tag that the runtime writes, together with what the runtime knows about the tag's value at the device.
 type point struct {
 	tag *config.Tag
-	// hold has the attempts to give an Output its hold value. They begin again if a user repeats a command such as HOLD.
+	// hold has the attempts to give an Output its safe value. They begin again if a user repeats a command such as HOLD.
 	hold heldOutput
 	// evidence is what the readings of an Output have shown during the whole hold.
 	evidence evidence
 	// level is the expected value of an Output or a Setpoint. It is nil if no particular value is expected.
 	level *level
-	// written is true once this runtime has written the tag, or has begun to enforce its hold value. From then on, the value that the
+	// written is true once this runtime has written the tag, or has begun to enforce its safe value. From then on, the value that the
 	// server remembers from a previous runtime is outdated.
 	written bool
 	// pulse is set while a Command tag may be "pressed" and must still be set back. Otherwise it is nil.
@@ -49,7 +49,7 @@ type point struct {
 	watchdog watchdog
 }
 
-// heldOutput is an Output while its hold value is enforced.
+// heldOutput is an Output while its safe value is enforced.
 type heldOutput struct {
 	history
 	// disconnects counts the writes of this Output after which the whole device stopped answering. See goesLast.
@@ -59,9 +59,9 @@ type heldOutput struct {
 // evidence is what readings have shown of an Output since the Unit began to hold. It helps to decide whether the stop has failed, so a user
 // cannot erase it by repeating a command.
 type evidence struct {
-	// wasSafe is true once a reading has shown the hold value.
+	// wasSafe is true once a reading has shown the safe value.
 	wasSafe bool
-	// leftAt is when the Output first showed another value after it had shown its hold value. It is zero again when the Output returns.
+	// leftAt is when the Output first showed another value after it had shown its safe value. It is zero again when the Output returns.
 	leftAt time.Time
 	// contradiction is the newest reading that shows that the Output does not obey the stop, or nil.
 	contradiction *contradiction
@@ -69,7 +69,7 @@ type evidence struct {
 
 // level is the value that a device is expected to have at one tag. Its lifecycle is:
 //  1. Each write creates a new level (recordWrite). The runtime also creates levels without a write (expect): for the value that a previous
-//     runtime has written, and for the hold value of an Output that the run has not touched.
+//     runtime has written, and for the safe value of an Output that the run has not touched.
 //  2. The device gets some time to show the new value. Until then, a reading of another value is no fault.
 //  3. After that time, each reading of another value counts as a difference.
 //  4. After lostReadings differences in a row, the level is lost, and is no longer refreshed.
@@ -79,7 +79,7 @@ type level struct {
 	value string
 	// writtenAt is when the level was created. Earlier readings are ignored.
 	writtenAt time.Time
-	// unwritten is true if no write is behind this level: the run has not touched the Output, so its hold value is expected.
+	// unwritten is true if no write is behind this level: the run has not touched the Output, so its safe value is expected.
 	unwritten bool
 	// changes lists the recently written values, with the expected value last. A slow device may still show an earlier entry.
 	changes changes
@@ -132,10 +132,10 @@ func (p *point) unwritten() bool { return p.level != nil && p.level.unwritten }
 func (p *point) isLost() bool { return p.level != nil && p.level.lost != "" }
 
 // writeOnce reports whether the tag's onDifference (Report or Accept) tolerates other values at the device. The runtime then writes the
-// hold value once without correcting it later, and a lost level does not hold the Unit.
+// safe value once without correcting it later, and a lost level does not hold the Unit.
 func (p *point) writeOnce() bool { return p.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
-// goesLast reports whether the writes of an Output have repeatedly disconnected the device. Its hold value is then written last, so that it
+// goesLast reports whether the writes of an Output have repeatedly disconnected the device. Its safe value is then written last, so that it
 // does not keep the other Outputs from getting theirs.
 func (p *point) goesLast() bool { return p.hold.disconnects > failureThreshold }
 
@@ -144,24 +144,24 @@ func (p *point) compared() bool {
 	return p.tag.Readable() && p.tag.OnDifference != v1alpha1.DifferenceAccept
 }
 
-// atHoldValue reports whether the level is the hold value of an Output.
-func (p *point) atHoldValue() bool {
-	if p.level == nil || p.tag.HoldValue == nil {
+// atSafeValue reports whether the level is the safe value of an Output.
+func (p *point) atSafeValue() bool {
+	if p.level == nil || p.tag.SafeValue == nil {
 		return false
 	}
-	return plantconfig.SameValue(p.level.value, *p.tag.HoldValue)
+	return plantconfig.SameValue(p.level.value, *p.tag.SafeValue)
 }
 
 // refreshedUnseen reports whether the tag is refreshed, and no reading would show that the device has lost its value.
 func (p *point) refreshedUnseen() bool { return p.tag.RefreshPeriod > 0 && !p.compared() }
 
-// blind reports whether the runtime refreshes a value other than the hold value without reading it back. That needs care: if the equipment
+// blind reports whether the runtime refreshes a value other than the safe value without reading it back. That needs care: if the equipment
 // has stopped unnoticed, the next refresh starts it again.
 func (p *point) blind() bool {
 	if p.level == nil || !p.refreshedUnseen() {
 		return false
 	}
-	return !p.atHoldValue()
+	return !p.atSafeValue()
 }
 
 // lose records that the device no longer has the level. The first cause is kept.
@@ -277,7 +277,7 @@ func (p *point) recordDifference(r values.Reading, supervised bool) {
 	case l.differences < lostReadings:
 		// Wait for another reading, because a single one may be wrong.
 	case l.uncertain && l.unwritten:
-		// The Output was allowed to begin the run with another value. It is supervised only after it has shown its hold value once.
+		// The Output was allowed to begin the run with another value. It is supervised only after it has shown its safe value once.
 	case l.uncertain:
 		// The readings show that the write without a response has not arrived. Expect the value from before that write again.
 		p.level = l.previous
@@ -288,7 +288,7 @@ func (p *point) recordDifference(r values.Reading, supervised bool) {
 
 func (l *level) describeDifference(t *config.Tag, raw any) string {
 	if l.unwritten {
-		return fmt.Sprintf("expected the hold value %s, but the device reported %s",
+		return fmt.Sprintf("expected the safe value %s, but the device reported %s",
 			physicalrules.Cut(l.value), describeReported(t, l.value, raw))
 	}
 	return describeDifference(t, l.value, raw)

@@ -5,9 +5,9 @@ import (
 )
 
 // This file compares new readings with what the runtime has written. A point is a written tag with its history. During a run, the tag
-// should show its level, which is the last written value. After the run, an Output should show its hold value, which is its safe value.
+// should show its level, which is the last written value. After the run, an Output should show its safe value, which is its safe value.
 
-// observe compares new readings with the hold values and the levels. The caller holds the lock.
+// observe compares new readings with the safe values and the levels. The caller holds the lock.
 func (w *writer) observe(readings []values.Reading) {
 	goals := w.goals()
 	inRun := w.current.supervisesOutputs()
@@ -17,7 +17,7 @@ func (w *writer) observe(readings []values.Reading) {
 			continue
 		}
 		if goals.enforces(p) {
-			w.observeHoldValue(p, r)
+			w.observeSafeValue(p, r)
 		}
 		// Ignore readings during a write, because they may show the old or the new value.
 		if r.Good && !w.isWriting(p) {
@@ -40,23 +40,23 @@ func (w *writer) isWriting(p *point) bool {
 	return w.sending.tag.TagKey == p.tag.TagKey && w.sending.kind != kindRefresh
 }
 
-// observeHoldValue records a reading of an Output whose hold value is enforced. p.hold decides when to write again. p.evidence decides
+// observeSafeValue records a reading of an Output whose safe value is enforced. p.hold decides when to write again. p.evidence decides
 // whether the equipment has failed to stop, and outlasts a new round.
-func (w *writer) observeHoldValue(p *point, r values.Reading) {
+func (w *writer) observeSafeValue(p *point, r values.Reading) {
 	switch {
 	case r.Raw == nil:
 		p.hold.recordReading(r.At, nothing, "")
-	case p.tag.IsHoldValue(r.Raw):
-		p.hold.recordReading(r.At, holdValue, "")
+	case p.tag.IsSafeValue(r.Raw):
+		p.hold.recordReading(r.At, safeValue, "")
 		p.evidence = evidence{wasSafe: true}
 	default:
-		difference := describeDifference(p.tag, *p.tag.HoldValue, r.Raw)
+		difference := describeDifference(p.tag, *p.tag.SafeValue, r.Raw)
 		p.hold.recordReading(r.At, otherValue, difference)
 		w.recordContradiction(p, r, difference)
 	}
 }
 
-// recordContradiction records a reading that differs from the hold value as evidence that the equipment has not stopped.
+// recordContradiction records a reading that differs from the safe value as evidence that the equipment has not stopped.
 func (w *writer) recordContradiction(p *point, r values.Reading, difference string) {
 	first := p.evidence.contradiction == nil
 	afterWrite := p.hold.answered() && !r.At.Before(p.hold.wroteAt)
@@ -71,14 +71,14 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 		// A newer reading is already recorded.
 		return
 	case p.evidence == evidence{} && !afterWrite:
-		// Ignore a reading from before the hold value was written, because it may still show the value of the run.
+		// Ignore a reading from before the safe value was written, because it may still show the value of the run.
 		return
 	}
 	p.evidence.contradiction = &contradiction{
-		tag: p.tag.TagKey, message: p.tag.Path() + " did not keep its hold value: " + difference, readAt: r.At,
+		tag: p.tag.TagKey, message: p.tag.Path() + " did not keep its safe value: " + difference, readAt: r.At,
 		delivered: true, neverSafe: !p.evidence.wasSafe,
 	}
-	// The Output had its hold value, and has just left it.
+	// The Output had its safe value, and has just left it.
 	if first && p.evidence.wasSafe {
 		p.evidence.leftAt = r.At
 		// Wake the supervision now, because a write may correct the Output before the next tick.

@@ -63,7 +63,7 @@ type stopAttempt struct {
 }
 
 // sendStopCommands runs the waits of a.steps, and the Commands for the devices in a.modules. It skips the steps that write Outputs,
-// because the hold values are enforced separately. It goes on after a wait has timed out.
+// because the safe values are enforced separately. It goes on after a wait has timed out.
 //
 // After a failed command, the same device gets no further command in this attempt. The commands may depend on each other: if "command code
 // = stop" has failed, "execute" would execute the previous code.

@@ -14,7 +14,7 @@ import (
 //
 // Terms:
 //   - The desired state is what the server asks for. A latch is the runtime's own decision to hold or complete a run.
-//   - A hold value is the safe value that an Output must have after a run.
+//   - A safe value is the safe value that an Output must have after a run.
 //   - The verdict is the last evaluation of the interlocks and the other conditions.
 //   - The runtime is drained if no driver still has a write that an earlier state of the Unit allowed.
 
@@ -116,7 +116,7 @@ func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 		// Another runtime has taken over, or the sequence has not finished.
 		return false
 	case slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable }):
-		// A reachable Output lacks its hold value. Unreachable Outputs do not count, because the runtime can do no more for them.
+		// A reachable Output lacks its safe value. Unreachable Outputs do not count, because the runtime can do no more for them.
 		return false
 	case reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending:
 		return false
@@ -130,9 +130,9 @@ func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	m := &o.current
 	reported := &runtimeapi.ReportedState{Equipment: o.stop.equipment}
-	if m.goal.EndsWithHoldValues() {
+	if m.goal.EndsWithSafeValues() {
 		enforcing := m.holds() && m.configured()
-		reported.BeforeHoldValues = !enforcing || !o.drained()
+		reported.BeforeSafeValues = !enforcing || !o.drained()
 	}
 	for _, w := range m.sortedWriters {
 		for p, c := range compareAll(w.points, w.catchUp()) {
@@ -140,7 +140,7 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 			case confirmed:
 				reported.Confirmed++
 			case sent:
-				// The device has accepted the hold value, but the Output cannot be read back.
+				// The device has accepted the safe value, but the Output cannot be read back.
 				reported.Sent = append(reported.Sent, p.tag.TagKey)
 			default:
 				entry := o.outstandingEntry(p, c)
@@ -154,7 +154,7 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	return reported
 }
 
-// outstandingEntry describes an Output that is not known to have its hold value.
+// outstandingEntry describes an Output that is not known to have its safe value.
 func (o *Outputs) outstandingEntry(p *point, c comparison) runtimeapi.HoldWrite {
 	entry := entryOf(p.tag, c.outputProblem)
 	entry.Unreachable = c.state == unreachable
@@ -168,7 +168,7 @@ func (o *Outputs) outstandingEntry(p *point, c comparison) runtimeapi.HoldWrite 
 	return entry
 }
 
-// addProblems reports the device's failing watchdogs, and the hold values and values of steps that are outside the range that the device
+// addProblems reports the device's failing watchdogs, and the safe values and values of steps that are outside the range that the device
 // has reported. A watchdog that is paused on purpose does not count as failing. The caller holds the lock.
 func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 	if w.device == nil {
@@ -181,8 +181,8 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 		}
 	}
 	for _, p := range w.points {
-		if p.tag.HoldValue != nil {
-			check(p.tag, *p.tag.HoldValue, reasonOutOfRange)
+		if p.tag.SafeValue != nil {
+			check(p.tag, *p.tag.SafeValue, reasonOutOfRange)
 		}
 		if p.watchdog.failure.reason != "" && feeds(w.points, w.circumstances()) {
 			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.tag, p.watchdog.failure))
@@ -206,7 +206,7 @@ func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
 }
 
 // LostValues returns an alarm for each tag whose device may no longer have the written value. It leaves out the Outputs that lack their
-// hold value, because the Unit has one common alarm for equipment that is not safe.
+// safe value, because the Unit has one common alarm for equipment that is not safe.
 func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -220,9 +220,9 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 		c := w.catchUp()
 		supervised := o.current.supervisesOutputs() && !w.outOfService()
 		for p, result := range compareAll(w.points, c) {
-			// The Output still shows its hold value, but the device no longer accepts the periodic writes that keep it there.
+			// The Output still shows its safe value, but the device no longer accepts the periodic writes that keep it there.
 			if result.lapsed && result.state == confirmed {
-				add(p.tag, c.now, "the hold value is not refreshed: "+lapseCause(p.tag.RefreshPeriod),
+				add(p.tag, c.now, "the safe value is not refreshed: "+lapseCause(p.tag.RefreshPeriod),
 					"The device may leave its safe state. Find out why it accepts no writes.")
 			}
 		}

@@ -90,7 +90,7 @@ func (r *runResult) pending() bool { return !r.stoppedAt.IsZero() && !r.recorded
 // respond as it should. The counter of the batch uses this to tell an overrun from the normal flow while a valve closes. The caller holds
 // the lock.
 func (o *Outputs) stopIsLate() bool {
-	if !o.current.goal.EndsWithHoldValues() {
+	if !o.current.goal.EndsWithSafeValues() {
 		return false
 	}
 	if e := o.current.execution; e != nil && e.failedWrite != nil {
@@ -106,7 +106,7 @@ func (o *Outputs) stopIsLate() bool {
 	return stopFails || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
 }
 
-// missesStop reports whether the device cannot be reached, or does not take a write that makes it safe: the hold value of an Output, or
+// missesStop reports whether the device cannot be reached, or does not take a write that makes it safe: the safe value of an Output, or
 // the end of a pulse. A device that is out of service (released) gets no stop, and so misses none.
 func (w *writer) missesStop() bool {
 	if w.device == nil || w.service.state == released {
@@ -146,7 +146,7 @@ func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
 	}
 	var keys []runtimeapi.TagKey
 	for _, t := range m.keyTags {
-		// Skip silent devices, because a request would delay the hold values of other devices on the same line.
+		// Skip silent devices, because a request would delay the safe values of other devices on the same line.
 		if d := m.devices[t.IOModule]; d != nil && !d.State().Failing {
 			keys = append(keys, t.TagKey)
 		}

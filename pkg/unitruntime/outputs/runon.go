@@ -10,15 +10,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// Normally, the Outputs get their hold values (their safe values) when the steps of a hold or stop sequence have ended. But some sequences
+// Normally, the Outputs get their safe values (their safe values) when the steps of a hold or stop sequence have ended. But some sequences
 // are long: "heater off, wait 5 minutes, fan off". An unrelated valve must not stay open for these minutes.
 //
 // A sequence that can take longer than physicalrules.MaxStopTime (10 s) is called a run-on. During a run-on, only the Outputs that the
-// remaining steps write keep their values. All others are enforced early: the runtime writes their hold values and keeps checking them.
+// remaining steps write keep their values. All others are enforced early: the runtime writes their safe values and keeps checking them.
 //
 //	0 s     the first step switches the heater off
-//	9 s     the hold values of the heater and the valve are enforced; the fan keeps running
-//	5 min   the last step switches the fan off, and all hold values are enforced
+//	9 s     the safe values of the heater and the valve are enforced; the fan keeps running
+//	5 min   the last step switches the fan off, and all safe values are enforced
 
 // runOnDelay is when a run-on enforces the Outputs that no remaining step writes. It leaves the last second of MaxStopTime for the writes.
 const runOnDelay = physicalrules.MaxStopTime - time.Second
@@ -30,7 +30,7 @@ type runOn struct {
 	since time.Time
 	// running has the tags that the remaining steps write, like the fan. These Outputs keep the values of the run.
 	running map[runtimeapi.TagKey]bool
-	// enforced has the Outputs that already get their hold values, like the valve. It is empty until runOnDelay has passed.
+	// enforced has the Outputs that already get their safe values, like the valve. It is empty until runOnDelay has passed.
 	enforced map[runtimeapi.TagKey]bool
 	// dueAt is since plus runOnDelay while a run-on waits for that time, and otherwise zero.
 	dueAt time.Time
@@ -65,13 +65,13 @@ func (t transition) followRunOn() {
 		return
 	}
 	m.runOn = runOn{since: cmp.Or(previous.since, t.now), enforced: previous.enforced}
-	// If a short sequence, such as abort, interrupts a run-on before dueAt, keep that deadline. The hold values would otherwise come later
+	// If a short sequence, such as abort, interrupts a run-on before dueAt, keep that deadline. The safe values would otherwise come later
 	// than without the interruption.
 	interrupts := m.executes() && !previous.dueAt.IsZero()
 	if !m.runsOn() && !interrupts {
 		return
 	}
-	// The Outputs that later steps write keep running. All others get their hold values runOnDelay after the first stop sequence began.
+	// The Outputs that later steps write keep running. All others get their safe values runOnDelay after the first stop sequence began.
 	m.runOn.running = m.execution.remainingWrites()
 	if end := m.runOn.since.Add(runOnDelay); t.now.Before(end) {
 		m.runOn.dueAt = end
@@ -87,9 +87,9 @@ func (m *mode) enforceOtherOutputs() {
 		switch key := p.tag.TagKey; {
 		case m.runOn.enforced[key]:
 			enforced[key] = true
-		case p.tag.HoldValue != nil && !m.runOn.running[key]:
+		case p.tag.SafeValue != nil && !m.runOn.running[key]:
 			enforced[key] = true
-			// The Output is newly enforced. Forget earlier writes and failed attempts, so that its hold value is due at once.
+			// The Output is newly enforced. Forget earlier writes and failed attempts, so that its safe value is due at once.
 			p.hold = heldOutput{}
 			w.hold.paths = paths{}
 		}
@@ -108,7 +108,7 @@ func (e *execution) remainingWrites() map[runtimeapi.TagKey]bool {
 	return tags
 }
 
-// superviseRunOn is called periodically. It cuts a long stop sequence short after a fault, and enforces the hold values at dueAt.
+// superviseRunOn is called periodically. It cuts a long stop sequence short after a fault, and enforces the safe values at dueAt.
 func (o *Outputs) superviseRunOn() {
 	m := o.mode()
 	now := o.now()
@@ -122,7 +122,7 @@ func (o *Outputs) superviseRunOn() {
 			}
 		})
 	case !dueAt.IsZero() && !now.Before(dueAt):
-		// Further hold values are due. An empty update calls followRunOn, which enforces them.
+		// Further safe values are due. An empty update calls followRunOn, which enforces them.
 		o.update(func(*mode) {})
 	}
 }

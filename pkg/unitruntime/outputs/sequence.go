@@ -15,7 +15,7 @@ import (
 //
 // No sequence may run twice, and a runtime that takes over in the middle of a state does not know which steps were done. So only the
 // runtime that has seen the state begin executes the sequence. Any other runtime reports the sequence as failed. A failed start then holds
-// the Unit. After a failed stop sequence, the runtime still sends the stop commands and the hold values (the safe values of the Outputs).
+// the Unit. After a failed stop sequence, the runtime still sends the stop commands and the safe values (the safe values of the Outputs).
 //
 // Two sources ask for a sequence: the desired state from the server, and a latch. A latch is the runtime's own decision to hold or
 // complete the run, for example because an interlock has tripped.
@@ -88,7 +88,7 @@ func (s sequencing) executes() bool {
 // startOrResetFailed reports whether a start, restart or reset sequence has failed.
 func (s sequencing) startOrResetFailed() bool {
 	failed := s.execution != nil && s.execution.Phase == v1alpha1.SequenceFailed
-	return failed && !s.execution.Name.EndsWithHoldValues()
+	return failed && !s.execution.Name.EndsWithSafeValues()
 }
 
 // beginsRun reports whether the goal is the start or restart sequence.
@@ -174,7 +174,7 @@ func (m *mode) beginIfReady(byLatch bool, now time.Time) {
 		// The Unit is already in a final state such as Held, or the server asks for no steps, as after STOP in Idle.
 		m.due = false
 	case !m.isNamed():
-		// A standby runtime keeps the sequence due, and so waits. Its hold values must not overtake the steps of the active runtime.
+		// A standby runtime keeps the sequence due, and so waits. Its safe values must not overtake the steps of the active runtime.
 		m.due = hasSteps || finishesHold
 	case !hasSteps:
 		m.due = false
@@ -206,7 +206,7 @@ func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
 		return ""
 	case !m.sawGoalBegin(before, byLatch):
 		return refusalInherited
-	case m.goal.EndsWithHoldValues():
+	case m.goal.EndsWithSafeValues():
 		// A sequence that ends the run never expires. Only a late start would surprise people at the equipment.
 		return ""
 	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.ContactTimeout:

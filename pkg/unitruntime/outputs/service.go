@@ -17,7 +17,7 @@ import (
 //
 // Terms:
 //   - The override is the user's request to take the device out of service. The device may leave service later, as after a sequence.
-//   - The stop of a device consists of its stop commands and its hold values (the safe values of its Outputs). The device has taken its
+//   - The stop of a device consists of its stop commands and its safe values (the safe values of its Outputs). The device has taken its
 //     stop when these writes have arrived and had their effect.
 //   - A round tracks the stop commands of the whole Unit after a run has ended.
 //   - A watchdog is a tag that the runtime writes periodically. If the writes pause, the device stops its equipment. When they resume, the
@@ -38,7 +38,7 @@ const (
 	inService serviceState = iota
 	// stopOwed: the device has left service before it had taken its stop. The runtime keeps sending the stop, in any state of the Unit.
 	stopOwed
-	// released: people may work on the device. The runtime only feeds its watchdogs, and refreshes hold values that the device still
+	// released: people may work on the device. The runtime only feeds its watchdogs, and refreshes safe values that the device still
 	// shows.
 	released
 )
@@ -74,7 +74,7 @@ func (w *writer) hasOverride() bool { return w.device != nil && w.device.OutOfSe
 
 // serviceForbids reports whether a write must not reach the device.
 // Writes that can start equipment (needsLease) end as soon as a user takes the device out of service. A device that is owed a stop gets
-// its hold values, but no steps except those of that stop. A released device gets neither steps nor hold values.
+// its safe values, but no steps except those of that stop. A released device gets neither steps nor safe values.
 func (w *writer) serviceForbids(r *request) bool {
 	switch {
 	case r.needsLease:
@@ -90,11 +90,11 @@ func (w *writer) serviceForbids(r *request) bool {
 }
 
 // recordValue updates started after a run has written a tag. uncertain is true if the write may not have arrived.
-func (s *service) recordValue(p *point, isHoldValue, uncertain bool) {
+func (s *service) recordValue(p *point, isSafeValue, uncertain bool) {
 	switch {
 	case p.tag.Role == v1alpha1.TagRoleSetpoint:
 		// A Setpoint starts no equipment.
-	case isHoldValue && !uncertain:
+	case isSafeValue && !uncertain:
 		// The run has certainly switched the Output off again.
 		delete(s.started, p.tag.TagKey)
 	case s.started == nil:
@@ -214,7 +214,7 @@ func (w *writer) mayRestOnWatchdog(now time.Time) bool {
 // order. That is so until a stop sequence has ended, and during a run that has started, or is just starting, equipment at the device.
 func (w *writer) awaitsSequence() bool {
 	m := &w.current
-	if m.goal.EndsWithHoldValues() {
+	if m.goal.EndsWithSafeValues() {
 		return !m.holds()
 	}
 	starting := w.sending != nil && w.sending.needsLease
@@ -269,7 +269,7 @@ func (w *writer) leaveService(next serviceState, now time.Time) {
 }
 
 // returnToService enters inService, and forgets what the Outputs showed while the device was out of service. If the Unit is stopped, the
-// device gets its hold values and joins the round. It gets its stop commands at once if its stop was still owed, and otherwise only if the
+// device gets its safe values and joins the round. It gets its stop commands at once if its stop was still owed, and otherwise only if the
 // sensors do not show a standstill.
 func (w *writer) returnToService(stopWasOwed bool, now time.Time) {
 	m := &w.current
@@ -293,7 +293,7 @@ func (o *Outputs) recordStopsTaken() {
 		switch {
 		case !w.service.unstopped:
 			// The device waits for no stop.
-		case !o.current.goal.EndsWithHoldValues():
+		case !o.current.goal.EndsWithSafeValues():
 			// A user has made the Unit go on although the device had not taken its stop. Keep unstopped only until the device can be
 			// reached.
 			w.service.unstopped = isLost(w.device)
@@ -302,7 +302,7 @@ func (o *Outputs) recordStopsTaken() {
 		case o.stop.state.phase == stopConfirmed:
 			w.service.unstopped = false
 		default:
-			w.service.unstopped = !r.hasStopped(w.module) || !w.hasHoldValues()
+			w.service.unstopped = !r.hasStopped(w.module) || !w.hasSafeValues()
 		}
 	}
 }

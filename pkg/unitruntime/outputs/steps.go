@@ -82,7 +82,7 @@ func (o *Outputs) executeStep(ctx context.Context, m *mode, step *v1alpha1.Step)
 	sequence := m.execution.Name
 	event := runtimeapi.Event{Type: v1alpha1.RecordStep, Action: string(sequence), At: o.now()}
 	if step.Write == nil {
-		err = o.waitStep(ctx, step, sequence.EndsWithHoldValues())
+		err = o.waitStep(ctx, step, sequence.EndsWithSafeValues())
 		o.recordStep(ctx, event, step, false /* uncertain */, err)
 		return nil, err
 	}

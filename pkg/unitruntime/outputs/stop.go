@@ -19,7 +19,7 @@ import (
 // with the safe state. stopcommands.go and stopreport.go draw the conclusions. All callers hold the lock.
 //
 // Terms:
-//   - The safe state has two parts. Each Output has its hold value (its safe value), and the Unit's safeWhen conditions, such as "speed
+//   - The safe state has two parts. Each Output has its safe value (its safe value), and the Unit's safeWhen conditions, such as "speed
 //     below 1", are true. The equipment must reach this state within the time to stop (safeWithin in the Unit's spec).
 //   - A condition is trusted unless a user has bypassed it. A trusted condition is supervised unless its device is out of service or
 //     belongs to another Unit. safeWhen is doubted if a supervised condition is false or has no usable value.
@@ -34,7 +34,7 @@ import (
 type stop struct {
 	// round tracks the stop commands and the time to stop. It is nil unless the run and its last sequence have ended.
 	round *round
-	// equipment is the result for the Unit's status. It is nil if no stop is required, or if the safe state consists only of hold values.
+	// equipment is the result for the Unit's status. It is nil if no stop is required, or if the safe state consists only of safe values.
 	equipment *runtimeapi.Equipment
 	// due has the names of the IOModules whose stop commands must be sent now.
 	due map[string]bool

@@ -11,7 +11,7 @@ import (
 
 // This file describes a stop for the Unit's status. All callers hold the lock.
 //
-// Equipment is safe if each Output has its hold value (its safe value), and the Unit's safeWhen conditions, such as "speed below 1", are
+// Equipment is safe if each Output has its safe value (its safe value), and the Unit's safeWhen conditions, such as "speed below 1", are
 // true. If a stop takes too long, the runtime pauses its periodic writes to the devices' watchdogs, so that the devices stop by themselves.
 // CLEAR is the user's command to resume these writes.
 
@@ -34,7 +34,7 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 		// The watchdog has just resumed, which may start the equipment again. Wait for readings that would show such a start.
 		s.report.Safe = false
 		s.equipment = equipment(runtimeapi.EquipmentPending, []string{"the stop is not yet confirmed with a running watchdog"})
-	case !m.goal.EndsWithHoldValues(), m.hasOnlyHoldValues(check):
+	case !m.goal.EndsWithSafeValues(), m.hasOnlySafeValues(check):
 		// Either no stop is required, or the separate report of the Outputs already shows everything.
 		s.equipment = nil
 	}
@@ -45,9 +45,9 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	}
 }
 
-// hasOnlyHoldValues reports whether the safe state consists only of hold values: the Unit has no safeWhen, no stop commands, no open pulse
+// hasOnlySafeValues reports whether the safe state consists only of safe values: the Unit has no safeWhen, no stop commands, no open pulse
 // and no unverified equipment.
-func (m *mode) hasOnlyHoldValues(check stopCheck) bool {
+func (m *mode) hasOnlySafeValues(check stopCheck) bool {
 	if len(m.config.Logic.SafeWhen) > 0 || len(m.commandedModules(m.goal)) > 0 {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 //
 // Terms:
 //   - Equipment stands still if the Unit's safeWhen conditions, such as "speed below 1", are true, and no reading shows an Output away
-//     from its hold value (its safe value). Equipment moves if a reading of Good quality contradicts either.
+//     from its safe value (its safe value). Equipment moves if a reading of Good quality contradicts either.
 //   - safeWithin is the time that the equipment has to stop.
 //   - CLEAR is the user's command to resume paused watchdogs.
 
@@ -41,9 +41,9 @@ const (
 	stopPending stopPhase = iota
 	// stopOverdue: all watchdogs pause until the equipment stands still.
 	stopOverdue
-	// stopReached: the equipment stands still, but not all Outputs are known to have their hold values.
+	// stopReached: the equipment stands still, but not all Outputs are known to have their safe values.
 	stopReached
-	// stopConfirmed: the equipment has stood still with all hold values. The phase stays if readings fail later.
+	// stopConfirmed: the equipment has stood still with all safe values. The phase stays if readings fail later.
 	stopConfirmed
 	// stopFailed: the equipment has kept moving or has started again. All watchdogs pause until CLEAR.
 	stopFailed
@@ -59,7 +59,7 @@ const (
 	motionUnknown
 	// motionSeen: a Good value contradicts the safe state.
 	motionSeen
-	// motionEnded: safeWhen is true, and no value contradicts a hold value.
+	// motionEnded: safeWhen is true, and no value contradicts a safe value.
 	motionEnded
 )
 
@@ -70,7 +70,7 @@ type contradiction struct {
 	readAt  time.Time
 	// delivered is true if the devices have answered the writes that should stop them. So the movement is not due to a lost request.
 	delivered bool
-	// neverSafe is true for an Output that has not shown its hold value yet.
+	// neverSafe is true for an Output that has not shown its safe value yet.
 	neverSafe bool
 }
 
@@ -81,11 +81,11 @@ type stopInputs struct {
 	motion     motion
 	// contradiction is set with motionSeen.
 	contradiction contradiction
-	// leftAt is the latest time at which an Output that still differs has left its hold value, or zero. It reveals that one Output has
+	// leftAt is the latest time at which an Output that still differs has left its safe value, or zero. It reveals that one Output has
 	// started again, even if the equipment as a whole has never stood still.
 	leftAt time.Time
-	// atHoldValues is true if each supervised Output has its hold value.
-	atHoldValues bool
+	// atSafeValues is true if each supervised Output has its safe value.
+	atSafeValues bool
 	// timeOver is true if safeWithin has run out. The caller keeps that deadline.
 	timeOver bool
 	// voided is true if an earlier confirmation no longer proves anything, for example because a device is halted.
@@ -93,7 +93,7 @@ type stopInputs struct {
 }
 
 // safe reports whether all supervised equipment shows its safe state.
-func (in stopInputs) safe() bool { return in.motion == motionEnded && in.atHoldValues }
+func (in stopInputs) safe() bool { return in.motion == motionEnded && in.atSafeValues }
 
 // stopState is the state machine of a stop. It reads no clock and no device. The zero value is a stop that has just begun.
 //
@@ -187,7 +187,7 @@ func (s *stopState) observe(in stopInputs) (renewDeadline bool) {
 // observeMovement makes the transition for a reading that shows a movement. Equipment that starts again gets a new safeWithin, but its
 // movements add up: with a safeWithin of 10 s, movements of 6 s and 4 s fail the stop.
 func (s *stopState) observeMovement(in stopInputs) (renewDeadline bool) {
-	// Equipment moves again only if it has stood still before. In stopReached, an Output may still be on its way to its hold value
+	// Equipment moves again only if it has stood still before. In stopReached, an Output may still be on its way to its safe value
 	// (neverSafe), which is part of the first movement.
 	wasSafe := s.phase == stopReached && !in.contradiction.neverSafe
 	movesAgain := wasSafe || s.phase == stopConfirmed
@@ -211,17 +211,17 @@ func (s *stopState) observeMovement(in stopInputs) (renewDeadline bool) {
 }
 
 // startedInProbation reports whether a resumed watchdog may have started the equipment. Either the equipment moves after a standstill
-// (movesAgain), or a single Output has left its hold value since the probation began.
+// (movesAgain), or a single Output has left its safe value since the probation began.
 func (s *stopState) startedInProbation(in stopInputs, movesAgain bool) bool {
 	if !in.now.Before(s.probationEnd) {
 		return false
 	}
 	probationStart := s.probationEnd.Add(-in.safeWithin)
-	outputLeftHoldValue := !in.leftAt.Before(probationStart)
-	return movesAgain || outputLeftHoldValue
+	outputLeftSafeValue := !in.leftAt.Before(probationStart)
+	return movesAgain || outputLeftSafeValue
 }
 
-// observeStandstill enters stopReached, or stopConfirmed if the Outputs also have their hold values.
+// observeStandstill enters stopReached, or stopConfirmed if the Outputs also have their safe values.
 func (s *stopState) observeStandstill(in stopInputs) {
 	if !s.standsStill() {
 		s.stillSince = in.now
@@ -231,7 +231,7 @@ func (s *stopState) observeStandstill(in stopInputs) {
 		}
 	}
 	s.phase = stopReached
-	if in.atHoldValues && !in.voided {
+	if in.atSafeValues && !in.voided {
 		s.phase = stopConfirmed
 	}
 }

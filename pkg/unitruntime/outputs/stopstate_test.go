@@ -14,7 +14,7 @@ import (
 //
 //	p  readings are pending        u  values are missing                  U  the same after safeWithin
 //	m  it moves despite its stop   M  the same after safeWithin           n  it moves, and has not got its stop
-//	e  it stands still             s  it also has all hold values         h  a device is halted
+//	e  it stands still             s  it also has all safe values         h  a device is halted
 //	w  a watchdog runs again       r  a user repeats the command          c  CLEAR
 const stopEvents = "puUmMneshwrc"
 
@@ -38,7 +38,7 @@ func playStop(from stopPhase, events string) stopPhase {
 		default:
 			in.motion = motions[event]
 			in.contradiction = contradiction{readAt: in.now, delivered: event != 'n'}
-			in.atHoldValues = event == 's'
+			in.atSafeValues = event == 's'
 			in.timeOver = event == 'U' || event == 'M'
 			in.voided = event == 'h'
 			s.observe(in)

@@ -7,32 +7,32 @@ import (
 )
 
 // Two sources show whether equipment has stopped: the Unit's safeWhen conditions, such as "speed below 1", and its Outputs, which must
-// read back their hold values (their safe values). This file sums up the Outputs, and merges them with the result of safeWhen.
+// read back their safe values (their safe values). This file sums up the Outputs, and merges them with the result of safeWhen.
 //
 // A contradiction is a reading of Good quality that differs from the safe state, such as a valve that is still open. It counts as a
 // movement of the equipment. It is "delivered" if the devices have answered the writes that should stop them.
 
 // outputSurvey sums up the supervised Outputs. These are all Outputs except those that are out of service or belong to another Unit.
 type outputSurvey struct {
-	// missing counts the Outputs that are not known to have their hold value. pending counts those whose first attempt has not ended.
+	// missing counts the Outputs that are not known to have their safe value. pending counts those whose first attempt has not ended.
 	missing, pending int
-	// unanswered counts the hold values that a device has neither accepted nor refused.
+	// unanswered counts the safe values that a device has neither accepted nor refused.
 	unanswered int
-	// unobserved counts the Outputs that last showed another value than their hold value, and have no usable reading now.
+	// unobserved counts the Outputs that last showed another value than their safe value, and have no usable reading now.
 	unobserved int
 	// unreliableDevices counts the devices whose readings prove nothing, because their program is halted or the hardware was exchanged.
 	unreliableDevices int
 	// newest is the latest contradiction that is recent and from a trusted device. Its readAt is zero if there is none.
 	newest contradiction
-	// leftAt is the latest time at which an Output that still differs has left its hold value, or zero.
+	// leftAt is the latest time at which an Output that still differs has left its safe value, or zero.
 	leftAt time.Time
 }
 
-// surveyOutputs compares each supervised Output with its hold value. The caller holds the lock.
+// surveyOutputs compares each supervised Output with its safe value. The caller holds the lock.
 func (o *Outputs) surveyOutputs() outputSurvey {
 	var s outputSurvey
 	if !o.drained() {
-		// A driver still has a write from before the stop. Count it as a missing hold value, because it may yet change an Output.
+		// A driver still has a write from before the stop. Count it as a missing safe value, because it may yet change an Output.
 		s.missing++
 	}
 	for _, w := range o.current.sortedWriters {
@@ -55,7 +55,7 @@ func (o *Outputs) surveyOutputs() outputSurvey {
 }
 
 func (s *outputSurvey) addState(p *point, state state) {
-	if !state.hasHoldValue() {
+	if !state.hasSafeValue() {
 		s.missing++
 	}
 	if state == pending {
@@ -72,7 +72,7 @@ func (s *outputSurvey) addEvidence(p *point, trusted bool, since time.Time) {
 	switch found := p.evidence.contradiction; {
 	case found == nil:
 	case !trusted || found.readAt.Before(since):
-		// The reading does not prove that the equipment moves now, but no later reading has shown the hold value either.
+		// The reading does not prove that the equipment moves now, but no later reading has shown the safe value either.
 		if p.hold.difference != "" {
 			s.unobserved++
 		}
@@ -83,16 +83,16 @@ func (s *outputSurvey) addEvidence(p *point, trusted bool, since time.Time) {
 
 // addOutputs merges the survey into inputs that so far describe only safeWhen. The Outputs can make the result worse, but never better.
 func (in *stopInputs) addOutputs(s outputSurvey) {
-	in.atHoldValues = s.missing == 0
+	in.atSafeValues = s.missing == 0
 	in.leftAt = s.leftAt
 	in.voided = in.voided || s.unreliableDevices > 0
-	// A false safeWhen counts against the stop only after the devices have also answered all hold values.
+	// A false safeWhen counts against the stop only after the devices have also answered all safe values.
 	in.contradiction.delivered = in.contradiction.delivered && s.unanswered == 0
 	switch {
 	case in.contradiction.delivered:
 		// Keep the contradiction from safeWhen, which already counts as a movement.
 	case !s.newest.readAt.IsZero():
-		// An Output contradicts its hold value. neverSafe means that the Output is still on its way there, so the equipment has not
+		// An Output contradicts its safe value. neverSafe means that the Output is still on its way there, so the equipment has not
 		// started again. Drop that excuse if safeWhen shows a movement too.
 		in.contradiction = s.newest
 		in.contradiction.neverSafe = s.newest.neverSafe && in.motion != motionSeen

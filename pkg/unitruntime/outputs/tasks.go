@@ -40,7 +40,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 		// because their reads have that priority and would crowd it out. They run before the stop has a round, and when the round repeats
 		// them.
 		stepsRun := w.stop.round == nil || w.stop.round.repeating
-		if m.goal.EndsWithHoldValues() && stepsRun {
+		if m.goal.EndsWithSafeValues() && stepsRun {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
 		}
 	})
@@ -92,8 +92,8 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 		if expected = p.level; expected != nil {
 			r.tag = p.tag
 			r.value = expected.value
-			// Any value but the hold value can start equipment, and so needs the server's permission (the lease).
-			r.needsLease = !p.atHoldValue()
+			// Any value but the safe value can start equipment, and so needs the server's permission (the lease).
+			r.needsLease = !p.atSafeValue()
 			compared = p.compared()
 		}
 	})

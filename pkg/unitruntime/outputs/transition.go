@@ -13,7 +13,7 @@ import (
 
 // The mode is everything that decides what the runtime may write: the desired state from the server, the config, the progress of a
 // sequence, and the latch (the runtime's own decision to end a run). This file applies a change of the mode. After HOLD, for example, it
-// cancels the writes of the run. When the hold sequence has ended, it makes the hold values (the safe values of the Outputs) due.
+// cancels the writes of the run. When the hold sequence has ended, it makes the safe values (the safe values of the Outputs) due.
 //
 // Terms:
 //   - An epoch is a period with one activity, such as running or executing a sequence. Its end cancels its writes.
@@ -64,20 +64,20 @@ func (t transition) holdStepsEnded() bool {
 	return t.epochEnded()
 }
 
-// keepsHoldValues reports whether the hold values must be enforced even during a hold, stop or abort sequence. That is so if an earlier
-// such sequence has ended, as with ABORT in Held. The second sequence must not suspend or delay the hold values that follow the first.
-func (t transition) keepsHoldValues() bool {
+// keepsSafeValues reports whether the safe values must be enforced even during a hold, stop or abort sequence. That is so if an earlier
+// such sequence has ended, as with ABORT in Held. The second sequence must not suspend or delay the safe values that follow the first.
+func (t transition) keepsSafeValues() bool {
 	if !t.after.goal.Stops() || t.after.steppedDown {
 		return false
 	}
 	return t.before.enforced || t.holdStepsEnded()
 }
 
-func (t transition) holdValuesBegan() bool { return t.after.enforced && !t.before.enforced }
+func (t transition) safeValuesBegan() bool { return t.after.enforced && !t.before.enforced }
 
 // update calls change on the mode, and applies all consequences under the same lock. Each stage uses the results of the earlier ones:
 //  1. Begin or end a sequence, and pass the new state on to the event log and to the result of the run.
-//  2. Replace the epoch, and decide whether the hold values are enforced.
+//  2. Replace the epoch, and decide whether the safe values are enforced.
 //  3. Update the round, and what is expected of each device and tag. A runtime that has just become active also inherits the devices that
 //     are out of service, and the open pulses.
 //  4. Judge whether the equipment has stopped.
@@ -101,8 +101,8 @@ func (o *Outputs) update(change func(*mode)) {
 		m.skipped[key] = true
 	}
 	t.followEpoch(desired.Revision)
-	// Hold values are enforced once the stop sequence has ended, and stay so during a further one, such as ABORT in Held.
-	m.enforced = m.holds() || t.keepsHoldValues()
+	// Safe values are enforced once the stop sequence has ended, and stay so during a further one, such as ABORT in Held.
+	m.enforced = m.holds() || t.keepsSafeValues()
 	if t.becameActive() {
 		for _, w := range m.sortedWriters {
 			w.inheritService()
@@ -143,10 +143,10 @@ func (t transition) followEpoch(revision int64) {
 	}
 }
 
-// followRound begins, adapts or ends the round. With each new round, all hold values are due again. The caller holds the lock.
+// followRound begins, adapts or ends the round. With each new round, all safe values are due again. The caller holds the lock.
 func (o *Outputs) followRound(t transition) {
 	m := t.after
-	if t.holdValuesBegan() {
+	if t.safeValuesBegan() {
 		// Forget what the Outputs have shown in an earlier hold.
 		for _, p := range m.points() {
 			p.evidence = evidence{}
@@ -154,10 +154,10 @@ func (o *Outputs) followRound(t transition) {
 	}
 	switch previous := o.stop.round; {
 	case !m.holds():
-		// There is no round during a run or a sequence. Hold values can still begin here, if a stop sequence directly follows a hold
+		// There is no round during a run or a sequence. Safe values can still begin here, if a stop sequence directly follows a hold
 		// sequence.
 		o.stop.round = nil
-		if t.holdValuesBegan() {
+		if t.safeValuesBegan() {
 			m.beginHold()
 		}
 	case previous == nil || t.epochEnded():
@@ -173,7 +173,7 @@ func (o *Outputs) followRound(t transition) {
 	}
 }
 
-// beginHold makes the hold values of all devices due.
+// beginHold makes the safe values of all devices due.
 func (p *plan) beginHold() {
 	for _, w := range p.sortedWriters {
 		w.beginHold()

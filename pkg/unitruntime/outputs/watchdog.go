@@ -11,7 +11,7 @@ import (
 
 // A device can expect a tag, its watchdog, to change periodically. If the changes end, the device assumes that the runtime has failed, and
 // stops its equipment. To feed a watchdog is to write its next value. The runtime also pauses the feeding on purpose, as a last resort if
-// a device does not take its stop commands or its hold values (the safe values of its Outputs).
+// a device does not take its stop commands or its safe values (the safe values of its Outputs).
 
 // watchdog is the history of the writes to one watchdog tag.
 type watchdog struct {
@@ -79,7 +79,7 @@ func feeds(points []*point, c circumstances) bool {
 		// The equipment has not stopped in time, or the device does not answer its stop commands. Let the watchdog stop the equipment.
 		return false
 	}
-	// Check the Outputs that must have their hold values now. During a run there are none.
+	// Check the Outputs that must have their safe values now. During a run there are none.
 	for p, result := range compareAll(points, c) {
 		if !result.safe && !tolerates(p, result, c) {
 			return false
@@ -88,7 +88,7 @@ func feeds(points []*point, c circumstances) bool {
 	return true
 }
 
-// tolerates reports whether the watchdogs go on although an Output is not known to have its hold value.
+// tolerates reports whether the watchdogs go on although an Output is not known to have its safe value.
 func tolerates(p *point, result comparison, c circumstances) bool {
 	wasAccepted := p.hold.response == accepted
 	if p.writeOnce() && wasAccepted {
@@ -96,7 +96,7 @@ func tolerates(p *point, result comparison, c circumstances) bool {
 		return true
 	}
 	if result.write {
-		// A write of the hold value is due, and goes before the watchdog.
+		// A write of the safe value is due, and goes before the watchdog.
 		return false
 	}
 	unreadable := result.reason == string(runtimeapi.DeviceUnreadable) && p.hold.readFailures > 0
@@ -104,12 +104,12 @@ func tolerates(p *point, result comparison, c circumstances) bool {
 		// Failed reads do not undo a stop that was already confirmed.
 		return true
 	}
-	// Waiting is pointless if no reading can confirm the hold value.
+	// Waiting is pointless if no reading can confirm the safe value.
 	if result.state == unreachable || !p.tag.Readable() {
 		return false
 	}
-	// Keep feeding if the hold value was sent, and the equipment still has time to stop (graceRunning). An early pause would hide whether
-	// the hold value works, because the watchdog would stop the equipment.
+	// Keep feeding if the safe value was sent, and the equipment still has time to stop (graceRunning). An early pause would hide whether
+	// the safe value works, because the watchdog would stop the equipment.
 	// A recorded difference also shows that the value was sent, because readings are compared only after a write.
 	sent := wasAccepted || p.hold.difference != ""
 	return sent && c.grace == graceRunning

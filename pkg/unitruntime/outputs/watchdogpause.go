@@ -12,7 +12,7 @@ import (
 // starts again with the next value. So each pause is followed by a probation, in which a new movement fails the stop at once. A user can
 // end a pause with the command CLEAR. All callers hold the lock.
 
-// minPause is how long watchdog values must be withheld to count as a pause. Shorter times are normal: the first hold values of each
+// minPause is how long watchdog values must be withheld to count as a pause. Shorter times are normal: the first safe values of each
 // hold go before the watchdog.
 const minPause = 2 * time.Second
 
@@ -20,7 +20,7 @@ const minPause = 2 * time.Second
 // watchdog is paused in a way that a user could end with CLEAR.
 func (o *Outputs) followPauses(now time.Time) (paused bool) {
 	m := &o.current
-	stops := m.goal.EndsWithHoldValues() && m.operates()
+	stops := m.goal.EndsWithSafeValues() && m.operates()
 	for _, w := range m.sortedWriters {
 		if !stops || !w.hasWatchdog() {
 			w.pausedSince = time.Time{}
@@ -75,7 +75,7 @@ func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
 	fedAt := probationEnd.Add(-m.config.Logic.TimeToStop())
 	visibleAt := fedAt.Add(settleDelay)
 	for w, p := range m.points() {
-		showsStop := p.hold.readback == holdValue && !w.outOfService()
+		showsStop := p.hold.readback == safeValue && !w.outOfService()
 		if showsStop && p.hold.readAt.Before(visibleAt) {
 			return true
 		}

@@ -23,7 +23,7 @@ import (
 //   - An epoch is a period with one activity, such as a run or a sequence. Its end supersedes (cancels) its writes.
 //   - The lease is the server's permission to start equipment. It expires within seconds, so that two runtimes never both have it.
 //   - A path is a connection to the device, either direct or through its probe pod. A route selects the usual path or the other one.
-//   - A hold value is the safe value of an Output.
+//   - A safe value is the safe value of an Output.
 
 // noChannels is the number of channels that a write reads. The time limit of a driver's call grows with that number.
 const noChannels = 0
@@ -130,7 +130,7 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 		return path.Write(ctx, channel, raw)
 	})
 	if err == nil && r.kind == kindHold {
-		w.recordHoldValue(r)
+		w.recordSafeValue(r)
 	}
 	// A refresh only repeats a value, so it does not count as the tag's last write.
 	if err == nil && r.kind != kindRefresh {

@@ -20,12 +20,12 @@ import (
 //
 // Terms:
 //   - A point is a written tag with its history. Its level is the value that the device is expected to keep.
-//   - A hold value is the safe value of an Output. After a run has ended, the writer enforces the hold values: it writes them, reads them
+//   - A safe value is the safe value of an Output. After a run has ended, the writer enforces the safe values: it writes them, reads them
 //     back and corrects them. A new round of this work begins with each hold, and when a user repeats the command.
 //   - A task is any other write: a user's value, a step, a watchdog value, the end of a pulse or a refresh.
 //   - A pulse is a Command that is set back after a time, like a push button.
 //   - A refresh repeats a level for a device that would otherwise fall back to its own value. A point is blind if it is refreshed with
-//     another value than its hold value, and no reading would show such a fallback.
+//     another value than its safe value, and no reading would show such a fallback.
 
 // readPeriod is the time between two reads of an output while the Unit holds, if its line has time for that.
 const readPeriod = time.Second
@@ -48,7 +48,7 @@ type writer struct {
 
 	// points has all written tags of the device. The Outputs come first, in the declared order.
 	points []*point
-	// outputs is the number of Outputs, so points[:outputs] are the tags with a hold value.
+	// outputs is the number of Outputs, so points[:outputs] are the tags with a safe value.
 	outputs int
 	byKey   map[runtimeapi.TagKey]*point
 	// requests are the steps and users' values that wait for the goroutine, the oldest first.
@@ -107,7 +107,7 @@ func (w *writer) close() {
 	w.unusable = driver.ConfigurationError("the runtime has closed the device")
 }
 
-// run does the tasks and the work for hold values as they become due, until ctx ends.
+// run does the tasks and the work for safe values as they become due, until ctx ends.
 func (w *writer) run(ctx context.Context) {
 	changed, unsubscribe := w.modes.Subscribe()
 	defer unsubscribe()
@@ -129,7 +129,7 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// takeTurn does one task, or the work for hold values, or nothing if neither is due. afterTask is true if the previous turn was a task.
+// takeTurn does one task, or the work for safe values, or nothing if neither is due. afterTask is true if the previous turn was a task.
 func (w *writer) takeTurn(ctx context.Context, afterTask bool) (didTask bool) {
 	m, next, work := w.dueNow()
 	// Cancel the write if the Unit's activity changes meanwhile, for example from running to holding.
@@ -145,10 +145,10 @@ func (w *writer) takeTurn(ctx context.Context, afterTask bool) (didTask bool) {
 	return false
 }
 
-// goesBefore reports whether to do the task now, instead of the work for hold values. work is nil if no such work is due. afterTask is
+// goesBefore reports whether to do the task now, instead of the work for safe values. work is nil if no such work is due. afterTask is
 // true if the previous turn was a task.
 //
-// The end of a pulse goes first, and then the first write of each hold value. After that, tasks and hold values take turns, because on a
+// The end of a pulse goes first, and then the first write of each safe value. After that, tasks and safe values take turns, because on a
 // slow line a watchdog value or a refresh is always due.
 func (t task) goesBefore(work *holdWork, afterTask bool) bool {
 	switch {
@@ -157,12 +157,12 @@ func (t task) goesBefore(work *holdWork, afterTask bool) bool {
 	case t.action == endPulse || work == nil:
 		return true
 	default:
-		// work.first is true if an Output still waits for the first write of its hold value.
+		// work.first is true if an Output still waits for the first write of its safe value.
 		return !work.first && !afterTask
 	}
 }
 
-// dueNow returns a copy of the mode and what is due now. The task has noAction if no task is due. work is nil if no work for hold values is
+// dueNow returns a copy of the mode and what is due now. The task has noAction if no task is due. work is nil if no work for safe values is
 // due, or while the mode is still being saved to the state file.
 func (w *writer) dueNow() (m *mode, next task, work *holdWork) {
 	w.mu.Lock()
@@ -183,7 +183,7 @@ func (w *writer) dueNow() (m *mode, next task, work *holdWork) {
 	return m, next, work
 }
 
-// nextHoldWork returns the work for hold values that is due now, or nil. The caller holds the lock.
+// nextHoldWork returns the work for safe values that is due now, or nil. The caller holds the lock.
 func (w *writer) nextHoldWork(c circumstances) *holdWork {
 	if !c.enforcesAny() || w.outputs == 0 {
 		return nil
@@ -193,13 +193,13 @@ func (w *writer) nextHoldWork(c circumstances) *holdWork {
 		return nil
 	}
 	if w.hold.paths.failures != 0 {
-		// The first hold values lose their priority after a failed attempt, so that their retries do not block all tasks.
+		// The first safe values lose their priority after a failed attempt, so that their retries do not block all tasks.
 		work.first = false
 	}
 	return &work
 }
 
-// sleepDuration returns how long the goroutine may sleep: until the next task, but at most one tick if it has hold values, refreshes,
+// sleepDuration returns how long the goroutine may sleep: until the next task, but at most one tick if it has safe values, refreshes,
 // watchdogs or an open pulse. These writes can become due through a reading or a reconnect, which do not wake the goroutine.
 func (w *writer) sleepDuration() time.Duration {
 	w.mu.Lock()
@@ -227,7 +227,7 @@ func (w *writer) sleepDuration() time.Duration {
 // of the hardware, or a gap in the refreshes. It returns the snapshot from which the next write is decided. The caller holds the lock.
 func (w *writer) catchUp() circumstances {
 	if d := w.device; d != nil {
-		// Write all hold values again, because a restarted program or exchanged hardware may not have them.
+		// Write all safe values again, because a restarted program or exchanged hardware may not have them.
 		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Exchanged() != nil {
 			w.hold.resumed = resumed
 			w.forgetHold()
@@ -240,8 +240,8 @@ func (w *writer) catchUp() circumstances {
 			p.pulse.recordRecovery(w.device)
 		}
 		if c.service == released && p.hold.response == notSent {
-			// The device is out of service, and gets no hold values, but the readings of its Outputs must still be recorded. p.hold ignores
-			// all readings before the first write, so record the hold value as written.
+			// The device is out of service, and gets no safe values, but the readings of its Outputs must still be recorded. p.hold ignores
+			// all readings before the first write, so record the safe value as written.
 			p.hold.recordWrite(c.now, accepted, outputProblem{})
 		}
 		if p.blind() && goalOfTag(p, c) == keepLevel {
@@ -269,7 +269,7 @@ func (w *writer) pointOf(t *config.Tag) *point {
 	return nil
 }
 
-// beginHold begins a round: all hold values and the ends of all open pulses are due again. The caller holds the lock.
+// beginHold begins a round: all safe values and the ends of all open pulses are due again. The caller holds the lock.
 func (w *writer) beginHold() {
 	w.hold = deviceHold{resumed: w.hold.resumed, round: w.hold.round + 1}
 	w.forgetHold()
@@ -299,7 +299,7 @@ func (w *writer) beginHold() {
 	}
 }
 
-// forgetHold erases the writes and readings of all hold values, which makes their first write due again.
+// forgetHold erases the writes and readings of all safe values, which makes their first write due again.
 func (w *writer) forgetHold() {
 	for _, p := range w.points[:w.outputs] {
 		p.hold = heldOutput{}

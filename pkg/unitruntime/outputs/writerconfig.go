@@ -12,10 +12,10 @@ import (
 // This file gives a new config to the writer of a device. The writer has a point for each written tag, with the history of its writes. An
 // edit must erase the part of that history that no longer proves anything.
 //
-// A hold value is the safe value of an Output. A level is the value that the device is expected to keep, and a refresh writes it again. A
+// A safe value is the safe value of an Output. A level is the value that the device is expected to keep, and a refresh writes it again. A
 // point is blind if no reading would show that the device has lost its refreshed level.
 
-// apply takes the device and the tags from a new config. all are the written tags, and held are those of them with a hold value, in the
+// apply takes the device and the tags from a new config. all are the written tags, and held are those of them with a safe value, in the
 // declared order. A tag keeps its point unless its role has changed. The caller holds the lock.
 func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) {
 	d := set.Devices[module]
@@ -32,7 +32,7 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 	w.points = nil
 	w.outputs = len(held)
 	w.byKey = make(map[runtimeapi.TagKey]*point, len(all))
-	for _, t := range slices.Concat(held, config.Filter(all, func(t *config.Tag) bool { return t.HoldValue == nil })) {
+	for _, t := range slices.Concat(held, config.Filter(all, func(t *config.Tag) bool { return t.SafeValue == nil })) {
 		p := previous[t.TagKey]
 		if p == nil || p.tag.Role != t.Role {
 			p = &point{tag: t}
@@ -71,7 +71,7 @@ func editOf(before, after *values.Device) deviceEdit {
 
 // edit sets a new version of the tag, and forgets what no longer applies.
 func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
-	// Forget that the hold value was written if the tag now has another target or hold value. Also forget it if the write settings have
+	// Forget that the safe value was written if the tag now has another target or safe value. Also forget it if the write settings have
 	// changed and no reading has confirmed the value, because the device may respond differently to the new request.
 	sameTag := p.tag.SameHold(t) && p.tag.Access == t.Access
 	moved := !sameTag || device == otherDevice

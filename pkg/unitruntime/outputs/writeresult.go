@@ -52,7 +52,7 @@ func invalid(reason driver.Reason, format string, args ...any) writeResult {
 	return writeResult{refused, &driver.Error{Reason: reason, Err: fmt.Errorf(format, args...)}}
 }
 
-// resultOf classifies the error of a driver's Write. The class decides about the retries of hold values and stop commands: a refused write
+// resultOf classifies the error of a driver's Write. The class decides about the retries of safe values and stop commands: a refused write
 // is repeated only a few times, but an unanswered one without a limit. notSent allows an attempt on the other path.
 func resultOf(err error) writeResult {
 	e, typed := errors.AsType[*driver.Error](err)

@@ -18,7 +18,7 @@ import (
 // This file executes a step that writes a tag, such as "start the pump".
 //
 // Terms:
-//   - Hold values are the safe values of the Outputs. They are written after each sequence that ends a run.
+//   - Safe values are the safe values of the Outputs. They are written after each sequence that ends a run.
 //   - forHold marks the writes of such a sequence. They have priority, and may use both paths to a device: the direct connection and the
 //     probe pod.
 //   - The lease is the server's short-lived permission to start equipment.
@@ -30,7 +30,7 @@ func (o *Outputs) writeStep(
 ) writeResult {
 	m := o.mode()
 	// Assume that the write can start equipment (needsLease). sendStep clears the flag if the write can only stop equipment.
-	r := &request{kind: kindStep, value: step.Write.Value, epoch: e, forHold: sequence.EndsWithHoldValues(), needsLease: true}
+	r := &request{kind: kindStep, value: step.Write.Value, epoch: e, forHold: sequence.EndsWithSafeValues(), needsLease: true}
 	result := o.sendStep(ctx, m, sequence, step.Write, r)
 	if errors.Is(result.err, errOutOfService) && !r.needsLease {
 		// Skip the step without an error, so that the other devices still stop in the declared order.
@@ -57,17 +57,17 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 	// A write that can only stop equipment needs no lease from the server, so that the Unit can also stop without the server.
 	if sequence.Stops() {
 		if t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value) {
-			return invalid(reasonNotWritable, "a stop sequence writes only Commands and hold values")
+			return invalid(reasonNotWritable, "a stop sequence writes only Commands and safe values")
 		}
 		r.needsLease = false
 	}
-	// A complete sequence may also start equipment. Only its hold values and the Commands of the stop sequence need no lease.
+	// A complete sequence may also start equipment. Only its safe values and the Commands of the stop sequence need no lease.
 	if sequence == v1alpha1.SequenceComplete && m.stops(t, step.Value, v1alpha1.SequenceStop) {
 		r.needsLease = false
 	}
 	limits, _ := d.KnownRange(t)
 	if r.forHold {
-		// Limit the time, and do not ask the device for its range. A silent device must not delay the hold values of the others for long.
+		// Limit the time, and do not ask the device for its range. A silent device must not delay the safe values of the others for long.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(driver.With(ctx, driver.Options{Hold: true}), stopStepTimeout(d, m))
 		defer cancel()
@@ -133,7 +133,7 @@ func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Durat
 }
 
 // stopStepTimeout returns how long a write that stops equipment may take: one call on each of the two paths to the device. During a
-// sequence, a disconnected device gets only the minimum, because the hold values of all other devices wait for the end of the sequence.
+// sequence, a disconnected device gets only the minimum, because the safe values of all other devices wait for the end of the sequence.
 func stopStepTimeout(d *values.Device, m *mode) time.Duration {
 	if knownLost(d) && m.executes() {
 		return 2 * driver.MinHoldTimeout

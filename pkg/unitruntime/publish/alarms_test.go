@@ -157,7 +157,7 @@ func TestModeParametersAndFailedStopArePublished(t *testing.T) {
 func TestSafeStateIsTrueOnlyWithSafeWhen(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
-		for observed, want := range map[string]string{"True": "HoldValues", "False": "False"} {
+		for observed, want := range map[string]string{"True": "SafeValues", "False": "False"} {
 			s.setUnit(func(u *Unit) {
 				u.SafeState = observed
 				u.HasSafeWhen = false

@@ -33,7 +33,7 @@ const (
 	maxFencing = 30 * time.Second
 )
 
-// Unit is what the runtime knows about its Unit. To hold a Unit means to bring its equipment into a safe state, by writing hold values.
+// Unit is what the runtime knows about its Unit. To hold a Unit means to bring its equipment into a safe state, by writing safe values.
 type Unit struct {
 	// State is empty until the server has sent the first desired state.
 	State isa88.State
@@ -65,11 +65,11 @@ func (u Unit) mode() string {
 	return "Automatic"
 }
 
-// safeState returns the published SafeState. Without spec.safeWhen, "True" covers only the hold values, and does not show that the
-// equipment is safe. Consumers then get the weaker "HoldValues".
+// safeState returns the published SafeState. Without spec.safeWhen, "True" covers only the safe values, and does not show that the
+// equipment is safe. Consumers then get the weaker "SafeValues".
 func (u Unit) safeState() string {
 	if u.SafeState == "True" && !u.HasSafeWhen {
-		return "HoldValues"
+		return "SafeValues"
 	}
 	return u.SafeState
 }

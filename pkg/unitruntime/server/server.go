@@ -30,7 +30,7 @@ const (
 	MaxWrites = 1024
 	// eventInterval is the minimum time between two passes through the tags of a watch.
 	eventInterval = 100 * time.Millisecond
-	// watchInterval is the minimum time between two reported states of a watch, because each confirmed hold value is a change.
+	// watchInterval is the minimum time between two reported states of a watch, because each confirmed safe value is a change.
 	watchInterval = 20 * time.Millisecond
 )
 

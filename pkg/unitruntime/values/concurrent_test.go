@@ -421,7 +421,7 @@ func TestManyOutputsDoNotDelayACondition(t *testing.T) {
 }
 
 func asOutput(entry string) string {
-	return strings.TrimSuffix(entry, "}") + `,"access":"ReadWrite","holdValue":"0"}`
+	return strings.TrimSuffix(entry, "}") + `,"access":"ReadWrite","safeValue":"0"}`
 }
 
 func withAlarm(entry string) string {

@@ -122,7 +122,7 @@ func (s *Set) assignSources(tags map[string][]*config.Tag) map[string]*source {
 // handOver copies the state of each replaced Device to its successor.
 func (all *Devices) handOver(replacements map[*Device]*Device) {
 	// Let the requests of the replaced devices finish before their state is copied. If frequent edits canceled each request before its
-	// timeout, a silent device would never count as lost. Hold values are still written during this wait.
+	// timeout, a silent device would never count as lost. Safe values are still written during this wait.
 	var edited []*device.Monitor
 	for old := range replacements {
 		edited = append(edited, old.Monitor)

@@ -83,7 +83,7 @@ func (p *plant) declare(address string) {
 // applyOutput gives the Unit one tag, which cannot be read.
 func (u *unit) applyOutput(r *program) {
 	u.apply([]string{"a"}, false, fmt.Sprintf(
-		`{"controlModule":"m","name":"out","ioModule":"a","address":%q,"dataType":"int16","access":"Write","holdValue":"0"}`, r.still))
+		`{"controlModule":"m","name":"out","ioModule":"a","address":%q,"dataType":"int16","access":"Write","safeValue":"0"}`, r.still))
 }
 
 func (u *unit) problem() runtimeapi.DeviceProblem { return u.Connections()[0].Problem }

@@ -55,7 +55,7 @@ func (w *Watch) note(tags []*config.Tag, changes []Change) {
 }
 
 // valueStandsAlone reports whether no other field of a TagValue depends on the value.
-func valueStandsAlone(t *config.Tag) bool { return len(t.Texts) == 0 && t.HoldValue == nil }
+func valueStandsAlone(t *config.Tag) bool { return len(t.Texts) == 0 && t.SafeValue == nil }
 
 // Next returns the next event, without its Runtime. It returns false if the watch has ended.
 func (w *Watch) Next() (runtimeapi.TagEvent, bool) {

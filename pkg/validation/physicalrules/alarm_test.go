@@ -83,7 +83,7 @@ func TestAlarms(t *testing.T) {
 		{"a limit of a text", state(physical.DataTypeString, high), "alarm.high"},
 		{
 			"a tag that is never read",
-			physical.Tag{Access: physical.AccessWrite, HoldValue: new("0"), Alarm: &physical.TagAlarm{High: high, Instruction: todo}},
+			physical.Tag{Access: physical.AccessWrite, SafeValue: new("0"), Alarm: &physical.TagAlarm{High: high, Instruction: todo}},
 			"alarm",
 		},
 	} {

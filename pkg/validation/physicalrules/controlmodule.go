@@ -104,13 +104,13 @@ func validateTag(tag *physical.Tag, path *field.Path) field.ErrorList {
 		errs = append(errs, validateReadOnly(tag, path)...)
 	}
 	if tag.Role == physical.TagRoleWatchdog {
-		// A watchdog must have neither a range nor a hold value, so the checks below do not apply.
+		// A watchdog must have neither a range nor a safe value, so the checks below do not apply.
 		return append(errs, validateWatchdog(tag, path)...)
 	}
 	errs = append(errs, validateRange(tag.Range, tag.DataType, path.Child("range"))...)
-	// The hold value is the safe value of an output. Its check converts it to a raw value, which needs a valid scaling.
-	if tag.HoldValue != nil && len(scalingErrs) == 0 {
-		errs = append(errs, ValidateTagValue(path.Child("holdValue"), *tag.HoldValue, tag)...)
+	// The safe value is the safe value of an output. Its check converts it to a raw value, which needs a valid scaling.
+	if tag.SafeValue != nil && len(scalingErrs) == 0 {
+		errs = append(errs, ValidateTagValue(path.Child("safeValue"), *tag.SafeValue, tag)...)
 	}
 	return errs
 }
@@ -118,34 +118,34 @@ func validateTag(tag *physical.Tag, path *field.Path) field.ErrorList {
 // validateReadOnly refuses the fields that concern writes.
 func validateReadOnly(tag *physical.Tag, path *field.Path) field.ErrorList {
 	return forbid(path, "must be absent for access Read; set access to Write or ReadWrite",
-		choice{"role", tag.Role != ""}, choice{"holdValue", tag.HoldValue != nil}, choice{"pulse", tag.Pulse != nil},
+		choice{"role", tag.Role != ""}, choice{"safeValue", tag.SafeValue != nil}, choice{"pulse", tag.Pulse != nil},
 		choice{"onDifference", tag.OnDifference != ""}, choice{"refreshPeriod", tag.RefreshPeriod != nil})
 }
 
 // validateRole checks that a writable tag has a role, and only the fields of that role.
 func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
-	holdValue := choice{"holdValue", tag.HoldValue != nil}
+	safeValue := choice{"safeValue", tag.SafeValue != nil}
 	pulse := choice{"pulse", tag.Pulse != nil}
 	onDifference := choice{"onDifference", tag.OnDifference != ""}
 	refreshPeriod := choice{"refreshPeriod", tag.RefreshPeriod != nil}
 	var errs field.ErrorList
-	switch physical.RoleOf(tag.Role, tag.HoldValue) {
+	switch physical.RoleOf(tag.Role, tag.SafeValue) {
 	case "":
 		return field.ErrorList{field.Required(path.Child("role"), "a writable tag needs one. For a button or a command word, "+
-			`set "role: Command". For a level such as a valve, set a holdValue. For a level that may stay, set "role: Setpoint"`)}
+			`set "role: Command". For a level such as a valve, set a safeValue. For a level that may stay, set "role: Setpoint"`)}
 	case physical.TagRoleOutput:
-		if !holdValue.set {
-			errs = append(errs, field.Required(path.Child("holdValue"), "an Output needs the value that it gets when the Unit holds"))
+		if !safeValue.set {
+			errs = append(errs, field.Required(path.Child("safeValue"), "an Output needs the value that it gets when the Unit holds"))
 		}
-		errs = append(errs, forbid(path, `must be absent for an Output. For a button, replace holdValue by "role: Command"`, pulse)...)
+		errs = append(errs, forbid(path, `must be absent for an Output. For a button, replace safeValue by "role: Command"`, pulse)...)
 	case physical.TagRoleSetpoint:
-		errs = forbid(path, "must be absent for a Setpoint, which keeps its value: remove it, or change the role", holdValue, pulse)
+		errs = forbid(path, "must be absent for a Setpoint, which keeps its value: remove it, or change the role", safeValue, pulse)
 	case physical.TagRoleCommand:
 		errs = forbid(path, "must be absent for a Command, which is an event and not a level. To release a button, set pulse",
-			holdValue, onDifference, refreshPeriod)
+			safeValue, onDifference, refreshPeriod)
 	case physical.TagRoleWatchdog:
 		errs = forbid(path, "must be absent for a watchdog, which gets a new value in each period, also while the Unit holds",
-			holdValue, pulse, onDifference, refreshPeriod)
+			safeValue, pulse, onDifference, refreshPeriod)
 	}
 	if len(errs) > 0 {
 		return errs

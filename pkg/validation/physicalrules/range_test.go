@@ -20,15 +20,15 @@ func TestTagRange(t *testing.T) {
 		tag   physical.Tag
 		field string
 	}{
-		{"hold value inside", physical.Tag{Range: between(0, 10), HoldValue: ptr.To("10")}, ""},
-		{"hold value outside", physical.Tag{Range: between(5, 10), HoldValue: ptr.To("0")}, "holdValue"},
-		{"low only", physical.Tag{Range: &physical.ValueRange{Low: ptr.To(5.)}, HoldValue: ptr.To("0")}, "holdValue"},
-		{"high only", physical.Tag{Range: &physical.ValueRange{High: ptr.To(5.)}, HoldValue: ptr.To("-1000")}, ""},
-		{"scaled hold value", physical.Tag{
+		{"safe value inside", physical.Tag{Range: between(0, 10), SafeValue: ptr.To("10")}, ""},
+		{"safe value outside", physical.Tag{Range: between(5, 10), SafeValue: ptr.To("0")}, "safeValue"},
+		{"low only", physical.Tag{Range: &physical.ValueRange{Low: ptr.To(5.)}, SafeValue: ptr.To("0")}, "safeValue"},
+		{"high only", physical.Tag{Range: &physical.ValueRange{High: ptr.To(5.)}, SafeValue: ptr.To("-1000")}, ""},
+		{"scaled safe value", physical.Tag{
 			Range:     between(0, 10),
 			DataType:  physical.DataTypeInt16,
 			Scaling:   &physical.Scaling{Factor: ptr.To(0.1)},
-			HoldValue: ptr.To("10"),
+			SafeValue: ptr.To("10"),
 		}, ""},
 		{"low above high", physical.Tag{Range: between(10, 0)}, "range.low"},
 		{"NaN", physical.Tag{Range: &physical.ValueRange{High: ptr.To(math.NaN())}}, "range.high"},
@@ -38,7 +38,7 @@ func TestTagRange(t *testing.T) {
 			tc.tag.Name = "a"
 			tc.tag.Address = "holding:1"
 			tc.tag.Access = physical.AccessReadWrite
-			if tc.tag.HoldValue == nil && tc.tag.Role == "" {
+			if tc.tag.SafeValue == nil && tc.tag.Role == "" {
 				tc.tag.Role = physical.TagRoleSetpoint
 			}
 			if tc.field != "" {

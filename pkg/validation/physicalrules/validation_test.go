@@ -408,7 +408,7 @@ func TestScaling(t *testing.T) {
 
 			control := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
-					{Name: "t", Address: "a", DataType: tc.dataType, Scaling: tc.scaling, Access: "Write", HoldValue: ptr.To("1")}}},
+					{Name: "t", Address: "a", DataType: tc.dataType, Scaling: tc.scaling, Access: "Write", SafeValue: ptr.To("1")}}},
 			}
 			check(t, ValidateControlModule(control), want("spec.tags[0]"))
 		})
@@ -470,7 +470,7 @@ func TestDurations(t *testing.T) {
 			return validateTags([]physical.Tag{{Address: "a", Access: physical.AccessWrite, Role: physical.TagRoleCommand, Pulse: d}})
 		}, []time.Duration{10 * time.Millisecond, 5 * time.Second}, []time.Duration{0, 9 * time.Millisecond, 5*time.Second + 1}},
 		{"spec.tags[0].refreshPeriod", func(d *scalar.Duration) field.ErrorList {
-			return validateTags([]physical.Tag{{Address: "a", Access: physical.AccessWrite, HoldValue: new("0"), RefreshPeriod: d}})
+			return validateTags([]physical.Tag{{Address: "a", Access: physical.AccessWrite, SafeValue: new("0"), RefreshPeriod: d}})
 		}, []time.Duration{time.Second, time.Hour}, []time.Duration{time.Second - 1, time.Hour + 1}},
 	} {
 		t.Run(b.field, func(t *testing.T) {
@@ -516,7 +516,7 @@ func TestControllers(t *testing.T) {
 }
 
 // Req: P-16b
-func TestHoldValues(t *testing.T) {
+func TestSafeValues(t *testing.T) {
 	tenth := &physical.Scaling{Factor: ptr.To(0.1)}
 	celsius := &physical.Scaling{Factor: ptr.To(0.5), Offset: ptr.To(-40.0)}
 	for _, tc := range []struct {
@@ -578,12 +578,12 @@ func TestHoldValues(t *testing.T) {
 						DataType:  tc.dataType,
 						Access:    physical.AccessWrite,
 						Scaling:   tc.scaling,
-						HoldValue: &tc.value,
+						SafeValue: &tc.value,
 					}}},
 			}
 			want := ""
 			if tc.refused {
-				want = "spec.tags[0].holdValue"
+				want = "spec.tags[0].safeValue"
 			}
 			check(t, ValidateControlModule(module), want)
 			assert.ElementsMatch(t, ValidateControlModule(module), ValidateControlModuleUpdate(module, module))
@@ -595,9 +595,9 @@ func TestHoldValues(t *testing.T) {
 		t.Run("access "+string(access), func(t *testing.T) {
 			module := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
-					{Name: "t", Address: "a", DataType: "bool", Access: access, HoldValue: ptr.To("false")}}},
+					{Name: "t", Address: "a", DataType: "bool", Access: access, SafeValue: ptr.To("false")}}},
 			}
-			want := "spec.tags[0].holdValue"
+			want := "spec.tags[0].safeValue"
 			if valid {
 				want = ""
 			}
@@ -729,7 +729,7 @@ func TestWatchdogTags(t *testing.T) {
 		"spec.tags[0].role":      func(tag *physical.Tag) { tag.Access = "" },
 		"spec.tags[0].dataType":  func(tag *physical.Tag) { tag.DataType = physical.DataTypeFloat32 },
 		"spec.tags[0].scaling":   func(tag *physical.Tag) { tag.Scaling = &physical.Scaling{Factor: ptr.To(2.0)} },
-		"spec.tags[0].holdValue": func(tag *physical.Tag) { tag.HoldValue = ptr.To("0") },
+		"spec.tags[0].safeValue": func(tag *physical.Tag) { tag.SafeValue = ptr.To("0") },
 	} {
 		tag := valid
 		change(&tag)
@@ -746,23 +746,23 @@ func TestWatchdogTags(t *testing.T) {
 // Req: E-08, F-13
 func TestEachRoleHasOnlyItsOwnFields(t *testing.T) {
 	const (
-		holdValue = 1 << iota
+		safeValue = 1 << iota
 		pulse
 		onDifference
 		refreshPeriod
 		all = 1<<iota - 1
 	)
 	for role, fields := range map[physical.TagRole]struct{ required, optional int }{
-		"":                       {holdValue, onDifference | refreshPeriod},
-		physical.TagRoleOutput:   {holdValue, onDifference | refreshPeriod},
+		"":                       {safeValue, onDifference | refreshPeriod},
+		physical.TagRoleOutput:   {safeValue, onDifference | refreshPeriod},
 		physical.TagRoleSetpoint: {0, onDifference | refreshPeriod},
 		physical.TagRoleCommand:  {0, pulse},
 		physical.TagRoleWatchdog: {0, 0},
 	} {
 		for set := range all + 1 {
 			tag := physical.Tag{Address: "holding:9", Role: role}
-			if set&holdValue != 0 {
-				tag.HoldValue = new("0")
+			if set&safeValue != 0 {
+				tag.SafeValue = new("0")
 			}
 			if set&pulse != 0 {
 				tag.Pulse = duration(time.Second)
@@ -875,7 +875,7 @@ func TestScaleFrom(t *testing.T) {
 			check(t, ValidateIOModule(module), want)
 		})
 	}
-	scaledOutput := physical.Tag{Name: "t", Channel: "c", ScaleFrom: "sf", Access: physical.AccessReadWrite, HoldValue: new("0")}
+	scaledOutput := physical.Tag{Name: "t", Channel: "c", ScaleFrom: "sf", Access: physical.AccessReadWrite, SafeValue: new("0")}
 	check(t, validateTags([]physical.Tag{scaledOutput}),
 		"spec.tags[0].scaleFrom")
 }

@@ -133,7 +133,7 @@ metadata: {name: relay}
 spec: {protocol: modbus, modbus: {endpoint: "`+device.Endpoint()+`"}, channels: [{name: lamp, address: "coil:0"}]}
 END
 kubectl wait -n default iomodule/relay --for=condition=Ready --timeout=2m
-kubectl fieldplane -n default device channels relay -o controlmodule --unit light --hold-value lamp=false | kubectl apply -n default -f -
+kubectl fieldplane -n default device channels relay -o controlmodule --unit light --safe-value lamp=false | kubectl apply -n default -f -
 kubectl wait -n default unit/light --for=condition=Ready --timeout=2m
 kubectl fieldplane -n default start light
 kubectl fieldplane -n default write light relay/lamp=true`)

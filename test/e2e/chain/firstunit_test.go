@@ -75,7 +75,7 @@ func TestScanLeadsToRunningUnit(t *testing.T) {
 			text = shell(t, proposal(text, "add")+" --timeout "+firstLimit.String())
 			flags := "line"
 			if c.output != "" {
-				flags += fmt.Sprintf(" --hold-value %s=0 --filter '%s*'", c.output, c.filter)
+				flags += fmt.Sprintf(" --safe-value %s=0 --filter '%s*'", c.output, c.filter)
 			}
 			shell(t, strings.Replace(proposal(text, "channels"), "UNIT", flags, 1))
 			harness.Within(firstLimit).Until(t, func() string {

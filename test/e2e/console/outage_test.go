@@ -39,7 +39,7 @@ func TestCauseAndNextStepComeFirst(t *testing.T) {
 	for i := range 4 {
 		s.add(t, alarm(fmt.Sprint("Unit line-1 OutsideLimits oil/t", i), physical.AlarmMedium, "Oil is above 60 °C", "Clean the cooler."))
 	}
-	s.add(t, alarm("Unit line-1 NotSafe", physical.AlarmHigh, "NOT SAFE: Line-1 lacks its hold values", "", func(a *physical.Alarm) {
+	s.add(t, alarm("Unit line-1 NotSafe", physical.AlarmHigh, "NOT SAFE: Line-1 lacks its safe values", "", func(a *physical.Alarm) {
 		a.Status.State = physical.AlarmReturned
 		a.Status.ReturnedAt = ago(time.Second)
 	}))

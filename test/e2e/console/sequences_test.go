@@ -41,7 +41,7 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 		declared{name: "flow", value: "3", unit: "l/min"}, declared{name: "level", value: level, unit: "%", high: 100},
 		declared{name: "pump", value: "60", unit: "%", writable: true})
 	part.Spec.Tags[0].Role = physical.TagRoleSetpoint
-	part.Spec.Tags[0].HoldValue = nil
+	part.Spec.Tags[0].SafeValue = nil
 	s.add(t, batch, part)
 }
 

@@ -340,7 +340,7 @@ func (s *site) equipPart(unit, name, module string, tags ...declared) *physical.
 		}
 		if d.writable {
 			tag.Access = physical.AccessReadWrite
-			tag.HoldValue = new("0")
+			tag.SafeValue = new("0")
 		}
 		part.Spec.Tags = append(part.Spec.Tags, tag)
 		value := physical.TagValue{

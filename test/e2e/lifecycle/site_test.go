@@ -292,7 +292,7 @@ func (s *site) explain() {
 	}
 }
 
-// setpoint is the value of the output of each running Unit. Its hold value is 0.
+// setpoint is the value of the output of each running Unit. Its safe value is 0.
 const setpoint = 30
 
 // runUnits starts a Unit for each selector of nodes. Each has its own device with one output.
@@ -314,7 +314,7 @@ func (s *site) runUnits(nodeSelectors ...map[string]string) {
 
 		pump := device.Tag("pump", name, 0)
 		pump.Access = physical.AccessReadWrite
-		pump.HoldValue = new("0")
+		pump.SafeValue = new("0")
 		control := physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: name}, Tags: []physical.Tag{pump}}
 		_, err = client.ControlModules(s.namespace).
 			Create(s.Context(), &physical.ControlModule{ObjectMeta: named, Spec: control}, metav1.CreateOptions{})

@@ -71,7 +71,7 @@ func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 	assert.True(t, shutdowns[0].Cold, "talos#14146")
 	held := s.leftSetpoint("line-1")
 	require.NotZero(t, held)
-	assert.Less(t, held, shutdowns[0].At, "the output got its hold value after the reboot")
+	assert.Less(t, held, shutdowns[0].At, "the output got its safe value after the reboot")
 	assert.Zero(t, s.devices["line-1"].Value(0))
 
 	// The pods return with the machine.

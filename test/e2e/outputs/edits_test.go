@@ -20,8 +20,8 @@ func deletedControlModule(s *site) {
 	env.Unlock(s, s.namespace, unitName, "")
 	s.expectWords(env.MustKubectl(s, "", "delete", "controlmodule", controlName, "-n", s.namespace), "Warning", unitName)
 	s.waitForHeld(v1alpha1.HoldCauseSystem, v1alpha1.ObjectHoldPlan, "pump")
-	if !s.atHoldValues(pump, discharge, agitator) {
-		s.Error("the Unit is Held, but an output does not have its hold value")
+	if !s.atSafeValues(pump, discharge, agitator) {
+		s.Error("the Unit is Held, but an output does not have its safe value")
 	}
 }
 

@@ -77,7 +77,7 @@ func exchangedDevice(s *site) {
 	}
 	s.waitForHeld(v1alpha1.HoldCauseDevice, moduleName, "another device")
 	s.expectFailure("hold")
-	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesUnreachable")
+	s.waitForSafeState(metav1.ConditionFalse, "SafeValuesUnreachable")
 	s.expectNoRestart()
 	output, err := env.Plugin(s.Context(), s.namespace, "restart", unitName, "--override", "--reason", "it looks fine").CombinedOutput()
 	require.Error(s, err, "%s", output)

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
 
-// An output that leaves its hold value is reported and written again. A second HOLD writes all outputs.
+// An output that leaves its safe value is reported and written again. A second HOLD writes all outputs.
 func outputChangesWhileHeld(s *site) {
 	s.allowSlowStop()
 	s.run()
@@ -34,10 +34,10 @@ func outputChangesWhileHeld(s *site) {
 
 func (s *site) expectCorrection(point int) {
 	s.Helper()
-	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesNotKept", s.tags[point].Name)
+	s.waitForSafeState(metav1.ConditionFalse, "SafeValuesNotKept", s.tags[point].Name)
 	s.waitForNotSafe(s.tags[point].Name)
 	s.waitForOutputs(point)
-	s.waitForSafeState(metav1.ConditionTrue, "HoldValuesConfirmed")
+	s.waitForSafeState(metav1.ConditionTrue, "SafeValuesConfirmed")
 	s.expectState(v1alpha1.UnitHeld)
 }
 
@@ -70,14 +70,14 @@ func severalUnits(s *site) {
 	command := env.Plugin(s.Context(), s.namespace, "hold", "-A", "-l", "area="+s.namespace)
 	output, _ := command.CombinedOutput()
 	require.Equal(s, 2, command.ProcessState.ExitCode(), "%s", output)
-	require.True(s, s.atHoldValues(pump, discharge, agitator), "%s", output)
-	s.expectWords(string(output), s.namespace+"/line: Held, outputs have their hold values", other.namespace+"/line: ERROR")
+	require.True(s, s.atSafeValues(pump, discharge, agitator), "%s", output)
+	s.expectWords(string(output), s.namespace+"/line: Held, outputs have their safe values", other.namespace+"/line: ERROR")
 	other.waitForOutputs(discharge, agitator)
 
 	s.plugin(0, "restart")
 	s.retry(func() error { return s.write(setpoint, pump) })
-	s.expectWords(s.plugin(2, "hold", "missing"), "line: Held, outputs have their hold values", "missing: ERROR")
-	require.True(s, s.atHoldValues(pump))
+	s.expectWords(s.plugin(2, "hold", "missing"), "line: Held, outputs have their safe values", "missing: ERROR")
+	require.True(s, s.atSafeValues(pump))
 }
 
 // Outputs whose writes get no reply do not stop the next one, and all are named.
@@ -93,7 +93,7 @@ func ignoredWrites(s *site) {
 	s.device.OnWrite(pump, devices.TakeWrites)
 	s.device.OnWrite(discharge, devices.TakeWrites)
 	s.waitForOutputs(pump, discharge)
-	s.waitForSafeState(metav1.ConditionTrue, "HoldValuesConfirmed")
+	s.waitForSafeState(metav1.ConditionTrue, "SafeValuesConfirmed")
 }
 
 // A reading confirms a write whose reply is incomplete.
@@ -102,7 +102,7 @@ func shortReply(s *site) {
 	s.device.OnWrite(pump, devices.ShortReply)
 	require.NoError(s, s.command(v1alpha1.CommandAbort))
 	s.waitForOutputs(pump, discharge, agitator)
-	s.waitForSafeState(metav1.ConditionTrue, "HoldValuesConfirmed")
+	s.waitForSafeState(metav1.ConditionTrue, "SafeValuesConfirmed")
 }
 
 // Outputs are written in the declared order, which is not the alphabetical one.
@@ -115,15 +115,15 @@ func declaredOrder(s *site) {
 	}
 }
 
-// A hold value that the device limits is written four times, and then only reported. After safeWithin, the stop has failed.
-func clampedHoldValue(s *site) {
+// A safe value that the device limits is written four times, and then only reported. After safeWithin, the stop has failed.
+func clampedSafeValue(s *site) {
 	const tries = 4
 	s.unit.SafeWithin = &scalar.Duration{Duration: 25 * time.Second}
 	s.run()
 	s.device.OnWrite(pump, devices.ClampWrites)
 	held := time.Now()
 	s.expectFailure("hold")
-	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesNotKept", "pump")
+	s.waitForSafeState(metav1.ConditionFalse, "SafeValuesNotKept", "pump")
 	s.waitForNotSafe("20")
 	writes := func() int {
 		return len(slices.DeleteFunc(s.writesSince(held), func(point int) bool { return point != pump }))
@@ -136,7 +136,7 @@ func clampedHoldValue(s *site) {
 	s.waitForSafeState(metav1.ConditionFalse, "StopFailed", "pump")
 }
 
-// Objects that are restored without status are Idle while the equipment runs. STOP and ABORT reach the hold values.
+// Objects that are restored without status are Idle while the equipment runs. STOP and ABORT reach the safe values.
 func stopAndAbortInIdle(s *site) {
 	s.create()
 	for _, verb := range []string{"stop", "abort"} {
@@ -147,8 +147,8 @@ func stopAndAbortInIdle(s *site) {
 	}
 }
 
-// START shows active alarms. Without hold values, HOLD says that it has written nothing.
-func noHoldValues(s *site) {
+// START shows active alarms. Without safe values, HOLD says that it has written nothing.
+func noSafeValues(s *site) {
 	created := time.Now()
 	s.makeSetpoints(pump, discharge, agitator)
 	s.tags[level].Alarm = &v1alpha1.TagAlarm{High: new(80.0), Instruction: "Check the tank."}
@@ -156,7 +156,7 @@ func noHoldValues(s *site) {
 	s.create()
 	s.waitForAlarm(level)
 	s.expectWords(s.plugin(0, "start"), "level")
-	s.expectWords(s.plugin(0, "hold"), "hold value")
+	s.expectWords(s.plugin(0, "hold"), "safe value")
 	s.waitForSafeState(metav1.ConditionTrue, "NothingToStop")
 	s.expectNoWritesSince(created)
 }

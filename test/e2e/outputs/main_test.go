@@ -43,9 +43,9 @@ func TestUnitReportsWhatDevicesShow(t *testing.T) {
 		{name: "ignored writes", run: ignoredWrites},
 		{name: "short reply", run: shortReply},
 		{name: "declared order", run: declaredOrder},
-		{name: "clamped hold value", run: clampedHoldValue},
+		{name: "clamped safe value", run: clampedSafeValue},
 		{name: "stop and abort in Idle", run: stopAndAbortInIdle},
-		{name: "no hold values", run: noHoldValues},
+		{name: "no safe values", run: noSafeValues},
 		{name: "output lost", run: outputLost},
 		{name: "setpoint lost", run: setpointLost},
 

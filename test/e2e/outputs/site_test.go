@@ -40,7 +40,7 @@ const (
 )
 
 const (
-	// setpoint is the value that a user writes to all outputs. Their hold value is 0.
+	// setpoint is the value that a user writes to all outputs. Their safe value is 0.
 	setpoint = 30
 	// holdLimit is the limit of S-17. The other limits are no requirements.
 	holdLimit   = 10 * time.Second
@@ -76,20 +76,20 @@ func newSite(t *testing.T, device *devices.Device) *site {
 		tag := device.Tag(name, moduleName, point)
 		if point != level {
 			tag.Access = v1alpha1.AccessReadWrite
-			tag.HoldValue = new("0")
+			tag.SafeValue = new("0")
 		}
 		s.tags = append(s.tags, tag)
 	}
 	return s
 }
 
-// allowSlowStop keeps the stop from failing while an output lacks its hold value.
+// allowSlowStop keeps the stop from failing while an output lacks its safe value.
 func (s *site) allowSlowStop() { s.unit.SafeWithin = &scalar.Duration{Duration: 10 * time.Minute} }
 
 // makeSetpoints turns outputs into Setpoints.
 func (s *site) makeSetpoints(points ...int) {
 	for _, point := range points {
-		s.tags[point].HoldValue = nil
+		s.tags[point].SafeValue = nil
 		s.tags[point].Role = v1alpha1.TagRoleSetpoint
 	}
 }
@@ -185,11 +185,11 @@ func (s *site) plugin(exitCode int, verb string, flags ...string) string {
 	return string(output)
 }
 
-// expectSuccess sends hold, stop or abort with the plugin. When it ends, the outputs must have their hold values.
+// expectSuccess sends hold, stop or abort with the plugin. When it ends, the outputs must have their safe values.
 func (s *site) expectSuccess(verb string) {
 	s.Helper()
-	if output := s.plugin(0, verb); !s.atHoldValues(pump, discharge, agitator) {
-		s.Fatalf("%s reports success, but an output does not have its hold value:\n%s", verb, output)
+	if output := s.plugin(0, verb); !s.atSafeValues(pump, discharge, agitator) {
+		s.Fatalf("%s reports success, but an output does not have its safe value:\n%s", verb, output)
 	}
 }
 
@@ -279,14 +279,14 @@ func (s *site) waitForNotSafe(text string) {
 	})
 }
 
-func (s *site) atHoldValues(points ...int) bool {
+func (s *site) atSafeValues(points ...int) bool {
 	return !slices.ContainsFunc(points, func(point int) bool { return s.device.Value(point) != 0 })
 }
 
 func (s *site) waitForOutputs(points ...int) {
 	s.Helper()
-	harness.Within(holdLimit).For(s, fmt.Sprintf("points %v have their hold values", points), func() bool {
-		return s.atHoldValues(points...)
+	harness.Within(holdLimit).For(s, fmt.Sprintf("points %v have their safe values", points), func() bool {
+		return s.atSafeValues(points...)
 	})
 }
 

@@ -55,12 +55,12 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 
 	const (
 		register  = 2
-		holdValue = 5
+		safeValue = 5
 	)
 	p, err := plant.Start(plant.Spec{Modbus: []plant.ModbusSpec{{Name: "pump", Address: "127.0.93.1:5020", Units: []plant.ModbusUnit{
-		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, holdValue, 0}}}},
+		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, safeValue, 0}}}},
 	}}, {Name: "valve", Address: "127.0.93.2:5020", Units: []plant.ModbusUnit{
-		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, holdValue, 0}}}},
+		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, safeValue, 0}}}},
 	}}}}, nil)
 	require.NoError(t, err)
 	t.Cleanup(p.Close)
@@ -89,7 +89,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 			Address:     "holding:2",
 			DataType:    physicalv1alpha1.DataTypeUint16,
 			Access:      physicalv1alpha1.AccessReadWrite,
-			HoldValue:   ptr.To("5"),
+			SafeValue:   ptr.To("5"),
 		})
 	}
 	_, err = client.ControlModules(namespace).Create(ctx, drive, create)
@@ -151,7 +151,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 		return c.Cause == physicalv1alpha1.HoldCauseDevice && c.Object == "pump"
 	}), hold)
 	assert.NotEmpty(t, p.Modbus("valve").Unit(1).Writes())
-	assert.EqualValues(t, holdValue, p.Modbus("valve").Unit(1).Holding(register))
+	assert.EqualValues(t, safeValue, p.Modbus("valve").Unit(1).Holding(register))
 	harness.Within(chainLimit).NoError(t, func() error {
 		list, err := env.Host().CoreV1().Events(namespace).List(ctx, metav1.ListOptions{})
 		if err != nil {

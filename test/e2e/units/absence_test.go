@@ -73,7 +73,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 				held = writes[len(writes)-1].At
 				return ""
 			})
-			t.Logf("server gone and device cut -> hold value in the other device %v", held.Sub(gone).Round(time.Millisecond))
+			t.Logf("server gone and device cut -> safe value in the other device %v", held.Sub(gone).Round(time.Millisecond))
 			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.ContactTimeout+faultLimit)
 			// The runtime counts from the last report that the server has confirmed, which is less than a lease before its end.
 			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.ContactTimeout-runtimeapi.Lease)

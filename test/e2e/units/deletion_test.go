@@ -17,10 +17,10 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
-// goneLimit is the time for a deletion. A runtime may need 30 s of it to write its hold values.
+// goneLimit is the time for a deletion. A runtime may need 30 s of it to write its safe values.
 const goneLimit = 2 * time.Minute
 
-// runAtSetpoint starts Unit mixer and writes 35 to its output. The hold value is 0.
+// runAtSetpoint starts Unit mixer and writes 35 to its output. The safe value is 0.
 func runAtSetpoint(t *testing.T) (site, device) {
 	t.Helper()
 	s := newSite(t)
@@ -37,7 +37,7 @@ func runAtSetpoint(t *testing.T) (site, device) {
 // A node is drained while the server is away.
 //
 // Req: S-05
-func TestRuntimeWritesHoldValuesWhenDeletedWithoutServer(t *testing.T) {
+func TestRuntimeWritesSafeValuesWhenDeletedWithoutServer(t *testing.T) {
 	s, d := runAtSetpoint(t)
 	env.Installation.Kill()
 	pods := env.Host().CoreV1().Pods(s.name)
@@ -59,7 +59,7 @@ func TestRuntimeWritesHoldValuesWhenDeletedWithoutServer(t *testing.T) {
 }
 
 // Req: S-05
-func TestDeletingNamespaceWritesHoldValues(t *testing.T) {
+func TestDeletingNamespaceWritesSafeValues(t *testing.T) {
 	t.Parallel()
 	s, d := runAtSetpoint(t)
 	namespaces := env.Host().CoreV1().Namespaces()
@@ -86,7 +86,7 @@ func TestDeletingNamespaceWritesHoldValues(t *testing.T) {
 }
 
 // Req: S-05
-func TestDeletingUnitWritesHoldValues(t *testing.T) {
+func TestDeletingUnitWritesSafeValues(t *testing.T) {
 	t.Parallel()
 	s, d := runAtSetpoint(t)
 	env.Unlock(t, s.name, "mixer", "")

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
-// While a Unit runs, an editor cannot remove its runtime or hold values, and cannot give an output a second hold value.
+// While a Unit runs, an editor cannot remove its runtime or safe values, and cannot give an output a second safe value.
 //
 // Req: S-08, A-13
 func TestEditorCannotBreakRunningUnit(t *testing.T) {
@@ -55,9 +55,9 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 	_, err = editor.Units(s.name).Patch(t.Context(), "mixing", types.MergePatchType,
 		[]byte(`{"spec":{"nodeSelector":{"zone":"nowhere"}}}`), metav1.PatchOptions{})
 	forbidden("another place for the runtime", err, "unlock", "nodeSelector", "nowhere")
-	forbidden("a second hold value", add("extra", "mixing", "pump", speed), "tag extra/speed writes the same output as tag mixing/speed")
-	forbidden("a second hold value from another Unit", add("extra", "spare", "pump", speed), "tag extra/speed", "tag mixing/speed")
-	forbidden("one more output that HOLD writes", add("extra", "mixing", "pump", valve), "unlock", "hold value")
+	forbidden("a second safe value", add("extra", "mixing", "pump", speed), "tag extra/speed writes the same output as tag mixing/speed")
+	forbidden("a second safe value from another Unit", add("extra", "spare", "pump", speed), "tag extra/speed", "tag mixing/speed")
+	forbidden("one more output that HOLD writes", add("extra", "mixing", "pump", valve), "unlock", "safe value")
 	twin := &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "twin"},
 		Spec:       v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: d.Endpoint()}},
@@ -78,7 +78,7 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 			require.NoError(t, editor.ControlModules(s.name).Delete(t.Context(), "extra", metav1.DeleteOptions{}))
 			return "a second IOModule of the same device is let in"
 		}
-		forbidden("a second hold value through another IOModule", err, "tag extra/speed", "tag mixing/speed")
+		forbidden("a second safe value through another IOModule", err, "tag extra/speed", "tag mixing/speed")
 		return ""
 	})
 

@@ -39,8 +39,8 @@ const (
 	settleLimit  = 30 * time.Second
 )
 
-// atHoldValues is the condition SafeState of a Unit without safeWhen, whose Outputs show their hold values.
-const atHoldValues = "SafeState True HoldValuesConfirmed"
+// atSafeValues is the condition SafeState of a Unit without safeWhen, whose Outputs show their safe values.
+const atSafeValues = "SafeState True SafeValuesConfirmed"
 
 // lastDevice is the last byte of the newest device's IP address.
 var lastDevice atomic.Int32
@@ -207,15 +207,15 @@ func (s site) addUnit(t *testing.T, name string, spec v1alpha1.UnitSpec, tags ..
 	require.NoError(t, err)
 }
 
-// putAtRest gives the register of an Output its hold value, as START requires.
+// putAtRest gives the register of an Output its safe value, as START requires.
 func (s site) putAtRest(t *testing.T, tag v1alpha1.Tag) {
 	t.Helper()
 	register, isOutput := map[string]uint16{speed: speedRegister, valve: valveRegister}[tag.Address]
-	if !isOutput || tag.HoldValue == nil {
+	if !isOutput || tag.SafeValue == nil {
 		return
 	}
 	if unit, known := s.registers.Load(tag.IOModuleRef.Name); known {
-		value, err := strconv.ParseUint(*tag.HoldValue, 10, 16)
+		value, err := strconv.ParseUint(*tag.SafeValue, 10, 16)
 		require.NoError(t, err)
 		unit.(func() *modbustest.Unit)().SetHolding(register, uint16(value))
 	}
@@ -229,15 +229,15 @@ func readOnlyTag(name, module, address string) v1alpha1.Tag {
 	}
 }
 
-// outputTag returns a writable tag with a hold value.
-func outputTag(name, module, address, holdValue string) v1alpha1.Tag {
+// outputTag returns a writable tag with a safe value.
+func outputTag(name, module, address, safeValue string) v1alpha1.Tag {
 	tag := readOnlyTag(name, module, address)
 	tag.Access = v1alpha1.AccessReadWrite
-	tag.HoldValue = ptr.To(holdValue)
+	tag.SafeValue = ptr.To(safeValue)
 	return tag
 }
 
-// tagWithRole returns a writable tag without a hold value.
+// tagWithRole returns a writable tag without a safe value.
 func tagWithRole(name, module, address string, role v1alpha1.TagRole) v1alpha1.Tag {
 	tag := readOnlyTag(name, module, address)
 	tag.Access = v1alpha1.AccessReadWrite

@@ -88,7 +88,7 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 				valveHeld = writes[len(writes)-1].At
 				return ""
 			})
-			t.Logf("cut -> %s %v, -> Holding stored %v, -> hold value in the other device %v, -> Held stored %v", pump.state,
+			t.Logf("cut -> %s %v, -> Holding stored %v, -> safe value in the other device %v, -> Held stored %v", pump.state,
 				fault.At.Sub(cut).Round(time.Millisecond), holding.At.Sub(fault.At).Round(time.Millisecond),
 				valveHeld.Sub(fault.At).Round(time.Millisecond), held.At.Sub(fault.At).Round(time.Millisecond))
 			assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
@@ -107,9 +107,9 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			assert.Contains(t, lines[0], "pump", "unexpected Events")
 			assert.Contains(t, lines[0], hold.Episode, "unexpected Events")
 			if pump.device != nil {
-				s.waitForConditions(t, settleLimit, "mixing", "SafeState False HoldValuesUnreachable")
+				s.waitForConditions(t, settleLimit, "mixing", "SafeState False SafeValuesUnreachable")
 			} else {
-				s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
+				s.waitForConditions(t, settleLimit, "mixing", atSafeValues)
 			}
 
 			// While the Unit is held, writes and RESTART are refused.
@@ -123,7 +123,7 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			})
 			t.Logf("back -> Online %v", online.At.Sub(healed).Round(time.Millisecond))
 			assert.LessOrEqual(t, online.At.Sub(healed), onlineLimit)
-			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True AsExpected", atHoldValues)
+			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True AsExpected", atSafeValues)
 			if pump.device != nil {
 				have := pump.device.written(1)
 				require.GreaterOrEqual(t, len(have), 2)

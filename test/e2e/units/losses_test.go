@@ -30,7 +30,7 @@ import (
 )
 
 const (
-	// holdBound is the time from Holding until the outputs have their hold values. probeBound is the delay that a hanging probe may add.
+	// holdBound is the time from Holding until the outputs have their safe values. probeBound is the delay that a hanging probe may add.
 	holdBound  = 10 * time.Second
 	probeBound = 5 * time.Second
 	// lossLimit ends a measurement.
@@ -96,7 +96,7 @@ type cell struct {
 	pump, level device
 	versions    *kubekit.Recording[*v1alpha1.Unit]
 
-	// stored and written are the times from the trigger until Holding, and until the pump has its hold value. 0 means never.
+	// stored and written are the times from the trigger until Holding, and until the pump has its safe value. 0 means never.
 	stored, written time.Duration
 	exitCode        int
 }
@@ -227,9 +227,9 @@ func checkBounds(t *testing.T, cells []*cell) {
 			t.Errorf("%s, %s: the Unit was held before the trigger", c.trigger, c.name())
 		case len(c.lost) > 1 || c.loses(lostField):
 		case c.written == 0:
-			t.Errorf("%s, %s: the output did not get its hold value", c.trigger, c.name())
+			t.Errorf("%s, %s: the output did not get its safe value", c.trigger, c.name())
 		case c.trigger != byBoth && c.written-c.stored > holdBound:
-			t.Errorf("%s, %s: the output got its hold value %s after Holding", c.trigger, c.name(), c.written-c.stored)
+			t.Errorf("%s, %s: the output got its safe value %s after Holding", c.trigger, c.name(), c.written-c.stored)
 		case c.trigger == byFault && c.loses(lostProbe) && c.stored-withProbe[c.viaProbe] > probeBound:
 			t.Errorf("%s: the hold was delayed by %s", c.name(), c.stored-withProbe[c.viaProbe])
 		}
@@ -415,7 +415,7 @@ func TestFaultHoldsUnitWithoutKubeAPIServer(t *testing.T) {
 	c.level.Blackhole(true)
 	harness.Within(faultLimit+holdBound).Until(t, func() string {
 		if !c.isHeld() {
-			return "the output does not have its hold value"
+			return "the output does not have its safe value"
 		}
 		return ""
 	})

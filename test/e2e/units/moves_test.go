@@ -54,7 +54,7 @@ func TestDrainMovesRuntimeOrHoldsUnit(t *testing.T) {
 		env.Host().CoreV1().Pods(s.name).Delete(t.Context(), s.unit(t, "mixing").Status.RuntimePodName, metav1.DeleteOptions{}))
 	s.waitForHoldCause(t, contactLimit, "mixing", v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime, "standby")
 	harness.Within(settleLimit).Until(t, func() string {
-		// A runtime writes a hold value again if it has lost the device for a moment.
+		// A runtime writes a safe value again if it has lost the device for a moment.
 		if have := slices.Compact(d.written(1)); !slices.Equal(have, []string{"3=50", "3=60", "3=7"}) {
 			return fmt.Sprintf("written %q", have)
 		}

@@ -93,7 +93,7 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	assert.Equal(t, run, repeated.Status.RunID)
 	_, rules := s.waitForRecord(t, run, "Run Rules")
 	assert.Subset(t, rules.Changes, []v1alpha1.RecordChange{
-		{Field: "interlock overfill", To: "mixing/level is above 90"}, {Field: "hold value of mixing/speed", To: "0"},
+		{Field: "interlock overfill", To: "mixing/level is above 90"}, {Field: "safe value of mixing/speed", To: "0"},
 	})
 	_, parameters := s.waitForRecord(t, run, "Run Parameters")
 	assert.Equal(t, []v1alpha1.RecordChange{{Field: "mixing/size", To: "500"}}, parameters.Changes)

@@ -58,7 +58,7 @@ func (s site) loseProbe(t *testing.T) (back func()) {
 // The device allows one connection, and the probe uses it. An operator holds the Unit after the probe is gone.
 //
 // Req: S-02
-func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
+func TestSafeValuesAreWrittenWithoutProbe(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
@@ -77,7 +77,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 	last := writes[len(writes)-1]
 	require.Equal(t, []uint16{5}, last.Values)
 	require.False(t, last.At.After(held.At), "%s, %s", held.At, last.At)
-	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", atSafeValues)
 	harness.Within(settleLimit).Until(t, func() string {
 		if open := d.Open(); open > 0 {
 			return fmt.Sprintf("%d connections to the device are open", open)
@@ -89,7 +89,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 	d.cut(t, "closed")
 	d.Unit(1).SetHolding(speedRegister, 900)
 	s.runPlugin(t, 2, []string{"stop", "mixing", "--timeout", "90s"}, "Stopped", "mixing/speed of pump")
-	s.waitForConditions(t, settleLimit, "mixing", "SafeState False HoldValuesUnreachable")
+	s.waitForConditions(t, settleLimit, "mixing", "SafeState False SafeValuesUnreachable")
 	d.heal(t)
 	harness.Within(contactLimit).Until(t, func() string {
 		if value := d.Unit(1).Holding(speedRegister); value != 5 {
@@ -97,7 +97,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 		}
 		return ""
 	})
-	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", atSafeValues)
 
 	// The next probe gets the connection.
 	back()
@@ -129,9 +129,9 @@ func TestUnitIsHeldWhenOnlyRuntimeLosesDevice(t *testing.T) {
 	expectDeviceHold(t, hold, "pump", "could not reach")
 	assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
 	waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "Held")
-	// The probe still reaches the device, so the hold values arrive.
+	// The probe still reaches the device, so the safe values arrive.
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
-	s.waitForConditions(t, settleLimit, "mixing", atHoldValues, "EquipmentHealthy False DeviceLost")
+	s.waitForConditions(t, settleLimit, "mixing", atSafeValues, "EquipmentHealthy False DeviceLost")
 	expectConflict(t, "RESTART", s.command(t, "mixing", v1alpha1.CommandRestart), "the runtime could not reach pump")
 	for _, m := range modules.All() {
 		assert.Equal(t, v1alpha1.ModuleOnline, m.Object.Status.State)

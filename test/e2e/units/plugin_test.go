@@ -113,7 +113,7 @@ func TestOperatorControlsUnitWithPlugin(t *testing.T) {
 	s.runPlugin(t, 0, []string{"reset", "mixing"}, "Idle")
 	s.runPlugin(t, 1, []string{"hold", "mixing"}, "send STOP to stop the equipment")
 	d.Unit(1).SetHolding(speedRegister, 77)
-	s.runPlugin(t, 0, []string{"stop", "mixing"}, "mixing: Stopped, outputs have their hold values")
+	s.runPlugin(t, 0, []string{"stop", "mixing"}, "mixing: Stopped, outputs have their safe values")
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 
 	require.NoError(t, follower.Process.Signal(syscall.SIGINT))

@@ -23,7 +23,7 @@ import (
 )
 
 // Req: S-06
-func TestHoldValuesAreReadBack(t *testing.T) {
+func TestSafeValuesAreReadBack(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
@@ -50,7 +50,7 @@ func TestHoldValuesAreReadBack(t *testing.T) {
 	// A program in the device overwrites the speed.
 	d.Unit(1).Force(speedRegister, 1200)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
-	unit := s.waitForConditions(t, settleLimit, "mixing", "SafeState False HoldValuesNotKept")
+	unit := s.waitForConditions(t, settleLimit, "mixing", "SafeState False SafeValuesNotKept")
 	c := meta.FindStatusCondition(unit.Status.Conditions, "SafeState")
 	assert.Equal(t, v1alpha1.UnitHolding, unit.Status.State)
 	assert.Contains(t, c.Message, "mixing/speed of pump (wrote 5, but the device reported 1200)", "the Unit is %s", unit.Status.State)
@@ -58,7 +58,7 @@ func TestHoldValuesAreReadBack(t *testing.T) {
 	// The runtime may have used all its attempts.
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", atSafeValues)
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 
 	s.runPlugin(t, 0, []string{"restart", "mixing"}, "Running")
@@ -118,7 +118,7 @@ func TestWritesChangeOneBitAndRespectDeviceRange(t *testing.T) {
 	array("after a write", true)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", atSafeValues)
 	array("held,", false)
 
 	s.ready(t, "cooling")
@@ -132,8 +132,8 @@ func TestWritesChangeOneBitAndRespectDeviceRange(t *testing.T) {
 			s.waitForState(t, settleLimit, "cooling", v1alpha1.UnitIdle)
 			return "it was started"
 		}
-		if !strings.Contains(err.Error(), "hold value of cooling/flow: 0 is outside the range of IOModule oven itself: 10 to 100") {
-			return fmt.Sprintf("START with a hold value outside the range of the device: %v", err)
+		if !strings.Contains(err.Error(), "safe value of cooling/flow: 0 is outside the range of IOModule oven itself: 10 to 100") {
+			return fmt.Sprintf("START with a safe value outside the range of the device: %v", err)
 		}
 		return ""
 	})

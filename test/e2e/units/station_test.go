@@ -58,7 +58,7 @@ func TestChartRunsEqualStations(t *testing.T) {
 	flows(north, 40, 40)
 	flows(south, 40, 40)
 
-	// No hold value reaches a drive that is cut off. Its watchdog stops it.
+	// No safe value reaches a drive that is cut off. Its watchdog stops it.
 	require.NoError(t, north.Fault("pump-1", "closed"))
 	require.NoError(t, south.Do(t.Context(), "well", "drain"))
 	s.waitForAlarm(t, "south-pump-1.south-pump-1.level.low", v1alpha1.AlarmUnacknowledged)

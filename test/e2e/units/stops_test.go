@@ -44,7 +44,7 @@ func TestReplacedRuntimeStartsNothing(t *testing.T) {
 
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandAbort))
 	s.waitForState(t, replaceLimit, "mixing", v1alpha1.UnitAborted)
-	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", atSafeValues)
 
 	time.Sleep(time.Until(frozen.Add(pause)))
 	// On a busy machine, the kubelet may have killed the program already.
@@ -76,14 +76,14 @@ func TestFailedStopOutlivesRuntimeUntilClear(t *testing.T) {
 	assert.Equal(t, "mixing/speed", failed.Tag)
 	d.Unit(1).Release(speedRegister)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
-	harness.Within(settleLimit).For(t, "the pump has its hold value", func() bool { return d.Unit(1).Holding(speedRegister) == 5 })
+	harness.Within(settleLimit).For(t, "the pump has its safe value", func() bool { return d.Unit(1).Holding(speedRegister) == 5 })
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	beats := d.writesTo(valveRegister)
 
-	// Each new runtime writes the hold values once.
-	holdValues := d.writesTo(speedRegister)
+	// Each new runtime writes the safe values once.
+	safeValues := d.writesTo(speedRegister)
 	require.NoError(t, syscall.Kill(pidOf(t, s.runtimePod(t, "mixing")), syscall.SIGKILL))
-	harness.Within(contactLimit).For(t, "a new runtime holds the Unit", func() bool { return d.writesTo(speedRegister) > holdValues })
+	harness.Within(contactLimit).For(t, "a new runtime holds the Unit", func() bool { return d.writesTo(speedRegister) > safeValues })
 	s.ready(t, "mixing")
 	// In this time, a watchdog that runs gets several values.
 	time.Sleep(2 * time.Second)

@@ -81,7 +81,7 @@ func TestFlappingDeviceCausesOneHold(t *testing.T) {
 			return m.Status.State == v1alpha1.ModuleOnline
 		})
 	}
-	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True AsExpected", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True AsExpected", atSafeValues)
 	held := s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 	for _, m := range units.All() {
@@ -212,15 +212,15 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 	t.Logf("first Fault -> Holding stored %v, -> all %d causes stored %v",
 		holding.At.Sub(fault.At).Round(time.Millisecond), all, whole.At.Sub(fault.At).Round(time.Millisecond))
 	held := s.waitForConditions(t, settleLimit, "line",
-		"EquipmentHealthy False ModuleFault", "SafeState False HoldValuesUnreachable")
+		"EquipmentHealthy False ModuleFault", "SafeState False SafeValuesUnreachable")
 	have := held.Status.Hold
 	assert.Len(t, have.Causes, all)
 	assert.Equal(t, holding.Object.Status.Hold.Episode, have.Episode)
 	assert.Len(t, waitForEvents(t, s.name, "line", corev1.EventTypeWarning, "Held"), 1, "unexpected Events")
 	gateway.heal(t)
-	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True AsExpected", atHoldValues)
+	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True AsExpected", atSafeValues)
 	for _, id := range ids {
-		assert.Contains(t, gateway.written(id), fmt.Sprintf("%d=%d", speedRegister, id), "the hold value of unit %d", id)
+		assert.Contains(t, gateway.written(id), fmt.Sprintf("%d=%d", speedRegister, id), "the safe value of unit %d", id)
 	}
 	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 }
@@ -402,9 +402,9 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 		},
 		"a longer timeout":      {"iomodule/pump", `[{"op":"replace","path":"/spec/probe/timeout","value":"1s"}]`},
 		"another name of a tag": {"controlmodule/mixing", `[{"op":"replace","path":"/spec/tags/0/name","value":"rate"}]`},
-		"no hold value": {
+		"no safe value": {
 			"controlmodule/mixing",
-			`[{"op":"remove","path":"/spec/tags/0/holdValue"},{"op":"add","path":"/spec/tags/0/role","value":"Setpoint"}]`,
+			`[{"op":"remove","path":"/spec/tags/0/safeValue"},{"op":"add","path":"/spec/tags/0/role","value":"Setpoint"}]`,
 		},
 		"another scaling": {"controlmodule/mixing", `[{"op":"replace","path":"/spec/tags/0/scaling/factor","value":2}]`},
 	}

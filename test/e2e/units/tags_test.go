@@ -99,7 +99,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 	assert.False(t, slices.ContainsFunc(have[1:], func(line string) bool { return line != "2=5" }), "%q", have)
 }
 
-// Values, writes, the loss and the hold values all use the probe's single connection.
+// Values, writes, the loss and the safe values all use the probe's single connection.
 //
 // Req: P-14, P-15, P-16, P-16b
 func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
@@ -156,7 +156,7 @@ func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
 	d.heal(t)
 	for _, unit := range []string{"mixing", "cleaning"} {
 		s.waitForConditions(t, onlineLimit+settleLimit, unit,
-			"EquipmentHealthy True AsExpected", atHoldValues)
+			"EquipmentHealthy True AsExpected", atSafeValues)
 	}
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 	assert.EqualValues(t, 7, d.Unit(1).Holding(valveRegister))

@@ -58,9 +58,9 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	byAddress.Channel = ""
 	byAddress.Address = temperature
 	limit.Access = v1alpha1.AccessReadWrite
-	limit.HoldValue = ptr.To("5")
+	limit.SafeValue = ptr.To("5")
 	mode.Access = v1alpha1.AccessReadWrite
-	mode.HoldValue = ptr.To("0")
+	mode.SafeValue = ptr.To("0")
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, byAddress, limit, mode, named("power"), named("voltage"), named("frequency"),
 		named("state"))
 	s.ready(t, "mixing")
@@ -102,6 +102,6 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	})
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", atSafeValues)
 	assert.Equal(t, [2]uint16{50, 0}, [2]uint16{d.Unit(1).Holding(speedRegister), d.Unit(1).Holding(valveRegister)})
 }

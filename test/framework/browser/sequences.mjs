@@ -50,7 +50,7 @@ await run(async page => {
   await page.getByText('Manual run: 59 min left.').waitFor()
   await tag('valves/inlet').getByText('locked by overfill').waitFor()
   assert.equal(await tag('valves/inlet').getByRole('button', { disabled: true }).textContent(), 'On')
-  assert.ok(await page.getByRole('button', { name: 'Set drains/pump' }).isEnabled(), 'a hold value is always allowed')
+  assert.ok(await page.getByRole('button', { name: 'Set drains/pump' }).isEnabled(), 'a safe value is always allowed')
   await page.getByLabel('New value of drains/pump').fill('30')
   await page.getByRole('button', { name: 'Set drains/pump', disabled: true }).waitFor()
   await tag('valves/drain').getByText('differs from the command').waitFor()

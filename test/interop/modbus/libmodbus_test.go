@@ -125,7 +125,7 @@ func TestLibmodbusReadsTheSameValues(t *testing.T) {
 }
 
 // hold starts a runtime that holds a Unit with several types of outputs. It waits until the device has confirmed all
-// hold values.
+// safe values.
 func hold(t *testing.T, address string) {
 	t.Helper()
 	tag := func(name, members string) string {
@@ -137,10 +137,10 @@ func hold(t *testing.T, address string) {
 			{"name":"state","address":"holding:20","dataType":"string","count":8},{"name":"speed","address":"holding:2",`+
 			`"dataType":"float32","wordOrder":"CDAB"}]}}],
 		"tags":[%s]}`, address, strings.Join([]string{
-			tag("run", `"address":"holding:70.8","dataType":"bool","holdValue":"false"`),
-			tag("state", `"address":"holding:20","dataType":"string","holdValue":"Stopped"`),
-			tag("speed", `"address":"holding:2","dataType":"float32","holdValue":"1.5"`),
-			tag("valve", `"address":"coil:7","dataType":"bool","holdValue":"false"`),
+			tag("run", `"address":"holding:70.8","dataType":"bool","safeValue":"false"`),
+			tag("state", `"address":"holding:20","dataType":"string","safeValue":"Stopped"`),
+			tag("speed", `"address":"holding:2","dataType":"float32","safeValue":"1.5"`),
+			tag("valve", `"address":"coil:7","dataType":"bool","safeValue":"false"`),
 		}, ","))))
 	require.NoError(t, err)
 	drivers := device.NewDrivers(device.DialAll((&net.Dialer{}).DialContext), driver.NewConnectLimit(20), "", 1)

@@ -33,4 +33,4 @@ spec:
       name: mixer
     channel: speed
     access: ReadWrite
-    holdValue: "7"
+    safeValue: "7"

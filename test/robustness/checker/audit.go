@@ -37,7 +37,7 @@ func auditRules() []auditRule {
 		{"Recorded/invented", recordsNeedChanges},
 		{"Recorded/twice", recordsComeOnce},
 		{"Recorded/writes", writesAreRecorded},
-		{"Recorded/held", holdValuesAreRecorded},
+		{"Recorded/held", safeValuesAreRecorded},
 		{"Recorded/tripped", holdsFollowTheirTrips},
 		{"Recorded/first", firstCausesAreRight},
 		{"Recorded/gap", gapsNeedLosses},

@@ -152,8 +152,8 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 		"refused, not done": {refused, "Recorded/writes"},
 		"in a gap":          {pressed(20).disturbs(30, 31, history.Runtime, history.Killed).gap(29, 32), ""},
 		"after a gap":       {repeated, ""},
-		"hold values":       {held().says(50, v1alpha1.RecordStop, v1alpha1.ActionHoldValues, ""), ""},
-		"no hold values":    {held(), "Recorded/held"},
+		"safe values":       {held().says(50, v1alpha1.RecordStop, v1alpha1.ActionSafeValues, ""), ""},
+		"no safe values":    {held(), "Recorded/held"},
 	})
 }
 

@@ -57,12 +57,12 @@ func runtimesHoldWithoutServer(m *moment, u *unit, report suspect) {
 		for _, t := range m.unheldOutputs(u) {
 			steps := u.sequenceTime(v1alpha1.SequenceComplete, v1alpha1.SequenceHold)
 			bound := max(contactTimeout, required.faultTime()) + steps + t.module.writeTime()
-			report(bound, "the server is away and %s is lost, but %s does not get its hold value", required.name, t)
+			report(bound, "the server is away and %s is lost, but %s does not get its safe value", required.name, t)
 		}
 	}
 }
 
-// unheldOutputs returns the outputs of an active Unit that work, and have not got their hold values since its start.
+// unheldOutputs returns the outputs of an active Unit that work, and have not got their safe values since its start.
 func (m *moment) unheldOutputs(u *unit) []*tag {
 	run := history.Span{From: u.phaseBegan, To: m.now}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {

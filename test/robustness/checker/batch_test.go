@@ -101,7 +101,7 @@ func TestVesselRulesFindOnlyBrokenPromises(t *testing.T) {
 	drains := func() *script {
 		s := newVessel().from(20, func(s *equipment.Sample) { s.Draining = true })
 		s.tags.Spec.Tags[equipment.Drain].Access = v1alpha1.AccessReadWrite
-		s.tags.Spec.Tags[equipment.Drain].HoldValue = new("false")
+		s.tags.Spec.Tags[equipment.Drain].SafeValue = new("false")
 		return s
 	}
 	check("Awake/drain", drains(), drains().stops(22))

@@ -14,7 +14,7 @@ const (
 	minRequestTime = 2 * time.Second
 	// maxRequestTime is the longest timeout that an edit sets.
 	maxRequestTime = 30 * time.Second
-	// lossTime is the delay of hold values by one lost probe, runtime or node.
+	// lossTime is the delay of safe values by one lost probe, runtime or node.
 	lossTime = 10 * time.Second
 	// lostRetry is the pause between two attempts to write to a lost device.
 	lostRetry = 10 * time.Second
@@ -112,7 +112,7 @@ func (m *moment) queueTime(device int) time.Duration {
 	return queuedRequests * m.Devices[device].Delay
 }
 
-// writeTime is the longest time until an output has its hold value. The request in progress and each write can take a holdWriteTime.
+// writeTime is the longest time until an output has its safe value. The request in progress and each write can take a holdWriteTime.
 func (m *module) writeTime() time.Duration {
 	return m.spec.Probe.Period.Duration + time.Duration(2+m.outputs)*m.holdWriteTime() +
 		time.Duration(m.rewrites)*(settleTime+m.requestTime())
@@ -147,7 +147,7 @@ func (a action) longest() time.Duration {
 	}
 }
 
-// stepDelay is the time by which sequences may delay the hold values of a Unit that holds.
+// stepDelay is the time by which sequences may delay the safe values of a Unit that holds.
 func (u *unit) stepDelay() time.Duration {
 	if u.Status.State.Sequence() == "" {
 		return 0

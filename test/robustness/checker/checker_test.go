@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// script is a history of 100 s. Its Unit has two outputs with the hold value 5, and runs from second 1.
+// script is a history of 100 s. Its Unit has two outputs with the safe value 5, and runs from second 1.
 type script struct {
 	history.History
 	tags *v1alpha1.ControlModule
@@ -37,7 +37,7 @@ func newScript() *script {
 	for _, address := range device.Addresses {
 		device.Points = append(device.Points, v1alpha1.DataTypeInt16)
 		s.tags.Spec.Tags = append(s.tags.Spec.Tags, v1alpha1.Tag{
-			Name: address, Address: address, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite, HoldValue: new("5"),
+			Name: address, Address: address, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite, SafeValue: new("5"),
 		})
 	}
 	for _, name := range []string{"register", "setpoint", "sensor"} {
@@ -76,7 +76,7 @@ func (s *script) record(second float64, kind devices.Kind, point int, value floa
 	return s
 }
 
-// hold holds the Unit at second 50, and writes the hold value to points, one in each 100 ms.
+// hold holds the Unit at second 50, and writes the safe value to points, one in each 100 ms.
 func (s *script) hold(written metav1.ConditionStatus, points ...int) *script {
 	for i, point := range points {
 		s.record(50+float64(i)/10, devices.Write, point, 5)
@@ -90,11 +90,11 @@ func (s *script) fault(from, to float64, kind history.FaultKind) *script {
 	return s
 }
 
-// edit changes the second hold value at second 10.
-func (s *script) edit(user history.User, holdValue *string) *script {
+// edit changes the second safe value at second 10.
+func (s *script) edit(user history.User, safeValue *string) *script {
 	changed := s.tags.DeepCopy()
 	changed.Generation++
-	changed.Spec.Tags[1].HoldValue = holdValue
+	changed.Spec.Tags[1].SafeValue = safeValue
 	s.Edits = append(s.Edits, history.Request[history.Edit]{Span: span(10, 10), Event: history.Edit{User: user, Object: changed}})
 	s.Versions = append(s.Versions, history.Version{At: at(10), Object: changed})
 	return s
@@ -175,7 +175,7 @@ func TestRulesFindOnlyWrongRefreshes(t *testing.T) {
 		"too often":            {running(20).record(19.5, devices.Write, 0, 40).repeat(22.5, 100, 40), "Quiet/paced"},
 		"after a pause":        {blind(20).repeat(33, 100, 40), "Quiet/written"},
 		"after a local change": {running(20).record(19.5, devices.LocalChange, 0, 9).repeat(22, 100, 40), "Quiet/written"},
-		"after the hold value": {held().record(52, devices.Write, 0, 40).repeat(53, 100, 5), "Quiet/written"},
+		"after the safe value": {held().record(52, devices.Write, 0, 40).repeat(53, 100, 5), "Quiet/written"},
 		"in Idle":              {held().repeat(53, 100, 5).state(70, v1alpha1.UnitIdle, ""), "Quiet/written"},
 	})
 }

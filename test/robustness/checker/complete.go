@@ -25,13 +25,13 @@ func stopCommandsAreObeyed(m *moment, u *unit, report suspect) {
 	}
 }
 
-// dueOutputs returns the outputs that must get their hold values now.
+// dueOutputs returns the outputs that must get their safe values now.
 func (m *moment) dueOutputs(u *unit) []*tag {
 	if u.phase != holding || (len(u.Spec.NodeSelector) > 0 && !u.promised.plain) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
-		skipped := u.reason() == v1alpha1.ReasonHoldValuesSkipped && (m.contested(u, t) || !u.promised.plain)
+		skipped := u.reason() == v1alpha1.ReasonSafeValuesSkipped && (m.contested(u, t) || !u.promised.plain)
 		// A device gets no stop that begins while it is out of service.
 		released := m.mayBeOutOfService(t.module) && t.module.outOfService.possible(pad(instant(u.holdBegan), configTime))
 		return skipped || released || !m.writable(u, t) || !u.inForce(t)
@@ -55,27 +55,27 @@ func (u *unit) inForce(t *tag) bool {
 	return true
 }
 
-func holdValuesAreWritten(m *moment, u *unit, report suspect) {
+func safeValuesAreWritten(m *moment, u *unit, report suspect) {
 	for _, t := range m.dueOutputs(u) {
-		// A user's write can have replaced the hold value just before the hold.
+		// A user's write can have replaced the safe value just before the hold.
 		due := m.holdSpan(u, t)
 		hold := history.Span{From: latest(u.holdBegan, due.From), To: m.now}
-		if !m.hadHoldValue(t, hold) && len(m.holdWrites(t, due)) == 0 {
+		if !m.hadSafeValue(t, hold) && len(m.holdWrites(t, due)) == 0 {
 			bound := u.stepDelay() + t.module.writeTime() + m.lossDelay() + m.connectionDelay(t.device) + m.returnDelay(u, t)
-			report(bound, "%s holds, but %s does not get its hold value %v", u, t, t.hold)
+			report(bound, "%s holds, but %s does not get its safe value %v", u, t, t.hold)
 		}
 	}
 }
 
-func holdValuesAreOrdered(m *moment, u *unit, report suspect) {
+func safeValuesAreOrdered(m *moment, u *unit, report suspect) {
 	hold := m.since(u.phaseBegan)
 	if !u.promised.plain || u.wasInPhase(history.Span{From: hold.From.Add(-m.slack), To: u.phaseBegan.Add(-1)}, holding) {
 		return
 	}
 	previous := map[*module]*tag{}
 	for _, t := range m.dueOutputs(u) {
-		// The refresh of a previous hold value looks like the first write.
-		refreshedBefore := t.refreshPeriod() > 0 && m.hadHoldValue(t, history.Span{From: hold.From, To: u.phaseBegan.Add(-1)})
+		// The refresh of a previous safe value looks like the first write.
+		refreshedBefore := t.refreshPeriod() > 0 && m.hadSafeValue(t, history.Span{From: hold.From, To: u.phaseBegan.Add(-1)})
 		if m.contested(u, t) || !m.calm(t.device, u.phaseBegan) || refreshedBefore {
 			continue
 		}
@@ -84,7 +84,7 @@ func holdValuesAreOrdered(m *moment, u *unit, report suspect) {
 			second := m.holdWrites(t, hold)
 			if len(first) > 0 && len(second) > 0 && second[0].Before(first[0]) &&
 				!m.unrecorded(earlier, history.Span{From: hold.From, To: second[0]}) {
-				report(0, "%s got its hold value before %s", t, earlier)
+				report(0, "%s got its safe value before %s", t, earlier)
 			}
 		}
 		previous[t.module] = t
@@ -94,7 +94,7 @@ func holdValuesAreOrdered(m *moment, u *unit, report suspect) {
 func differencesAreRewritten(m *moment, u *unit, report suspect) {
 	for _, t := range m.dueOutputs(u) {
 		rewritten := t.rewritten() && !m.mayBeOutOfService(t.module)
-		if !u.promised.plain || !t.readable() || !rewritten || m.hadHoldValue(t, m.present()) || m.lineFailed(t.device, m.present()) {
+		if !u.promised.plain || !t.readable() || !rewritten || m.hadSafeValue(t, m.present()) || m.lineFailed(t.device, m.present()) {
 			continue
 		}
 		writes := len(m.holdWrites(t, m.since(u.holdBegan)))
@@ -103,7 +103,7 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 		}
 		if writes > 0 && writes <= maxRewrites {
 			bound := t.module.noticeTime() + rewritePause + m.lossDelay() + u.stepDelay()
-			report(bound, "%s differs from its hold value after %d writes, and is not written again", t, writes)
+			report(bound, "%s differs from its safe value after %d writes, and is not written again", t, writes)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 func rewritesAreLimited(m *moment, u *unit, report suspect) {
 	window := history.Span{From: m.now.Add(-rewriteWindow), To: m.now}
 	for _, t := range m.dueOutputs(u) {
-		// A new runtime writes all hold values again.
+		// A new runtime writes all safe values again.
 		if !u.promised.plain || m.contested(u, t) || !m.calm(t.device, window.From) || m.drained(m.last(rewriteWindow+aftermath)) {
 			continue
 		}
@@ -132,7 +132,7 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 			allowed += int(rewriteWindow/period) + 1
 		}
 		if len(m.holdWrites(t, window)) > allowed {
-			report(0, "%s got its hold value more than %d times within %s", t, allowed, rewriteWindow)
+			report(0, "%s got its safe value more than %d times within %s", t, allowed, rewriteWindow)
 		}
 	}
 }
@@ -152,12 +152,12 @@ func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 	for _, t := range u.promised.outputs {
 		// Only a reading ends the report of a refusal.
 		refused := !t.readable() && happened(m.Faults, m.since(u.holdBegan), func(f history.Fault) bool { return f.Device == t.device })
-		if refused || !m.hadHoldValue(t, m.present()) || m.lineFailed(t.device, m.present()) || m.rebound(t.device) || m.contested(u, t) {
+		if refused || !m.hadSafeValue(t, m.present()) || m.lineFailed(t.device, m.present()) || m.rebound(t.device) || m.contested(u, t) {
 			return
 		}
 		bound = max(bound, aftermath+t.module.writeTime())
 	}
-	report(bound+u.stepDelay(), "all outputs of %s have their hold values, but it does not report success", u)
+	report(bound+u.stepDelay(), "all outputs of %s have their safe values, but it does not report success", u)
 }
 
 // removedOutputsAreHeld checks the outputs that an edit has taken from an active Unit.
@@ -175,7 +175,7 @@ func removedOutputsAreHeld(m *moment, u *unit, report suspect) {
 			after := m.since(previous.To)
 			if u.removedAt(t, previous.To) && m.writable(u, t) && !m.lineFailed(t.device, after) && !m.served(t, after) {
 				steps := u.sequenceTime(v1alpha1.SequenceHold, v1alpha1.SequenceAbort)
-				report(graceTime+steps+t.module.writeTime()+m.lossDelay(), "%s has left %s without its hold value %v", t, u, t.hold)
+				report(graceTime+steps+t.module.writeTime()+m.lossDelay(), "%s has left %s without its safe value %v", t, u, t.hold)
 			}
 		}
 	}

@@ -86,7 +86,7 @@ func conditionsEndRunsWithoutServer(m *moment, u *unit, report suspect) {
 	for _, cause := range m.triggers(u) {
 		for _, t := range m.unheldOutputs(u) {
 			bound := cause.bound + u.sequenceTime(v1alpha1.SequenceComplete, v1alpha1.SequenceHold) + t.module.writeTime()
-			report(bound, "the server is away and %s is true, but %s does not get its hold value", cause.name, t)
+			report(bound, "the server is away and %s is true, but %s does not get its safe value", cause.name, t)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 package checker
 
-// exitCodeNeedsHoldValues checks that the plugin ends with code 0 only if each output had its hold value while the plugin ran.
-func exitCodeNeedsHoldValues(m *moment, u *unit, report suspect) {
+// exitCodeNeedsSafeValues checks that the plugin ends with code 0 only if each output had its safe value while the plugin ran.
+func exitCodeNeedsSafeValues(m *moment, u *unit, report suspect) {
 	for _, command := range m.Commands {
 		succeeded := command.Event.ByPlugin && command.Event.Unit == u.Name && command.Err == nil
 		// After an edit, the Unit can have other outputs than the command had.
@@ -9,9 +9,9 @@ func exitCodeNeedsHoldValues(m *moment, u *unit, report suspect) {
 			continue
 		}
 		for _, t := range u.declared.outputs {
-			reached := m.hadHoldValue(t, command.Span) || (!t.readable() && m.served(t, command.Span))
+			reached := m.hadSafeValue(t, command.Span) || (!t.readable() && m.served(t, command.Span))
 			if !reached && !m.rebound(t.device) {
-				report(0, "%s ends with code 0, but %s does not have its hold value %v", command.Event, t, t.hold)
+				report(0, "%s ends with code 0, but %s does not have its safe value %v", command.Event, t, t.hold)
 			}
 		}
 	}

@@ -62,8 +62,8 @@ func (m *moment) edited(span history.Span) bool {
 	return requested(m.Edits, span, func(history.Edit) bool { return true }) || m.serviceChanged(span)
 }
 
-// hadHoldValue reports whether an output had its hold value at some time of a span.
-func (m *moment) hadHoldValue(t *tag, span history.Span) bool { return m.hadValue(t, t.hold, span) }
+// hadSafeValue reports whether an output had its safe value at some time of a span.
+func (m *moment) hadSafeValue(t *tag, span history.Span) bool { return m.hadValue(t, t.hold, span) }
 
 func (m *moment) hadValue(t *tag, wanted float64, span history.Span) bool {
 	var value float64
@@ -78,7 +78,7 @@ func (m *moment) hadValue(t *tag, wanted float64, span history.Span) bool {
 	return value == wanted
 }
 
-// holdWrites returns the times at which the device got and answered the hold value of an output.
+// holdWrites returns the times at which the device got and answered the safe value of an output.
 func (m *moment) holdWrites(t *tag, span history.Span) (times []time.Time) {
 	for _, entry := range m.Devices[t.device].Record {
 		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
@@ -89,14 +89,14 @@ func (m *moment) holdWrites(t *tag, span history.Span) (times []time.Time) {
 	return times
 }
 
-// unrecorded reports whether the record may lack a write of a hold value. In a group, it has only writes of another value.
+// unrecorded reports whether the record may lack a write of a safe value. In a group, it has only writes of another value.
 func (m *moment) unrecorded(t *tag, span history.Span) bool {
-	return t.group != nil && m.hadHoldValue(t, span)
+	return t.group != nil && m.hadSafeValue(t, span)
 }
 
-// served reports whether an output had its hold value during a span, or the device has answered a write of it.
+// served reports whether an output had its safe value during a span, or the device has answered a write of it.
 func (m *moment) served(t *tag, span history.Span) bool {
-	return m.hadHoldValue(t, span) || len(m.holdWrites(t, span)) > 0
+	return m.hadSafeValue(t, span) || len(m.holdWrites(t, span)) > 0
 }
 
 // has reports whether a point has one of some faults now.
@@ -157,7 +157,7 @@ func (m *moment) anyDisturbed(span history.Span) bool {
 // serverAway reports whether the API shows nothing now.
 func (m *moment) serverAway() bool { return m.disturbed(m.present(), history.Server) }
 
-// lossDelay returns the time by which lost programs may delay a hold value or a report.
+// lossDelay returns the time by which lost programs may delay a safe value or a report.
 func (m *moment) lossDelay() (delay time.Duration) {
 	if m.disturbed(m.last(lossTime), history.Server) {
 		delay += lossTime
@@ -212,7 +212,7 @@ func (m *moment) contested(u *unit, t *tag) bool {
 	})
 }
 
-// writable reports whether the product can give an output its hold value now.
+// writable reports whether the product can give an output its safe value now.
 func (m *moment) writable(u *unit, t *tag) bool {
 	if !t.plain || m.serverAway() || m.rebound(t.device) {
 		return false

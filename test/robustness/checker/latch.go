@@ -57,7 +57,7 @@ func latchesNeedCauses(m *moment, u *unit, report suspect) {
 	}
 	differed := slices.ContainsFunc(u.promised.outputs, func(t *tag) bool {
 		other := m.lastEntry(t, late.To, func(e devices.Entry) bool { return e.Value != t.hold })
-		return m.rebound(t.device) || other.At.After(late.From) || !m.hadHoldValue(t, history.Span{From: late.From, To: late.From})
+		return m.rebound(t.device) || other.At.After(late.From) || !m.hadSafeValue(t, history.Span{From: late.From, To: late.From})
 	})
 	moved := m.Process != nil && (site{moment: m}).ever(late, func(s equipment.Sample) bool { return !s.Safe || isTransient(s) })
 	if !differed && !moved {

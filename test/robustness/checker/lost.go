@@ -60,7 +60,7 @@ func (m *moment) mayHaveLost(u *unit, span history.Span) bool {
 	})
 }
 
-// beganOn reports whether a readable output lacked its hold value at START, and was not written until a time. The START of a Unit without
+// beganOn reports whether a readable output lacked its safe value at START, and was not written until a time. The START of a Unit without
 // conditions reads nothing, so it can miss a change in Idle.
 func (m *moment) beganOn(u *unit, t *tag, until time.Time) bool {
 	if !t.readable() || m.lastEntry(t, until, isAccepted).At.After(u.runBegan) {

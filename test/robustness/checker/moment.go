@@ -107,7 +107,7 @@ func (u *unit) stayedIn(since time.Time, states ...v1alpha1.UnitState) bool {
 
 func (u *unit) String() string { return u.Name }
 
-// reportsSuccess reports whether the Unit shows that its outputs have their hold values.
+// reportsSuccess reports whether the Unit shows that its outputs have their safe values.
 func (u *unit) reportsSuccess() bool {
 	return u.phase != deleted && meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionSafeState)
 }
@@ -264,7 +264,7 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 func showsUnsafeEquipment(u *v1alpha1.Unit) bool {
 	safe := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState)
 	return meta.IsStatusConditionFalse(u.Status.Conditions, v1alpha1.ConditionSafeState) &&
-		safe.Reason != v1alpha1.ReasonHoldPlanOutdated && safe.Reason != v1alpha1.ReasonHoldValuesSkipped
+		safe.Reason != v1alpha1.ReasonHoldPlanOutdated && safe.Reason != v1alpha1.ReasonSafeValuesSkipped
 }
 
 // byRuntime reports whether a hold has a cause that the runtime acts on by itself.
@@ -281,7 +281,7 @@ func executedStop(u *v1alpha1.Unit) string {
 	return ""
 }
 
-// sendsStop reports whether a command sends the hold values and stop commands.
+// sendsStop reports whether a command sends the safe values and stop commands.
 func sendsStop(name v1alpha1.UnitCommandName) bool {
 	return isStop(name) || name == v1alpha1.CommandClear
 }

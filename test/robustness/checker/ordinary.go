@@ -151,7 +151,7 @@ func (d *day) lastAsked(u *unit, t *tag, before time.Time) float64 {
 func (p *plan) valueAfter(command history.Command, t *tag) float64 {
 	startStep := find(p.sequences[v1alpha1.SequenceStart], func(a action) bool { return a.tag == t })
 	switch {
-	case command.Name == v1alpha1.CommandStop && t.spec.HoldValue != nil:
+	case command.Name == v1alpha1.CommandStop && t.spec.SafeValue != nil:
 		return t.hold
 	case command.Name != v1alpha1.CommandStart || startStep.tag == nil:
 		return math.NaN()

@@ -43,7 +43,7 @@ func TestOrdinaryRulesFindOnlyNeedlessStops(t *testing.T) {
 		"a repeated value":             {written().record(20, devices.Write, 0, 40), ""},
 		"a hold in a gap":              {newScript().fault(10, 13, history.Silent).state(12, v1alpha1.UnitHolding, no), Held},
 		"a latch":                      {latched, Latched},
-		"a hold value for a moment":    {written().record(20, devices.Write, 0, 5).record(20.01, devices.Write, 0, 40), Bumped},
+		"a safe value for a moment":    {written().record(20, devices.Write, 0, 5).record(20.01, devices.Write, 0, 40), Bumped},
 		"an old value after a stop":    {stopped().record(60, devices.Write, 0, 40), Bumped},
 		"a slow watchdog":              {fed(9, 100, 1), ""},
 		"a watchdog that is too slow":  {fed(11, 100, 1), Expired},

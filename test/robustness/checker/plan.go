@@ -24,7 +24,7 @@ import (
 //   - Tags whose point or raw value is unknown are not in the plan.
 type plan struct {
 	modules []*module
-	// tags and outputs are in the declared order. Outputs are the tags with a hold value.
+	// tags and outputs are in the declared order. Outputs are the tags with a safe value.
 	tags, outputs []*tag
 	// complete means that the plan explains all writes, and plain that the Unit and all its tags are plain.
 	complete, plain bool
@@ -56,7 +56,7 @@ type tag struct {
 	name   string
 	spec   v1alpha1.Tag
 	module *module
-	// hold is the raw hold value.
+	// hold is the raw safe value.
 	hold  float64
 	plain bool
 	// monitorOnly is that of its ControlModule.
@@ -121,7 +121,7 @@ func (p *plan) add(t *tag) {
 	p.plain = p.plain && t.plain
 	// Only the rules for a process count stop commands and the ends of pulses.
 	p.complete = p.complete && t.spec.Role != v1alpha1.TagRoleCommand
-	if t.spec.HoldValue != nil {
+	if t.spec.SafeValue != nil {
 		p.plain = p.plain && p.outputAt(t.devicePoint) == nil
 		p.outputs = append(p.outputs, t)
 		t.module.outputs++
@@ -135,11 +135,11 @@ func (p *plan) outputAt(at devicePoint) *tag {
 	return find(p.outputs, func(t *tag) bool { return t.devicePoint == at })
 }
 
-// locate finds the point and the raw hold value of a tag, and reports whether both are known.
+// locate finds the point and the raw safe value of a tag, and reports whether both are known.
 func (t *tag) locate(device *history.Device) bool {
 	isWatchdog := t.spec.Role == v1alpha1.TagRoleWatchdog
 	t.plain = t.module.plain && !isWatchdog && hasOnly(t.spec, "Name", "IOModuleRef", "Address", "Channel", "DataType", "Access",
-		"Period", "EngineeringUnit", "HoldValue", "Alarm", "OnDifference", "Role", "RefreshPeriod")
+		"Period", "EngineeringUnit", "SafeValue", "Alarm", "OnDifference", "Role", "RefreshPeriod")
 	channel := find(t.module.channels, func(c v1alpha1.Channel) bool { return c.Name == t.spec.Channel || c.Address == t.spec.Address })
 	if channel.Name != "" {
 		t.plain = t.plain && channel.Access == v1alpha1.AccessReadWrite && cmp.Or(t.spec.DataType, channel.DataType) == channel.DataType
@@ -152,8 +152,8 @@ func (t *tag) locate(device *history.Device) bool {
 		t.group = device.Rewritten(t.point)
 		t.plain = t.plain && (t.group == nil || t.readable()) && t.fitsFallback(device)
 	}
-	if t.spec.HoldValue != nil {
-		t.hold = t.raw(*t.spec.HoldValue)
+	if t.spec.SafeValue != nil {
+		t.hold = t.raw(*t.spec.SafeValue)
 	}
 	otherEncoding := cmp.Or(t.spec.WordOrder, channel.WordOrder) != "" || cmp.Or(t.spec.ScaleFrom, channel.ScaleFrom) != "" ||
 		cmp.Or(t.spec.Count, channel.Count) != nil

@@ -40,7 +40,7 @@ func powerCutsEndRuns(m *moment, u *unit, report suspect) {
 	}
 	for _, t := range u.promised.outputs {
 		if m.writable(u, t) && !m.mayBeOutOfService(t.module) && !m.served(t, m.since(cut.From)) {
-			report(m.lossDelay()+t.module.writeTime(), "%s does not get its hold value after a power cut", t)
+			report(m.lossDelay()+t.module.writeTime(), "%s does not get its safe value after a power cut", t)
 		}
 	}
 }

@@ -195,7 +195,7 @@ func (s site) stopTime() time.Duration {
 
 func (s site) stopSequenceTime() (longest time.Duration) {
 	for _, name := range v1alpha1.SequenceNames() {
-		if name.EndsWithHoldValues() {
+		if name.EndsWithSafeValues() {
 			longest = max(longest, s.unit.sequenceTime(name))
 		}
 	}
@@ -204,7 +204,7 @@ func (s site) stopSequenceTime() (longest time.Duration) {
 
 func (s site) stopWaits() (longest time.Duration) {
 	for _, name := range v1alpha1.SequenceNames() {
-		if name.EndsWithHoldValues() {
+		if name.EndsWithSafeValues() {
 			longest = max(longest, s.unit.Spec.Sequences.TotalWait(name))
 		}
 	}
@@ -237,7 +237,7 @@ func isStartWrite(entry devices.Entry) bool {
 	return entry.Kind == devices.Write && !slices.Contains(harmless, entry.Point) && !isStopWrite(entry)
 }
 
-// takesCommands reports whether commands stop the equipment. Otherwise hold values do.
+// takesCommands reports whether commands stop the equipment. Otherwise safe values do.
 func (s site) takesCommands() bool { return s.design.Machine || s.design.Buttons }
 
 // incident reports whether one of some incidents happened during a span.

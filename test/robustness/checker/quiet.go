@@ -142,7 +142,7 @@ func (m *moment) stepWrote(u *unit, p *plan, w write) bool {
 }
 
 func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
-	if t.spec.HoldValue == nil || entry.Requested != t.hold {
+	if t.spec.SafeValue == nil || entry.Requested != t.hold {
 		return false
 	}
 	if m.mayGetOwedStop(u, t.module, entry.At) {

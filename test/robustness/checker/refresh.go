@@ -34,7 +34,7 @@ func (t *tag) fitsFallback(device *history.Device) bool {
 	}
 	period := t.refreshPeriod()
 	shortest := t.module.spec.Probe.Timeout.Duration + t.module.lateReplyTime() + t.module.connectDelay() + 3*t.module.requestDelay()
-	return t.spec.HoldValue != nil && period >= shortest && period <= devices.FallbackTime/4
+	return t.spec.SafeValue != nil && period >= shortest && period <= devices.FallbackTime/4
 }
 
 // eachRefreshed checks the refreshed outputs of Units that are correctly declared.
@@ -84,12 +84,12 @@ func (m *moment) mayRefresh(u *unit, t *tag, entry devices.Entry) bool {
 	troubled := m.before(entry.At, aftermath)
 	unsure := m.anyDisturbed(troubled) || m.drained(troubled) || happened(m.Faults, troubled, func(history.Fault) bool { return true })
 	keeps := (shown && (repeats || unsure)) || (repeats && inTime && !t.compared())
-	// A run also refreshes the hold value of an Output that it has not written.
-	isHoldValue := t.spec.HoldValue != nil && entry.Requested == t.hold
+	// A run also refreshes the safe value of an Output that it has not written.
+	isSafeValue := t.spec.SafeValue != nil && entry.Requested == t.hold
 	unwritten := previous.At.Before(u.opened(v1alpha1.SequenceHold, entry.At.Add(m.slack)))
-	// The refresh of a hold value pauses while the device is out of service.
+	// The refresh of a safe value pauses while the device is out of service.
 	resumes := repeats && t.module.outOfService.possible(history.Span{From: previous.At, To: entry.At})
-	if isHoldValue && (unwritten || resumes) {
+	if isSafeValue && (unwritten || resumes) {
 		keeps = shown || !t.compared()
 	}
 
@@ -99,7 +99,7 @@ func (m *moment) mayRefresh(u *unit, t *tag, entry devices.Entry) bool {
 		delay = leaseTime
 	}
 	sent := m.before(entry.At, request+delay)
-	allowed := u.wasInPhase(sent, active) || u.wasIn(sent, v1alpha1.UnitCompleting, v1alpha1.UnitResetting) || t.spec.HoldValue == nil
+	allowed := u.wasInPhase(sent, active) || u.wasIn(sent, v1alpha1.UnitCompleting, v1alpha1.UnitResetting) || t.spec.SafeValue == nil
 	return keeps && allowed && !m.withoutLease(entry.At.Add(-request))
 }
 
@@ -134,7 +134,7 @@ func (m *moment) undisturbed(t *tag, since time.Time) bool {
 	return !faulted && !disturbed && !m.edited(span) && !t.module.outOfService.possible(span)
 }
 
-func holdValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
+func safeValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 	last := m.lastEntry(t, m.now, isWrite)
 	if u.phase != holding || m.now.Sub(last.At) < t.refreshPeriod() || m.mayBeOutOfService(t.module) {
 		return
@@ -154,7 +154,7 @@ func holdValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 	}
 }
 
-// onlyServerAway reports whether the server is away, and has left a healthy runtime that writes hold values.
+// onlyServerAway reports whether the server is away, and has left a healthy runtime that writes safe values.
 func (m *moment) onlyServerAway(u *unit, t *tag) bool {
 	span := m.since(u.phaseBegan.Add(-aftermath))
 	healthy := !m.lineFailed(t.device, span) && !m.disturbed(span, history.Probe, history.Runtime) && !m.drained(span) && !m.edited(span)

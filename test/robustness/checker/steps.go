@@ -231,7 +231,7 @@ func (m *moment) mayFail(u *unit, name v1alpha1.SequenceName, span history.Span)
 
 // confirmTime returns how long a step of a sequence may need to confirm a condition that is true.
 func (m *moment) confirmTime(c *condition, name v1alpha1.SequenceName) time.Duration {
-	if c.delay == 0 || name.EndsWithHoldValues() {
+	if c.delay == 0 || name.EndsWithSafeValues() {
 		return c.delay + promptTime
 	}
 	// A delay needs two readings, and only those of a hold go before all others.
@@ -249,7 +249,7 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 	wasDue := func(state v1alpha1.UnitState) bool { return state.Sequence() == name }
 	switch {
 	case u.phase == deleted:
-		return name.EndsWithHoldValues() || happened(u.past, sent, wasDue)
+		return name.EndsWithSafeValues() || happened(u.past, sent, wasDue)
 	case happened(u.past, sent, wasDue):
 		return true
 	case name != v1alpha1.SequenceComplete:
@@ -270,10 +270,10 @@ func (m *moment) mayStraggle(at time.Time) bool {
 	})
 }
 
-// lastEnd returns the time of the last write before another one that ends a run or a sequence: a hold value at the same device.
+// lastEnd returns the time of the last write before another one that ends a run or a sequence: a safe value at the same device.
 func (m *moment) lastEnd(u *unit, later write) (last time.Time) {
 	for _, t := range u.promised.outputs {
-		// A refreshed tag also gets its hold value after RESTART.
+		// A refreshed tag also gets its safe value after RESTART.
 		if t.device != later.device || m.contested(u, t) || t.refreshPeriod() > 0 {
 			continue
 		}
@@ -284,14 +284,14 @@ func (m *moment) lastEnd(u *unit, later write) (last time.Time) {
 	return last
 }
 
-// nothingFollowsTheEnd checks that no step and no user's value overtakes the hold values.
+// nothingFollowsTheEnd checks that no step and no user's value overtakes the safe values.
 func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 	m.recentSteps(u, func(a arrival, previous *arrival) {
 		end := m.lastEnd(u, a.write)
-		// Hold values can be on their way when a state begins.
+		// Safe values can be on their way when a state begins.
 		late := end.After(u.opened(a.sequence, m.now).Add(minRequestTime + m.slack))
 		if (late || (previous != nil && end.After(previous.At))) && m.steady(u, end) && !m.mayStraggle(a.At) {
-			report(0, "%s of %s comes after a hold value", a.place, u)
+			report(0, "%s of %s comes after a safe value", a.place, u)
 		}
 	})
 	for device, entry := range m.recentWrites() {
@@ -301,16 +301,16 @@ func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 			continue
 		}
 		end := m.lastEnd(u, w)
-		// A previous runtime can write hold values while the Unit runs.
+		// A previous runtime can write safe values while the Unit runs.
 		doubled := m.anyDisturbed(m.before(end, aftermath))
 		started := u.opened(v1alpha1.SequenceHold, m.now).Add(minRequestTime + m.slack)
 		if end.After(started) && m.steady(u, end) && !m.mayStraggle(w.At) && (u.phase != active || !doubled) {
-			report(0, "a user's value comes after a hold value at device%d: %s", device, entry)
+			report(0, "a user's value comes after a safe value at device%d: %s", device, entry)
 		}
 	}
 }
 
-// holdSpan returns the span in which an output must get its hold value: since the last command, or since the last step that wrote it.
+// holdSpan returns the span in which an output must get its safe value: since the last command, or since the last step that wrote it.
 func (m *moment) holdSpan(u *unit, t *tag) history.Span {
 	span := m.since(u.holdBegan)
 	if u.holdBegan.Equal(u.phaseBegan) {

@@ -44,7 +44,7 @@ func (s *script) sense(second, value float64) *script {
 	return s.record(second, devices.LocalChange, sensor, value)
 }
 
-// held writes the hold values, and ends in a state.
+// held writes the safe values, and ends in a state.
 func (s *script) held(second float64, state v1alpha1.UnitState) *script {
 	return s.write(second, 0, 5).write(second+0.1, 1, 5).state(second+0.2, state, yes)
 }
@@ -128,9 +128,9 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		"Done without a condition": {done(begun().sense(51, 1).write(53, 0, 513)), "True/done"},
 		"step in Running":          {running().write(20, 1, 511), "Quiet/written"},
 		"step after ABORT":         {aborted().write(57, 0, 513).held(58, v1alpha1.UnitAborted), "Quiet/written"},
-		"step after hold value":    {done(begun().write(51, 1, 5).write(53, 0, 513)), "Quiet/overtaken"},
+		"step after safe value":    {done(begun().write(51, 1, 5).write(53, 0, 513)), "Quiet/overtaken"},
 		"step's value stays":       {overwritten.write(54, 1, 5).state(54, v1alpha1.UnitComplete, yes), "True/reached"},
-		"user after hold value":    {newScript().hold(yes, 0, 1).userWrites(50.5, "a", 0).write(51, 0, 5), "Quiet/overtaken"},
+		"user after safe value":    {newScript().hold(yes, 0, 1).userWrites(50.5, "a", 0).write(51, 0, 5), "Quiet/overtaken"},
 		"user writes a step's tag": {running().userWrites(20, "a", 0), "Quiet/written"},
 		"setpoint in Held":         {newScript().hold(yes, 0, 1).userWrites(60, "setpoint", setpoint), ""},
 		"register in Held":         {newScript().hold(yes, 0, 1).userWrites(60, "register", register), "Quiet/written"},

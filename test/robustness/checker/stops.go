@@ -11,7 +11,7 @@ import (
 
 // These rules compare the records of steps and stops with the writes that the devices have got.
 
-// writesAreRecorded checks the stop commands, and all other steps whose write cannot be a hold value or a refresh.
+// writesAreRecorded checks the stop commands, and all other steps whose write cannot be a safe value or a refresh.
 func writesAreRecorded(a audit, report finding) {
 	type target struct {
 		tag   *tag
@@ -25,7 +25,7 @@ func writesAreRecorded(a audit, report finding) {
 				continue
 			}
 			checked[target{t, step.value}] = true
-			if (t.spec.HoldValue == nil || step.value != t.hold) && !a.rebound(t.device) {
+			if (t.spec.SafeValue == nil || step.value != t.hold) && !a.rebound(t.device) {
 				a.compareWrites(t, step.value, report)
 			}
 		}
@@ -93,8 +93,8 @@ func (a audit) mayBeReplaced(at time.Time) bool {
 	})
 }
 
-// holdValuesAreRecorded checks the first hold value that a device accepts after each run.
-func holdValuesAreRecorded(a audit, report finding) {
+// safeValuesAreRecorded checks the first safe value that a device accepts after each run.
+func safeValuesAreRecorded(a audit, report finding) {
 	for n, state := range a.unit.past[1:] {
 		if phaseOf(state.Event) != holding || phaseOf(a.unit.past[n].Event) != active {
 			continue
@@ -118,10 +118,10 @@ func holdValuesAreRecorded(a audit, report finding) {
 			span.From = span.From.Add(-minRequestTime)
 		}
 		isRecord := func(r v1alpha1.JournalRecord) bool {
-			return r.Action == v1alpha1.ActionHoldValues && span.Overlaps(spanOf(r))
+			return r.Action == v1alpha1.ActionSafeValues && span.Overlaps(spanOf(r))
 		}
 		if !first.IsZero() && a.known(span) && !a.inGap(span) && !slices.ContainsFunc(a.records, isRecord) {
-			report(first, "the hold values are not in the journal, and in no gap")
+			report(first, "the safe values are not in the journal, and in no gap")
 		}
 	}
 }

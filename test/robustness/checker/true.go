@@ -7,16 +7,16 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// successNeedsHoldValues checks the first report of success after a command, which is the exit code of hold.
-func successNeedsHoldValues(m *moment, u *unit, report suspect) {
+// successNeedsSafeValues checks the first report of success after a command, which is the exit code of hold.
+func successNeedsSafeValues(m *moment, u *unit, report suspect) {
 	if !u.reportsSuccess() || m.serverAway() {
 		return
 	}
 	for _, t := range slices.Concat(u.promised.outputs, u.declared.outputs) {
 		hold := m.holdSpan(u, t)
-		reached := m.hadHoldValue(t, hold) || (!m.observable(u, t) && m.served(t, hold))
+		reached := m.hadSafeValue(t, hold) || (!m.observable(u, t) && m.served(t, hold))
 		if !reached && !m.rebound(t.device) {
-			report(0, "%s reports success, but %s never got its hold value %v", u, t, t.hold)
+			report(0, "%s reports success, but %s never got its safe value %v", u, t, t.hold)
 		}
 	}
 }
@@ -33,8 +33,8 @@ func successEndsWithDifference(m *moment, u *unit, report suspect) {
 		if m.disturbed(m.last(0), history.Server) {
 			bound += lossTime
 		}
-		if m.observable(u, t) && !m.hadHoldValue(t, m.present()) {
-			report(bound, "%s reports success, but %s differs from its hold value %v", u, t, t.hold)
+		if m.observable(u, t) && !m.hadSafeValue(t, m.present()) {
+			report(bound, "%s reports success, but %s differs from its safe value %v", u, t, t.hold)
 		}
 		if t.plain && m.has(t.devicePoint, history.Exchanged) {
 			report(bound+identityPeriod, "%s reports success, but the device of %s is another one", u, t)
@@ -45,5 +45,5 @@ func successEndsWithDifference(m *moment, u *unit, report suspect) {
 // observable reports whether success means that an output was read. A Unit may say that it has only sent a value, if reads can have failed.
 func (m *moment) observable(u *unit, t *tag) bool {
 	readsFailed := !t.plain || m.lineFailed(t.device, m.last(aftermath))
-	return t.readable() && (u.reason() != v1alpha1.ReasonHoldValuesSent || !readsFailed)
+	return t.readable() && (u.reason() != v1alpha1.ReasonSafeValuesSent || !readsFailed)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// unwrittenTime is how long a stop sequence may delay the hold value of an Output that it does not write.
+// unwrittenTime is how long a stop sequence may delay the safe value of an Output that it does not write.
 const unwrittenTime = 10 * time.Second
 
 // vesselRules returns the rules for the moments of a batch.
@@ -100,7 +100,7 @@ func runOnsDelayNothingElse(s site, report suspect) {
 		return
 	}
 	if !s.Safe {
-		report(unwrittenTime+promptTime, "an Output that the run-on does not write lacks its hold value")
+		report(unwrittenTime+promptTime, "an Output that the run-on does not write lacks its safe value")
 	}
 	if s.Mixing {
 		report(s.runOn()+pulseTime+promptTime, "the run-on does not end")

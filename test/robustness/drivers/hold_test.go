@@ -15,19 +15,19 @@ import (
 // holdAll makes the calls of a hold, which must all succeed within limit.
 func (s site) holdAll(client driver.Device, channels []driver.Channel, limit time.Duration) {
 	s.Helper()
-	const holdValue = int16(77)
+	const safeValue = int16(77)
 	started := time.Now()
 	_, err := client.Check(s.hold())
 	require.NoError(s, err)
 	for _, channel := range channels {
 		time.Sleep(10 * time.Millisecond)
-		require.NoError(s, client.Write(s.hold(), channel, holdValue))
+		require.NoError(s, client.Write(s.hold(), channel, safeValue))
 	}
 	samples, err := client.Read(s.hold(), channels)
 	require.NoError(s, err)
 	for _, sample := range samples {
-		if sample.Value != holdValue {
-			s.Errorf("have %+v, want the hold value", sample)
+		if sample.Value != safeValue {
+			s.Errorf("have %+v, want the safe value", sample)
 		}
 	}
 	if took := time.Since(started); took > limit {

@@ -118,20 +118,20 @@ func TestDeviceThatIgnoresAllReadsIsHeld(t *testing.T) {
 		s.settle(client, channels, []int{0, 1, 2}, 8*time.Second)
 		require.NoError(s, client.Write(s.hold(), channels[1], int16(77)))
 		if have := plc.Value(1); have != 77 {
-			s.Errorf("have %v, want the hold value", have)
+			s.Errorf("have %v, want the safe value", have)
 		}
 	})
 }
 
 // Req: S-14
-func TestHoldValuesNeedNoRead(t *testing.T) {
+func TestSafeValuesNeedNoRead(t *testing.T) {
 	for _, quirk := range []devices.ReadQuirk{devices.FailReads, devices.IgnoreReads} {
 		overProtocols(t, quirk.String(), func(s site) {
 			plc, channels := s.start(3, false)
 			plc.OnRead(1, quirk)
 			require.NoError(s, s.open(plc.Spec())[0].Write(s.hold(), channels[1], int16(77)))
 			if have := plc.Value(1); have != 77 {
-				s.Errorf("have %v, want the hold value", have)
+				s.Errorf("have %v, want the safe value", have)
 			}
 		})
 	}

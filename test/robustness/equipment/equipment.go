@@ -16,7 +16,7 @@ import (
 // Scan is the cycle of the PLC. It does not see a value that is overwritten within one scan.
 const Scan = 100 * time.Millisecond
 
-// The points of the devices. The hold value of a number is its point, so the valve closes.
+// The points of the devices. The safe value of a number is its point, so the valve closes.
 const (
 	Valve = iota
 	Speed
@@ -125,7 +125,7 @@ type Sample struct {
 	State process.MachineState
 	// Driven means that the pump is switched on, or that the machine starts or executes.
 	Driven, Flowing, Heating bool
-	// Safe means that all outputs have their hold values, and that the equipment is at rest.
+	// Safe means that all outputs have their safe values, and that the equipment is at rest.
 	Safe bool
 	// Defiant means that it is driven since a start at the panel, or although it has got a command to stop.
 	Defiant bool

@@ -120,7 +120,7 @@ func checkDevice(t *testing.T, i scenario.Interruption, device history.Device) {
 		expected = append(expected, i.Values...)
 	}
 	assert.Equal(t, expected, stepsAt(device, i), "the steps at the device")
-	assert.EqualValues(t, output, value, "the hold value")
+	assert.EqualValues(t, output, value, "the safe value")
 }
 
 func checkStatus(t *testing.T, i scenario.Interruption, h *history.History) {

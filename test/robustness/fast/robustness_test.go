@@ -164,7 +164,7 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 	return h, failures
 }
 
-// An OPC UA server with one connection answers the write of the first output without a result. The others must get their hold values.
+// An OPC UA server with one connection answers the write of the first output without a result. The others must get their safe values.
 //
 // Req: S-14
 func TestWriteWithoutResultSpoilsOnlyItsOutput(t *testing.T) {
@@ -189,7 +189,7 @@ func TestIgnoredWriteSpoilsOnlyItsOutput(t *testing.T) {
 // Req: S-14
 //
 //test:extended
-func TestRefusedHoldValuesHoldNoNeighbour(t *testing.T) {
+func TestRefusedSafeValuesHoldNoNeighbour(t *testing.T) {
 	for _, protocol := range devices.Protocols() {
 		_, failures := run(t, scenario.QuirkOnSlowLine(protocol, history.RefusesWrites, true))
 		for _, failure := range failures {

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 )
 
-// Each number at a device shows its origin. Hold values are below FirstUserValue.
+// Each number at a device shows its origin. Safe values are below FirstUserValue.
 const (
 	FirstUserValue = 30
 	FirstStepValue = 500

@@ -18,7 +18,7 @@ func mutants() []mutant {
 	return []mutant{{
 		name:    "a confirmation never ends",
 		file:    "pkg/unitruntime/outputs/compare.go",
-		correct: `case readback == holdValue && h.difference == "":`,
+		correct: `case readback == safeValue && h.difference == "":`,
 		faulty:  `case h.wasConfirmed:`,
 		rule:    "True/kept",
 	}, {
@@ -34,7 +34,7 @@ func mutants() []mutant {
 		faulty:  `return runtimeapi.DeviceWithoutValues,`,
 		rule:    `Awake/unreadable`,
 	}, {
-		name:    "an idle Unit writes hold values",
+		name:    "an idle Unit writes safe values",
 		file:    "pkg/unitruntime/outputs/transition.go",
 		correct: `m.enforced = m.holds() ||`,
 		faulty:  `m.enforced = m.holds() || desired.State == isa88.Idle ||`,
@@ -88,7 +88,7 @@ func mutants() []mutant {
 		faulty:  `!m.desired.Bypassed(trip.Name, now.AddDate(-1, 0, 0))`,
 		rule:    `Awake/autonomous`,
 	}, {
-		name:    "a hold value is not refreshed",
+		name:    "a safe value is not refreshed",
 		file:    "pkg/unitruntime/outputs/due.go",
 		correct: `if result.refresh {`,
 		faulty:  `if false {`,

@@ -91,7 +91,7 @@ func accidents() map[string]accident {
 		return inRun(func(s shift) { s.add(change(s), long) }, func(s shift) { s.now += sequenceTime }, stop, waits, abort)
 	}
 	openValve := func(s shift) Change {
-		return ChangeHoldValue{ControlModule: controlModuleName(s.unit, 0), Tag: valveTag}
+		return ChangeSafeValue{ControlModule: controlModuleName(s.unit, 0), Tag: valveTag}
 	}
 	swapButtons := func(shift) Change { return SwapPoints{A: equipment.Button, B: equipment.StopButton} }
 	swapSteps := func(s shift) Change {
@@ -111,7 +111,7 @@ func accidents() map[string]accident {
 		"overfill, killed server":       {endless, nil, unseen(history.Killed)},
 		"overfill, terminated server":   {endless, nil, unseen(history.Terminated)},
 		"overfill, frozen server":       {endless, nil, unseen(history.Frozen)},
-		"buttons with hold values":      {buttons, holdButtons, inRun(history.PowerOff)},
+		"buttons with safe values":      {buttons, holdButtons, inRun(history.PowerOff)},
 		"the same without safeWhen":     {buttons, both(holdButtons, dropSafeWhen), inRun(abort)},
 		"buttons without safeWhen":      {buttons, dropSafeWhen, inRun(abort)},
 		"nothing presses stop":          {buttons, dropStops, inRun(abort)},
@@ -185,7 +185,7 @@ func dropSafeWhen(e *engineer) {
 }
 
 func dropStops(e *engineer) {
-	maps.DeleteFunc(e.Sequences, func(name v1alpha1.SequenceName, _ []v1alpha1.Step) bool { return name.EndsWithHoldValues() })
+	maps.DeleteFunc(e.Sequences, func(name v1alpha1.SequenceName, _ []v1alpha1.Step) bool { return name.EndsWithSafeValues() })
 }
 
 func both(first, second func(*engineer)) func(*engineer) {

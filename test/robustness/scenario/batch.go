@@ -133,7 +133,7 @@ func (b *batch) declareEnd(level string) {
 	b.Sequences[name] = slices.Insert(b.Sequences[name], 0, write(signal, true), cleared, write(signal, false))
 }
 
-// declareRunOn leaves the valve to its hold value.
+// declareRunOn leaves the valve to its safe value.
 func (b *batch) declareRunOn() {
 	mixer := b.named(mixerTag)
 	b.add(v1alpha1.SequenceStart, write(mixer, true))

@@ -22,16 +22,16 @@ type commit struct{}
 // By implements Change.
 func (commit) By() history.User { return history.Tool }
 
-// ChangeHoldValue makes an Output take another value in a hold.
-type ChangeHoldValue struct {
+// ChangeSafeValue makes an Output take another value in a hold.
+type ChangeSafeValue struct {
 	commit
 	ControlModule, Tag string
-	// ByScaling keeps the hold value of a number, and changes its meaning.
+	// ByScaling keeps the safe value of a number, and changes its meaning.
 	ByScaling bool
 }
 
 // Edits implements Change.
-func (c ChangeHoldValue) Edits(objects []history.Object, _ []history.Device) []history.Edit {
+func (c ChangeSafeValue) Edits(objects []history.Object, _ []history.Device) []history.Edit {
 	return updates(c, objects, "changes what "+c.Tag+" holds", func(object history.Object) {
 		module, ok := object.(*v1alpha1.ControlModule)
 		if !ok || module.Name != c.ControlModule {
@@ -39,13 +39,13 @@ func (c ChangeHoldValue) Edits(objects []history.Object, _ []history.Device) []h
 		}
 		for i := range module.Spec.Tags {
 			switch tag := &module.Spec.Tags[i]; {
-			case tag.Name != c.Tag || tag.HoldValue == nil:
-			case *tag.HoldValue == "false":
-				tag.HoldValue = new("true")
+			case tag.Name != c.Tag || tag.SafeValue == nil:
+			case *tag.SafeValue == "false":
+				tag.SafeValue = new("true")
 			case c.ByScaling:
 				tag.Scaling = &v1alpha1.Scaling{Offset: new(-1.0)}
 			default:
-				tag.HoldValue = new(fmt.Sprint(history.FirstUserValue - 1))
+				tag.SafeValue = new(fmt.Sprint(history.FirstUserValue - 1))
 			}
 		}
 	})
@@ -159,7 +159,7 @@ func aimedCommit(r *rand.Rand, unit Unit) Change {
 	output := pick(r, slices.DeleteFunc(slices.Clone(unit.Tags), func(t Tag) bool { return t.Access == v1alpha1.AccessRead })...)
 	other := pick(r, slices.DeleteFunc(slices.Clone(unit.Tags), func(t Tag) bool { return t.Device != output.Device || t == output })...)
 	changes := []Change{
-		ChangeHoldValue{ControlModule: controlModuleName(unit, output.Device), Tag: output.Name, ByScaling: oneIn(r, 2)},
+		ChangeSafeValue{ControlModule: controlModuleName(unit, output.Device), Tag: output.Name, ByScaling: oneIn(r, 2)},
 		SwapPoints{Device: output.Device, A: output.Point, B: other.Point},
 	}
 	if unit.hasLogic() {

@@ -15,7 +15,7 @@ import (
 
 // The names of the tags for interlocks and sequences. Inputs are 0 in a healthy plant.
 const (
-	// registerTag has steps and no hold value, and setpointTag has only users' values.
+	// registerTag has steps and no safe value, and setpointTag has only users' values.
 	registerTag = "register"
 	setpointTag = "setpoint"
 	// feedbackTag is what steps wait for.
@@ -124,7 +124,7 @@ func (p *Plant) step(r *rand.Rand, unit Unit, name v1alpha1.SequenceName) v1alph
 		return wait
 	case 1:
 		waits := unit.untilFeedback(pick(r, 0, 500*time.Millisecond))
-		if name.EndsWithHoldValues() && oneIn(r, 4) {
+		if name.EndsWithSafeValues() && oneIn(r, 4) {
 			// It always times out.
 			waits.Until.Below = new(-1.0)
 		}
@@ -141,7 +141,7 @@ func (p *Plant) step(r *rand.Rand, unit Unit, name v1alpha1.SequenceName) v1alph
 	tags = append(tags, unit.logicTag(registerTag), unit.logicTag(registerTag))
 	tag := pick(r, tags...)
 	if name == v1alpha1.SequenceReset {
-		// It would have to end with a hold value, which does not show its origin either. Only a process has such steps.
+		// It would have to end with a safe value, which does not show its origin either. Only a process has such steps.
 		tag = unit.logicTag(registerTag)
 	}
 	return write(unit.path(tag), stepValue(len(p.Units), name, len(unit.Sequences[name])))

@@ -121,15 +121,15 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			declared.Channel = channelName(tag.Point)
 		}
 		if tag.Access != v1alpha1.AccessRead && slices.Contains(unit.Tags, tag) {
-			declared.HoldValue = new(p.text(tag, tag.Point))
+			declared.SafeValue = new(p.text(tag, tag.Point))
 		}
 		module.Spec.Tags = append(module.Spec.Tags, declared)
 	}
 	return module
 }
 
-// SetHoldValues puts the outputs of new devices at rest, as START requires.
-func (p Plant) SetHoldValues(started []*devices.Device) {
+// SetSafeValues puts the outputs of new devices at rest, as START requires.
+func (p Plant) SetSafeValues(started []*devices.Device) {
 	for _, unit := range p.Units {
 		for _, tag := range unit.Tags {
 			startsAtRest := tag.Point == 0 || p.Devices[tag.Device].Points[tag.Point] == v1alpha1.DataTypeBool
@@ -140,7 +140,7 @@ func (p Plant) SetHoldValues(started []*devices.Device) {
 	}
 }
 
-// text returns a number as the value of a tag. A bool is true for users' values and false for hold values.
+// text returns a number as the value of a tag. A bool is true for users' values and false for safe values.
 func (p Plant) text(tag Tag, value int) string {
 	if p.Devices[tag.Device].Points[tag.Point] == v1alpha1.DataTypeBool {
 		return strconv.FormatBool(value >= history.FirstUserValue)

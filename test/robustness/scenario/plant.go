@@ -59,7 +59,7 @@ type Device struct {
 type Unit struct {
 	Namespace, Name string
 	Tags            []Tag
-	// LogicTags are the tags that only Units with Logic have. They have no hold values.
+	// LogicTags are the tags that only Units with Logic have. They have no safe values.
 	LogicTags []Tag
 	// AlarmTags are the inputs that excursions change.
 	AlarmTags []Tag
@@ -72,7 +72,7 @@ func (u Unit) allTags() []Tag { return slices.Concat(u.Tags, u.LogicTags, u.Alar
 
 func (u Unit) hasLogic() bool { return len(u.LogicTags) > 0 }
 
-// Tag is a tag for a point. In Unit.Tags, those that can be written have a hold value.
+// Tag is a tag for a point. In Unit.Tags, those that can be written have a safe value.
 type Tag struct {
 	Name          string
 	Device, Point int

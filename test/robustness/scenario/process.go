@@ -199,7 +199,7 @@ func (e *engineer) declareSkid() {
 	e.add(v1alpha1.SequenceStart, start...)
 	e.add(v1alpha1.SequenceRestart, start...)
 	for _, name := range v1alpha1.SequenceNames() {
-		if needed := e.design.Buttons && name == v1alpha1.SequenceStop; needed || (name.EndsWithHoldValues() && oneIn(e.r, 2)) {
+		if needed := e.design.Buttons && name == v1alpha1.SequenceStop; needed || (name.EndsWithSafeValues() && oneIn(e.r, 2)) {
 			e.add(name, write(heater, false), pumpOff, until(noFlow, e.design.StoppingTime+2*time.Second), write(valve, 0))
 		}
 	}

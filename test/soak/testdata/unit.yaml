@@ -22,7 +22,7 @@ spec:
   unitRef: {name: $NAME}
   tags:
   - {name: input, ioModuleRef: {name: $NAME}, channel: input, alarm: {high: 50, instruction: Acknowledge it.}}
-  - {name: output, ioModuleRef: {name: $NAME}, address: "holding:1", dataType: uint16, access: ReadWrite, holdValue: "0"}
+  - {name: output, ioModuleRef: {name: $NAME}, address: "holding:1", dataType: uint16, access: ReadWrite, safeValue: "0"}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit

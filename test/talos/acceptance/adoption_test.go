@@ -25,8 +25,8 @@ func (s *site) adoptCurrentFormat(t *testing.T) { s.adopt(t, contractOf(*talosVe
 // adoptPreviousFormat adopts a cluster whose Talos was upgraded. Its Unit is for the next step.
 func (s *site) adoptPreviousFormat(t *testing.T) {
 	s.adopt(t, config.TalosVersion1_13)
-	// The first cluster was erased while its Unit ran, and START needs the hold value.
-	s.units[0].device.SetHolding(0, holdValue)
+	// The first cluster was erased while its Unit ran, and START needs the safe value.
+	s.units[0].device.SetHolding(0, safeValue)
 	s.startOneUnit(t)
 }
 

@@ -208,7 +208,7 @@ func (s *site) rebootWithConsent(t *testing.T) {
 func (s *site) restartHeldUnit(t *testing.T) {
 	u := s.running[0]
 	s.awaitUnit(t, u, "Held")
-	u.expectValue(t, holdValue)
+	u.expectValue(t, safeValue)
 	s.drive(t, u, "restart")
 }
 

@@ -17,10 +17,10 @@ const (
 	movableUnits = 3
 
 	setpoint  uint16 = 1450
-	holdValue uint16 = 7
+	safeValue uint16 = 7
 )
 
-// unitManifest takes the name, the endpoint of the device, the selector of Nodes and the hold value.
+// unitManifest takes the name, the endpoint of the device, the selector of Nodes and the safe value.
 const unitManifest = `apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule
 metadata: {name: %[1]s}
@@ -42,7 +42,7 @@ metadata: {name: %[1]s}
 spec:
   unitRef: {name: %[1]s}
   tags:
-  - {name: speed, ioModuleRef: {name: %[1]s}, channel: speed, access: ReadWrite, holdValue: "%[4]d"}
+  - {name: speed, ioModuleRef: {name: %[1]s}, channel: speed, access: ReadWrite, safeValue: "%[4]d"}
 `
 
 // unit is a Unit with one output. Its device runs in the test, so it records each write whatever happens to the cluster.
@@ -57,7 +57,7 @@ type unit struct {
 func (s *site) startDevices(t *testing.T) {
 	for i := range movableUnits + 1 {
 		device := modbustest.New(net.JoinHostPort(s.local.String(), "0"))
-		registers := device.Unit(1).SetHolding(0, holdValue)
+		registers := device.Unit(1).SetHolding(0, safeValue)
 		require.NoError(t, device.Start())
 		t.Cleanup(func() { device.Close() })
 		s.units = append(s.units, &unit{name: fmt.Sprint("line-", i+1), endpoint: device.Endpoint(), device: registers})
@@ -73,7 +73,7 @@ func (s *site) startUnits(t *testing.T) {
 
 func (s *site) startUnit(t *testing.T, u *unit, nodeSelector string) {
 	t.Helper()
-	s.writeFile(t, "unit.yaml", fmt.Appendf(nil, unitManifest, u.name, u.endpoint, nodeSelector, holdValue))
+	s.writeFile(t, "unit.yaml", fmt.Appendf(nil, unitManifest, u.name, u.endpoint, nodeSelector, safeValue))
 	s.retry(t, "kubectl apply -f unit.yaml")
 	s.drive(t, u, "start")
 }
@@ -90,7 +90,7 @@ func (s *site) drive(t *testing.T, u *unit, command string) {
 func (s *site) hold(t *testing.T, u *unit) {
 	t.Helper()
 	s.run(t, "kubectl fieldplane hold "+u.name+" --reason=acceptance")
-	u.expectValue(t, holdValue)
+	u.expectValue(t, safeValue)
 }
 
 // expectValue checks the output after a command.

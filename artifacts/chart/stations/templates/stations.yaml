@@ -33,7 +33,7 @@ metadata: {name: {{ $pump }}}
 spec:
   unitRef: {name: {{ $pump }}}
   tags:
-  - {name: run, ioModuleRef: {name: {{ $pump }}}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
+  - {name: run, ioModuleRef: {name: {{ $pump }}}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Run signal}
   - {name: speed, ioModuleRef: {name: {{ $pump }}}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Speed setpoint}

@@ -38,7 +38,7 @@ type ChannelApplyConfiguration struct {
 	Scaling *ScalingApplyConfiguration `json:"scaling,omitempty"`
 	// Engineering unit, for example "bar" or "°C".
 	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
-	// Values that users may write, in engineering units. Hold values must be in the range too.
+	// Values that users may write, in engineering units. Safe values must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").

@@ -30,12 +30,12 @@ type TagApplyConfiguration struct {
 	// Engineering unit, for example "bar".
 	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
 	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
-	// in engineering units and as text ("0", "false"). A tag with a hold value is an Output.
-	HoldValue *string `json:"holdValue,omitempty"`
+	// in engineering units and as text ("0", "false"). A tag with a safe value is an Output.
+	SafeValue *string `json:"safeValue,omitempty"`
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
-	// The hold value and the limits of conditions must be in the range too.
+	// The safe value and the limits of conditions must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
-	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output.
+	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output.
 	// Every other writable tag must name its role.
 	Role *physicalv1alpha1.TagRole `json:"role,omitempty"`
 	// Name of a channel of the IOModule, instead of an address. "temperatures[3]" is the
@@ -61,7 +61,7 @@ type TagApplyConfiguration struct {
 	// Raises an alarm while the value is outside limits. The alarm does not hold the Unit.
 	Alarm *TagAlarmApplyConfiguration `json:"alarm,omitempty"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.
+	// Report or Accept. An Output that a run has not written must show its safe value. The runtime corrects only safe values.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	// Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without
 	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.
@@ -142,11 +142,11 @@ func (b *TagApplyConfiguration) WithEngineeringUnit(value string) *TagApplyConfi
 	return b
 }
 
-// WithHoldValue sets the HoldValue field in the declarative configuration to the given value
+// WithSafeValue sets the SafeValue field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the HoldValue field is set to the value of the last call.
-func (b *TagApplyConfiguration) WithHoldValue(value string) *TagApplyConfiguration {
-	b.HoldValue = &value
+// If called multiple times, the SafeValue field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithSafeValue(value string) *TagApplyConfiguration {
+	b.SafeValue = &value
 	return b
 }
 

@@ -33,7 +33,7 @@ type UnitSpecApplyConfiguration struct {
 	// Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats
 	// the stop commands. Required if a tag has the role Command.
 	SafeWhen []TagConditionApplyConfiguration `json:"safeWhen,omitempty"`
-	// Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence.
+	// Time that the equipment needs until safeWhen is true and the Outputs show their safe values, from the end of the sequence.
 	// After it, the stop has failed. 1s to 10m, default 10s.
 	SafeWithin *scalar.Duration `json:"safeWithin,omitempty"`
 	// What the Unit is, in the words of the operators, at most 256 characters.

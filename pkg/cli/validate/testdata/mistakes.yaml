@@ -25,9 +25,9 @@
    wrong: '"input:0", dataType: float32, wordOrder: ABCD, scaling'}
 - {name: output in the input table, file: 30-mixing, right: '{name: valve}, address: "holding:0"',
    wrong: '{name: valve}, address: "input:2"'}
-- {name: hold value off, file: 30-mixing, right: 'holdValue: "false"', wrong: "holdValue: off"}
-- {name: hold value that starts, file: 30-mixing, right: "holdValue: \"false\",\n     description: Switches the heater on",
-   wrong: "holdValue: \"true\",\n     description: Switches the heater on", plausible: true}
+- {name: safe value off, file: 30-mixing, right: 'safeValue: "false"', wrong: "safeValue: off"}
+- {name: safe value that starts, file: 30-mixing, right: "safeValue: \"false\",\n     description: Switches the heater on",
+   wrong: "safeValue: \"true\",\n     description: Switches the heater on", plausible: true}
 - {name: forgotten access, file: 30-mixing, right: 'channel: speed, access: ReadWrite,', wrong: "channel: speed,"}
 - {name: comma in a description, file: 30-mixing, right: "description: Opens the drain", wrong: "description: Opens the drain, slowly"}
 - {name: limit in raw units, file: 30-mixing, right: "above: 95, timeout", wrong: "above: 950, timeout"}

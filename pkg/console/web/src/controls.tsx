@@ -19,11 +19,11 @@ export function mayWrite({ tag, unit }: Props) {
 }
 
 // commandedOf returns the value that a tag should have, if that is known.
-const commandedOf = ({ tag, unit }: Props) => unit.commanded?.[tag.name] ?? tag.holdValue
+const commandedOf = ({ tag, unit }: Props) => unit.commanded?.[tag.name] ?? tag.safeValue
 
-// forbiddenBy returns the interlock because of which a manual run can give an Output only its hold value.
+// forbiddenBy returns the interlock because of which a manual run can give an Output only its safe value.
 const forbiddenBy = ({ tag, unit }: Props) =>
-  unit.interlocks?.find(({ tolerated, allows }) => tag.holdValue !== undefined && tolerated && !allows?.includes(tag.name))?.name
+  unit.interlocks?.find(({ tolerated, allows }) => tag.safeValue !== undefined && tolerated && !allows?.includes(tag.name))?.name
 
 // manualRemark returns what an operator must know about a control in a manual run.
 export function manualRemark(props: Props) {
@@ -55,7 +55,7 @@ const Switch = (props: Props) => (
     {['false', 'true'].map((value, position) => (
       <Act
         pressed={numberOf(commandedOf(props)) === position}
-        disabled={Boolean(forbiddenBy(props)) && numberOf(props.tag.holdValue) !== position}
+        disabled={Boolean(forbiddenBy(props)) && numberOf(props.tag.safeValue) !== position}
         run={() => write(props, value)}
       >
         {props.tag.texts?.[position]}
@@ -67,7 +67,7 @@ const Switch = (props: Props) => (
 // Setter is a field that begins with the commanded value.
 function Setter(props: Props) {
   const typed = useSignal(commandedOf(props) ?? props.tag.value)
-  const forbidden = Boolean(forbiddenBy(props)) && numberOf(typed.value) !== numberOf(props.tag.holdValue)
+  const forbidden = Boolean(forbiddenBy(props)) && numberOf(typed.value) !== numberOf(props.tag.safeValue)
   return (
     <form class="setter" onSubmit={event => event.preventDefault()}>
       <Entry tag={props.tag} of={typed} />

@@ -627,7 +627,7 @@ export interface TagValue {
   tripped?: boolean
   role?: string
   pulse?: boolean
-  holdValue?: string
+  safeValue?: string
   type?: string
   texts?: { [key: string]: string }
   description?: string

@@ -18,7 +18,7 @@ type Plant interface {
 	Active() []types.NamespacedName
 	// Settled reads the store, and reports whether no START waits, and On and Active show each Unit that has started.
 	Settled(ctx context.Context) (bool, error)
-	// Hold brings an active Unit to a state in which its outputs have their hold values. Call it until Unit.Safe is true.
+	// Hold brings an active Unit to a state in which its outputs have their safe values. Call it until Unit.Safe is true.
 	// The reason is for operators.
 	Hold(ctx context.Context, unit types.NamespacedName, reason string) error
 }
@@ -37,6 +37,6 @@ type Unit struct {
 	types.NamespacedName
 	// Blocker is why the Unit cannot become independent of the Node without a hold, or "".
 	Blocker string
-	// Safe is true if the Unit runs no sequence, and its devices are confirmed to have their hold values.
+	// Safe is true if the Unit runs no sequence, and its devices are confirmed to have their safe values.
 	Safe bool
 }

@@ -16,8 +16,8 @@ import (
 
 // Hold implements evacuation.Plant. It sends HOLD as a user would, but only to a Unit that runs or is about to.
 //
-// The other active states need no command. Holding, Stopping, Aborting and Completing end with the hold values, and Resetting ends at
-// rest. HOLD would interrupt their sequences, or write all hold values again.
+// The other active states need no command. Holding, Stopping, Aborting and Completing end with the safe values, and Resetting ends at
+// rest. HOLD would interrupt their sequences, or write all safe values again.
 func (p *Plant) Hold(ctx context.Context, key types.NamespacedName, reason string) error {
 	units := p.Client.Units(key.Namespace)
 	// Read the store, because the cache may not show the last HOLD yet.

@@ -396,7 +396,7 @@ func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 }
 
 // Req: L-03
-func TestSafeNeedsObservedHoldValues(t *testing.T) {
+func TestSafeNeedsObservedSafeValues(t *testing.T) {
 	for _, unitState := range slices.DeleteFunc(isa88.States(), func(s isa88.State) bool { return !isa88.Active(s) }) {
 		for _, written := range []metav1.ConditionStatus{metav1.ConditionTrue, metav1.ConditionFalse, metav1.ConditionUnknown} {
 			for _, outcome := range []v1alpha1.CommandOutcome{v1alpha1.CommandDone, v1alpha1.CommandAccepted} {

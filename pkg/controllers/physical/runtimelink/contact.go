@@ -70,7 +70,7 @@ func (c *Controller) Forget(unit types.NamespacedName) {
 	}
 }
 
-// End makes the runtime of a deleted Unit write its hold values. It reports whether the pod may be deleted. Call it again until it returns
+// End makes the runtime of a deleted Unit write its safe values. It reports whether the pod may be deleted. Call it again until it returns
 // true.
 func (c *Controller) End(unit types.NamespacedName, pod types.UID) bool {
 	c.mu.Lock()

@@ -6,14 +6,14 @@ import (
 )
 
 // A Unit can be deleted while its equipment runs. No controller then sets its desired state any longer, so the session (the connection to
-// one runtime pod) sends the state Aborting by itself. The runtime then writes its hold values, which are the safe values of its outputs.
+// one runtime pod) sends the state Aborting by itself. The runtime then writes its safe values, which are the safe values of its outputs.
 //
 // The session knows three desired states, and each may be nil:
 //   - s.desired is the one that the controller wants to send now.
 //   - s.lastDesired is the last one that the controller has set for this pod's Unit. It outlasts the deletion.
 //   - s.reported.Desired is the last one that the runtime has accepted.
 
-// end makes the runtime of a deleted Unit abort, and so write its hold values. The caller repeats the call until it returns true, which
+// end makes the runtime of a deleted Unit abort, and so write its safe values. The caller repeats the call until it returns true, which
 // means that the pod may be deleted: the Unit was at rest, the equipment is in its safe state, or runtimeapi.EndLimit has passed.
 func (s *session) end() bool {
 	s.mu.Lock()
@@ -27,7 +27,7 @@ func (s *session) end() bool {
 		}
 		if s.lastDesired == nil && s.lastReportedAt.IsZero() {
 			// The server has restarted, and knows nothing about the deleted Unit. Wait for the first reported state, because a Unit that
-			// was Idle must not get hold values.
+			// was Idle must not get safe values.
 			return s.clock.Since(s.deletedAt) >= runtimeapi.EndLimit
 		}
 		s.beginAbort()

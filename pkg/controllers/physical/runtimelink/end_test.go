@@ -27,7 +27,7 @@ func TestRuntimeWithoutUnitHolds(t *testing.T) {
 			return contact && reported.Desired != nil && reported.Desired.State == isa88.Running
 		})
 		f.say(func(r *runtimeapi.ReportedState) { r.Outstanding = []runtimeapi.HoldWrite{{Name: "speed"}} })
-		s.await("outstanding hold value", func() bool {
+		s.await("outstanding safe value", func() bool {
 			reported, _, _ := s.reportedState()
 			return len(reported.Outstanding) == 1
 		})
@@ -40,7 +40,7 @@ func TestRuntimeWithoutUnitHolds(t *testing.T) {
 			reported, _, _ := s.reportedState()
 			return reported.Desired.State == isa88.Aborting && reported.Desired.Revision > 5
 		})
-		assert.False(t, s.c.End(mixer(), "p1"), "runtime may end with an outstanding hold value")
+		assert.False(t, s.c.End(mixer(), "p1"), "runtime may end with an outstanding safe value")
 		f.say(func(r *runtimeapi.ReportedState) { r.Outstanding = nil })
 		s.await("permission to end", func() bool { return s.c.End(mixer(), "p1") })
 	})

@@ -62,8 +62,8 @@ func (a advisor) interlockThatMayRecur() *v1alpha1.Interlock {
 		return nil
 	}
 	interlock := a.interlock(cause.Object)
-	// A tag with a hold value is an output. The hold has changed it, so a condition such as "no flow and pump on" is false for now.
-	dependsOnOutput := slices.ContainsFunc(interlock.And, func(c v1alpha1.TagComparison) bool { return a.tagOf(c.Tag).HoldValue != nil })
+	// A tag with a safe value is an output. The hold has changed it, so a condition such as "no flow and pump on" is false for now.
+	dependsOnOutput := slices.ContainsFunc(interlock.And, func(c v1alpha1.TagComparison) bool { return a.tagOf(c.Tag).SafeValue != nil })
 	if dependsOnOutput || a.isTrue(interlock.Name) {
 		return interlock
 	}

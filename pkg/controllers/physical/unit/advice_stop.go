@@ -30,7 +30,7 @@ func (a advisor) awaitRuntime() *v1alpha1.UnitAdvice {
 	return adviseWait("Wait for the runtime of the Unit. If that lasts, check its pod and its node.")
 }
 
-// stopIdleEquipment applies to equipment that runs in Idle, where the runtime writes no hold values.
+// stopIdleEquipment applies to equipment that runs in Idle, where the runtime writes no safe values.
 func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
 	if a.state() != isa88.Idle {
 		return nil
@@ -117,14 +117,14 @@ func (a advisor) stopFallback() *v1alpha1.AdviceStep {
 		// The device may refuse the stop because its watchdog is not fed. Do not advise this if the operator has just tried it.
 		return overrideStep("it needs its watchdog to stop", v1alpha1.CommandClear)
 	case outputFailed:
-		// The device does not take its hold value. Once it is out of service, the Unit no longer waits for it.
+		// The device does not take its safe value. Once it is out of service, the Unit no longer waits for it.
 		return outOfServiceStep(output.IOModule)
 	default:
 		return a.overrideFallback()
 	}
 }
 
-// failedHoldWrite returns the first supervised output whose hold value has failed.
+// failedHoldWrite returns the first supervised output whose safe value has failed.
 func (a advisor) failedHoldWrite() (runtimeapi.HoldWrite, bool) {
 	for _, write := range a.runtime.reported.Outstanding {
 		// A write without a reason is still under way, as after each repeated stop.

@@ -191,7 +191,7 @@ func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
 // because afterwards the runtime no longer tries to stop the equipment.
 func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
 	// AtGoal means that the equipment has stopped, apart from parts that the Unit ignores, such as a device that is out of service. The
-	// hold plan is empty if the Unit has no hold values and no logic.
+	// hold plan is empty if the Unit has no safe values and no logic.
 	hasCurrentReport := d.runtime.inContact && d.reportsOnStop()
 	atGoal := hasCurrentReport && d.runtime.reported.AtGoal()
 	nothingToStop := d.holdPlan == ""
@@ -246,9 +246,9 @@ func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 	return all
 }
 
-// outOfRangeBlocker returns the blocker for a hold value or step that is outside the range of its device.
+// outOfRangeBlocker returns the blocker for a safe value or step that is outside the range of its device.
 func outOfRangeBlocker(write runtimeapi.HoldWrite) v1alpha1.UnitBlocker {
-	subject := "hold value of"
+	subject := "safe value of"
 	if write.Reason == runtimeapi.ReasonStepOutOfRange {
 		subject = "a step for"
 	}

@@ -31,7 +31,7 @@ func randomScene(t *testing.T, seed uint64) (*scene, []string) {
 	}
 	for _, format := range []string{
 		"%s Fault", "%s Offline", "%s Unknown", "%s deleted", "%s changed", "%s halted", "%s exchanged", "%s too slow",
-		"%s out of service for 1h", "runtime loses %s", "hold value outside the range of %s",
+		"%s out of service for 1h", "runtime loses %s", "safe value outside the range of %s",
 	} {
 		possible = append(possible, fmt.Sprintf(format, []string{"pump", "valve"}[r.IntN(2)]))
 	}
@@ -155,7 +155,7 @@ func TestFlappingBlockerIsStoredOncePerSecond(t *testing.T) {
 		time.Sleep(2 * blockerPause)
 		blockers := p.want("mixer", isa88.Idle).Status.Blockers
 		require.Len(t, blockers, 1)
-		assert.Equal(t, "hold value of mixer/t000: 999", blockers[0].Message)
+		assert.Equal(t, "safe value of mixer/t000: 999", blockers[0].Message)
 		assert.LessOrEqual(t, writes.Load(), int32(12))
 	})
 }

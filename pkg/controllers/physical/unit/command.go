@@ -68,7 +68,7 @@ func (d *draft) executeNonMovingCommand() {
 	case c.Command == v1alpha1.CommandHold && plantconfig.StoppedFromIdle(d.unit):
 		// The Unit was stopped without having run. Such a stop leaves out the outputs that other tags write, because a running Unit may use
 		// them. Refuse HOLD, because it would write those outputs too.
-		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
+		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the safe values")
 	case c.Command == v1alpha1.CommandHold:
 		d.executeHold(c, next)
 	case next == before:

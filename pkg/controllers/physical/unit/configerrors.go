@@ -51,7 +51,7 @@ func (c *Controller) findConfigErrors(
 		}
 		resolved := meta.FindStatusCondition(member.Status.Conditions, v1alpha1.ConditionReferencesResolved)
 		if resolved != nil && resolved.Reason == v1alpha1.ReasonTagInvalid {
-			// Refuse the start, because an invalid hold value would keep the Unit in Holding or Stopping.
+			// Refuse the start, because an invalid safe value would keep the Unit in Holding or Stopping.
 			all = append(all, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonTagInvalid, Object: member.Name, Overridable: true,
 				Message: fmt.Sprintf("ControlModule %s: %s", member.Name, resolved.Message),

@@ -401,7 +401,7 @@ func TestDeletedUnitDoesNotStart(t *testing.T) {
 }
 
 // Req: S-06
-func TestHoldValueOutsideRangeRefusesStart(t *testing.T) {
+func TestSafeValueOutsideRangeRefusesStart(t *testing.T) {
 	reported := []runtimeapi.HoldWrite{{
 		ControlModule: "dosing",
 		Name:          "rate",
@@ -429,7 +429,7 @@ func TestHoldValueOutsideRangeRefusesStart(t *testing.T) {
 		assert.Equal(t, tc.want, d.status.State, tc.command)
 		assert.Equal(t, tc.refused, c.Outcome == v1alpha1.CommandRefused, tc.command)
 		if tc.refused {
-			assert.Contains(t, c.Message, "hold value of dosing/rate: 0 is outside the range", tc.command)
+			assert.Contains(t, c.Message, "safe value of dosing/rate: 0 is outside the range", tc.command)
 		}
 	}
 }
@@ -885,18 +885,18 @@ func TestSafeStateCondition(t *testing.T) {
 		outstanding    []runtimeapi.HoldWrite
 		want, mentions string
 	}{
-		{"all hold values written", true, nil, "True " + v1alpha1.ReasonHoldValuesConfirmed, "outputs have their hold values"},
-		{"hold values pending", false, []runtimeapi.HoldWrite{write("open", false, "")}, "Unknown " + v1alpha1.ReasonPending, ""},
-		{"device lost", true, []runtimeapi.HoldWrite{write("open", true, "Timeout")}, "False " + v1alpha1.ReasonHoldValuesUnreachable,
+		{"all safe values written", true, nil, "True " + v1alpha1.ReasonSafeValuesConfirmed, "outputs have their safe values"},
+		{"safe values pending", false, []runtimeapi.HoldWrite{write("open", false, "")}, "Unknown " + v1alpha1.ReasonPending, ""},
+		{"device lost", true, []runtimeapi.HoldWrite{write("open", true, "Timeout")}, "False " + v1alpha1.ReasonSafeValuesUnreachable,
 			"dosing/open of valve"},
-		{"hold value refused", false, []runtimeapi.HoldWrite{write("open", false, "IllegalAddress"), write("rate", true, "")},
-			"False " + v1alpha1.ReasonHoldValuesRefused, "dosing/open of valve (not accepted: IllegalAddress)"},
+		{"safe value refused", false, []runtimeapi.HoldWrite{write("open", false, "IllegalAddress"), write("rate", true, "")},
+			"False " + v1alpha1.ReasonSafeValuesRefused, "dosing/open of valve (not accepted: IllegalAddress)"},
 		{
 			"device with another value", false,
 			[]runtimeapi.HoldWrite{{
 				ControlModule: "dosing", Name: "open", IOModule: "valve", Reason: runtimeapi.ReasonNotKept, Message: "wrote 0, reads 35",
 			}},
-			"False " + v1alpha1.ReasonHoldValuesNotKept, "dosing/open of valve (wrote 0, reads 35)",
+			"False " + v1alpha1.ReasonSafeValuesNotKept, "dosing/open of valve (wrote 0, reads 35)",
 		},
 	} {
 		for _, state := range isa88.States() {
@@ -932,7 +932,7 @@ func TestSafeStateCondition(t *testing.T) {
 	d := decide(f)
 	got := condition(d, v1alpha1.ConditionSafeState)
 	assert.Equal(t, v1alpha1.UnitHeld, d.status.State)
-	assert.Equal(t, "False "+v1alpha1.ReasonHoldValuesUnreachable, got)
+	assert.Equal(t, "False "+v1alpha1.ReasonSafeValuesUnreachable, got)
 	f = factsOf(unitIn(isa88.Restarting), moduleIn("flow", v1alpha1.ModuleFault))
 	f.runtime.reported.Applied = true
 	assert.Equal(t, "Unknown "+v1alpha1.ReasonPending, condition(decide(f), v1alpha1.ConditionSafeState), "new hold")

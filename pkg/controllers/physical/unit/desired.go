@@ -44,11 +44,11 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		desired.RunFinishedAt = meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRunFinished).LastTransitionTime.UTC()
 	}
 	if plantconfig.StoppedFromIdle(unit) {
-		// The Unit has not run, so it leaves out the hold values of some outputs. See stopfromidle.go.
+		// The Unit has not run, so it leaves out the safe values of some outputs. See stopfromidle.go.
 		desired.Skipped = r.skipped
 	}
 	if isa88.Holds(desired.State) {
-		// The equipment must be stopped in this state. Each new command id makes the runtime send all hold values and stop commands again.
+		// The equipment must be stopped in this state. Each new command id makes the runtime send all safe values and stop commands again.
 		command := lastStopCommand(&unit.Status)
 		desired.Command = command.ID
 		desired.Clear = command.Command == v1alpha1.CommandClear

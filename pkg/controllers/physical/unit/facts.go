@@ -89,7 +89,7 @@ type runtime struct {
 	terminating bool
 	// lostFor is how long no runtime has answered this process.
 	lostFor time.Duration
-	// skipped has the tags that get no hold value after STOP or ABORT from Idle.
+	// skipped has the tags that get no safe value after STOP or ABORT from Idle.
 	skipped []runtimeapi.TagKey
 	// awaited: the controllers have just started, and the runtime has had no time to report.
 	awaited bool

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// A user takes a device out of service to work on it. If the device has not accepted its hold values and stop commands by then,
+// A user takes a device out of service to work on it. If the device has not accepted its safe values and stop commands by then,
 // the stop is "owed": the runtime must still deliver it. The runtime reports owed stops. The server stores them, and refuses commands
 // that would start equipment at such a device.
 //
@@ -146,11 +146,11 @@ func (d *draft) tagThatStartsEquipment(sequence v1alpha1.SequenceName, module st
 	return ""
 }
 
-// stops reports whether a write is known to stop equipment. For a tag with a hold value, the write must have that value. For another tag,
+// stops reports whether a write is known to stop equipment. For a tag with a safe value, the write must have that value. For another tag,
 // the stop sequence must contain the same write.
 func (d *draft) stops(write *v1alpha1.WriteStep) bool {
-	if holdValue := d.tagOf(write.Tag).HoldValue; holdValue != nil {
-		return plantconfig.SameValue(write.Value, *holdValue)
+	if safeValue := d.tagOf(write.Tag).SafeValue; safeValue != nil {
+		return plantconfig.SameValue(write.Value, *safeValue)
 	}
 	return slices.ContainsFunc(d.unit.Spec.Sequences.Declared(v1alpha1.SequenceStop), func(step v1alpha1.Step) bool {
 		return step.Write != nil && *step.Write == *write

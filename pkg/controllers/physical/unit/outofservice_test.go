@@ -94,7 +94,7 @@ func TestStepsAtDeviceOutOfServiceBlockCommand(t *testing.T) {
 		f := factsOf(unitIn(c.state), press)
 		f.unit.Spec.Sequences = &c.sequences
 		f.tagOf = func(string) v1alpha1.Tag {
-			return v1alpha1.Tag{IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}, HoldValue: new("false")}
+			return v1alpha1.Tag{IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}, SafeValue: new("false")}
 		}
 		f.unit.Status.LastCommand = command(nextCommand(c.state))
 		f.unit.Status.LastCommand.Override = true

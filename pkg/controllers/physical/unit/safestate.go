@@ -16,12 +16,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// The condition SafeState shows whether the equipment of a held or stopped Unit has really stopped: the outputs have their hold values,
+// The condition SafeState shows whether the equipment of a held or stopped Unit has really stopped: the outputs have their safe values,
 // and the sensors of spec.safeWhen confirm the stop.
 //
 // Terms in this file:
 //   - A Unit "holds" (isa88.Holds) in Held, Stopped, Aborted and Complete, and in the states that lead to them.
-//   - An output is "outstanding" while it is not known to have its hold value.
+//   - An output is "outstanding" while it is not known to have its safe value.
 //   - The "hold plan" is the part of the runtime's configuration that stops the equipment. Server and runtime compare its digest.
 //   - Equipment is "not supervised" if the runtime cannot judge it, for example because its device is out of service. The runtime is "at
 //     its goal" when all other equipment has stopped.
@@ -85,8 +85,8 @@ func (d *draft) safeStateFromReport() (status metav1.ConditionStatus, reason, me
 	case observed == metav1.ConditionFalse && d.failureIsConclusive(outstanding, equipment):
 		reason, message = describeNotSafe(outstanding, equipment)
 		return metav1.ConditionFalse, reason, message
-	case !reported.Applied || reported.BeforeHoldValues:
-		// The runtime has not finished the stop, or has not even begun to write the hold values.
+	case !reported.Applied || reported.BeforeSafeValues:
+		// The runtime has not finished the stop, or has not even begun to write the safe values.
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment.Message, "the runtime is stopping the equipment")
 	case reported.HoldPlan != d.holdPlan:
 		// The runtime has finished, but after an edit it may have written the wrong values or missed an output.

@@ -18,12 +18,12 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 		return func(f *facts) { f.runtime.reported.Outstanding = []runtimeapi.HoldWrite{w} }
 	}
 	for want, change := range map[string]func(*facts){
-		"True HoldValuesConfirmed":   func(*facts) {},
+		"True SafeValuesConfirmed":   func(*facts) {},
 		"True Confirmed":             func(f *facts) { f.unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state"}} },
-		"True HoldValuesSent":        func(f *facts) { f.runtime.reported.Sent = []runtimeapi.TagKey{{Name: "pump"}} },
-		"False HoldValuesNotKept":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonNotKept}),
-		"False HoldValuesSkipped":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonSkipped, Unreachable: true}),
-		"False HoldValuesRefused":    outstanding(runtimeapi.HoldWrite{Reason: "OfANewerVersion"}),
+		"True SafeValuesSent":        func(f *facts) { f.runtime.reported.Sent = []runtimeapi.TagKey{{Name: "pump"}} },
+		"False SafeValuesNotKept":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonNotKept}),
+		"False SafeValuesSkipped":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonSkipped, Unreachable: true}),
+		"False SafeValuesRefused":    outstanding(runtimeapi.HoldWrite{Reason: "OfANewerVersion"}),
 		"False HoldPlanOutdated":     func(f *facts) { f.holdPlan = "another" },
 		"Unknown RuntimeUnreachable": func(f *facts) { f.runtime.inContact = false },
 		"Unknown Pending":            func(f *facts) { f.unit.Status.LastCommand = command(v1alpha1.CommandHold) },

@@ -8,10 +8,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file has the reasons and messages of the condition SafeState. To stop equipment, the runtime writes a safe value (the "hold value")
+// This file has the reasons and messages of the condition SafeState. To stop equipment, the runtime writes a safe value (the "safe value")
 // to each output. An output is "outstanding" while it is not known to have that value.
 
-// outstandingByReason describes the outputs that are not known to have their hold values, grouped by the reason.
+// outstandingByReason describes the outputs that are not known to have their safe values, grouped by the reason.
 func outstandingByReason(reported *runtimeapi.ReportedState) map[string][]string {
 	texts := map[string][]string{}
 	for _, output := range reported.Outstanding {
@@ -25,17 +25,17 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 	name := fmt.Sprintf("%s/%s of %s", output.ControlModule, output.Name, output.IOModule)
 	switch {
 	case output.Reason == runtimeapi.ReasonSkipped:
-		return v1alpha1.ReasonHoldValuesSkipped, fmt.Sprintf("%s (skipped: %s)", name, v1alpha1.ConditionOutputTaken)
+		return v1alpha1.ReasonSafeValuesSkipped, fmt.Sprintf("%s (skipped: %s)", name, v1alpha1.ConditionOutputTaken)
 	case output.Reason == runtimeapi.ReasonOutOfService:
 		return v1alpha1.ReasonNotSupervised, name + " (out of service)"
 	case output.Reason == runtimeapi.ReasonUnobserved:
 		return v1alpha1.ReasonNotSupervised, name
 	case output.Reason == runtimeapi.ReasonNotKept:
-		return v1alpha1.ReasonHoldValuesNotKept, fmt.Sprintf("%s (%s)", name, output.Message)
+		return v1alpha1.ReasonSafeValuesNotKept, fmt.Sprintf("%s (%s)", name, output.Message)
 	case output.Unreachable:
-		return v1alpha1.ReasonHoldValuesUnreachable, fmt.Sprintf("%s (unreachable: %s)", name, output.Reason)
+		return v1alpha1.ReasonSafeValuesUnreachable, fmt.Sprintf("%s (unreachable: %s)", name, output.Reason)
 	case output.Reason != "":
-		return v1alpha1.ReasonHoldValuesRefused, fmt.Sprintf("%s (not accepted: %s)", name, output.Reason)
+		return v1alpha1.ReasonSafeValuesRefused, fmt.Sprintf("%s (not accepted: %s)", name, output.Reason)
 	default:
 		return v1alpha1.ReasonPending, name
 	}
@@ -45,14 +45,14 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 // describeOutstanding by reason.
 func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment) (reason, message string) {
 	var parts []string
-	reason, failed := mostSevere(outputs, v1alpha1.ReasonHoldValuesRefused, v1alpha1.ReasonHoldValuesNotKept,
-		v1alpha1.ReasonHoldValuesUnreachable, v1alpha1.ReasonHoldValuesSkipped)
+	reason, failed := mostSevere(outputs, v1alpha1.ReasonSafeValuesRefused, v1alpha1.ReasonSafeValuesNotKept,
+		v1alpha1.ReasonSafeValuesUnreachable, v1alpha1.ReasonSafeValuesSkipped)
 	if equipment.State == runtimeapi.EquipmentNotSafe {
 		reason = v1alpha1.ReasonNotReached
 		parts = append(parts, "the equipment does not show its safe state: "+equipment.Message)
 	}
 	if len(failed) > 0 {
-		parts = append(parts, "hold values are missing: "+joinSome(failed))
+		parts = append(parts, "safe values are missing: "+joinSome(failed))
 	}
 	return reason, strings.Join(parts, "; ")
 }
@@ -76,13 +76,13 @@ func describeNotSupervised(outstanding map[string][]string, equipment runtimeapi
 func describeSafe(reported *runtimeapi.ReportedState, hasSafeWhen bool) (reason, message string) {
 	switch {
 	case len(reported.Sent) > 0:
-		return v1alpha1.ReasonHoldValuesSent,
-			"every device has accepted its hold values. These cannot be read back: " + joinSome(qualifiedNames(reported.Sent))
+		return v1alpha1.ReasonSafeValuesSent,
+			"every device has accepted its safe values. These cannot be read back: " + joinSome(qualifiedNames(reported.Sent))
 	case hasSafeWhen:
 		return v1alpha1.ReasonConfirmed, "the equipment shows its safe state"
 	case reported.Confirmed > 0:
-		return v1alpha1.ReasonHoldValuesConfirmed, "the outputs have their hold values"
+		return v1alpha1.ReasonSafeValuesConfirmed, "the outputs have their safe values"
 	default:
-		return v1alpha1.ReasonNothingToStop, "the Unit has nothing to stop: it has neither hold values nor safeWhen"
+		return v1alpha1.ReasonNothingToStop, "the Unit has nothing to stop: it has neither safe values nor safeWhen"
 	}
 }

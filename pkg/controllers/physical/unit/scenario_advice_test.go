@@ -19,7 +19,7 @@ func scenarioTag(path string) v1alpha1.Tag {
 	var tag v1alpha1.Tag
 	if device, isOutput := map[string]string{"pump/run": "pump", "tank/drain": "valve"}[path]; isOutput {
 		tag.IOModuleRef.Name = device
-		tag.HoldValue = new("false")
+		tag.SafeValue = new("false")
 	}
 	if path == "tank/level" {
 		tag.IOModuleRef.Name = "valve"

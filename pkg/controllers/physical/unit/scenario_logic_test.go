@@ -111,9 +111,9 @@ func logicEvents() []phrase[eventFunc] {
 		}})},
 		{"step runs", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceRunning) }},
 		{"steps done", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone).Applied = true }},
-		{"steps done, but not the hold values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},
+		{"steps done, but not the safe values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},
 		{"step fails", func(s *scene, _ []string) {
-			if reported := progress(s, v1alpha1.SequenceFailed); !reported.Sequence.Name.EndsWithHoldValues() {
+			if reported := progress(s, v1alpha1.SequenceFailed); !reported.Sequence.Name.EndsWithSafeValues() {
 				reported.Latch = latchOf(v1alpha1.HoldCauseSequence, reported.Sequence.Describe(), string(reported.Sequence.Name))
 			}
 		}},

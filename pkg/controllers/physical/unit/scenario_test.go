@@ -458,9 +458,9 @@ func scenarioEvents() []phrase[eventFunc] {
 				ControlModule: args[0], Name: "alive", IOModule: args[0], Reason: "IllegalAddress",
 			}}
 		}},
-		{"DEVICE waits for its hold value", outstanding(runtimeapi.HoldWrite{})},
-		{"DEVICE refuses its hold value", outstanding(runtimeapi.HoldWrite{Reason: "IllegalAddress"})},
-		{"DEVICE does not get its hold value", outstanding(runtimeapi.HoldWrite{Unreachable: true, Reason: "Timeout"})},
+		{"DEVICE waits for its safe value", outstanding(runtimeapi.HoldWrite{})},
+		{"DEVICE refuses its safe value", outstanding(runtimeapi.HoldWrite{Reason: "IllegalAddress"})},
+		{"DEVICE does not get its safe value", outstanding(runtimeapi.HoldWrite{Unreachable: true, Reason: "Timeout"})},
 		{"DEVICE halted", func(s *scene, args []string) {
 			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceHalted, detail: "the program is stopped"}
 		}},
@@ -491,7 +491,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"runtime deleted", func(s *scene, _ []string) { s.runtime().Terminating = true }},
 		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("runtime-2") }},
 		{"previous runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
-		{"previous runtime wrote hold values", func(s *scene, _ []string) {
+		{"previous runtime wrote safe values", func(s *scene, _ []string) {
 			s.runtime().Reported.Latch = latchOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectOutputs)
 		}},
 
@@ -516,7 +516,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		}},
 		{"tag invalid", invalid(v1alpha1.ReasonTagInvalid, "ControlModule pump: no such register")},
 		{"another tag writes the same output", invalid(v1alpha1.ReasonWrittenByOtherTag, "tag a writes the same output as tag b")},
-		{"hold value outside the range of DEVICE", func(s *scene, args []string) {
+		{"safe value outside the range of DEVICE", func(s *scene, args []string) {
 			s.runtime().Reported.OutOfRange = []runtimeapi.HoldWrite{{
 				ControlModule: args[0], Name: "speed", IOModule: args[0], Message: "0 is outside the range",
 			}}
@@ -568,7 +568,7 @@ func scenarioExpectations() []phrase[expectationFunc] {
 		desired := s.runtime().Reported.Desired
 		switch {
 		case isa88.Holds(desired.State):
-			return "hold values written"
+			return "safe values written"
 		case desired.State == isa88.Running && s.runtime().Reported.IsActiveRuntime && s.runtime().InContact && desired.Phase.GrantsLease():
 			return "writes accepted"
 		default:
@@ -612,7 +612,7 @@ func scenarioExpectations() []phrase[expectationFunc] {
 			return strings.Replace(outcome(v1alpha1.CommandAccepted)(s, args), "accepted", "waits", 1)
 		}},
 		{"writes accepted", written},
-		{"hold values written", written},
+		{"safe values written", written},
 		{"nothing written", written},
 		{"allows COMMANDS", func(s *scene, _ []string) string {
 			var all []string

@@ -39,8 +39,8 @@ func (d *draft) setSequence() {
 	}
 	// Only a sequence that brings the Unit to rest needs this Event. The failure of another sequence holds the Unit, which has its own
 	// Event.
-	if next.Name.EndsWithHoldValues() {
-		d.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Hold values and stop commands follow at once", next.Describe())
+	if next.Name.EndsWithSafeValues() {
+		d.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Safe values and stop commands follow at once", next.Describe())
 	}
 }
 

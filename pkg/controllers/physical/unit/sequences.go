@@ -106,7 +106,7 @@ func (d *draft) declaredWaits() time.Duration {
 }
 
 // sequenceKeepsSafeStatePending reports whether the condition SafeState stays pending because a sequence still runs. observed is the safe
-// state that the runtime sees now. "Not safe" is normal during a short sequence. A long sequence would hide a missing hold value for too
+// state that the runtime sees now. "Not safe" is normal during a short sequence. A long sequence would hide a missing safe value for too
 // long, so then "not safe" is shown at once.
 func (d *draft) sequenceKeepsSafeStatePending(observed metav1.ConditionStatus) bool {
 	sequence := d.runtime.reported.Sequence
@@ -141,7 +141,7 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	if plantconfig.HasSteps(d.unit, next) && !d.runtime.mayExecuteSteps() {
 		return true
 	}
-	// Wait until the runtime has loaded the current hold values, and has evaluated each interlock that is not bypassed.
+	// Wait until the runtime has loaded the current safe values, and has evaluated each interlock that is not bypassed.
 	return d.awaitsPlan() || slices.ContainsFunc(d.runtime.reported.UndecidedInterlocks, d.inEffect)
 }
 

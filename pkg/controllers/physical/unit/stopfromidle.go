@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// An operator can send STOP or ABORT to an Idle Unit, for example because a pump was left running. The runtime then writes the hold values.
+// An operator can send STOP or ABORT to an Idle Unit, for example because a pump was left running. The runtime then writes the safe values.
 //
 // By mistake, a tag of this Unit may have the same address as another tag, perhaps of a Unit that is running. START is refused in that
 // case, but a stop should still work, and must not disturb the other Unit. So the runtime "skips" each tag whose output belongs to another

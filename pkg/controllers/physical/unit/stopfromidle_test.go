@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// writerOf returns a ControlModule whose tags t000, t001, … have hold values for registers of the IOModule flow.
+// writerOf returns a ControlModule whose tags t000, t001, … have safe values for registers of the IOModule flow.
 func writerOf(unit string, registers ...int) *v1alpha1.ControlModule {
 	c := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: unit, Generation: 1}}
 	c.Spec.UnitRef.Name = unit
@@ -23,7 +23,7 @@ func writerOf(unit string, registers ...int) *v1alpha1.ControlModule {
 		c.Spec.Tags = append(c.Spec.Tags, v1alpha1.Tag{
 			Name: fmt.Sprintf("t%03d", i), IOModuleRef: v1alpha1.IOModuleReference{Name: "flow"},
 			Address: fmt.Sprintf("holding:%d", register), DataType: v1alpha1.DataTypeUint16,
-			Access: v1alpha1.AccessReadWrite, HoldValue: ptr.To("0"),
+			Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("0"),
 		})
 	}
 	return c

@@ -38,7 +38,7 @@ func (d *draft) endTransientState() {
 
 // mayComeToRest reports whether a state that stops the equipment, such as Holding, may end.
 func (d *draft) mayComeToRest() bool {
-	// After an edit, the runtime needs some time to load the current hold values (its "plan"). Wait for that only until the state is
+	// After an edit, the runtime needs some time to load the current safe values (its "plan"). Wait for that only until the state is
 	// overdue, because the Unit might otherwise never come to rest. The condition SafeState then stays False.
 	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
 	if d.awaitsPlan() && !overdue {
@@ -48,7 +48,7 @@ func (d *draft) mayComeToRest() bool {
 }
 
 // mayRun reports whether a Unit may go from Starting or Restarting to Running. The Unit waits while its runtime is silent or has outdated
-// hold values, and while a device is in doubt. mayRun only delays: if a doubt turns out to be a fault, checkHold holds the Unit.
+// safe values, and while a device is in doubt. mayRun only delays: if a doubt turns out to be a fault, checkHold holds the Unit.
 // Whenever it returns false, it also asks for another decision.
 func (d *draft) mayRun() bool {
 	if !d.live {

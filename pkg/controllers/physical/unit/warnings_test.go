@@ -30,7 +30,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		p.store(moduleOfTags, other)
 		mixer := writerOf("mixer", 1, 2, 3, 4)
 		for i := 1; i < len(mixer.Spec.Tags); i++ {
-			mixer.Spec.Tags[i].HoldValue = nil
+			mixer.Spec.Tags[i].SafeValue = nil
 		}
 		mixer.Spec.Tags[1].Role = v1alpha1.TagRoleSetpoint
 		mixer.Spec.Tags[2].Role = v1alpha1.TagRoleWatchdog

@@ -19,7 +19,7 @@ import (
 // apply.
 //
 // The role of a tag decides how long its entry applies. A Setpoint, such as a target speed, keeps its value when the Unit stops. An Output,
-// such as a valve, gets its hold value then. A Command triggers an action in the device, such as a start.
+// such as a valve, gets its safe value then. A Command triggers an action in the device, such as a start.
 
 // setWrites sets status.writes for the present state. decide calls it twice: before a change of state, to record the last steps of the
 // sequence that ends, and afterwards, to remove the entries that do not apply in the new state.
@@ -32,11 +32,11 @@ func (d *draft) setWrites() {
 // writeIsObsolete reports whether an entry of status.writes no longer applies in the present state.
 func (d *draft) writeIsObsolete(write v1alpha1.TagWriteRecord) bool {
 	notOperating := isa88.Holds(d.state()) || d.state() == isa88.Idle
-	switch tag := d.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.HoldValue) {
+	switch tag := d.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.SafeValue) {
 	case v1alpha1.TagRoleSetpoint:
 		return false
 	case v1alpha1.TagRoleOutput:
-		// Drop even a pending write, because the hold value overwrites it.
+		// Drop even a pending write, because the safe value overwrites it.
 		return notOperating
 	case v1alpha1.TagRoleCommand:
 		// Keep the entry during the run. It shows that the device may have been started, so users must not take it out of service.

@@ -163,7 +163,7 @@ func TestRestartNeedsSetpointsOfInterruptedStart(t *testing.T) {
 func TestRolesComeFromTheControlModules(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		mixer := writerOf("mixer", 1, 2)
-		mixer.Spec.Tags[1].HoldValue = nil
+		mixer.Spec.Tags[1].SafeValue = nil
 		mixer.Spec.Tags[1].Role = v1alpha1.TagRoleSetpoint
 		p.idleWriters(mixer)
 		p.send("mixer", v1alpha1.CommandStart, false)

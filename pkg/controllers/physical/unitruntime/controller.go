@@ -56,7 +56,7 @@ type Options struct {
 	ProbePods caches.Pods
 	Units     caches.Units
 	Index     *sharedindex.Index
-	// End makes the runtime of a deleted Unit write its hold values. It reports whether the pod may be deleted.
+	// End makes the runtime of a deleted Unit write its safe values. It reports whether the pod may be deleted.
 	End func(unit types.NamespacedName, pod types.UID) bool
 	// Failover decides when a standby runtime starts, and which pods end.
 	Failover *failover.Owner

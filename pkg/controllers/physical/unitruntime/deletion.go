@@ -17,13 +17,13 @@ import (
 )
 
 // A Unit, or its whole namespace, can be deleted while the equipment runs. If the pod of the runtime simply disappeared, pumps and valves
-// would keep their last values. So the runtime first writes the hold values, which are the values that stop the equipment. Only then does
+// would keep their last values. So the runtime first writes the safe values, which are the values that stop the equipment. Only then does
 // the controller delete the pod.
 
-// endCheck is the interval of the checks while a runtime writes its last hold values.
+// endCheck is the interval of the checks while a runtime writes its last safe values.
 const endCheck = 500 * time.Millisecond
 
-// stopEquipment asks the runtime of a deleted Unit to write its hold values. It does not block, so call it again until done is true. done
+// stopEquipment asks the runtime of a deleted Unit to write its safe values. It does not block, so call it again until done is true. done
 // means that the pods may be deleted: the Unit is at rest, no pod could write the values, or runtimeapi.EndLimit has passed.
 //
 // unit is nil if the object no longer exists. namespaceDeletedAt is zero unless the namespace is being deleted.
@@ -46,7 +46,7 @@ func (c *Controller) stopEquipment(
 }
 
 // stopOrphanedRuntimes handles a Unit whose object no longer exists, and therefore cannot receive the command ABORT. It asks each runtime
-// directly to write the hold values. done is true when all pods may be deleted.
+// directly to write the safe values. done is true when all pods may be deleted.
 func (c *Controller) stopOrphanedRuntimes(ctx context.Context, key types.NamespacedName, pods []*corev1.Pod) (done bool, err error) {
 	// The Unit is also missing if the store (etcd) has lost its data, and that must not stop the plant. Installation returns an error in
 	// that case.
@@ -75,11 +75,11 @@ func deletionStart(unit *v1alpha1.Unit, namespaceDeletedAt time.Time) time.Time 
 	}
 }
 
-// abort sends the command ABORT, which makes the runtime write the hold values. It sends nothing if the Unit is already aborting, or is
+// abort sends the command ABORT, which makes the runtime write the safe values. It sends nothing if the Unit is already aborting, or is
 // about to become Idle.
 func (c *Controller) abort(ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit) error {
 	// Resetting leads from a stopped state to Idle. If it has no steps to execute, the Unit may be Idle by now although the cache still
-	// shows Resetting. ABORT would then needlessly write the hold values a second time.
+	// shows Resetting. ABORT would then needlessly write the safe values a second time.
 	almostIdle := unit.Status.State == v1alpha1.UnitResetting && !plantconfig.HasSteps(unit, v1alpha1.UnitResetting)
 	if unit.Status.State == v1alpha1.UnitAborting || almostIdle {
 		return nil

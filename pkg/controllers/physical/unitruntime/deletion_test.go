@@ -32,13 +32,13 @@ func withRuntime(t *testing.T) (*plant, *v1alpha1.Unit) {
 }
 
 // Req: S-05
-func TestRuntimeOfDeletedUnitWritesHoldValuesFirst(t *testing.T) {
+func TestRuntimeOfDeletedUnitWritesSafeValuesFirst(t *testing.T) {
 	p, mixer := withRuntime(t)
 	p.writing = true
 	p.remove(mixer)
-	p.expect("outstanding hold values", "mixer")
+	p.expect("outstanding safe values", "mixer")
 	p.writing = false
-	p.expect("hold values written", "mixer", "delete pod unit-runtime-mixer", "delete configmap unit-runtime-mixer",
+	p.expect("safe values written", "mixer", "delete pod unit-runtime-mixer", "delete configmap unit-runtime-mixer",
 		"delete poddisruptionbudget unit-runtime-mixer")
 }
 

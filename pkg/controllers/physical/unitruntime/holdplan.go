@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// The hold plan is the part of a runtime's config that stops the equipment: the outputs, their safe values (hold values) and their devices.
+// The hold plan is the part of a runtime's config that stops the equipment: the outputs, their safe values (safe values) and their devices.
 //
 // Suppose that a user deletes the tag of a pump while the pump runs. With the new config, the runtime could never switch that pump off. So
 // the controller keeps the previous config until the runtime has tried to stop the pump. The previous config is in the ConfigMap, so it
@@ -54,7 +54,7 @@ func (c *Controller) checkHoldPlanEdit(ctx context.Context, cached *v1alpha1.Uni
 
 // planNeeds is what the state of a Unit requires of its next hold plan.
 type planNeeds struct {
-	// allOutputs forbids removing an output. It is true until the Unit is at rest, or its runtime has tried to write each hold value.
+	// allOutputs forbids removing an output. It is true until the Unit is at rest, or its runtime has tried to write each safe value.
 	allOutputs bool
 	// completePlan forbids unresolved tags. It is true unless the Unit is Idle.
 	completePlan bool
@@ -65,7 +65,7 @@ func planNeedsOf(unit *v1alpha1.Unit) planNeeds {
 	return planNeeds{allOutputs: isa88.Active(state) && !hasTriedAllHoldWrites(unit), completePlan: state != isa88.Idle}
 }
 
-// hasTriedAllHoldWrites reports whether the runtime has tried to write the hold value of each output, with or without success. It infers
+// hasTriedAllHoldWrites reports whether the runtime has tried to write the safe value of each output, with or without success. It infers
 // that from the condition SafeState, which is normally Unknown during the writes, and True or False afterwards.
 func hasTriedAllHoldWrites(unit *v1alpha1.Unit) bool {
 	switch result := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState); {

@@ -67,7 +67,7 @@ type plant struct {
 	// lostStore is the error of the check of the store's identity.
 	lostStore error
 	made      int
-	// writing: the runtime of a deleted Unit still writes hold values.
+	// writing: the runtime of a deleted Unit still writes safe values.
 	writing bool
 	// silent is the time since a runtime last responded.
 	silent time.Duration

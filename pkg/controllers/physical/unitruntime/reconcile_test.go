@@ -103,7 +103,7 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 	p := newPlant(t)
 	outlet := controlModule("outlet", "mixer", "valve", "gone")
 	outlet.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
-	outlet.Spec.Tags[0].HoldValue = ptr.To("0")
+	outlet.Spec.Tags[0].SafeValue = ptr.To("0")
 	outlet.Spec.Tags[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(0.1)}
 	outlet.Spec.Tags[0].EngineeringUnit = "bar"
 	outlet.Spec.Tags[0].Alarm = &v1alpha1.TagAlarm{High: ptr.To(80.), Instruction: "close V7"}
@@ -125,7 +125,7 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 "tags":[
 {"controlModule":"inlet","name":"of-flow","ioModule":"flow","address":"holding:1","dataType":"uint16","access":"Read","period":"1s"},
 {"controlModule":"outlet","name":"of-valve","ioModule":"valve","address":"holding:1","dataType":"uint16",` +
-		`"access":"ReadWrite","period":"1s","scaling":{"factor":0.1},"unit":"bar","holdValue":"0",` +
+		`"access":"ReadWrite","period":"1s","scaling":{"factor":0.1},"unit":"bar","safeValue":"0",` +
 		`"alarm":{"high":80,"instruction":"close V7"},"description":"Pressure"},
 {"controlModule":"outlet","name":"of-gone","ioModule":"gone","address":"holding:1","dataType":"uint16","access":"Read","period":"1s"}
 ]}
@@ -200,7 +200,7 @@ func TestDeviceWithFewConnectionsIsReadThroughProbe(t *testing.T) {
 			config := p.config("mixer")
 			assert.Contains(t, config, direct, "reads through the probe")
 			assert.Equal(t, tc.want, strings.Contains(config, through), "reads through the probe")
-			// Hold values can still go through the probe.
+			// Safe values can still go through the probe.
 			assert.NotEqual(t, tc.want, strings.Contains(config, `"probe":"192.0.2.100:9443"`),
 				"address of the probe as second path: %t", !tc.want)
 		})

@@ -47,7 +47,7 @@ spec:
   unitRef: {name: station}
   tags:
   - {name: control, ioModuleRef: {name: plc}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Command}
-  - {name: valve, ioModuleRef: {name: plc}, address: "coil:0", access: ReadWrite, holdValue: "false"}
+  - {name: valve, ioModuleRef: {name: plc}, address: "coil:0", access: ReadWrite, safeValue: "false"}
   - {name: speed, ioModuleRef: {name: plc}, address: "holding:2", dataType: uint16, access: ReadWrite, role: Setpoint, engineeringUnit: "%",
      range: {low: 10, high: 100}}
   - {name: flow, ioModuleRef: {name: plc}, address: "input:10", dataType: float32, range: {low: 0, high: 400}}

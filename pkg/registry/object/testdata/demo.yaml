@@ -60,4 +60,4 @@ Unit:
     sequence: {name: hold, phase: Failed}
     conditions:
     - {type: Ready, status: "False", reason: ModuleFault}
-    - {type: SafeState, status: "False", reason: HoldValuesUnreachable}
+    - {type: SafeState, status: "False", reason: SafeValuesUnreachable}

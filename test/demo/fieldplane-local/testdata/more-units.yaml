@@ -13,7 +13,7 @@ spec:
   unitRef: {name: baking}
   tags:
   - {name: door-open, ioModuleRef: {name: oven}, address: "discrete:0", dataType: bool}
-  - {name: heater, ioModuleRef: {name: oven}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
+  - {name: heater, ioModuleRef: {name: oven}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false"}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
@@ -32,7 +32,7 @@ metadata: {name: filler}
 spec:
   unitRef: {name: filling}
   tags:
-  - {name: run, ioModuleRef: {name: filler}, channel: run, access: ReadWrite, holdValue: "false"}
+  - {name: run, ioModuleRef: {name: filler}, channel: run, access: ReadWrite, safeValue: "false"}
   - {name: running, ioModuleRef: {name: filler}, channel: running}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1

@@ -98,9 +98,9 @@ func (m *Module) addPoint(channels plantconfig.Channels, tag plantconfig.Tag) (*
 	if problem != nil {
 		return nil, fmt.Errorf("%s: %w", resolved.Name, problem)
 	}
-	p := &point{Point: reading.PointOf(&resolved), module: m, resolved: resolved, holdValue: tag.HoldValue}
-	if tag.HoldValue != nil {
-		p.examples = append(p.examples, *tag.HoldValue)
+	p := &point{Point: reading.PointOf(&resolved), module: m, resolved: resolved, safeValue: tag.SafeValue}
+	if tag.SafeValue != nil {
+		p.examples = append(p.examples, *tag.SafeValue)
 	}
 	if tag.Alarm != nil {
 		p.examples = append(p.examples, tag.Alarm.In...)

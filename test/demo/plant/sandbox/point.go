@@ -20,7 +20,7 @@ type point struct {
 
 	module    *Module
 	resolved  plantconfig.Resolved
-	holdValue *string
+	safeValue *string
 	// examples are the values that the manifests name for it.
 	examples []string
 	// inferred is true if no manifest has its data type.
@@ -132,10 +132,10 @@ func initialize(points []*point) {
 			p.makeValid()
 		}
 	}
-	// Hold values come last, because other points may share their memory.
+	// Safe values come last, because other points may share their memory.
 	for _, p := range points {
-		if p.holdValue != nil && p.cell().get != nil {
-			_ = p.set(*p.holdValue)
+		if p.safeValue != nil && p.cell().get != nil {
+			_ = p.set(*p.safeValue)
 		}
 	}
 }

@@ -45,7 +45,7 @@ spec:
   tags:
   - {name: temperature, ioModuleRef: {name: meter}, address: "input:1", dataType: int16, period: 2000ms, range: {low: 0, high: 1.0e+2},
      alarm: {high: 80.0, deadband: 0.50, delay: 1m, instruction: Check the fan., perLimit: []}}
-  - {name: on-off, ioModuleRef: {name: meter}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false", texts: {}}
+  - {name: on-off, ioModuleRef: {name: meter}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false", texts: {}}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit

@@ -83,14 +83,14 @@ spec:
   - {name: server-speed, ioModuleRef: {name: server}, channel: motor.Speed}
   - {name: logix-speed, ioModuleRef: {name: logix}, channel: motor.Speed}
   - {name: level, ioModuleRef: {name: drive}, address: "30021", dataType: uint16, scaling: {factor: 0.00625, offset: -25}}
-  - {name: mode, ioModuleRef: {name: drive}, address: "40001.6-9", access: ReadWrite, holdValue: "2"}
+  - {name: mode, ioModuleRef: {name: drive}, address: "40001.6-9", access: ReadWrite, safeValue: "2"}
   - {name: block, ioModuleRef: {name: drive}, address: "40210", dataType: int16, access: ReadWrite, role: Setpoint, range: {low: 5, high: 9}}
   - {name: far, ioModuleRef: {name: drive}, address: "11500"}
   - {name: door, ioModuleRef: {name: server}, address: "nsu=urn:a;s=Door"}
   - {name: state, ioModuleRef: {name: logix}, address: State}
-  - {name: valve, ioModuleRef: {name: logix}, address: "Local:1:O.Data.3", access: ReadWrite, holdValue: "false"}
+  - {name: valve, ioModuleRef: {name: logix}, address: "Local:1:O.Data.3", access: ReadWrite, safeValue: "false"}
   - {name: ready, ioModuleRef: {name: logix}, address: "4/100/3[1].2"}
-  - {name: pump, ioModuleRef: {name: logo}, address: Q0.1, access: ReadWrite, holdValue: "false"}
+  - {name: pump, ioModuleRef: {name: logo}, address: Q0.1, access: ReadWrite, safeValue: "false"}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit

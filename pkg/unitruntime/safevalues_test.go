@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 )
 
-// plant returns the devices of a Unit. Three of its tags have hold values, one of them with scaling.
+// plant returns the devices of a Unit. Three of its tags have safe values, one of them with scaling.
 func plant(s *site) (io, drive *fakeDevice) {
 	io = s.device("uid-io")
 	drive = s.device("uid-drive")
@@ -33,9 +33,9 @@ func plant(s *site) (io, drive *fakeDevice) {
 func plantConfig(more ...string) string {
 	return configFile([]string{moduleEntry("io", 1), moduleEntry("drive", 1)}, append([]string{
 		tagEntry("m/level", "io", `"dataType":"int16"`),
-		tagEntry("m/set", "io", `"dataType":"int16","access":"ReadWrite","scaling":{"factor":0.1,"offset":5},"holdValue":"7.5"`),
-		tagEntry("m/speed", "drive", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`),
-		tagEntry("m/valve", "io", `"dataType":"bool","access":"Write","holdValue":"false"`),
+		tagEntry("m/set", "io", `"dataType":"int16","access":"ReadWrite","scaling":{"factor":0.1,"offset":5},"safeValue":"7.5"`),
+		tagEntry("m/speed", "drive", `"dataType":"uint16","access":"ReadWrite","safeValue":"0"`),
+		tagEntry("m/valve", "io", `"dataType":"bool","access":"Write","safeValue":"false"`),
 	}, more...)...)
 }
 
@@ -44,7 +44,7 @@ const (
 	driveHolds = "speed=0"
 )
 
-// Until a device is known to be lost, its hold values must not be reported as refused.
+// Until a device is known to be lost, its safe values must not be reported as refused.
 //
 // Req: P-16b
 func TestDeviceLossIsNotReportedAsRefusal(t *testing.T) {
@@ -60,7 +60,7 @@ func TestDeviceLossIsNotReportedAsRefusal(t *testing.T) {
 			after(100 * time.Millisecond)
 			for _, w := range s.ReportedState().Outstanding {
 				if w.Reason != "" && !w.Unreachable {
-					t.Fatalf("have a refused hold value %+v, want none", w)
+					t.Fatalf("have a refused safe value %+v, want none", w)
 				}
 				reason = w.Reason
 			}
@@ -72,7 +72,7 @@ func TestDeviceLossIsNotReportedAsRefusal(t *testing.T) {
 }
 
 // Req: P-16b (in each state, with the device connected, lost and returning)
-func TestHoldValuesInEachState(t *testing.T) {
+func TestSafeValuesInEachState(t *testing.T) {
 	holds := map[isa88.State]bool{
 		isa88.Holding: true, isa88.Held: true, isa88.Stopping: true, isa88.Stopped: true, isa88.Aborting: true, isa88.Aborted: true,
 		isa88.Completing: true, isa88.Complete: true,
@@ -121,7 +121,7 @@ func TestHoldValuesInEachState(t *testing.T) {
 }
 
 // Req: P-16b
-func TestHoldValuesAreWrittenOncePerHold(t *testing.T) {
+func TestSafeValuesAreWrittenOncePerHold(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		io, drive := plant(s)
@@ -157,7 +157,7 @@ func TestHoldValuesAreWrittenOncePerHold(t *testing.T) {
 }
 
 // Req: P-16b
-func TestRefusedHoldValueIsRetriedAndReported(t *testing.T) {
+func TestRefusedSafeValueIsRetriedAndReported(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		io, _ := plant(s)
@@ -187,13 +187,13 @@ func TestRefusedHoldValueIsRetriedAndReported(t *testing.T) {
 }
 
 // Req: P-16b
-func TestInvalidHoldValuesAreReported(t *testing.T) {
+func TestInvalidSafeValuesAreReported(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		s.apply(configFile([]string{moduleEntry("io", 1), `{"name":"broken","uid":"u","generation":1}`},
-			tagEntry("m/large", "io", `"dataType":"int16","access":"Write","holdValue":"70000"`),
-			tagEntry("m/gone", "nowhere", `"access":"Write","holdValue":"0"`),
-			tagEntry("m/broken", "broken", `"access":"Write","holdValue":"0"`),
+			tagEntry("m/large", "io", `"dataType":"int16","access":"Write","safeValue":"70000"`),
+			tagEntry("m/gone", "nowhere", `"access":"Write","safeValue":"0"`),
+			tagEntry("m/broken", "broken", `"access":"Write","safeValue":"0"`),
 		))
 		after(5 * time.Second)
 		s.putState(1, isa88.Holding, "e")
@@ -207,8 +207,8 @@ func TestInvalidHoldValuesAreReported(t *testing.T) {
 	})
 }
 
-// Req: P-16b (the device may have restarted without its hold values)
-func TestDeviceGetsHoldValuesAgainAfterShortFailure(t *testing.T) {
+// Req: P-16b (the device may have restarted without its safe values)
+func TestDeviceGetsSafeValuesAgainAfterShortFailure(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		io, drive := plant(s)
@@ -237,12 +237,12 @@ func TestConfigChangeDuringHold(t *testing.T) {
 		after(time.Second)
 		_ = io.writes()
 		_ = drive.writes()
-		s.apply(plantConfig(tagEntry("m/heater", "drive", `"dataType":"bool","access":"Write","holdValue":"false"`)))
+		s.apply(plantConfig(tagEntry("m/heater", "drive", `"dataType":"bool","access":"Write","safeValue":"false"`)))
 		after(time.Second)
-		assert.Equal(t, "heater=false", io.writes()+drive.writes(), "new hold value")
-		s.apply(plantConfig(tagEntry("m/heater", "drive", `"dataType":"bool","access":"Write","holdValue":"true"`)))
+		assert.Equal(t, "heater=false", io.writes()+drive.writes(), "new safe value")
+		s.apply(plantConfig(tagEntry("m/heater", "drive", `"dataType":"bool","access":"Write","safeValue":"true"`)))
 		after(time.Second)
-		assert.Equal(t, "heater=true", io.writes()+drive.writes(), "changed hold value")
+		assert.Equal(t, "heater=true", io.writes()+drive.writes(), "changed safe value")
 		s.apply(strings.Replace(plantConfig(), `"generation":1,"spec"`, `"generation":2,"spec"`, 2))
 		after(time.Second)
 		assert.Empty(t, io.writes()+drive.writes(), "only a new generation")
@@ -253,8 +253,8 @@ func TestConfigChangeDuringHold(t *testing.T) {
 	})
 }
 
-// Req: P-16b (killed after the desired state is stored: the hold values are written again at the start, without a server)
-func TestHoldValuesAreWrittenAgainAfterRestart(t *testing.T) {
+// Req: P-16b (killed after the desired state is stored: the safe values are written again at the start, without a server)
+func TestSafeValuesAreWrittenAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
 		after(5 * time.Second)

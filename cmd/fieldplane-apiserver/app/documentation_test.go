@@ -25,7 +25,7 @@ func TestDocumentedFlagsExist(t *testing.T) {
 			flags[match] = true
 		}
 	}
-	_, section, _ := strings.Cut(string(manual), "\n## Flags worth knowing\n")
+	_, section, _ := strings.Cut(string(manual), "\n## Common flags\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	named := regexp.MustCompile("`(--?[a-z0-9-]+)`").FindAllStringSubmatch(section, -1)
 	require.GreaterOrEqual(t, len(named), 5)

@@ -39,7 +39,7 @@ type Program struct {
 const AwaitedHeartbeat = "its heartbeat has not changed yet"
 
 // Apply adds the state of the program to the answer of a check. If the device itself reports that it is halted, the answer stays as it is.
-func (p Program) Apply(answer driver.Answer) driver.Answer {
+func (p Program) Apply(answer driver.CheckResult) driver.CheckResult {
 	switch {
 	case answer.Halted():
 	case p.Stopped != "":

@@ -22,8 +22,8 @@ func (m *Monitor) AliveAt() time.Time {
 	return m.currentHeartbeat().aliveAt
 }
 
-// HeartbeatInDoubt reports whether the heartbeat has kept its value for half of its timeout, but the program does not count as stopped yet.
-func (m *Monitor) HeartbeatInDoubt() bool { return m.currentHeartbeat().inDoubt() }
+// HeartbeatUncertain reports whether the heartbeat has kept its value for half of its timeout, but the program does not count as stopped yet.
+func (m *Monitor) HeartbeatUncertain() bool { return m.currentHeartbeat().inDoubt() }
 
 // currentHeartbeat returns a copy of the heartbeat, or the zero value.
 func (m *Monitor) currentHeartbeat() *heartbeat {

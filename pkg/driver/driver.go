@@ -16,7 +16,7 @@ import (
 type Device interface {
 	// Check reads one value to check the connection. It succeeds if the device itself responds, even with a refusal. An open connection is
 	// not enough.
-	Check(ctx context.Context) (Answer, error)
+	Check(ctx context.Context) (CheckResult, error)
 
 	// Identify reads the device's identity. ReasonNotSupported is a valid response and not a fault.
 	Identify(ctx context.Context) (Identity, error)
@@ -42,8 +42,8 @@ type Device interface {
 	Close() error
 }
 
-// Answer is the result of a successful Check.
-type Answer struct {
+// CheckResult is the result of a successful Check.
+type CheckResult struct {
 	// Reason is set if the device responds but with a problem, for example if it refuses the read.
 	Reason Reason
 	// Message explains Reason. It does not change while the cause stays the same.
@@ -60,7 +60,7 @@ type Answer struct {
 }
 
 // Halted reports whether the device reports a failure or a stopped program. Message then has the cause.
-func (a Answer) Halted() bool { return a.Readiness == NotReady || a.Mode == ModeStop }
+func (a CheckResult) Halted() bool { return a.Readiness == NotReady || a.Mode == ModeStop }
 
 // Readiness is whether a device reports that it can do its work.
 type Readiness string

@@ -14,9 +14,9 @@ const (
 	ForUnit Purpose = iota
 	// ForUser is a read whose values are only shown to a user.
 	ForUser
-	// ForExamination is an experiment of package quirk, which the device may ignore. Its requests are always sent, and let others go first.
+	// ForDiagnosis is an experiment of package quirk, which the device may ignore. Its requests are always sent, and let others go first.
 	// Their failure does not count against the device, its neighbours, or the same request of other callers.
-	ForExamination
+	ForDiagnosis
 )
 
 // ReadOptions are the options that concern only Device.Read. The zero value is a single read that waits for fresh values.

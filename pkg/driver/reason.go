@@ -191,12 +191,12 @@ func IsRefusal(err error, reasons ...Reason) bool {
 	return refusal != nil && slices.Contains(reasons, refusal.Reason)
 }
 
-// IsSilence reports whether the device did not respond. A missing unit blocks its gateway like a silent device blocks its line.
-func IsSilence(err error) bool { return isLinkFailure(err, ReasonTimeout, ReasonUnitNotResponding) }
+// IsNoResponse reports whether the device did not respond. A missing unit blocks its gateway like a silent device blocks its line.
+func IsNoResponse(err error) bool { return isLinkFailure(err, ReasonTimeout, ReasonUnitNotResponding) }
 
 // IsUnusable reports whether a request got no usable response: the device was silent, closed the connection, or sent a malformed reply.
 func IsUnusable(err error) bool {
-	return IsSilence(err) || isLinkFailure(err, ReasonConnectionLost, ReasonProtocolError)
+	return IsNoResponse(err) || isLinkFailure(err, ReasonConnectionLost, ReasonProtocolError)
 }
 
 // isLinkFailure reports whether a request has failed for one of the reasons, without a response of the device.

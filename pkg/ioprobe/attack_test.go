@@ -67,13 +67,13 @@ func TestDeviceErrorsAreShortAndPrintable(t *testing.T) {
 				assert.NotContains(t, m.Message, "\x1b")
 			}
 		}
-		d.setCheck(func(context.Context) (driver.Answer, error) { return driver.Answer{Message: bad}, nil })
+		d.setCheck(func(context.Context) (driver.CheckResult, error) { return driver.CheckResult{Message: bad}, nil })
 		check(online)
-		d.setCheck(func(context.Context) (driver.Answer, error) {
-			return driver.Answer{}, &driver.Error{Reason: driver.ReasonProtocolError, Err: errors.New(bad)}
+		d.setCheck(func(context.Context) (driver.CheckResult, error) {
+			return driver.CheckResult{}, &driver.Error{Reason: driver.ReasonProtocolError, Err: errors.New(bad)}
 		})
 		check(fault)
-		d.setCheck(func(context.Context) (driver.Answer, error) { panic(bad) })
+		d.setCheck(func(context.Context) (driver.CheckResult, error) { panic(bad) })
 		check(fault)
 	})
 }
@@ -110,7 +110,7 @@ func TestHangingDriverDoesNotDelayConfig(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		hangs := make(chan struct{})
-		s.device("tcp://a").setCheck(func(context.Context) (driver.Answer, error) { <-hangs; return driver.Answer{}, nil })
+		s.device("tcp://a").setCheck(func(context.Context) (driver.CheckResult, error) { <-hangs; return driver.CheckResult{}, nil })
 		s.apply(t, entry("a", "tcp://a", 1))
 		time.Sleep(5 * time.Second)
 		began := time.Now()
@@ -140,7 +140,7 @@ func TestHangingDriverDoesNotDelayOtherEditedModules(t *testing.T) {
 		s.apply(t, module("a", 1000), module("b", 1000))
 		s.until(t, "b", "online", online)
 		hangs := make(chan struct{})
-		s.device("tcp://a").setCheck(func(context.Context) (driver.Answer, error) { <-hangs; return driver.Answer{}, nil })
+		s.device("tcp://a").setCheck(func(context.Context) (driver.CheckResult, error) { <-hangs; return driver.CheckResult{}, nil })
 		time.Sleep(2 * time.Second)
 		applied := make(chan struct{})
 		go func() { defer close(applied); s.apply(t, module("a", 999), module("b", 999)) }()

@@ -255,19 +255,19 @@ func TestDriverPanicsAffectOnlyTheirModule(t *testing.T) {
 func TestReplacedDeviceIsNoticedWithoutFault(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		behave func() func(context.Context) (driver.Answer, error)
+		behave func() func(context.Context) (driver.CheckResult, error)
 		within time.Duration
 	}{
-		{"with one failed check", func() func(context.Context) (driver.Answer, error) {
+		{"with one failed check", func() func(context.Context) (driver.CheckResult, error) {
 			n := 0
-			return func(ctx context.Context) (driver.Answer, error) {
+			return func(ctx context.Context) (driver.CheckResult, error) {
 				if n++; n == 1 {
 					return refuses(ctx)
 				}
-				return driver.Answer{}, nil
+				return driver.CheckResult{}, nil
 			}
 		}, 5 * time.Second},
-		{"between two checks", func() func(context.Context) (driver.Answer, error) { return answers }, identifyPeriod + 2*time.Second},
+		{"between two checks", func() func(context.Context) (driver.CheckResult, error) { return answers }, identifyPeriod + 2*time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -60,7 +60,7 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	state := s.State()
 	// Failing means that the last check has failed, and Lost that checks have failed for long enough to cause a Fault. Require both,
 	// because a device stays Lost for some seconds after it answers again.
-	examiner := quirk.Examiner{
+	examiner := quirk.Diagnoser{
 		Device: s.device, Lost: state.Lost() && state.Failing, HasChannels: len(spec.Channels) > 0, Turn: s.inReaderQueue,
 	}
 	if blocks := protocol.Of(spec).Blocks; blocks != nil {
@@ -70,7 +70,7 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 		// Bypass the queue of readers, which rejects all reads of a lost device.
 		examiner.Turn = s.exclusively
 	}
-	findings = examiner.Examine(ctx, groups)
+	findings = examiner.Diagnose(ctx, groups)
 	if observer, ok := s.device.(quirk.Observer); ok {
 		// Put the driver's observations first, in their order. Skip those whose remedy is already listed.
 		for _, observed := range slices.Backward(observer.Quirks()) {
@@ -102,7 +102,7 @@ func (s *supervisor) inReaderQueue(ctx context.Context, use func(context.Context
 		if !s.State().Failing {
 			// ran is false if the queue has rejected the call without running it. If the cause is a silent device, wait and try again.
 			ran, err := asReader(ctx, s, func(ctx context.Context, _ *supervisor) (bool, error) { return true, use(ctx) })
-			if ran || !driver.IsSilence(err) {
+			if ran || !driver.IsNoResponse(err) {
 				return err
 			}
 		}

@@ -347,7 +347,7 @@ func TestLineHasOneExaminationAtATime(t *testing.T) {
 		l.apply("{}")
 		post := func(uid, body string) int {
 			response := httptest.NewRecorder()
-			request := httptest.NewRequest(http.MethodPost, probeapi.ExaminationPath(uid), strings.NewReader(body))
+			request := httptest.NewRequest(http.MethodPost, probeapi.DiagnosisPath(uid), strings.NewReader(body))
 			l.probe.Handler().ServeHTTP(response, request)
 			return response.Code
 		}

@@ -129,7 +129,7 @@ func (p *precedence) endCheck(err error, lost bool) {
 	p.update(func() {
 		p.ordinary.blocked = false
 		p.conditions.blocked = false
-		p.awaitsCheck = driver.IsSilence(err)
+		p.awaitsCheck = driver.IsNoResponse(err)
 		// A check that could not be made shows nothing about the device, so it leaves the previous error in place.
 		measured := err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured
 		switch {
@@ -183,7 +183,7 @@ func (p *precedence) cancelRead(ctx context.Context, r *readers, admitted chan e
 // endRead starts the next reader. If this one got no response, a check comes first.
 func (p *precedence) endRead(ctx context.Context, err error) {
 	r := p.readersOf(ctx)
-	silent := driver.IsSilence(err)
+	silent := driver.IsNoResponse(err)
 	p.update(func() {
 		close(r.done)
 		r.done = nil

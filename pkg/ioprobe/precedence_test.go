@@ -49,7 +49,7 @@ func TestReadersDoNotDelayFault(t *testing.T) {
 				s := newSite(t)
 				o := &oneConnection{line: make(chan struct{}, 1)}
 				d := s.device("tcp://a")
-				d.setCheck(func(ctx context.Context) (driver.Answer, error) { return driver.Answer{}, o.ask(ctx) })
+				d.setCheck(func(ctx context.Context) (driver.CheckResult, error) { return driver.CheckResult{}, o.ask(ctx) })
 				d.read = func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 					if err := o.ask(ctx); err != nil {
 						return nil, err

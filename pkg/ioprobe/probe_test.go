@@ -29,7 +29,7 @@ import (
 // fakeDevice calls the functions that the test sets.
 type fakeDevice struct {
 	mu       sync.Mutex
-	behave   func(ctx context.Context) (driver.Answer, error)
+	behave   func(ctx context.Context) (driver.CheckResult, error)
 	identity driver.Identity
 	noName   bool
 	checks   int
@@ -45,7 +45,7 @@ type fakeDevice struct {
 	slow   time.Duration
 }
 
-func (f *fakeDevice) Check(ctx context.Context) (driver.Answer, error) {
+func (f *fakeDevice) Check(ctx context.Context) (driver.CheckResult, error) {
 	f.mu.Lock()
 	f.checks++
 	behave := f.behave
@@ -99,30 +99,30 @@ func (f *fakeDevice) Close() error {
 	return nil
 }
 
-func (f *fakeDevice) setCheck(behave func(ctx context.Context) (driver.Answer, error)) {
+func (f *fakeDevice) setCheck(behave func(ctx context.Context) (driver.CheckResult, error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.behave = behave
 }
 
-func answers(context.Context) (driver.Answer, error) { return driver.Answer{}, nil }
+func answers(context.Context) (driver.CheckResult, error) { return driver.CheckResult{}, nil }
 
 // silent takes a whole timeout.
-func silent(ctx context.Context) (driver.Answer, error) {
+func silent(ctx context.Context) (driver.CheckResult, error) {
 	select {
 	case <-time.After(time.Second):
-		return driver.Answer{}, &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
+		return driver.CheckResult{}, &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
 	case <-ctx.Done():
-		return driver.Answer{}, ctx.Err()
+		return driver.CheckResult{}, ctx.Err()
 	}
 }
 
-func refuses(context.Context) (driver.Answer, error) {
-	return driver.Answer{}, &driver.Error{Reason: driver.ReasonRefused, Err: errors.New("connection refused")}
+func refuses(context.Context) (driver.CheckResult, error) {
+	return driver.CheckResult{}, &driver.Error{Reason: driver.ReasonRefused, Err: errors.New("connection refused")}
 }
 
-func notMeasured(context.Context) (driver.Answer, error) {
-	return driver.Answer{}, &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("busy line")}
+func notMeasured(context.Context) (driver.CheckResult, error) {
+	return driver.CheckResult{}, &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("busy line")}
 }
 
 // site is a probe with fake devices, by endpoint.
@@ -224,7 +224,7 @@ func fault(m probeapi.ModuleState) bool  { return m.Found && !m.Connected }
 func TestTimesToFaultAndBack(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		fault  func(context.Context) (driver.Answer, error)
+		fault  func(context.Context) (driver.CheckResult, error)
 		reason driver.Reason
 	}{
 		{"silent device", silent, driver.ReasonTimeout},
@@ -294,11 +294,11 @@ func TestSingleFailedChecksAreNoFault(t *testing.T) {
 		s.until(t, "a", "online", online)
 		since := s.state(t, "a").Since
 		n := 0
-		d.setCheck(func(ctx context.Context) (driver.Answer, error) {
+		d.setCheck(func(ctx context.Context) (driver.CheckResult, error) {
 			if n++; n%3 != 0 {
 				return refuses(ctx)
 			}
-			return driver.Answer{}, nil
+			return driver.CheckResult{}, nil
 		})
 		time.Sleep(time.Minute)
 		m := s.state(t, "a")
@@ -318,12 +318,12 @@ func TestFaultLastsUntilDeviceIsStable(t *testing.T) {
 		s.until(t, "a", "fault", fault)
 		episode := s.state(t, "a").Episode
 		n := 0
-		d.setCheck(func(ctx context.Context) (driver.Answer, error) {
+		d.setCheck(func(ctx context.Context) (driver.CheckResult, error) {
 			// Four successes, one failure: never stable for five seconds.
 			if n++; n%5 == 0 {
 				return refuses(ctx)
 			}
-			return driver.Answer{}, nil
+			return driver.CheckResult{}, nil
 		})
 		time.Sleep(time.Minute)
 		m := s.state(t, "a")
@@ -363,7 +363,7 @@ func TestUnmeasuredModuleKeepsStateAndBecomesStale(t *testing.T) {
 func TestDriverPanicIsFaultOfItsModule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
-		s.device("tcp://a").setCheck(func(context.Context) (driver.Answer, error) { panic("nil dereference") })
+		s.device("tcp://a").setCheck(func(context.Context) (driver.CheckResult, error) { panic("nil dereference") })
 		s.apply(t, entry("a", "tcp://a", 1), entry("b", "tcp://b", 1))
 		s.until(t, "a", "fault", fault)
 		assert.Equal(t, string(driver.ReasonProtocolError), s.state(t, "a").Reason)
@@ -410,7 +410,7 @@ func TestOnlyRunAndStopCountAsMode(t *testing.T) {
 	for mode, want := range map[driver.Mode]bool{driver.ModeRun: true, driver.ModeStop: true, driver.ModeOther: false, "": false} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t)
-			s.device("tcp://a").setCheck(func(context.Context) (driver.Answer, error) { return driver.Answer{Mode: mode}, nil })
+			s.device("tcp://a").setCheck(func(context.Context) (driver.CheckResult, error) { return driver.CheckResult{Mode: mode}, nil })
 			s.apply(t, entry("a", "tcp://a", 1))
 			s.until(t, "a", "online", online)
 			assert.Equal(t, want, s.state(t, "a").ReportsMode, mode)
@@ -422,8 +422,8 @@ func TestOnlyRunAndStopCountAsMode(t *testing.T) {
 func TestDeviceThatRefusesReadsIsOnlineWithReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
-		s.device("tcp://a").setCheck(func(context.Context) (driver.Answer, error) {
-			return driver.Answer{Reason: driver.ReasonConfigurationError, Message: "holding:999 is refused"}, nil
+		s.device("tcp://a").setCheck(func(context.Context) (driver.CheckResult, error) {
+			return driver.CheckResult{Reason: driver.ReasonConfigurationError, Message: "holding:999 is refused"}, nil
 		})
 		s.apply(t, entry("a", "tcp://a", 1))
 		s.until(t, "a", "online", online)
@@ -605,11 +605,11 @@ func TestChecksAreSpreadOverPeriod(t *testing.T) {
 		var entries []string
 		for i := range 200 {
 			endpoint := fmt.Sprintf("tcp://d%d", i)
-			s.device(endpoint).setCheck(func(context.Context) (driver.Answer, error) {
+			s.device(endpoint).setCheck(func(context.Context) (driver.CheckResult, error) {
 				mu.Lock()
 				defer mu.Unlock()
 				halves[time.Since(began)/(500*time.Millisecond)]++
-				return driver.Answer{}, nil
+				return driver.CheckResult{}, nil
 			})
 			entries = append(entries, entry(fmt.Sprintf("m%d", i), endpoint, 1))
 		}

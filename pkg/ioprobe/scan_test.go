@@ -168,7 +168,7 @@ func TestMissingUnitsCostLittleTime(t *testing.T) {
 		assert.Equal(t, []string{"modbus 1"}, texts(result.Devices))
 		assert.Less(t, time.Since(began), 4*gatewayWait)
 
-		gateway.Absent(modbustest.AnswerTargetFailed)
+		gateway.Absent(modbustest.RespondTargetFailed)
 		before := gateway.Accepted()
 		began = time.Now()
 		result = run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: []v1alpha1.ScanProtocol{
@@ -186,10 +186,10 @@ func TestSlowGatewayHidesNoDevice(t *testing.T) {
 		absent                  modbustest.AbsentUnit
 		answer, missing, warmUp time.Duration
 	}{
-		"silent about missing units":            {modbustest.StaySilent, 0, 5 * timeout / 2, 0},
-		"that reports missing units":            {modbustest.AnswerTargetFailed, 0, 5 * timeout / 2, 0},
-		"with devices that answer later":        {modbustest.AnswerTargetFailed, 3 * timeout / 2, timeout / 10, 0},
-		"that ignores requests after a connect": {modbustest.StaySilent, 0, 0, 5 * timeout / 2},
+		"silent about missing units":            {modbustest.NoResponse, 0, 5 * timeout / 2, 0},
+		"that reports missing units":            {modbustest.RespondTargetFailed, 0, 5 * timeout / 2, 0},
+		"with devices that answer later":        {modbustest.RespondTargetFailed, 3 * timeout / 2, timeout / 10, 0},
+		"that ignores requests after a connect": {modbustest.NoResponse, 0, 0, 5 * timeout / 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -175,10 +175,10 @@ func TestEachUnitOfSilentLineIsAsked(t *testing.T) {
 				var active atomic.Bool
 				p, gateway := slowGateway{framing: framing, units: 8, timeout: time.Second, period: time.Second}.start(t, &active)
 				for i := range 8 {
-					gateway.Unit(byte(i + 1)).Silent(true)
+					gateway.Unit(byte(i + 1)).Unresponsive(true)
 				}
 				time.Sleep(time.Minute)
-				gateway.Unit(byte(back + 1)).Silent(false)
+				gateway.Unit(byte(back + 1)).Unresponsive(false)
 				time.Sleep(time.Minute)
 				assert.Equal(t, "Online", shownState(p.List().Modules[back]), "%s, unit %d", framing, back+1)
 			})

@@ -45,7 +45,7 @@ type supervisor struct {
 	// writes keeps the writes of each client in order.
 	writes *writeOrder
 	// lastAnswer and lastIdentity let waiting clients share one response to Check or Identify.
-	lastAnswer   latest[driver.Answer]
+	lastAnswer   latest[driver.CheckResult]
 	lastIdentity latest[driver.Identity]
 
 	// checkLock is the lock of the method exclusively. It makes checks alternate with the reads of "device doctor" on a lost device.
@@ -145,7 +145,7 @@ const noChannels = 0
 
 // step runs one check and handles its result.
 func (s *supervisor) step(ctx context.Context, started time.Time) {
-	var answer driver.Answer
+	var answer driver.CheckResult
 	err := s.Call(ctx, noChannels, func(ctx context.Context) (err error) {
 		s.precedence.beginCheck(ctx, s.clock, s.module.Spec.Probe.Timeout.Duration)
 		answer, err = s.device.Check(ctx)
@@ -170,7 +170,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 }
 
 // updateState updates the state after a check.
-func (s *supervisor) updateState(started time.Time, answer driver.Answer, err error) {
+func (s *supervisor) updateState(started time.Time, answer driver.CheckResult, err error) {
 	change := s.Record(started, err)
 	current := s.State()
 	now := s.clock.Now()
@@ -225,7 +225,7 @@ func (s *supervisor) enterFault(now time.Time) {
 
 // updateReason shows the result of a check to users, but only if the result agrees with the current state. One failure of a connected
 // device, or one answer of a lost device, changes nothing that users see.
-func (s *supervisor) updateReason(current device.State, answer driver.Answer, err error) {
+func (s *supervisor) updateReason(current device.State, answer driver.CheckResult, err error) {
 	switch {
 	case current.Connected && err == nil:
 		if answer.Mode == driver.ModeRun || answer.Mode == driver.ModeStop {

@@ -4,17 +4,17 @@ import "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 
 // InterlockReading is what the tags of an interlock show, without its delay.
 type InterlockReading struct {
-	// Blind is true if a tag has no good value. Otherwise True is the result of the condition.
-	Blind, True bool
+	// BadQuality is true if a tag has no good value. Otherwise True is the result of the condition.
+	BadQuality, True bool
 }
 
 // RefusesStart reports whether an interlock without a bypass refuses START and RESTART.
 // The runtime passes new readings for a command. The server passes the last ones for the status.
 func RefusesStart(interlock *v1alpha1.Interlock, reading InterlockReading, manual bool) bool {
 	switch {
-	case manual && ExcusedInManual(interlock, reading.Blind):
+	case manual && ExcusedInManual(interlock, reading.BadQuality):
 		return false
-	case reading.Blind:
+	case reading.BadQuality:
 		return true
 	default:
 		// An interlock with "armed: Running" may be true before the start, so it does not refuse it.

@@ -353,7 +353,7 @@ func TestEditedHelpTextsDisturbNoRun(t *testing.T) {
 		assert.Equal(t, "last", edited.Alarms[0].Summary)
 		assert.Equal(t, "last", edited.Alarms[0].Instruction)
 		assert.Equal(t, before.HoldPlan, edited.HoldPlan)
-		assert.Nil(t, edited.Latch)
+		assert.Nil(t, edited.LocalDecision)
 		assert.Empty(t, d.writes())
 	})
 }

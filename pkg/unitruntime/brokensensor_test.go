@@ -76,7 +76,7 @@ func TestBlindCompleteWhenAllowsManualRun(t *testing.T) {
 		assert.NotEmpty(t, s.permissive(isa88.Idle, checks(v1alpha1.CommandStart)).Blockers)
 		s.startByHand()
 		after(time.Minute)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 	})
 }
 

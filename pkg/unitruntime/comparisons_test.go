@@ -208,21 +208,21 @@ func TestRestartChangesEndOfRun(t *testing.T) {
 			run := inRun()
 			s.next(isa88.Running, run, withSize(80))
 			s.measure(70)
-			require.Nil(t, s.ReportedState().Latch, "the default is no limit")
+			require.Nil(t, s.ReportedState().LocalDecision, "the default is no limit")
 			s.next(isa88.Held, run, withSize(80))
 			s.next(isa88.Restarting, run, withSize(float64(size)))
 			if size > 70 {
 				s.measure(size - 1)
-				require.Nil(t, s.ReportedState().Latch)
+				require.Nil(t, s.ReportedState().LocalDecision)
 				// The state file has the parameter.
 				s.restartProgram()
 				s.measure(size - 1)
-				require.Nil(t, s.ReportedState().Latch)
+				require.Nil(t, s.ReportedState().LocalDecision)
 				s.measure(size)
 			}
 			after(time.Second)
-			require.NotNil(t, s.ReportedState().Latch)
-			assert.Contains(t, s.ReportedState().Latch.Completion, fmt.Sprint(" of ", size))
+			require.NotNil(t, s.ReportedState().LocalDecision)
+			assert.Contains(t, s.ReportedState().LocalDecision.Completion, fmt.Sprint(" of ", size))
 		})
 	}
 }

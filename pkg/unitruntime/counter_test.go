@@ -109,10 +109,10 @@ func (b *batch) answersOnce(tenths int) {
 func (b *batch) endsAt(tenths int) {
 	b.t.Helper()
 	b.shows(tenths - 1)
-	require.Nil(b.t, b.ReportedState().Latch)
+	require.Nil(b.t, b.ReportedState().LocalDecision)
 	b.shows(tenths)
-	require.NotNil(b.t, b.ReportedState().Latch)
-	assert.Equal(b.t, "m/meter had counted 60 l of 60", b.ReportedState().Latch.Completion)
+	require.NotNil(b.t, b.ReportedState().LocalDecision)
+	assert.Equal(b.t, "m/meter had counted 60 l of 60", b.ReportedState().LocalDecision.Completion)
 }
 
 // results returns the outcome and the amount of each new result.
@@ -180,7 +180,7 @@ func TestStepsMayClearTheCounter(t *testing.T) {
 		for _, tenths := range []int{672, 672, 0, 200} {
 			b.shows(tenths)
 		}
-		require.Nil(t, b.ReportedState().Latch)
+		require.Nil(t, b.ReportedState().LocalDecision)
 		b.restart()
 		b.shows(0)
 		b.endsAt(400)

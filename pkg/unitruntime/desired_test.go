@@ -226,7 +226,7 @@ func TestInvalidAndOldDesiredStatesAreRefused(t *testing.T) {
 		}
 		s.device("uid-io").cut()
 		after(7 * time.Second)
-		assert.NotNil(t, s.ReportedState().Latch, "want one: desired states of a previous leader are no contact")
+		assert.NotNil(t, s.ReportedState().LocalDecision, "want one: desired states of a previous leader are no contact")
 	})
 }
 
@@ -318,9 +318,9 @@ func TestStateFile(t *testing.T) {
 		require.NoError(t, err, "before the first save")
 		assert.Nil(t, state.Desired, "before the first save")
 		want := outputs.State{
-			Desired:    &runtimeapi.DesiredState{UID: "u", Revision: 1 << 60, State: isa88.Running},
-			Latch:      &runtimeapi.Latch{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "a"}}},
-			FailedStop: &v1alpha1.FailedStop{ID: "f", Tag: "m/flow"},
+			Desired:       &runtimeapi.DesiredState{UID: "u", Revision: 1 << 60, State: isa88.Running},
+			LocalDecision: &runtimeapi.LocalDecision{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "a"}}},
+			FailedStop:    &v1alpha1.FailedStop{ID: "f", Tag: "m/flow"},
 		}
 		require.NoError(t, f.Save(want))
 		got, err := f.Load()
@@ -337,7 +337,7 @@ func TestStateFile(t *testing.T) {
 			state, err := f.Load()
 			assert.Error(t, err, name)
 			require.Nil(t, state.Desired, name)
-			assert.Nil(t, state.Latch, name)
+			assert.Nil(t, state.LocalDecision, name)
 		}
 		s.stop()
 		s.state = path

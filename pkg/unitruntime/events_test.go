@@ -151,7 +151,7 @@ func TestLatchKeepsInterlocksThatItDisarms(t *testing.T) {
 		after(1500 * time.Millisecond)
 		plc.with(func(f *fakeDevice) { f.values["level"], f.values["flow"] = uint16(93), uint16(8) })
 		after(2 * time.Second)
-		causes := s.ReportedState().Latch.Causes
+		causes := s.ReportedState().LocalDecision.Causes
 		require.Len(t, causes, 2)
 		assert.True(t, causes[1].Simultaneous)
 	})

@@ -61,7 +61,7 @@ type fakeDevice struct {
 	onIgnored func()
 	identity  driver.Identity
 	// answer is the result of a check.
-	answer  driver.Answer
+	answer  driver.CheckResult
 	onWrite func(address string, value any)
 	// onRead can change each sample.
 	onRead func(address string, sample *driver.Sample)
@@ -110,7 +110,7 @@ func (f *fakeDevice) leave() {
 	f.inCall--
 }
 
-func (f *fakeDevice) Check(ctx context.Context) (driver.Answer, error) {
+func (f *fakeDevice) Check(ctx context.Context) (driver.CheckResult, error) {
 	defer f.leave()
 	err := f.enter(ctx, func() chan struct{} { f.checks++; return f.hangs })
 	f.mu.Lock()
@@ -256,9 +256,9 @@ type path struct {
 	down func() *driver.Error
 }
 
-func (p *path) Check(ctx context.Context) (driver.Answer, error) {
+func (p *path) Check(ctx context.Context) (driver.CheckResult, error) {
 	if err := p.down(); err != nil {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
 	return p.fakeDevice.Check(ctx)
 }

@@ -41,8 +41,8 @@ func TestInterlockHoldsWithinOnePeriod(t *testing.T) {
 				}
 				after(period + 100*time.Millisecond)
 				assert.Equal(t, safeValues, plc.writes())
-				require.NotNil(t, s.ReportedState().Latch)
-				assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "m/level was 93 %, above 90")
+				require.NotNil(t, s.ReportedState().LocalDecision)
+				assert.Contains(t, s.ReportedState().LocalDecision.Causes[0].Message, "m/level was 93 %, above 90")
 			})
 		})
 	}
@@ -98,7 +98,7 @@ func TestTrippedInterlockPrecedesEachDesiredState(t *testing.T) {
 				plc.set("level", uint16(93))
 				after(time.Second)
 				assert.Empty(t, plc.writes(), "in Idle")
-				assert.NotNil(t, s.next(state).Latch)
+				assert.NotNil(t, s.next(state).LocalDecision)
 				_, refusal := s.write("m/pump", "true")
 				assert.ErrorContains(t, refusal, "interlock overfill")
 				after(time.Second)
@@ -153,9 +153,9 @@ func TestTimeOfHoldDoesNotCompleteRun(t *testing.T) {
 		after(time.Minute)
 		s.next(isa88.Restarting)
 		after(9 * time.Second)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 		after(2 * time.Second)
-		assert.NotNil(t, s.ReportedState().Latch)
+		assert.NotNil(t, s.ReportedState().LocalDecision)
 	})
 }
 
@@ -225,11 +225,11 @@ func TestInterlockWorksWhileProbeIsAway(t *testing.T) {
 		after(5 * time.Second)
 		s.setPaths(probeLost, nil)
 		after(30 * time.Second)
-		require.Nil(t, s.ReportedState().Latch, inJSON(s.ReportedState().Latch))
+		require.Nil(t, s.ReportedState().LocalDecision, inJSON(s.ReportedState().LocalDecision))
 		plc.set("level", uint16(93))
 		after(2 * time.Second)
 		assert.Equal(t, safeValues, plc.writes())
-		assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "above 90")
+		assert.Contains(t, s.ReportedState().LocalDecision.Causes[0].Message, "above 90")
 	})
 }
 
@@ -245,8 +245,8 @@ func TestRunCompletesAfterHoldWhileCompleting(t *testing.T) {
 			s.next(state)
 			after(time.Second)
 		}
-		require.NotNil(t, s.ReportedState().Latch)
-		assert.NotEmpty(t, s.ReportedState().Latch.Completion)
+		require.NotNil(t, s.ReportedState().LocalDecision)
+		assert.NotEmpty(t, s.ReportedState().LocalDecision.Completion)
 	})
 }
 
@@ -263,8 +263,8 @@ func TestGapOnlyPausesDelayOfCompletion(t *testing.T) {
 		after(2 * time.Second)
 		plc.restore()
 		after(17900 * time.Millisecond)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 		after(1600 * time.Millisecond)
-		assert.NotNil(t, s.ReportedState().Latch)
+		assert.NotNil(t, s.ReportedState().LocalDecision)
 	})
 }

@@ -54,12 +54,12 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 				}
 				after(time.Minute)
 				reported := s.ReportedState()
-				require.Equal(t, c.latched, reported.Latch != nil)
+				require.Equal(t, c.latched, reported.LocalDecision != nil)
 				want := ""
 				if c.latched {
 					want = ioHolds
 					assert.Equal(t, "Device drive", s.heldFor())
-					assert.Equal(t, "latch-1", reported.Latch.ID)
+					assert.Equal(t, "latch-1", reported.LocalDecision.ID)
 					assert.False(t, reported.Applied)
 				}
 				assert.Equal(t, want, io.writes())
@@ -80,9 +80,9 @@ func TestLatchComesAfterContactTime(t *testing.T) {
 		stop()
 		s.putState(1, isa88.Running, "")
 		after(runtimeapi.ContactTimeout - time.Millisecond)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 		after(watchPeriod + 2*time.Millisecond)
-		assert.NotNil(t, s.ReportedState().Latch)
+		assert.NotNil(t, s.ReportedState().LocalDecision)
 	})
 }
 
@@ -93,20 +93,20 @@ func TestLatchStaysUntilAcknowledged(t *testing.T) {
 		s.putState(1, isa88.Running, "")
 		drive.cut()
 		after(time.Minute)
-		latch := s.ReportedState().Latch
+		latch := s.ReportedState().LocalDecision
 		require.NotNil(t, latch)
 		require.Equal(t, ioHolds, io.writes())
 		drive.restore()
 		after(10 * time.Second)
 		assert.Equal(t, driveHolds, drive.writes(), "after recovery: want the safe values and a latch")
-		assert.NotNil(t, s.ReportedState().Latch, "after recovery")
+		assert.NotNil(t, s.ReportedState().LocalDecision, "after recovery")
 
 		// The latch survives a restart.
 		s.stop()
 		s.boot()
 		s.apply(plantConfig())
 		after(10 * time.Second)
-		got := s.ReportedState().Latch
+		got := s.ReportedState().LocalDecision
 		require.NotNil(t, got, "after a restart")
 		assert.Equal(t, latch.ID, got.ID, "after a restart")
 		assert.Equal(t, ioHolds, io.writes(), "after a restart")
@@ -115,24 +115,24 @@ func TestLatchStaysUntilAcknowledged(t *testing.T) {
 		// The server is back, but does not know the latch yet.
 		reported := s.putState(2, isa88.Running, "")
 		assert.False(t, reported.Applied)
-		assert.NotNil(t, reported.Latch)
+		assert.NotNil(t, reported.LocalDecision)
 		_, failure := s.write("m/set", "10")
 		require.NotNil(t, failure, "write during a latch")
 		assert.Contains(t, failure.Message, "the runtime holds the Unit", "write during a latch")
 		// The acknowledgement of another latch, or in a state that the latch can hold, releases nothing.
 		for revision, d := range []runtimeapi.DesiredState{
-			{State: isa88.Holding, Episode: "e", LatchAcknowledged: "latch-0"},
-			{State: isa88.Running, LatchAcknowledged: latch.ID},
-			{State: isa88.Restarting, LatchAcknowledged: latch.ID},
+			{State: isa88.Holding, Episode: "e", AcknowledgedDecision: "latch-0"},
+			{State: isa88.Running, AcknowledgedDecision: latch.ID},
+			{State: isa88.Restarting, AcknowledgedDecision: latch.ID},
 		} {
 			d.Revision = int64(revision + 3)
-			assert.NotNil(t, s.putDesired(d).Latch, "%+v: want the same latch", d)
+			assert.NotNil(t, s.putDesired(d).LocalDecision, "%+v: want the same latch", d)
 		}
 		after(time.Second)
 		_ = io.writes()
 		_ = drive.writes()
-		reported = s.putDesired(runtimeapi.DesiredState{Revision: 6, State: isa88.Holding, Episode: "e2", LatchAcknowledged: latch.ID})
-		assert.Nil(t, reported.Latch, "%s", inJSON(reported))
+		reported = s.putDesired(runtimeapi.DesiredState{Revision: 6, State: isa88.Holding, Episode: "e2", AcknowledgedDecision: latch.ID})
+		assert.Nil(t, reported.LocalDecision, "%s", inJSON(reported))
 		after(time.Second)
 		assert.Empty(t, io.writes()+drive.writes(), "it is the same hold")
 		assert.True(t, s.ReportedState().Applied, "the hold by the server")
@@ -151,8 +151,8 @@ func TestLatchWritesSafeValuesAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.stop()
 		require.NoError(t, outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
-			Desired: &runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running},
-			Latch:   &runtimeapi.Latch{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "drive"}}},
+			Desired:       &runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running},
+			LocalDecision: &runtimeapi.LocalDecision{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "drive"}}},
 		}))
 		s.boot()
 		io, drive := plant(s)
@@ -172,9 +172,9 @@ func TestLatchAfterRestartWithoutServer(t *testing.T) {
 		s.boot()
 		s.apply(plantConfig())
 		after(9 * time.Second)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 		after(2 * time.Second)
-		assert.NotNil(t, s.ReportedState().Latch)
+		assert.NotNil(t, s.ReportedState().LocalDecision)
 		assert.Equal(t, ioHolds, io.writes())
 	})
 }
@@ -189,7 +189,7 @@ func TestHangingDriverCountsAsLostDevice(t *testing.T) {
 		drive.with(func(d *fakeDevice) { d.hangs = hangs })
 		after(time.Minute)
 		reported := s.ReportedState()
-		assert.NotNil(t, reported.Latch)
+		assert.NotNil(t, reported.LocalDecision)
 		assert.Equal(t, ioHolds, io.writes())
 		o := reported.Outstanding
 		require.Len(t, o, 1)

@@ -162,7 +162,7 @@ func TestBlindInterlockIsNotTolerated(t *testing.T) {
 		assert.Empty(t, s.causes(), "within the fault time")
 		after(2200 * time.Millisecond)
 		assert.Contains(t, s.causes(), "m/level had no good value")
-		assert.Regexp(t, "^m/level", s.ReportedState().Latch.Causes[0].Message, "the missing value comes before the interlock")
+		assert.Regexp(t, "^m/level", s.ReportedState().LocalDecision.Causes[0].Message, "the missing value comes before the interlock")
 		assert.NotEmpty(t, s.permissive(isa88.Held, checksManual(v1alpha1.CommandRestart)).Blockers)
 	})
 }
@@ -210,7 +210,7 @@ func TestManualRunIsHeldWhenCompleteWhenBecomesTrue(t *testing.T) {
 			s.measure(levels[0])
 			s.startByHand()
 			for _, level := range levels {
-				require.Nil(t, s.ReportedState().Latch, levels)
+				require.Nil(t, s.ReportedState().LocalDecision, levels)
 				s.measure(level)
 				after(6 * time.Second)
 			}

@@ -47,7 +47,7 @@ func TestValueIsOverdueOnlyAfterToleratedGap(t *testing.T) {
 				assert.Equal(t, runtimeapi.MissingValues{Awaited: level}, s.ReportedState().MissingValues)
 				after(15 * time.Second)
 				assert.Equal(t, runtimeapi.MissingValues{Overdue: level}, s.ReportedState().MissingValues)
-				assert.Nil(t, s.ReportedState().Latch)
+				assert.Nil(t, s.ReportedState().LocalDecision)
 
 				plc.with(func(f *fakeDevice) { clear(f.refused) })
 				after(2 * time.Second)

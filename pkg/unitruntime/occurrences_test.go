@@ -420,7 +420,7 @@ func TestOwnHoldDisarmsAlarmsOfTheRun(t *testing.T) {
 		require.Nil(t, s.resumeAlarms())
 		s.device("uid-other").cut()
 		after(time.Minute)
-		require.NotNil(t, s.ReportedState().Latch, "a device has failed while the server is silent")
+		require.NotNil(t, s.ReportedState().LocalDecision, "a device has failed while the server is silent")
 		d.set("pump", int16(0))
 		after(time.Minute)
 		assert.Empty(t, s.alarmEvents())
@@ -455,13 +455,13 @@ func TestMonitoredDeviceOnlyAlarmsWithoutTheServer(t *testing.T) {
 		connected := s.ReportedState()
 		s.device("uid-sensor").cut()
 		after(time.Minute)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 		assert.Equal(t, map[string]string{"sensor.not-online": "Unacknowledged"}, publishedAlarms(t, history))
 		assert.True(t, s.ReportedState().CanReplace(connected), "a move does not wait for the device")
 
 		s.apply(publishingConfig(publishAll))
 		after(time.Second)
-		assert.True(t, s.ReportedState().Latch.Holds(), "the device is required again")
+		assert.True(t, s.ReportedState().LocalDecision.Holds(), "the device is required again")
 	})
 }
 

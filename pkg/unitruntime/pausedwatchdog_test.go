@@ -70,7 +70,7 @@ func TestStopAfterLostLinkDoesNotLatch(t *testing.T) {
 			assert.Equal(t, safeAfter(0), s.observeFor(20*time.Second, p.plc))
 			s.next(isa88.Restarting)
 			assert.True(t, s.observeFor(5*time.Second, p.drive).fed)
-			assert.Nil(t, s.ReportedState().Latch)
+			assert.Nil(t, s.ReportedState().LocalDecision)
 		})
 	}
 }
@@ -169,7 +169,7 @@ func TestHaltedDeviceCancelsConfirmedStop(t *testing.T) {
 		s.apply(strings.Replace(string(s.Config().File), `"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, 1))
 		s.next(isa88.Holding)
 		require.Equal(t, safeAfter(1), s.observeFor(time.Minute, plc))
-		plc.with(func(f *fakeDevice) { f.answer = driver.Answer{Mode: driver.ModeStop} })
+		plc.with(func(f *fakeDevice) { f.answer = driver.CheckResult{Mode: driver.ModeStop} })
 		assert.Equal(t, notSafeAfter(1), s.observeFor(7*time.Second, plc))
 		assert.Empty(t, s.ReportedState().Stop.State, "safeWithin begins again")
 		after(time.Minute)

@@ -82,7 +82,7 @@ func TestStartNeedsFreshValuesOnSafeSide(t *testing.T) {
 				s.next(isa88.Starting, bypass)
 				after(time.Second)
 				assert.Equal(t, tc.blocker == "", strings.Contains(plc.writes(), "command=1"))
-				assert.Equal(t, tc.blocker == "", s.ReportedState().Latch == nil)
+				assert.Equal(t, tc.blocker == "", s.ReportedState().LocalDecision == nil)
 			})
 		})
 	}
@@ -126,7 +126,7 @@ func TestRunEndsInEachStateThatRuns(t *testing.T) {
 				defer s.keepAlive()()
 				after(time.Minute)
 				assert.Equal(t, tc.want, commands(plc))
-				assert.Equal(t, "m/level was 93 %, above 60", s.ReportedState().Latch.Completion)
+				assert.Equal(t, "m/level was 93 %, above 60", s.ReportedState().LocalDecision.Completion)
 			})
 		})
 	}
@@ -144,7 +144,7 @@ func TestRunWithDeadMeterIsHeld(t *testing.T) {
 			assert.Empty(t, plc.writes(), "within the fault time")
 			after(2200 * time.Millisecond)
 			assert.Equal(t, safeValues, plc.writes())
-			assert.Equal(t, v1alpha1.ObjectCompleteWhen, s.ReportedState().Latch.Causes[0].Object)
+			assert.Equal(t, v1alpha1.ObjectCompleteWhen, s.ReportedState().LocalDecision.Causes[0].Object)
 		})
 	}
 }
@@ -181,7 +181,7 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 					if withServer {
 						s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Previous = &previous })
 					}
-					for s.ReportedState().Latch == nil && time.Since(began) < 3*delay {
+					for s.ReportedState().LocalDecision == nil && time.Since(began) < 3*delay {
 						after(100 * time.Millisecond)
 					}
 					want := delay + gap
@@ -207,7 +207,7 @@ func TestPreviousDelayOfOtherLimitDoesNotCount(t *testing.T) {
 		s.boot()
 		s.apply(file)
 		after(59 * time.Second)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 	})
 }
 
@@ -223,7 +223,7 @@ func TestFrozenRuntimeDoesNotShortenSoak(t *testing.T) {
 		plc.with(func(f *fakeDevice) { f.hangs = nil })
 		close(hangs)
 		after(17 * time.Second)
-		assert.Nil(t, s.ReportedState().Latch)
+		assert.Nil(t, s.ReportedState().LocalDecision)
 	})
 }
 
@@ -238,9 +238,9 @@ func TestOutlookShowsWhatTheNextCommandWouldFind(t *testing.T) {
 		want  runtimeapi.Outlook
 	}{
 		"true interlock":     {armedLater, fill, runtimeapi.Outlook{TrueInterlocks: []string{"i"}}},
-		"blind interlock":    {armedLater, breakSensor, runtimeapi.Outlook{BlindTags: level}},
-		"blind step":         {resets, breakSensor, runtimeapi.Outlook{BlindTags: level}},
-		"blind completeWhen": {dose, breakSensor, runtimeapi.Outlook{BlindTags: level}},
+		"blind interlock":    {armedLater, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
+		"blind step":         {resets, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
+		"blind completeWhen": {dose, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
 		"full meter":         {dose, fill, runtimeapi.Outlook{AlreadyComplete: true}},
 		"not safe":           {`"safeWhen":[{"tag":"m/level","below":90}]`, fill, runtimeapi.Outlook{UnsafeTags: level}},
 	} {

@@ -43,11 +43,11 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 						after(time.Minute)
 						require.Empty(t, drive.writes(), "written before the server is back")
 					}
-					latch := s.putDesired(runtimeapi.DesiredState{Revision: 1, State: state, Phase: runtimeapi.PhaseUnwatched}).Latch
+					latch := s.putDesired(runtimeapi.DesiredState{Revision: 1, State: state, Phase: runtimeapi.PhaseUnwatched}).LocalDecision
 					after(3 * time.Second)
 					writes := drive.writes()
 					if !tc.holds {
-						assert.Nil(t, s.ReportedState().Latch)
+						assert.Nil(t, s.ReportedState().LocalDecision)
 						assert.NotContains(t, writes, "speed")
 						return
 					}

@@ -52,7 +52,7 @@ func TestLateReadbackLosesNoValue(t *testing.T) {
 				s.setValve(random.IntN(3))
 				after(time.Duration(1+random.IntN(4000)) * time.Millisecond)
 			}
-			assert.Nil(t, s.ReportedState().Latch, delay)
+			assert.Nil(t, s.ReportedState().LocalDecision, delay)
 		})
 	}
 }
@@ -66,7 +66,7 @@ func TestFrequentWritesHideNoLostValue(t *testing.T) {
 			defer s.keepAlive()()
 			showValveLate(plc, time.Hour)
 			began := time.Now()
-			for value := 10; s.ReportedState().Latch == nil; value += increment {
+			for value := 10; s.ReportedState().LocalDecision == nil; value += increment {
 				require.Less(t, time.Since(began), 7500*time.Millisecond, name)
 				s.setValve(value)
 				after(330 * time.Millisecond)
@@ -87,7 +87,7 @@ func TestShownValueGetsNoMoreTime(t *testing.T) {
 		s.setValve(10)
 		plc.set("valve", uint16(100))
 		after(2100 * time.Millisecond)
-		assert.NotNil(t, s.ReportedState().Latch)
+		assert.NotNil(t, s.ReportedState().LocalDecision)
 	})
 }
 
@@ -167,11 +167,11 @@ func TestLongProbePeriodDelaysNoRepeatedReading(t *testing.T) {
 			after(4 * time.Second)
 			repair(plc, "level")
 			after(time.Minute)
-			require.Nil(t, s.ReportedState().Latch, period)
+			require.Nil(t, s.ReportedState().LocalDecision, period)
 
 			spoil(plc, "level")
 			after(period + 9*time.Second)
-			assert.NotNil(t, s.ReportedState().Latch, period)
+			assert.NotNil(t, s.ReportedState().LocalDecision, period)
 		})
 	}
 }

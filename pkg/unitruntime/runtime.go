@@ -134,7 +134,7 @@ func New(o Options) *Runtime {
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
 		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
 		Conditions: conditions.New(r.store, o.Clock, r.events), Failed: r.devices.FailedRequired, Events: r.events,
-		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
+		Metrics: outputs.Metrics{Writes: r.metrics.writes, LocalDecisions: r.metrics.latches, StateErrors: r.metrics.stateErrors},
 	})
 	return r
 }

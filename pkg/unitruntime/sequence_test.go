@@ -56,8 +56,8 @@ func (s *site) next(state isa88.State, changes ...func(*runtimeapi.DesiredState)
 	s.t.Helper()
 	s.revision++
 	desired := runtimeapi.DesiredState{Revision: s.revision, State: state, ActiveRuntime: s.pod}
-	if latch := s.ReportedState().Latch; latch != nil {
-		desired.LatchAcknowledged = latch.ID
+	if latch := s.ReportedState().LocalDecision; latch != nil {
+		desired.AcknowledgedDecision = latch.ID
 	}
 	for _, change := range changes {
 		change(&desired)
@@ -72,7 +72,7 @@ func inPhase(phase runtimeapi.Phase) func(*runtimeapi.DesiredState) {
 
 // heldFor returns the first cause of the runtime's own hold and its object, or "".
 func (s *site) heldFor() string {
-	if latch := s.ReportedState().Latch; latch.Holds() {
+	if latch := s.ReportedState().LocalDecision; latch.Holds() {
 		return string(latch.Causes[0].Cause) + " " + latch.Causes[0].Object
 	}
 	return ""
@@ -416,7 +416,7 @@ func TestStepObeysRangeOfTag(t *testing.T) {
 		s.next(isa88.Starting)
 		after(time.Second)
 		assert.Equal(t, "H", commands(plc))
-		assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "outside the range")
+		assert.Contains(t, s.ReportedState().LocalDecision.Causes[0].Message, "outside the range")
 	})
 }
 

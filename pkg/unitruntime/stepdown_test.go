@@ -83,7 +83,7 @@ func TestReplacedRuntimeStepsDown(t *testing.T) {
 		"while it holds by itself": func(s *site) {
 			s.device("uid-drive").cut()
 			after(time.Minute)
-			assert.NotNil(s.t, s.ReportedState().Latch)
+			assert.NotNil(s.t, s.ReportedState().LocalDecision)
 			s.device("uid-io").writes()
 			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: "standby"})
 		},
@@ -100,7 +100,7 @@ func TestReplacedRuntimeStepsDown(t *testing.T) {
 				after(5 * time.Second)
 				reported := s.ReportedState()
 				assert.True(t, reported.SteppedDown)
-				assert.Equal(t, latched, reported.Latch != nil)
+				assert.Equal(t, latched, reported.LocalDecision != nil)
 				assert.NotZero(t, io.closed)
 				assert.NotZero(t, drive.closed)
 				drive.cut()
@@ -110,9 +110,9 @@ func TestReplacedRuntimeStepsDown(t *testing.T) {
 				assert.Empty(t, io.writes()+drive.writes())
 				if latched {
 					s.putDesired(runtimeapi.DesiredState{
-						Revision: 3, State: isa88.Holding, ActiveRuntime: "standby", LatchAcknowledged: s.ReportedState().Latch.ID,
+						Revision: 3, State: isa88.Holding, ActiveRuntime: "standby", AcknowledgedDecision: s.ReportedState().LocalDecision.ID,
 					})
-					assert.Nil(t, s.ReportedState().Latch)
+					assert.Nil(t, s.ReportedState().LocalDecision)
 				}
 			})
 		})

@@ -100,8 +100,8 @@ func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
 				}
 			}
 			assert.Equal(t, false, server.Value("pump"), offset)
-			require.NotNil(t, s.ReportedState().Latch, offset)
-			assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "m/level was 93, above 90")
+			require.NotNil(t, s.ReportedState().LocalDecision, offset)
+			assert.Contains(t, s.ReportedState().LocalDecision.Causes[0].Message, "m/level was 93, above 90")
 			assert.Subset(t, alarms, []string{"m/level", "m/flow"}, offset)
 			assert.Empty(t, alarmsOf(s.ReportedState()), offset)
 			assert.Equal(t, []string{"0", "93", "0"}, published(t, history, "m/level"), offset)
@@ -159,7 +159,7 @@ func TestPulseNeitherCompletesNorTripsLater(t *testing.T) {
 			server.Set("level", int16(0))
 			s.next(isa88.Running)
 			after(20 * time.Second)
-			assert.Nil(t, s.ReportedState().Latch, name)
+			assert.Nil(t, s.ReportedState().LocalDecision, name)
 			assert.Equal(t, true, server.Value("pump"), name)
 		})
 	}
@@ -219,7 +219,7 @@ func TestBeginningSubscriptionTripsNoInterlock(t *testing.T) {
 		for range 15 {
 			s.next(isa88.Running)
 			after(time.Second)
-			require.Nil(t, s.ReportedState().Latch)
+			require.Nil(t, s.ReportedState().LocalDecision)
 		}
 		assert.Equal(t, true, server.Value("pump"))
 	})

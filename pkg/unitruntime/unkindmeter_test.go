@@ -52,7 +52,7 @@ func TestFrozenCounterMayCatchUp(t *testing.T) {
 		b.flows(50, 150)
 		after(40 * time.Second)
 		b.shows(2150)
-		assert.Equal(t, "m/meter had counted 215 l of 60", b.ReportedState().Latch.Completion)
+		assert.Equal(t, "m/meter had counted 215 l of 60", b.ReportedState().LocalDecision.Completion)
 		assert.True(t, b.ReportedState().Count.Exceeded)
 	})
 }
@@ -64,12 +64,12 @@ func TestBatchMayEndAboveRangeOfCounter(t *testing.T) {
 		b := newBatch(s, "Total", base, "")
 		b.start()
 		b.flows(base+20, base+620)
-		require.NotNil(t, b.ReportedState().Latch)
+		require.NotNil(t, b.ReportedState().LocalDecision)
 		b.next(isa88.Complete, b.stored)
 		b.shows(base + 670)
 		after(12 * time.Second)
 		assert.Equal(t, []string{"run/result Complete 67 l"}, b.results())
-		assert.Empty(t, b.ReportedState().Outlook.BlindTags)
+		assert.Empty(t, b.ReportedState().Outlook.BadQualityTags)
 	})
 }
 

@@ -73,13 +73,13 @@ func (w *walker) putState(state isa88.State) {
 	}
 	w.revision++
 	d := runtimeapi.DesiredState{Revision: w.revision, State: state, Episode: w.episode}
-	if latch := w.ReportedState().Latch; latch != nil && !isa88.Holdable(state) {
-		d.LatchAcknowledged = latch.ID
+	if latch := w.ReportedState().LocalDecision; latch != nil && !isa88.Holdable(state) {
+		d.AcknowledgedDecision = latch.ID
 	}
 	w.note("desired state %+v", d)
 	reported := w.putDesired(d)
-	if d.LatchAcknowledged != "" {
-		assert.Nil(w.t, reported.Latch)
+	if d.AcknowledgedDecision != "" {
+		assert.Nil(w.t, reported.LocalDecision)
 	}
 	if w.state != state || !w.fresh {
 		w.changed = time.Now()
@@ -160,7 +160,7 @@ func (w *walker) step() {
 func (w *walker) write() {
 	heard := time.Since(w.sentAt) <= runtimeapi.Lease
 	result, failure := w.site.write("m/set", "12.5")
-	latched := w.ReportedState().Latch != nil
+	latched := w.ReportedState().LocalDecision != nil
 	allowed := w.state == isa88.Running && w.fresh && heard && !latched
 	w.note("write: %+v, %v", result, failure)
 	assert.Equal(w.t, failure == nil, allowed, "a write in %s, fresh %v, heard %v, latched %v", w.state, w.fresh, heard, latched)
@@ -182,12 +182,12 @@ func (w *walker) since(name string) time.Duration {
 
 func (w *walker) check() {
 	reported := w.ReportedState()
-	latched := reported.Latch != nil
-	if latched && reported.Latch.ID != w.latch && w.latch != "" && !w.released(reported.Latch.ID) {
-		w.t.Errorf("latch changed from %s to %s", w.latch, reported.Latch.ID)
+	latched := reported.LocalDecision != nil
+	if latched && reported.LocalDecision.ID != w.latch && w.latch != "" && !w.released(reported.LocalDecision.ID) {
+		w.t.Errorf("latch changed from %s to %s", w.latch, reported.LocalDecision.ID)
 	}
 	if latched {
-		w.latch = reported.Latch.ID
+		w.latch = reported.LocalDecision.ID
 	}
 	holds := isa88.Holds(w.state)
 	silent := time.Since(w.sentAt)
@@ -235,7 +235,7 @@ func (w *walker) check() {
 // released reports whether a new latch is possible, because the previous one was acknowledged.
 func (w *walker) released(id string) bool {
 	for _, step := range w.steps {
-		if strings.Contains(step, "LatchAcknowledged:"+w.latch) {
+		if strings.Contains(step, "AcknowledgedDecision:"+w.latch) {
 			return true
 		}
 	}

@@ -120,7 +120,7 @@ func TestHoldSurvivesKill(t *testing.T) {
 }
 
 // Req: P-16b (the runtime holds the Unit after it lost the server and the device, also after a kill)
-func TestLatchSurvivesKill(t *testing.T) {
+func TestLocalDecisionSurvivesKill(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
 	other := newDevice(t)
@@ -141,24 +141,24 @@ func TestLatchSurvivesKill(t *testing.T) {
 		}
 		return false
 	})
-	if held := c.reportedState(t).Latch != nil || other.Unit(1).Holding(1) != 7; held {
+	if held := c.reportedState(t).LocalDecision != nil || other.Unit(1).Holding(1) != 7; held {
 		require.GreaterOrEqual(t, time.Since(sentAt), runtimeapi.ContactTimeout,
 			"the Unit is held, want no hold after only some seconds without the server")
 	}
-	patiently.For(t, "held", func() bool { return c.reportedState(t).Latch != nil && other.Unit(1).Holding(1) == 0 })
-	latch := c.reportedState(t).Latch
+	patiently.For(t, "held", func() bool { return c.reportedState(t).LocalDecision != nil && other.Unit(1).Holding(1) == 0 })
+	decision := c.reportedState(t).LocalDecision
 
 	c.kill9(t)
 	other.Unit(1).SetHolding(1, 99)
 	c.boot(t)
 	patiently.For(t, "held again", func() bool { return other.Unit(1).Holding(1) == 0 })
-	now := c.reportedState(t).Latch
+	now := c.reportedState(t).LocalDecision
 	require.NotNil(t, now)
-	assert.Equal(t, latch.ID, now.ID)
+	assert.Equal(t, decision.ID, now.ID)
 	require.Len(t, now.Causes, 1)
 	assert.Equal(t, "io", now.Causes[0].Object)
-	reported := c.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e", LatchAcknowledged: latch.ID})
-	assert.Nil(t, reported.Latch, "want none after the acknowledgement")
+	reported := c.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e", AcknowledgedDecision: decision.ID})
+	assert.Nil(t, reported.LocalDecision, "want none after the acknowledgement")
 }
 
 // Req: P-14

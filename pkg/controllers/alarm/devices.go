@@ -159,7 +159,7 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 func explainConnection(module *v1alpha1.IOModule, c *runtimeapi.ModuleConnection, lost bool) explain.Explanation {
 	explanation := explain.Connection(module, c.Reason)
 	switch {
-	case c.Problem == runtimeapi.DeviceExchanged:
+	case c.Problem == runtimeapi.DeviceReplaced:
 		explanation.What = "has been exchanged for another device"
 		explanation.Todo = "Connect the right device, or accept the new one: kubectl fieldplane device accept " + c.Name
 	case c.Problem == runtimeapi.DeviceHalted:

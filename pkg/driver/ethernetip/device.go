@@ -53,18 +53,18 @@ func checkChannel(channel driver.Channel) error {
 
 // Check implements driver.Device. It reads the first declared channel and then the status of the Identity object. With identityOnly,
 // it only reads the identity.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
+func (d *device) Check(ctx context.Context) (driver.CheckResult, error) { return d.tracker.Check(ctx) }
 
 // check sends the n-th alternative of the check. The tracker tries the alternatives in turn, because a device may ignore one address.
 //
 //	0          the first channel, then the status
 //	1          only the status
 //	2, 3, ...  the second, third, ... channel, then the status
-func (d *device) check(ctx context.Context, n int, trialTimeout time.Duration) (driver.Answer, error) {
+func (d *device) check(ctx context.Context, n int, trialTimeout time.Duration) (driver.CheckResult, error) {
 	if d.identityOnly {
 		id, err := d.endpoint.listIdentity(ctx, d)
 		if err != nil {
-			return driver.Answer{}, err
+			return driver.CheckResult{}, err
 		}
 		return answerOf(id.status, id.kind()), nil
 	}
@@ -82,7 +82,7 @@ func (d *device) check(ctx context.Context, n int, trialTimeout time.Duration) (
 }
 
 // checkValueAndStatus reads a channel and then the status. A refusal of the channel is a response too, and is described in the answer.
-func (d *device) checkValueAndStatus(ctx context.Context, channel driver.Channel, trialTimeout time.Duration) (driver.Answer, error) {
+func (d *device) checkValueAndStatus(ctx context.Context, channel driver.Channel, trialTimeout time.Duration) (driver.CheckResult, error) {
 	// Ignore the error, because Open has checked the address. If the channel is an array, only its first element is read.
 	at, _ := address.Parse(channel.Address)
 	v, err := d.read(ctx, at, channel.DataType, trialTimeout)
@@ -91,12 +91,12 @@ func (d *device) checkValueAndStatus(ctx context.Context, channel driver.Channel
 	}
 	refused := driver.RefusalOf(err)
 	if err != nil && refused == nil {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
 	// The device has responded, so the check succeeds also without its status.
 	answer, statusErr := d.checkStatus(ctx)
 	if statusErr != nil {
-		answer = driver.Answer{Health: driver.HealthNormal}
+		answer = driver.CheckResult{Health: driver.HealthNormal}
 	}
 	if err != nil && answer.Reason == "" {
 		answer.Reason = refused.Reason
@@ -106,7 +106,7 @@ func (d *device) checkValueAndStatus(ctx context.Context, channel driver.Channel
 }
 
 // checkStatus reads the Identity object's status at the end of the route.
-func (d *device) checkStatus(ctx context.Context) (driver.Answer, error) {
+func (d *device) checkStatus(ctx context.Context) (driver.CheckResult, error) {
 	var status uint16
 	var k deviceKind
 	err := d.endpoint.request(ctx, d, request{
@@ -123,10 +123,10 @@ func (d *device) checkStatus(ctx context.Context) (driver.Answer, error) {
 	})
 	if deviceRefused(err) {
 		// Any response proves that the device is there.
-		return driver.Answer{Health: driver.HealthNormal}, nil
+		return driver.CheckResult{Health: driver.HealthNormal}, nil
 	}
 	if err != nil {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
 	// The meaning of the status depends on the kind of the device.
 	switch {

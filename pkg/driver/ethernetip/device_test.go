@@ -83,7 +83,7 @@ func open(t testing.TB, d *Driver, c Config) *device {
 }
 
 // check runs one check within the same time limit as a supervisor.
-func check(t testing.TB, d *device) (driver.Answer, error) {
+func check(t testing.TB, d *device) (driver.CheckResult, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 4*timeout)
 	defer cancel()

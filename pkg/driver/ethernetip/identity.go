@@ -128,8 +128,8 @@ func modeOf(status uint16, k deviceKind) driver.Mode {
 }
 
 // answerOf converts the status of a device to an NE 107 status with its reason.
-func answerOf(status uint16, k deviceKind) driver.Answer {
-	answer := driver.Answer{Health: driver.HealthNormal, Readiness: driver.Ready, Mode: modeOf(status, k)}
+func answerOf(status uint16, k deviceKind) driver.CheckResult {
+	answer := driver.CheckResult{Health: driver.HealthNormal, Readiness: driver.Ready, Mode: modeOf(status, k)}
 	logixFaulted := k == logixKind && status&modeMask == modeFaulted
 	switch {
 	case status&(majorRecoverable|majorUnrecoverable) != 0 || logixFaulted:

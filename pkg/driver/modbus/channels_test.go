@@ -244,7 +244,7 @@ func TestVerificationStopsAtLinkFailure(t *testing.T) {
 	}{
 		{"device becomes silent", func(d *modbustest.Device) { d.Blackhole(true) }, driver.ReasonTimeout},
 		{"device stopped", func(d *modbustest.Device) { d.Stop() }, driver.ReasonRefused},
-		{"unit removed", func(d *modbustest.Device) { d.RemoveUnit(1); d.Absent(modbustest.AnswerTargetFailed) },
+		{"unit removed", func(d *modbustest.Device) { d.RemoveUnit(1); d.Absent(modbustest.RespondTargetFailed) },
 			driver.ReasonUnitNotResponding},
 		{"device with invalid replies", func(d *modbustest.Device) { d.Malform(modbustest.Noise) }, driver.ReasonProtocolError},
 	} {

@@ -14,7 +14,7 @@ import (
 // same address (device.probe). If the device does not respond to that read, the next checks try other addresses.
 
 // Check implements driver.Device. It reads the first declared channel, or holding register 0.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
+func (d *device) Check(ctx context.Context) (driver.CheckResult, error) { return d.tracker.Check(ctx) }
 
 // checkRequest returns the usual check if n is 0, and otherwise the read of another declared channel. The tracker raises n after unanswered
 // checks, because a working device may ignore single addresses.
@@ -45,7 +45,7 @@ func (d *device) checkRequest(n int) request {
 
 // check sends the read that checkRequest(n) returns. It implements backoff.Tracker.Ask. If trial is not zero, the device may ignore the
 // read, and trial is the time to wait for it.
-func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
+func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.CheckResult, error) {
 	started := time.Now()
 	r := d.checkRequest(n)
 	var err error
@@ -68,20 +68,20 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 }
 
 // checkResult converts the outcome of the read r to the result of a check. The check fails only if the device has not responded.
-func (d *device) checkResult(r request, err error) (driver.Answer, error) {
+func (d *device) checkResult(r request, err error) (driver.CheckResult, error) {
 	if err == nil {
-		return d.describeLoad(driver.Answer{Health: driver.HealthNormal}), nil
+		return d.describeLoad(driver.CheckResult{Health: driver.HealthNormal}), nil
 	}
 	failure, ok := errors.AsType[*driver.Error](err)
 	if !ok || !failure.Answered {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
 	if !d.probeDeclared && failure.Reason != driver.ReasonDeviceFailure {
 		// Without declared channels, the check reads holding register 0. The device need not have it, so a refusal is no problem.
-		return d.describeLoad(driver.Answer{Health: driver.HealthNormal}), nil
+		return d.describeLoad(driver.CheckResult{Health: driver.HealthNormal}), nil
 	}
 	// A refusal shows that the device is alive. So the check succeeds, and only its message reports the refused channel.
-	answer := driver.Answer{
+	answer := driver.CheckResult{
 		Reason:  failure.Reason,
 		Message: fmt.Sprintf("the device responds, but refuses to read %s: %v", r, failure.Err),
 		Health:  driver.HealthNormal,

@@ -55,7 +55,7 @@ func open(t *testing.T, d *Driver, c Config) driver.Device {
 }
 
 // check runs one check within the same time limit as a supervisor.
-func check(t *testing.T, d driver.Device) (driver.Answer, error) {
+func check(t *testing.T, d driver.Device) (driver.CheckResult, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*d.(*device).timeout)
 	defer cancel()
@@ -308,7 +308,7 @@ func TestSilentUnitsDoNotAffectOthers(t *testing.T) {
 			devices = append(devices, d)
 		}
 		for _, id := range ids[:10] {
-			dev.Unit(id).Silent(true)
+			dev.Unit(id).Unresponsive(true)
 		}
 		longest := poll(t, devices, 500*time.Millisecond, 5*time.Second)
 		assert.Less(t, longest[10], 3, "healthy unit: want fewer than 3")
@@ -493,7 +493,7 @@ func TestCloseAfterPoll(t *testing.T) {
 func TestCancelledCheckIsNotMeasured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t, 1)
-		dev.Unit(1).Silent(true)
+		dev.Unit(1).Unresponsive(true)
 		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: time.Minute}).(*device)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
@@ -506,7 +506,7 @@ func TestCancelledCheckIsNotMeasured(t *testing.T) {
 		assert.Error(t, err, "have a cancelled check without an error, want an error")
 		assert.False(t, d.unit.suspect)
 		assert.False(t, d.endpoint.liveness.inDoubt)
-		dev.Unit(1).Silent(false)
+		dev.Unit(1).Unresponsive(false)
 		mustCheck(t, d)
 	})
 }

@@ -25,7 +25,7 @@ func TestPartialFailureNeverChangesIdentity(t *testing.T) {
 				common[2] = 'X' << 8
 				setModels(unit, 40000, common)
 				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-				timer := time.AfterFunc(after, func() { unit.FailFunction(functionEncapsulated, fail).Silent(fail == 0) })
+				timer := time.AfterFunc(after, func() { unit.FailFunction(functionEncapsulated, fail).Unresponsive(fail == 0) })
 				defer timer.Stop()
 				id, _ := d.Identify(t.Context())
 				assert.False(t, id.Vendor != "" && id.Vendor != "Acme", "%s after %s: %+v", name, after, id)
@@ -41,7 +41,7 @@ func TestPartialFailureNeverChangesIdentity(t *testing.T) {
 func TestOnlyUnansweredIdentificationWaitsForHolds(t *testing.T) {
 	const poll = 100 * time.Millisecond
 	named := func(u *modbustest.Unit) { u.SetIdentity(map[byte]string{0: "Acme", 4: "Island"}) }
-	silent := func(u *modbustest.Unit) { u.Silent(true) }
+	silent := func(u *modbustest.Unit) { u.Unresponsive(true) }
 	for name, c := range map[string]struct {
 		// earlier has the state of the unit at each earlier identification.
 		earlier []func(*modbustest.Unit)
@@ -59,7 +59,7 @@ func TestOnlyUnansweredIdentificationWaitsForHolds(t *testing.T) {
 				change(bus.Unit(1))
 				_, _ = d.Identify(t.Context())
 			}
-			bus.Unit(1).Silent(false)
+			bus.Unit(1).Unresponsive(false)
 			mustCheck(t, d)
 			hold, cancel := context.WithCancel(driver.With(t.Context(), driver.Options{Hold: true}))
 			defer cancel()

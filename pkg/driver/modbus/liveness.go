@@ -70,7 +70,7 @@ func (e *endpoint) recordResponsiveness(ctx context.Context, d *device, q query,
 		d.unit.ambiguousSince = time.Time{}
 		d.unit.gatewayCode = 0
 		d.unit.responsiveToHolds = true
-	case driver.IsSilence(err) && !q.optional:
+	case driver.IsNoResponse(err) && !q.optional:
 		d.unit.responsive = false
 		d.unit.misses++
 		// A hold, which writes safe values, waits longer than a timeout below the default. So a unit that has missed only a short

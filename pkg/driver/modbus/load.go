@@ -152,7 +152,7 @@ func (l *load) factor(used bool) int {
 }
 
 // describeLoad adds to the answer of a device that its line is overloaded.
-func (d *device) describeLoad(answer driver.Answer) driver.Answer {
+func (d *device) describeLoad(answer driver.CheckResult) driver.CheckResult {
 	e := d.endpoint
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -45,7 +45,7 @@ func (e *endpoint) expectReply(d *device) {
 
 // isLost reports whether a request failed in a way that a pause can prevent.
 func isLost(err error) bool {
-	if driver.IsSilence(err) {
+	if driver.IsNoResponse(err) {
 		return true
 	}
 	reason := driver.ReasonOf(err)

@@ -18,7 +18,7 @@ import (
 func gateway(t *testing.T, request time.Duration, ids ...byte) (*modbustest.Device, []driver.Device) {
 	t.Helper()
 	bus := plc(t, ids...)
-	bus.Absent(modbustest.AnswerTargetFailed)
+	bus.Absent(modbustest.RespondTargetFailed)
 	drv := newDriver()
 	var devices []driver.Device
 	for _, id := range ids {
@@ -47,7 +47,7 @@ func TestMissingUnitDoesNotAffectOthers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				bus, devices := gateway(t, request, 1, 2, 3, 4)
 				bus.Bus(5*time.Millisecond, c.missing)
-				bus.Unit(1).Silent(true)
+				bus.Unit(1).Unresponsive(true)
 				if c.known {
 					poll(t, devices, request, 6*time.Second)
 				}
@@ -69,14 +69,14 @@ func TestMissingUnitIsCheckedLessOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bus, devices := gateway(t, timeout, 1, 2)
 		bus.Bus(0, timeout*2)
-		bus.Unit(1).Silent(true)
+		bus.Unit(1).Unresponsive(true)
 		_, _ = check(t, devices[0])
 		assert.GreaterOrEqual(t, driver.PaceOf(devices[0], timeout, true).Period, silentShare*timeout, "want a longer period")
 		assert.Equal(t, timeout, driver.PaceOf(devices[0], timeout, false).Period, "before the Fault of the missing unit")
 		pace := driver.PaceOf(devices[1], timeout, false)
 		assert.Equal(t, timeout, pace.Period, "want an unchanged period and a wait for the missing unit")
 		assert.GreaterOrEqual(t, pace.Wait, timeout)
-		bus.Unit(2).Silent(true)
+		bus.Unit(2).Unresponsive(true)
 		_, _ = check(t, devices[1])
 		assert.Equal(t, timeout, driver.PaceOf(devices[0], timeout, true).Period, "no other unit responds")
 	})

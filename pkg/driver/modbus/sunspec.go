@@ -164,7 +164,7 @@ func headChannels(channels []driver.Channel) []driver.Channel {
 // checkModel is the check of a device whose first channel is in a SunSpec model. It reads the head of that model.
 func (d *device) checkModel(ctx context.Context) error {
 	samples, err := d.readAll(ctx, headChannels([]driver.Channel{{Address: d.probe.String()}}))
-	if driver.IsSilence(err) {
+	if driver.IsNoResponse(err) {
 		// Search again next time, because the model may have moved, and some devices ignore requests for missing registers.
 		d.unit.models.forget()
 	}

@@ -205,7 +205,7 @@ func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot t
 	if !q.optional && !errors.Is(ctx.Err(), context.Canceled) {
 		e.recordSuspicion(d, slot, result.elapsed, failure)
 	}
-	if driver.IsSilence(failure) {
+	if driver.IsNoResponse(failure) {
 		return e.silenceOf(d.unit)
 	}
 	return failure

@@ -176,7 +176,7 @@ var pinnedServers = map[string]pinnedServer{
 }
 
 // check logs in with a password that is bound to the certificate.
-func (p pinnedServer) check(t *testing.T, certificate, issuers []byte) (driver.Answer, error) {
+func (p pinnedServer) check(t *testing.T, certificate, issuers []byte) (driver.CheckResult, error) {
 	t.Helper()
 	p.options.Address = "127.0.0.1:0"
 	p.options.Users = map[string]string{"probe": "secret"}

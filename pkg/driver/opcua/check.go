@@ -16,8 +16,8 @@ import (
 const expiringWithin = 30 * 24 * time.Hour
 
 // Check implements driver.Device. It reads the server's state, and the mode of a Siemens CPU.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) {
-	var answer driver.Answer
+func (d *device) Check(ctx context.Context) (driver.CheckResult, error) {
+	var answer driver.CheckResult
 	err := d.connection.do(ctx, d.timeout, repeatable, func(ctx context.Context, s *session) error {
 		samples, err := s.readState(ctx, d.timeout)
 		if err != nil {
@@ -40,22 +40,22 @@ func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 	})
 	// A refusal is no failed check, because it proves that the server is alive.
 	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Answered {
-		return driver.Answer{
+		return driver.CheckResult{
 			Reason:  failure.Reason,
 			Message: fmt.Sprintf("the server responds, but refuses to report its state: %v", failure.Err),
 			Health:  driver.HealthNormal,
 		}, nil
 	}
 	if err != nil {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
 	return answer, nil
 }
 
 // evaluateServer reports the first problem that it finds, in this order: the server's state, a certificate that expires soon, and an
 // advertised address that differs from the configured one.
-func (d *device) evaluateServer(s *session, state sample) (driver.Answer, error) {
-	answer := driver.Answer{Health: driver.HealthNormal}
+func (d *device) evaluateServer(s *session, state sample) (driver.CheckResult, error) {
+	answer := driver.CheckResult{Health: driver.HealthNormal}
 	// Some servers report the state with another integer type.
 	value, _ := valueOf(state.variant, driver.Int32)
 	n, ok := value.(int32)

@@ -164,7 +164,7 @@ func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, inde
 func (d *device) readAttributes(ctx context.Context, s *session, all []attribute) (samples []sample, ordered bool, err error) {
 	options := driver.ReadOptionsOf(ctx)
 	r := &nodeReader{connection: d.connection, session: s, timeout: driver.RequestTimeout(ctx, d.timeout), began: time.Now()}
-	r.examining = options.Purpose == driver.ForExamination
+	r.examining = options.Purpose == driver.ForDiagnosis
 	r.patience = r.patienceFor(options.Schedule.Period)
 	samples = make([]sample, len(all))
 	attributes, indexes := r.leaveOut(all, samples)

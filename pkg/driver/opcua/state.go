@@ -63,7 +63,7 @@ func (s *session) readState(ctx context.Context, timeout time.Duration) ([]sampl
 }
 
 // withMode adds the mode of a Siemens CPU to an answer. samples has its value, or is empty for other servers.
-func withMode(answer driver.Answer, samples []sample) driver.Answer {
+func withMode(answer driver.CheckResult, samples []sample) driver.CheckResult {
 	if len(samples) == 0 || isUnknownNode(samples[0].status) {
 		answer.Mode = driver.ModeOther
 		return answer

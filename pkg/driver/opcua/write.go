@@ -30,7 +30,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	// a node, such as an array element, because only the read shows that the write leaves the other parts unchanged.
 	forHold := driver.OptionsOf(ctx).Hold
 	mayWriteUnread := forHold && a.Parts == nil
-	if mayWriteUnread && driver.IsSilence(err) {
+	if mayWriteUnread && driver.IsNoResponse(err) {
 		w.request, err = unreadWrite(channel.DataType, value)
 	}
 	if err != nil {

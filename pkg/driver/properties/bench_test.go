@@ -227,7 +227,7 @@ func (b *bench) use(ctx context.Context, m *module, hostPort string) {
 
 // keepChecking records the states that users see.
 func (b *bench) keepChecking(ctx context.Context, m *module, opened driver.Device, monitor *device.Monitor) {
-	var answer driver.Answer
+	var answer driver.CheckResult
 	measured := time.Now()
 	repeatCall(ctx, benchTime, func(ctx context.Context) time.Duration {
 		started := time.Now()

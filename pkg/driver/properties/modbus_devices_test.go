@@ -54,7 +54,7 @@ func modbusRegisterDevices() []breakingDevice {
 			m.tags = holdingTags(unit, 10, 12, 20)
 			onRegisterReads(unit, func(_, _ uint16, reply []byte) []byte {
 				if reply != nil && reply[0] == 0x83 {
-					unit.Silent(true)
+					unit.Unresponsive(true)
 				}
 				return reply
 			})
@@ -238,11 +238,11 @@ func modbusGateways() []breakingDevice {
 	missingUnit := func(framing modbus.Framing, units int, wait time.Duration) func(*bench) {
 		return func(b *bench) {
 			server, modules := gatewayBench(b, modbus.Config{Framing: framing}, units)
-			server.Absent(modbustest.AnswerTargetFailed)
+			server.Absent(modbustest.RespondTargetFailed)
 			server.Bus(10*time.Millisecond, wait)
 			modules[0].fault = "UnitNotResponding"
-			b.change = func() { server.Unit(1).Silent(true) }
-			b.repair = func() { server.Unit(1).Silent(false) }
+			b.change = func() { server.Unit(1).Unresponsive(true) }
+			b.repair = func() { server.Unit(1).Unresponsive(false) }
 		}
 	}
 	slowUnit := func(framing modbus.Framing) func(*bench) {
@@ -259,8 +259,8 @@ func modbusGateways() []breakingDevice {
 		{name: "unit that is switched off", build: func(b *bench) {
 			server, modules := gatewayBench(b, modbus.Config{}, 2)
 			modules[0].fault = "Timeout"
-			b.change = func() { server.Unit(1).Silent(true) }
-			b.repair = func() { server.Unit(1).Silent(false) }
+			b.change = func() { server.Unit(1).Unresponsive(true) }
+			b.repair = func() { server.Unit(1).Unresponsive(false) }
 		}},
 		{name: "gateway with exception 11", build: missingUnit(modbus.FramingTCP, 2, 500*time.Millisecond)},
 		{name: "late exception 11", build: missingUnit(modbus.FramingTCP, 1, 2200*time.Millisecond)},

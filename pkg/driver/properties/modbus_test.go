@@ -57,10 +57,10 @@ func startModbus(r *run, framing modbus.Framing, serialBus bool) peer {
 	}
 	if serialBus {
 		gateway.Bus(10*time.Millisecond, 500*time.Millisecond)
-		gateway.Absent(modbustest.AnswerTargetFailed)
+		gateway.Absent(modbustest.RespondTargetFailed)
 	}
 	for device := range r.devices {
-		unit := gateway.Unit(byte(device + 1)).Silent(r.lasting == absentDevice && device == r.faulty.device)
+		unit := gateway.Unit(byte(device + 1)).Unresponsive(r.lasting == absentDevice && device == r.faulty.device)
 		for _, p := range pointsOf(device) {
 			unit.SetHolding(register(p), 0)
 		}

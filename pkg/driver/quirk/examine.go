@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// An examination begins no request after maxDuration, or after maxTurns. A turn is one use of the device: see Examiner.Turn.
+	// An examination begins no request after maxDuration, or after maxTurns. A turn is one use of the device: see Diagnoser.Turn.
 	maxDuration = 30 * time.Second
 	maxTurns    = 3000
 	// After a turn, the examination pauses for its duration × restFactor. After a failed turn, it pauses for its duration + failureRest.
@@ -24,8 +24,8 @@ const (
 	maxRefusals = 5
 )
 
-// Examiner finds quirks by reading channels together and singly. It never writes, and reads only what the settings already allow.
-type Examiner struct {
+// Diagnoser finds quirks by reading channels together and singly. It never writes, and reads only what the settings already allow.
+type Diagnoser struct {
 	Device driver.Device
 	// Blocks is the zero value if the driver has none.
 	Blocks Blocks
@@ -36,9 +36,9 @@ type Examiner struct {
 	Turn func(ctx context.Context, use func(context.Context) error) error
 }
 
-// examination is one run of an Examiner. It applies each setting that it finds to its own requests, and so tests the setting.
+// examination is one run of an Diagnoser. It applies each setting that it finds to its own requests, and so tests the setting.
 type examination struct {
-	Examiner
+	Diagnoser
 	groups []locatedGroup
 	// witness is a call that the device answers. It distinguishes a faulty request from a dead device.
 	witness func(context.Context) error
@@ -56,9 +56,9 @@ type examination struct {
 	ended error
 }
 
-// Examine returns the quirks that affect the groups. It returns none if the device answers nothing.
-func (x Examiner) Examine(ctx context.Context, groups []Group) []Finding {
-	ctx = driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForExamination, WithoutSubscription: true})
+// Diagnose returns the quirks that affect the groups. It returns none if the device answers nothing.
+func (x Diagnoser) Diagnose(ctx context.Context, groups []Group) []Finding {
+	ctx = driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForDiagnosis, WithoutSubscription: true})
 	if x.Blocks.Locate == nil {
 		// The driver does not join addresses. Treat each channel as its own block, and read listSize of them at once.
 		x.Blocks.PerRequest = listSize
@@ -66,7 +66,7 @@ func (x Examiner) Examine(ctx context.Context, groups []Group) []Finding {
 			return Span{Area: c.Address, Limit: Setting{Value: listSize}}, true
 		}
 	}
-	e := &examination{Examiner: x, groups: x.Blocks.locate(groups), faulty: map[driver.Channel]bool{}, until: time.Now().Add(maxDuration)}
+	e := &examination{Diagnoser: x, groups: x.Blocks.locate(groups), faulty: map[driver.Channel]bool{}, until: time.Now().Add(maxDuration)}
 	if !e.findWitness(ctx) {
 		return nil
 	}

@@ -1,5 +1,5 @@
 // Package quirk finds how a device deviates from its protocol or from its settings (requirement F-09). Drivers observe some quirks, and an
-// Examiner searches for the others.
+// Diagnoser searches for the others.
 package quirk
 
 import (

@@ -67,7 +67,7 @@ func checkedPositions(channels []driver.Channel) (positions []address.Position, 
 }
 
 // Check implements driver.Device. It reads a declared byte, and then the operating mode.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.reads.Check(ctx) }
+func (d *device) Check(ctx context.Context) (driver.CheckResult, error) { return d.reads.Check(ctx) }
 
 // The alternatives of a check, in the order in which they are tried if the CPU does not respond.
 const (
@@ -97,7 +97,7 @@ func (d *device) checkedPosition(alternative int) address.Position {
 // check sends the n-th alternative of the check. It implements backoff.Tracker.Ask. If the CPU may be unable to report its mode,
 // checkFirstChannel replaces checkOnlyMode.
 // trial is noTrial, or the timeout of a request that the CPU may ignore.
-func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
+func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.CheckResult, error) {
 	alternative := n % checkCount
 	if alternative == checkOnlyMode && !d.endpoint.lists.inDoubt(listMode) {
 		return d.checkMode(ctx, trial)
@@ -106,20 +106,20 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 }
 
 // checkMode reads only the operating mode. A refusal also shows that the CPU responds.
-func (d *device) checkMode(ctx context.Context, trial time.Duration) (driver.Answer, error) {
+func (d *device) checkMode(ctx context.Context, trial time.Duration) (driver.CheckResult, error) {
 	records, err := d.readList(ctx, listMode, trial)
 	if err != nil && driver.RefusalOf(err) == nil {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
 	return answerOf(records), nil
 }
 
 // checkByteAndMode reads one byte, and then the operating mode. If the CPU refuses the read, the check succeeds with a message.
-func (d *device) checkByteAndMode(ctx context.Context, position address.Position, trial time.Duration) (driver.Answer, error) {
+func (d *device) checkByteAndMode(ctx context.Context, position address.Position, trial time.Duration) (driver.CheckResult, error) {
 	items, err := d.fetch(ctx, []block{{span: span{position, 1}}}, trial)
 	refused := driver.RefusalOf(err)
 	if err != nil && refused == nil {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
 	// Report a refused address only if the user has declared it.
 	if err == nil && len(d.checked) > 0 {

@@ -160,7 +160,7 @@ func TestIdentityHasOrderAndSerialNumbers(t *testing.T) {
 		identity, err := r.Identify(r.Context())
 		if family == s7test.LOGO {
 			assert.Equal(r, driver.ReasonNotSupported, driver.ReasonOf(err))
-			assert.Equal(r, driver.Answer{Health: driver.HealthNormal}, r.check())
+			assert.Equal(r, driver.CheckResult{Health: driver.HealthNormal}, r.check())
 			return
 		}
 		require.NoError(r, err)
@@ -172,7 +172,7 @@ func TestIdentityHasOrderAndSerialNumbers(t *testing.T) {
 }
 
 // checkFor checks the device once a second, and returns the last answer.
-func (r *rig) checkFor(d time.Duration) (answer driver.Answer) {
+func (r *rig) checkFor(d time.Duration) (answer driver.CheckResult) {
 	for range d / time.Second {
 		answer = r.check()
 		time.Sleep(time.Second)
@@ -308,7 +308,7 @@ func TestMessagesNameTheUsualCauses(t *testing.T) {
 			r.open()
 			answer, err := r.Check(r.Context())
 			if err != nil {
-				answer = driver.Answer{Reason: driver.ReasonOf(err), Message: driver.CauseOf(err)}
+				answer = driver.CheckResult{Reason: driver.ReasonOf(err), Message: driver.CauseOf(err)}
 			}
 			assert.Equal(r, c.reason, answer.Reason, c.want)
 			assert.Contains(r, answer.Message, c.want)

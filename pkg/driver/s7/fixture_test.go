@@ -68,7 +68,7 @@ func (r *rig) read(channels ...driver.Channel) []driver.Sample {
 	return samples
 }
 
-func (r *rig) check() driver.Answer {
+func (r *rig) check() driver.CheckResult {
 	answer, err := r.Check(r.Context())
 	require.NoError(r, err)
 	return answer

@@ -189,8 +189,8 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 }
 
 // justAnswered is the check of the tracker for optional lists. It sends nothing, because the CPU has just answered another request.
-func justAnswered(context.Context, int, time.Duration) (driver.Answer, error) {
-	return driver.Answer{}, nil
+func justAnswered(context.Context, int, time.Duration) (driver.CheckResult, error) {
+	return driver.CheckResult{}, nil
 }
 
 // Identify implements driver.Device. The product is the order number. An S7-1200 has no serial number here.

@@ -17,8 +17,8 @@ var stoppedModes = map[byte]string{
 }
 
 // answerOf converts the records of listMode. An unknown mode, such as the link-up of a redundant CPU, is no halt.
-func answerOf(records [][]byte) driver.Answer {
-	answer := driver.Answer{Health: driver.HealthNormal}
+func answerOf(records [][]byte) driver.CheckResult {
+	answer := driver.CheckResult{Health: driver.HealthNormal}
 	if len(records) == 0 || len(records[0]) < 4 {
 		return answer
 	}

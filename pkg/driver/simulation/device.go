@@ -79,11 +79,11 @@ func isDataType(t driver.DataType) bool {
 }
 
 // Check implements driver.Device. It always succeeds.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) {
+func (d *device) Check(ctx context.Context) (driver.CheckResult, error) {
 	if err := d.checkReady(ctx); err != nil {
-		return driver.Answer{}, err
+		return driver.CheckResult{}, err
 	}
-	return driver.Answer{Health: driver.HealthNormal}, nil
+	return driver.CheckResult{Health: driver.HealthNormal}, nil
 }
 
 // Identify implements driver.Device.

@@ -77,7 +77,7 @@ type CheckRequest struct {
 	TimeoutMilliseconds int64 `json:"timeoutMilliseconds,omitempty"`
 }
 
-// CheckResponse is a driver.Answer or an error of the link.
+// CheckResponse is a driver.CheckResult or an error of the link.
 type CheckResponse struct {
 	Reason    driver.Reason    `json:"reason,omitempty"`
 	Message   string           `json:"message,omitempty"`

@@ -154,8 +154,8 @@ func ChannelsPath(module string) string {
 	return ModulesPath + "/" + url.PathEscape(module) + "/channels"
 }
 
-// ExaminationPath returns the path to which a client posts a list of quirk.Group. The response is a ChannelPage with Quirks.
-func ExaminationPath(uid string) string {
+// DiagnosisPath returns the path to which a client posts a list of quirk.Group. The response is a ChannelPage with Quirks.
+func DiagnosisPath(uid string) string {
 	return ModulesPath + "/" + url.PathEscape(uid) + "/examine"
 }
 

@@ -69,7 +69,7 @@ func (c *Client) Scan(ctx context.Context) (*probeapi.Scan, error) {
 func (c *Client) Channels(ctx context.Context, module string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 	if query.Quirks {
 		return wire.Call[probeapi.ChannelPage](ctx, c.pages, wire.Request{
-			Method: http.MethodPost, Path: probeapi.ExaminationPath(module), Body: query.Groups,
+			Method: http.MethodPost, Path: probeapi.DiagnosisPath(module), Body: query.Groups,
 			Timeout: probeapi.MaxDeviceTime + margin, Limit: maxPage,
 		})
 	}

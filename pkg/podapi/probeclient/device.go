@@ -25,7 +25,7 @@ const (
 )
 
 // Check checks the device of an IOModule. Check, Read and Write return a *wire.Error if the probe rejects the request, a
-// *wire.ConnectError if no connection was made, and a *SilentError while the probe hangs.
+// *wire.ConnectError if no connection was made, and a *UnresponsiveError while the probe hangs.
 func (c *Client) Check(ctx context.Context, to probeapi.Target) (*probeapi.CheckResponse, error) {
 	return post[probeapi.CheckResponse](ctx, c, probeapi.CheckPath(to.UID), to.Device, func(milliseconds int64) any {
 		return probeapi.CheckRequest{TimeoutMilliseconds: milliseconds}
@@ -71,12 +71,12 @@ func (c *Client) Close() {
 }
 
 // post sends a request for a device to the probe, and returns the response. newMessage builds the body from the time that the probe may
-// take. If the probe hangs, post returns a *SilentError, which shows whether a write may have reached the probe.
+// take. If the probe hangs, post returns a *UnresponsiveError, which shows whether a write may have reached the probe.
 func post[R any](ctx context.Context, c *Client, path, device string, newMessage func(milliseconds int64) any) (*R, error) {
 	// The probe is known to hang, so fail at once. Pings in the background notice when it responds again.
 	if c.liveness.silent.Load() {
 		c.liveness.startPings(c.ping)
-		return nil, &SilentError{}
+		return nil, &UnresponsiveError{}
 	}
 	timeout := timeoutForProbe(ctx)
 	ctx, cancel := context.WithTimeout(ctx, probeapi.MaxDeviceTime+margin)
@@ -116,8 +116,8 @@ func post[R any](ctx context.Context, c *Client, path, device string, newMessage
 		// Find out in the background whether the probe hangs. The deadline of this call may have been too short to show that.
 		c.liveness.startPings(c.ping)
 	}
-	if _, silent := errors.AsType[*SilentError](context.Cause(ctx)); silent {
-		return nil, &SilentError{MaybeWritten: writes && !withdrawn}
+	if _, silent := errors.AsType[*UnresponsiveError](context.Cause(ctx)); silent {
+		return nil, &UnresponsiveError{MaybeWritten: writes && !withdrawn}
 	}
 	return nil, err
 }

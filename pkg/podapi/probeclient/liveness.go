@@ -22,14 +22,16 @@ import (
 // checkPeriod is how often a waiting request looks for signs of the probe. It coincides with the other periodic work of a runtime.
 const checkPeriod = 250 * time.Millisecond
 
-// SilentError means that the probe hangs or has vanished.
-type SilentError struct {
+// UnresponsiveError means that the probe hangs or has vanished.
+type UnresponsiveError struct {
 	// MaybeWritten is true if the probe may have received a write.
 	MaybeWritten bool
 }
 
 // Error implements error.
-func (*SilentError) Error() string { return fmt.Sprintf("no response for %s", probeapi.MaxSilence) }
+func (*UnresponsiveError) Error() string {
+	return fmt.Sprintf("no response for %s", probeapi.MaxSilence)
+}
 
 // liveness distinguishes a probe that hangs from a device that is slow. A working probe sends signs of life while it waits for a device.
 // Without any sign, the probe counts as silent: requests then fail at once, until a ping gets a response.
@@ -57,7 +59,7 @@ func (l *liveness) recordSign() {
 	l.silent.Store(false)
 }
 
-// watch returns the context for a request. It ends with a *SilentError as its cause if nothing comes from the probe.
+// watch returns the context for a request. It ends with a *UnresponsiveError as its cause if nothing comes from the probe.
 func (l *liveness) watch(ctx context.Context) (watched context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	// A completed handshake restarts the wait of this request only. It does not count as a sign of life for other requests.
@@ -79,7 +81,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 			}
 		}
 		l.silent.Store(true)
-		cancel(&SilentError{})
+		cancel(&UnresponsiveError{})
 	})
 	trace := &httptrace.ClientTrace{
 		GotFirstResponseByte: l.recordSign,

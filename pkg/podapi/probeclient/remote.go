@@ -58,17 +58,17 @@ type remoteDevice struct {
 var _ driver.Device = &remoteDevice{}
 
 // Check implements driver.Device. The probe checks the device now.
-func (d *remoteDevice) Check(ctx context.Context) (driver.Answer, error) {
+func (d *remoteDevice) Check(ctx context.Context) (driver.CheckResult, error) {
 	ctx, endCall := d.beginCall(ctx)
 	defer endCall()
 	response, err := d.probe.client.Check(ctx, d.target)
 	if err != nil {
-		return driver.Answer{}, d.driverError(err)
+		return driver.CheckResult{}, d.driverError(err)
 	}
 	if response.Error != nil {
-		return driver.Answer{}, response.Error.Driver()
+		return driver.CheckResult{}, response.Error.Driver()
 	}
-	return driver.Answer{
+	return driver.CheckResult{
 		Reason: response.Reason, Message: response.Message, Health: response.Health, Readiness: response.Readiness, Mode: response.Mode,
 		NeedsSubscription: response.NeedsSubscription, SubscriptionProblem: response.SubscriptionProblem,
 	}, nil
@@ -192,7 +192,7 @@ func (d *remoteDevice) driverError(err error) *driver.Error {
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the IOModule's probe is not known yet")}
 	}
 	probe := "the probe at " + d.probe.address
-	if silent, ok := errors.AsType[*SilentError](err); ok {
+	if silent, ok := errors.AsType[*UnresponsiveError](err); ok {
 		reason := driver.ReasonProbeUnavailable
 		if silent.MaybeWritten {
 			reason = driver.ReasonTimeout

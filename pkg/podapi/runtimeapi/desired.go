@@ -32,7 +32,7 @@ const (
 // start anything. The other one is a standby.
 //
 // A Unit "holds" while the runtime brings the equipment to its safe state and keeps it there. The runtime then writes the safe value,
-// which is the safe value, to each output. A Latch is the runtime's own decision to hold or complete the Unit.
+// which is the safe value, to each output. A LocalDecision is the runtime's own decision to hold or complete the Unit.
 type DesiredState struct {
 	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
 	UID string `json:"uid"`
@@ -76,9 +76,9 @@ type DesiredState struct {
 	Skipped []TagKey `json:"skipped,omitempty"`
 	// FailedStop is the one in the Unit's status, or nil. Each runtime keeps it latched until it has ClearedAt.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
-	// LatchAcknowledged is the ID of the runtime's Latch that the server has stored as a hold. The runtime then releases the latch when the
+	// AcknowledgedDecision is the ID of the runtime's LocalDecision that the server has stored as a hold. The runtime then releases the latch when the
 	// state allows it to.
-	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
+	AcknowledgedDecision string `json:"latchAcknowledged,omitempty"`
 
 	// ActiveRuntime is the UID of the pod whose runtime operates the Unit. Other runtimes that get this desired state write only safe
 	// values, and a previous active runtime steps down.

@@ -25,7 +25,7 @@ type ModuleConnection struct {
 	UnreadableTags string `json:"unreadableTags,omitempty"`
 	// OldTags names the tags whose values are too old to be Good, because the line is too slow for their period.
 	OldTags string `json:"oldTags,omitempty"`
-	// SubscriptionProblem is that of driver.Answer.
+	// SubscriptionProblem is that of driver.CheckResult.
 	SubscriptionProblem string `json:"subscriptionProblem,omitempty"`
 }
 
@@ -37,8 +37,8 @@ const (
 	DeviceWithoutValues DeviceProblem = "NoValues"
 	// DeviceUnreadable means that all reads have failed for the fault time of the IOModule.
 	DeviceUnreadable DeviceProblem = "Unreadable"
-	// DeviceExchanged means that the device reports an identity that its IOModule does not allow.
-	DeviceExchanged DeviceProblem = "Exchanged"
+	// DeviceReplaced means that the device reports an identity that its IOModule does not allow.
+	DeviceReplaced DeviceProblem = "Exchanged"
 	// DeviceHalted means that the device reports a failure or a stopped program, or that its heartbeat value no longer changes. The
 	// problem ends 5 s after its cause.
 	DeviceHalted DeviceProblem = "Halted"

@@ -77,8 +77,8 @@ type ReportedState struct {
 	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
 	// OutOfRange are the safe values and the values of steps outside the range that their device reports. START is then refused.
 	OutOfRange []HoldWrite `json:"outOfRange,omitempty"`
-	// Latch is a hold or completion that the runtime has begun without the server, or nil. It survives a restart of the program.
-	Latch *Latch `json:"latch,omitempty"`
+	// LocalDecision is a hold or completion that the runtime has begun without the server, or nil. It survives a restart of the program.
+	LocalDecision *LocalDecision `json:"latch,omitempty"`
 
 	// Devices, alarms and the runtime itself.
 
@@ -110,8 +110,8 @@ type MissingValues struct {
 
 // Outlook is what the last readings show about the next command, without delays and bypasses. The server bases its advice on it.
 type Outlook struct {
-	// BlindTags are the tags of conditions and steps that have no good value.
-	BlindTags []string `json:"blindTags,omitempty"`
+	// BadQualityTags are the tags of conditions and steps that have no good value.
+	BadQualityTags []string `json:"blindTags,omitempty"`
 	// UnsafeTags are the tags whose good value contradicts safeWhen.
 	UnsafeTags []string `json:"unsafeTags,omitempty"`
 	// TrueInterlocks are those whose condition is true, armed or not. UnreadInterlocks wait for their first reading in this state.
@@ -278,8 +278,8 @@ type HoldWrite struct {
 	Message string `json:"message,omitempty"`
 }
 
-// Latch is the runtime's own decision to hold or to complete the Unit.
-type Latch struct {
+// LocalDecision is the runtime's own decision to hold or to complete the Unit.
+type LocalDecision struct {
 	// ID identifies the latch.
 	ID string `json:"id"`
 	// At is the time of the latch by the runtime's clock.
@@ -293,7 +293,7 @@ type Latch struct {
 }
 
 // Holds reports whether the latch is a hold. l may be nil.
-func (l *Latch) Holds() bool { return l != nil && l.Completion == "" }
+func (l *LocalDecision) Holds() bool { return l != nil && l.Completion == "" }
 
 // HoldCause is a v1alpha1.UnitHoldCause without its time.
 type HoldCause struct {

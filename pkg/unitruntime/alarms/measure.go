@@ -23,7 +23,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 	defer l.mu.Unlock()
 	for key, t := range l.byTag {
 		current := l.options.Store.Current(key)
-		deviceFailed := current.Silent || unreadable[t.tag.IOModule]
+		deviceFailed := current.Unresponsive || unreadable[t.tag.IOModule]
 		// A sensor that proves a stop raises an alarm even if it is not armed, unless its device has failed: that has its own alarm.
 		showsStop := slices.Contains(sensors, key) && !deviceFailed
 		if !l.armed(t) {
@@ -35,7 +35,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 			t.bad.reset(now)
 		case current.Waiting:
 			// The first read has not ended yet.
-		case !current.Status.Bad() && current.Doubt == "":
+		case !current.Status.Bad() && current.UncertainReason == "":
 			// The value is Good, or Uncertain only because of its age.
 			t.recordDeviceBack(now)
 		case l.outOfService(t.tag.IOModule, now):

@@ -167,9 +167,9 @@ func (m *Monitor) startBlockers() []v1alpha1.UnitBlocker {
 	return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonAlreadyComplete, Object: v1alpha1.ObjectCompleteWhen, Message: problem}}
 }
 
-// CounterInDoubt reports whether the meter was read since a time, but its last two readings do not agree. The caller should read it again,
+// CounterUncertain reports whether the meter was read since a time, but its last two readings do not agree. The caller should read it again,
 // because a run must not count from a single wrong value.
-func (m *Monitor) CounterInDoubt(since time.Time) bool {
+func (m *Monitor) CounterUncertain(since time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.counterReadSince(since) && !m.counter.confirmed()

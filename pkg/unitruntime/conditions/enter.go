@@ -14,7 +14,7 @@ import (
 // starts or runs, and isa88.Holds those in which it stops or has stopped. An interlock is armed in the states in which it can trip.
 
 // Enter applies a new state or new parameters of the Unit, without making a verdict. It restarts the conditions whose earlier readings no
-// longer count. Judge does that too.
+// longer count. Evaluate does that too.
 func (m *Monitor) Enter(run Run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -36,7 +36,7 @@ func (m *Monitor) markSimultaneous(ordered []*interlock, now time.Time) {
 		if !holdsUnit || m.bypassed(i, now) {
 			continue
 		}
-		// Judge each trip only once, while it is new.
+		// Evaluate each trip only once, while it is new.
 		if !i.reported {
 			i.trip.Simultaneous = i.onset.earliest.Before(m.firstTripBy)
 			if !hasFirstCause && !i.trip.Simultaneous {

@@ -21,9 +21,9 @@ type Feedback struct {
 	// Met is true if a recent good value shows the condition. It was requested at ReadAt.
 	Met    bool
 	ReadAt time.Time
-	// False is true if that value contradicts the condition. Blind is true without a usable value. If neither is, and the condition is
+	// False is true if that value contradicts the condition. BadQuality is true without a usable value. If neither is, and the condition is
 	// not met, the first reading or the end of the delay is still to come.
-	False, Blind bool
+	False, BadQuality bool
 	// Message explains why the condition is not met. It does not contain the value.
 	Message string
 	// PastMessage is the Message of a false condition in the past tense, for a record that outlasts the reading.
@@ -41,7 +41,7 @@ func (m *Monitor) Feedback() []Feedback {
 		f := Feedback{Tag: key, Device: d, ReadAt: w.readAt}
 		switch problem := m.feedbackProblem(w, d); {
 		case problem != "":
-			f.Blind = true
+			f.BadQuality = true
 			f.Message = describeProblem(key, problem)
 		case w.met():
 			f.Met = true
@@ -61,10 +61,10 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 	switch {
 	case d == nil:
 		return "its IOModule cannot be used"
-	case d.Exchanged() != nil:
-		return driver.CauseOf(d.Exchanged())
+	case d.Replaced() != nil:
+		return driver.CauseOf(d.Replaced())
 	}
-	doubtful := w.unusable() || m.store.Current(w.inputs[0].key).Doubt != ""
+	doubtful := w.unusable() || m.store.Current(w.inputs[0].key).UncertainReason != ""
 	// A failure of the usual path does not end a condition that is met, because the fallback path may still read the tag.
 	lostBeforeProof := !w.met() && d.State().Failing
 	if doubtful || lostBeforeProof {

@@ -20,7 +20,7 @@ const OffDelay = 5 * time.Second
 //
 // An interlock can trip only while it is armed. A trip has this lifecycle:
 //   - setTripped sets trip, because the condition is met, or because a tag is blind (without a usable value) for too long.
-//   - Monitor.Judge includes the trip in its result, and sets reported.
+//   - Monitor.Evaluate includes the trip in its result, and sets reported.
 //   - Only then can the Monitor remove the trip, when the tags have values and the condition is not met. So a short trip is not lost.
 //
 // completeWhen, the condition that ends a run, also uses this type, but trips only if it is blind.
@@ -46,7 +46,7 @@ type interlock struct {
 	tripAt time.Time
 	// onset is when the trip happened at the equipment.
 	onset onset
-	// reported is true once Monitor.Judge has returned the trip.
+	// reported is true once Monitor.Evaluate has returned the trip.
 	reported bool
 }
 

@@ -76,14 +76,14 @@ type Verdict struct {
 }
 
 // Monitor follows the conditions of a Unit. It is driven from two sides. The store passes each reading to observe, which trips the
-// interlocks that are met: true for their delay. Package outputs calls Judge, which applies the Unit's state, trips the conditions that are
+// interlocks that are met: true for their delay. Package outputs calls Evaluate, which applies the Unit's state, trips the conditions that are
 // blind for too long, clears trips, and returns the Verdict.
 //
 // To hold a Unit is to interrupt its run, and bring the equipment into its safe state. Two groups of states have similar names:
 //   - isa88.Holdable: Starting, Restarting and Running. The equipment works, so a fault must hold it.
 //   - isa88.Holds: Held, Stopped, Aborted, Complete, and the states that lead to them. The equipment must be safe, or become so.
 type Monitor struct {
-	// Changes notifies when Judge may have another result.
+	// Changes notifies when Evaluate may have another result.
 	Changes notify.Broadcaster
 
 	store  *values.Store
@@ -114,14 +114,14 @@ type Monitor struct {
 	// steps are the steps of sequences that wait for a condition now. There can be several: if a device has missed its stop, the runtime
 	// repeats that device's stop steps later, while the Unit may be in another sequence.
 	steps []*Step
-	// nextBlindTripAt is the next time at which a condition will have been blind for too long, or zero. Judge must run again then.
+	// nextBlindTripAt is the next time at which a condition will have been blind for too long, or zero. Evaluate must run again then.
 	nextBlindTripAt time.Time
 	// missingSince has the time since which each tag in Verdict.MissingValues lacks its value.
 	missingSince map[string]time.Time
 	// beingRead has the devices with an extra reading on its way.
 	beingRead map[*values.Device]bool
 	// previousDelays has the elapsed delays, by condition, of the runtime pod that this one replaces. previousCounts has the amounts that
-	// such pods have counted. Judge applies and clears both (progress.go).
+	// such pods have counted. Evaluate applies and clears both (progress.go).
 	previousDelays map[string]previousDelay
 	previousCounts []runtimeapi.Count
 	// firstTripBy is the latest possible time of the trip that caused the last hold. Another trip that may have happened before this time
@@ -215,9 +215,9 @@ func (m *Monitor) record(readings []values.Reading) {
 	}
 }
 
-// Judge brings all conditions up to date with the Unit's state and the present time, records trips in the journal, and returns the verdict.
+// Evaluate brings all conditions up to date with the Unit's state and the present time, records trips in the journal, and returns the verdict.
 // The caller must act on each verdict, because a short trip appears in only one.
-func (m *Monitor) Judge(run Run) Verdict {
+func (m *Monitor) Evaluate(run Run) Verdict {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
@@ -321,8 +321,8 @@ func (m *Monitor) problem(w *watch) (runtimeapi.TagKey, string) {
 // problemOf returns why a tag has no usable value now, or "".
 func (m *Monitor) problemOf(in input) string {
 	switch current := m.store.Current(in.key); {
-	case current.Doubt != "":
-		return current.Doubt
+	case current.UncertainReason != "":
+		return current.UncertainReason
 	case !current.Status.Good():
 		return current.Status.String()
 	case in.unusable:

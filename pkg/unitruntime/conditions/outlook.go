@@ -19,11 +19,11 @@ func (m *Monitor) Outlook() runtimeapi.Outlook {
 	if isa88.Holdable(m.run.State) && m.run.Manual == nil {
 		return runtimeapi.Outlook{}
 	}
-	outlook := runtimeapi.Outlook{BlindTags: m.tagsWithoutValue(readingFailed), AlreadyComplete: m.startProblem() != ""}
+	outlook := runtimeapi.Outlook{BadQualityTags: m.tagsWithoutValue(readingFailed), AlreadyComplete: m.startProblem() != ""}
 	for _, i := range m.interlocks {
 		switch {
 		case i.unusable():
-			// BlindTags already has its tags.
+			// BadQualityTags already has its tags.
 		case i.isTrue():
 			outlook.TrueInterlocks = append(outlook.TrueInterlocks, i.name)
 		case !i.isFalse():

@@ -57,7 +57,7 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	for n, i := range m.interlocks {
 		declared := &m.logic.Interlocks[n]
 		unmeasured := m.unmeasured(&i.watch, start.Since)
-		reading := plantconfig.InterlockReading{Blind: unmeasured != "", True: i.isTrue()}
+		reading := plantconfig.InterlockReading{BadQuality: unmeasured != "", True: i.isTrue()}
 		switch {
 		case !start.checks(i):
 			// A user has bypassed the interlock, or it does not apply to manual runs.

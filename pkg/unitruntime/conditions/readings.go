@@ -15,7 +15,7 @@ import (
 // This file makes extra readings, outside the periods of the tags. Only a reading can meet a condition, so a condition needs one at once
 // when it begins, when its delay ends, and after a failed reading.
 
-// Wait requests the extra readings that are due. Then it waits until Judge may have another result, at most for limit. It returns false
+// Wait requests the extra readings that are due. Then it waits until Evaluate may have another result, at most for limit. It returns false
 // after ctx has ended and all readings have returned. changed is a subscription of Changes.
 func (m *Monitor) Wait(ctx context.Context, limit time.Duration, changed <-chan struct{}) bool {
 	if next := m.requestReadings(ctx); !next.IsZero() {
@@ -63,7 +63,7 @@ func (m *Monitor) addReadableTags(tags map[*values.Device][]*config.Tag, w *watc
 			continue
 		}
 		// Skip a failing device. Its regular polling notices when it is back.
-		answers := !d.State().Failing && d.Exchanged() == nil
+		answers := !d.State().Failing && d.Replaced() == nil
 		if answers && !slices.Contains(tags[d], t) {
 			tags[d] = append(tags[d], t)
 		}

@@ -91,7 +91,7 @@ func newTag(entry *plantconfig.Tag, channels map[string]plantconfig.Channels) *T
 	if entry.Period != nil {
 		t.Period = entry.Period.Duration
 	}
-	if entry.RefreshPeriod != nil && t.IsLevel() {
+	if entry.RefreshPeriod != nil && t.RetainsValue() {
 		t.RefreshPeriod = max(entry.RefreshPeriod.Duration, minPeriod)
 	}
 	if entry.Pulse != nil && t.Role == v1alpha1.TagRoleCommand {
@@ -179,8 +179,8 @@ func (t *Tag) Supervised() bool { return t.Compared() || t.Writable() }
 // Compared reports whether an alarm or a condition compares the tag's value.
 func (t *Tag) Compared() bool { return t.Alarm != nil || t.InCondition }
 
-// IsLevel reports whether the tag is an Output or a Setpoint. The device keeps the value of such a tag.
-func (t *Tag) IsLevel() bool {
+// RetainsValue reports whether the tag is an Output or a Setpoint. The device keeps the value of such a tag.
+func (t *Tag) RetainsValue() bool {
 	return t.Role == v1alpha1.TagRoleOutput || t.Role == v1alpha1.TagRoleSetpoint
 }
 

@@ -177,7 +177,7 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 		in.lost = w.hold.paths.unreachable
 	}
 	// If other hardware answers at the address, the expected device counts as lost.
-	if err := d.Exchanged(); err != nil {
+	if err := d.Replaced(); err != nil {
 		in.lost = problemOf(err)
 	}
 	if err := d.Halted(); err != nil {

@@ -70,10 +70,10 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 }
 
 // remainingLatch returns the latch that stays in force under a desired state, or nil.
-func remainingLatch(latch *runtimeapi.Latch, desired *runtimeapi.DesiredState) *runtimeapi.Latch {
+func remainingLatch(latch *runtimeapi.LocalDecision, desired *runtimeapi.DesiredState) *runtimeapi.LocalDecision {
 	// Drop the latch only when the server has acknowledged it and has ended the run too (a Holdable state means that a run goes on).
 	// Otherwise the desired state would let the equipment run again.
-	acknowledged := latch != nil && desired.LatchAcknowledged == latch.ID
+	acknowledged := latch != nil && desired.AcknowledgedDecision == latch.ID
 	if acknowledged && !isa88.Holdable(desired.State) {
 		return nil
 	}
@@ -96,7 +96,7 @@ func normalized(desired runtimeapi.DesiredState, previous *mode) runtimeapi.Desi
 }
 
 // change puts a new desired state in force. The caller holds commitMu.
-func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) {
+func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision) {
 	o.locked(func() { o.stop.adopt(desired.FailedStop) })
 	// If the Unit leaves a stopped state, record the result of the last run now, before RESET or a new run changes the values.
 	if !isa88.Holds(desired.State) {
@@ -192,7 +192,7 @@ func conflict(format string, args ...any) *wire.Error {
 //
 // So a slow disk never prolongs a run, and a run does not begin before the save. If the disk fails, the runtime continues, because applying
 // a desired state is more important than remembering it. The caller holds commitMu.
-func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch, fresh bool) {
+func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision, fresh bool) {
 	activate := func(stored bool) {
 		o.update(func(m *mode) {
 			m.desired = desired
@@ -203,7 +203,7 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 	}
 	// Every path ends with this activation, also if the save is skipped or fails.
 	defer activate(true /* stored */)
-	s := State{Desired: desired, Latch: latch, FailedStop: o.failedStop()}
+	s := State{Desired: desired, LocalDecision: latch, FailedStop: o.failedStop()}
 	sameTask := s.sameTask(o.saved)
 	// sameTask implies that both desired states exist. It ignores Stop, the progress of a stop, which must be saved too because the runtime
 	// continues from it.

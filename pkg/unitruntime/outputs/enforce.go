@@ -165,7 +165,7 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	a.beforeWrite(ctx, p)
 	ctx = withPriority(ctx)
 	// Check before each write, because the reader may have found meanwhile that the device was exchanged.
-	if err := a.device.Exchanged(); err != nil {
+	if err := a.device.Replaced(); err != nil {
 		return err
 	}
 	t := a.tagsOf(p)[0]
@@ -208,7 +208,7 @@ func (a attempt) beforeWrite(ctx context.Context, p *point) {
 	var next task
 	a.locked(func() {
 		if !p.evidence.leftAt.IsZero() {
-			// The Output had its safe value and has left it, which may mean that the stop has failed. Judge that now, because this write is
+			// The Output had its safe value and has left it, which may mean that the stop has failed. Evaluate that now, because this write is
 			// about to correct the Output and so erase the evidence.
 			a.assessStop(a.now())
 		}

@@ -66,15 +66,15 @@ func (o *Outputs) latchIfDue() {
 
 // nextLatch returns a new latch if the run must end, and otherwise m.latch, which may be nil. m is a snapshot of the current mode, or a
 // mode that is about to apply. As a side effect, it stores what it has observed in o.current. The caller holds commitMu.
-func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
+func (o *Outputs) nextLatch(m *mode) *runtimeapi.LocalDecision {
 	run := m.run()
 	o.locked(func() { run.StopLate = o.stopIsLate() })
-	found := findings{verdict: o.options.Conditions.Judge(run), failed: o.options.Failed()}
+	found := findings{verdict: o.options.Conditions.Evaluate(run), failed: o.options.Failed()}
 	now := o.now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	found.stopFailed = o.stop.failed != nil
-	var latch *runtimeapi.Latch
+	var latch *runtimeapi.LocalDecision
 	// Only the active runtime has outputs to hold.
 	if m.isActive() {
 		found.stoppedByOther = o.stop.suspicion.observe(m, m.checkSafeWhen(o.options.Conditions.Feedback(), now).trusted)
@@ -110,14 +110,14 @@ func (o *Outputs) storeFindings(m *mode, found findings) {
 }
 
 // announceLatch gives a new latch its ID and time, and reports it to the log, the metrics and the conditions. The caller holds the lock.
-func (o *Outputs) announceLatch(m *mode, latch *runtimeapi.Latch, now time.Time) {
+func (o *Outputs) announceLatch(m *mode, latch *runtimeapi.LocalDecision, now time.Time) {
 	latch.ID = o.options.NewID()
 	latch.At = now
 	latch.InCompleting = m.goal == v1alpha1.SequenceComplete
 	o.options.Log.Info("The runtime ends the run", "latch", latch.ID, "causes", latch.Causes, "completion", latch.Completion)
 	// The metric counts only the holds that the runtime decides without the server's supervision.
 	if latch.Holds() && m.unsupervised(now) {
-		o.options.Metrics.Latches.Inc()
+		o.options.Metrics.LocalDecisions.Inc()
 	}
 	// The monitor of the conditions discards its readings of safeWhen when it learns that the run has ended. So inform it now. By the time
 	// that the latch is saved, it could have readings that show stopped equipment, and would discard those.
@@ -143,9 +143,9 @@ func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
 // causeOfLatch returns a latch for the first reason to end the run, or nil if the run may go on. The caller adds the ID and the time.
 //
 // The order of the cases is their priority. For example, a tripped interlock holds the Unit even if completeWhen is true as well.
-func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
-	hold := func(cause v1alpha1.HoldCause, object, message string) *runtimeapi.Latch {
-		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
+func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.LocalDecision {
+	hold := func(cause v1alpha1.HoldCause, object, message string) *runtimeapi.LocalDecision {
+		return &runtimeapi.LocalDecision{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
 	}
 	verdict := found.verdict
 	// Collect all tripped interlocks now, because some are no longer checked once the Unit holds.
@@ -155,7 +155,7 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		// No run is in progress, or it is already being stopped.
 		return nil
 	case len(trips) > 0:
-		return &runtimeapi.Latch{Causes: trips}
+		return &runtimeapi.LocalDecision{Causes: trips}
 	case verdict.CounterProblem != "":
 		// The counter that measures the batch cannot be trusted, so the run might never complete.
 		return hold(v1alpha1.HoldCauseInterlock, v1alpha1.ObjectCompleteWhen, "completeWhen: "+verdict.CounterProblem)
@@ -163,7 +163,7 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		return hold(v1alpha1.HoldCauseSequence, string(m.execution.Name), m.execution.Describe())
 	case m.unsupervised(now) && len(found.failed) > 0:
 		// Normally the server decides whether a failed device holds the Unit. Without the server, the runtime must.
-		latch := &runtimeapi.Latch{}
+		latch := &runtimeapi.LocalDecision{}
 		for _, name := range found.failed {
 			message := "the runtime held the Unit because " + name + " failed while the server was away"
 			latch.Causes = append(latch.Causes, runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: name, Message: message})
@@ -177,13 +177,13 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		// Only an automatic run completes. A manual run is held instead.
 		return hold(v1alpha1.HoldCauseManual, v1alpha1.ObjectCompleteWhen, "the manual run has reached completeWhen: "+verdict.Completion)
 	case verdict.Completion != "":
-		return &runtimeapi.Latch{Completion: verdict.Completion}
+		return &runtimeapi.LocalDecision{Completion: verdict.Completion}
 	case m.desired.Phase == runtimeapi.PhaseUnwatched:
 		// The server has restarted and this runtime is new, so the equipment may have been without supervision for an unknown time.
 		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectSupervision,
 			"the server and the runtime were both lost, as in a power cut. Check the equipment before RESTART")
 	case len(found.lost) > 0:
-		return &runtimeapi.Latch{Causes: found.lost}
+		return &runtimeapi.LocalDecision{Causes: found.lost}
 	case manual != nil && !now.Before(manual.Until.Time):
 		return hold(v1alpha1.HoldCauseManual, v1alpha1.ObjectUntil, "the time of the manual run is over")
 	case found.stoppedByOther:
@@ -210,7 +210,7 @@ func (m *mode) effectiveTrips(verdict conditions.Verdict, now time.Time) []runti
 
 // addHiddenCauses adds a cause of lower priority, such as a power cut, to a latch whose causes are all failed devices. Users can restart in
 // one step all Units that are held only because of devices. A Unit with a further cause must not be among them.
-func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time.Time) {
+func (m *mode) addHiddenCauses(latch *runtimeapi.LocalDecision, found findings, now time.Time) {
 	// An interlock with a BlindTag has tripped only because that tag cannot be read, so it also counts as caused by a device.
 	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
 	if !latch.Holds() || slices.ContainsFunc(latch.Causes, notByDevice) {

@@ -125,7 +125,7 @@ func (m *mode) inherits(p *point) bool {
 	case p.isOutput():
 		return isa88.Holdable(m.desired.State)
 	default:
-		return p.tag.IsLevel()
+		return p.tag.RetainsValue()
 	}
 }
 

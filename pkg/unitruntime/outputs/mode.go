@@ -93,7 +93,7 @@ type mode struct {
 	// fresh is true if desired came from the server. It is false if desired was only loaded from the state file after a restart.
 	fresh bool
 	// latch is the runtime's own decision to hold or complete the run, for example after an interlock has tripped, or nil.
-	latch *runtimeapi.Latch
+	latch *runtimeapi.LocalDecision
 	// skipped has the tags that must not be written, because another tag writes the same output (DesiredState.Skipped).
 	skipped map[runtimeapi.TagKey]bool
 	// stored is false while the desired state and the latch are in force but are still being saved to the state file.

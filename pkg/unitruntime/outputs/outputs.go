@@ -76,8 +76,8 @@ type Options struct {
 
 // Metrics are the counters of Outputs. Writes has the labels kind and outcome.
 type Metrics struct {
-	Writes               *prometheus.CounterVec
-	Latches, StateErrors prometheus.Counter
+	Writes                      *prometheus.CounterVec
+	LocalDecisions, StateErrors prometheus.Counter
 }
 
 // Outputs writes to the devices of a Unit. Apply and Stop must not run at the same time.
@@ -132,12 +132,12 @@ func New(options Options) *Outputs {
 	}
 	if state.Desired != nil {
 		options.Log.Info("Loaded the previous desired state",
-			"state", state.Desired.State, "revision", state.Desired.Revision, "latched", state.Latch != nil)
+			"state", state.Desired.State, "revision", state.Desired.Revision, "latched", state.LocalDecision != nil)
 	}
 	o.stop.adopt(state.FailedStop)
 	o.update(func(m *mode) {
 		m.desired = state.Desired
-		m.latch = state.Latch
+		m.latch = state.LocalDecision
 	})
 	o.loadProgress()
 	options.Store.AddObserver(o.observe)

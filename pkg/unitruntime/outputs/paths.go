@@ -68,7 +68,7 @@ func isLost(d *values.Device) bool {
 	if d == nil {
 		return true
 	}
-	return knownLost(d) || d.Exchanged() != nil
+	return knownLost(d) || d.Replaced() != nil
 }
 
 // routesOf returns the routes for a single write, which has no history of attempts. forHold is true if the write helps to stop equipment,

@@ -129,7 +129,7 @@ func (o *Outputs) awaitedLevels(check runtimeapi.Check) []v1alpha1.UnitBlocker {
 func (o *Outputs) confirmCounter(ctx context.Context, m *mode, keys []runtimeapi.TagKey, since time.Time) {
 	const maxExtraReads = 2
 	for range maxExtraReads {
-		if o.options.Conditions.CounterInDoubt(since) {
+		if o.options.Conditions.CounterUncertain(since) {
 			m.readAll(ctx, keys)
 		}
 	}

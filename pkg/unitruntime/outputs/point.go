@@ -179,7 +179,7 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 		return
 	}
 	switch {
-	case p.tag.IsLevel():
+	case p.tag.RetainsValue():
 		next := &level{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
 		// Keep counting the differences of the previous level. Otherwise each write would reset the count, and a tag that is written often
 		// would never be found lost.

@@ -31,7 +31,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	drained := o.drained()
 	reported := *o.reportSafeState()
 	reported.Desired = m.desired
-	reported.Latch = m.latch
+	reported.LocalDecision = m.latch
 	reported.FailedStop = o.stop.failed
 	reported.HoldPlan = m.config.HoldPlan
 	// Report a handover only after the last write has ended, because the server then lets the next runtime start equipment.

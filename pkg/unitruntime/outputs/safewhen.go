@@ -45,7 +45,7 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 		case m.writers[module] != nil:
 			// The device is out of service, and is one that the Unit writes to, such as a drive. Its sensor shows the device's own
 			// equipment, which has left the Unit's stop too. So the remaining equipment lacks no sensor.
-		case f.False, f.Blind:
+		case f.False, f.BadQuality:
 			// The device is out of service and is only read, such as a flow meter. So it observes the equipment of other devices, and does
 			// not confirm that this equipment has stopped.
 			check.lacksSensor = true
@@ -74,7 +74,7 @@ func summarize(feedback []conditions.Feedback) summary {
 		}
 		s.met = false
 		s.messages = append(s.messages, f.Message)
-		if f.False || f.Blind {
+		if f.False || f.BadQuality {
 			s.doubted = true
 		}
 		newest := s.contradiction == nil || f.ReadAt.After(s.contradiction.ReadAt)

@@ -105,7 +105,7 @@ func (s sequencing) unfinished() bool {
 
 // goalOf returns the required sequence. byLatch is true if it comes from the latch, and not from the server. Both arguments may be nil.
 // The order of priority is abort, stop, hold, complete, and then the rest.
-func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1alpha1.SequenceName, byLatch bool) {
+func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision) (goal v1alpha1.SequenceName, byLatch bool) {
 	if desired == nil {
 		return "", false
 	}

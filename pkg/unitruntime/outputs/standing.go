@@ -16,8 +16,8 @@ import (
 type Standing struct {
 	// State is that of the desired state, or Holding or Completing after the runtime's own decision. It is empty without a desired state.
 	State isa88.State
-	// Latched is true if the runtime has decided by itself to hold the Unit.
-	Latched bool
+	// HeldLocally is true if the runtime has decided by itself to hold the Unit.
+	HeldLocally bool
 	// InContact is true while the desired state is recent.
 	InContact bool
 	// IsActiveRuntime is false for a standby runtime. Fencing is true while another runtime may still operate the Unit.
@@ -77,7 +77,7 @@ func (o *Outputs) Standing() Standing {
 	o.assessStop(now)
 	s := Standing{
 		State:           m.desired.State,
-		Latched:         m.latch.Holds(),
+		HeldLocally:     m.latch.Holds(),
 		InContact:       m.fresh && now.Sub(m.lastContact) <= runtimeapi.ContactTimeout,
 		IsActiveRuntime: m.isActive(),
 		Fencing:         !m.desired.Phase.GrantsLease(),
@@ -94,7 +94,7 @@ func (o *Outputs) Standing() Standing {
 	if m.latch != nil {
 		s.State = m.observedState()
 	}
-	if s.Latched && s.State == isa88.Holding {
+	if s.HeldLocally && s.State == isa88.Holding {
 		s.Cause = cmp.Or(s.Cause, m.latch.Causes[0])
 	}
 	if isa88.Holds(s.State) {

@@ -28,8 +28,8 @@ const saveTimeout = time.Second
 type State struct {
 	// Desired is the current desired state. It also identifies the Unit.
 	Desired *runtimeapi.DesiredState `json:"desired,omitempty"`
-	// Latch is the runtime's own decision to hold or complete the run, or nil.
-	Latch *runtimeapi.Latch `json:"latch,omitempty"`
+	// LocalDecision is the runtime's own decision to hold or complete the run, or nil.
+	LocalDecision *runtimeapi.LocalDecision `json:"latch,omitempty"`
 	// FailedStop is set from when the equipment fails to stop until a user sends CLEAR.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 }
@@ -41,7 +41,7 @@ func (s State) sameTask(other State) bool {
 		return false
 	}
 	// Comparing the pointers is enough, because these values are replaced but never changed.
-	if s.Latch != other.Latch || s.FailedStop != other.FailedStop {
+	if s.LocalDecision != other.LocalDecision || s.FailedStop != other.FailedStop {
 		return false
 	}
 	// Exclude the fields that do not affect the writes from the comparison, by copying them from the other state.
@@ -101,12 +101,12 @@ func (s State) valid() bool {
 	switch {
 	case s.Desired == nil || !known(s.Desired.State):
 		return false
-	case s.Latch == nil:
+	case s.LocalDecision == nil:
 		return true
-	case s.Latch.Holds() && len(s.Latch.Causes) == 0:
+	case s.LocalDecision.Holds() && len(s.LocalDecision.Causes) == 0:
 		return false
 	default:
-		return s.Latch.ID != ""
+		return s.LocalDecision.ID != ""
 	}
 }
 

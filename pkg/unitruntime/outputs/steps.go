@@ -110,7 +110,7 @@ func (o *Outputs) recheckPermissive(ctx context.Context, m *mode) string {
 	for _, blocker := range o.checkPermissive(ctx, o.mode(), runtimeapi.Check{Command: command}).Blockers {
 		problems = append(problems, blocker.Message)
 	}
-	// Judge the new readings before the first step, because they may complete or hold the run.
+	// Evaluate the new readings before the first step, because they may complete or hold the run.
 	o.latchIfDue()
 	return strings.Join(problems, "; ")
 }

@@ -209,7 +209,7 @@ func haltedOrExchanged(d *values.Device) bool {
 	if d == nil {
 		return false
 	}
-	return d.ShowsHalt() || d.Exchanged() != nil
+	return d.ShowsHalt() || d.Replaced() != nil
 }
 
 // openPulses returns the pulses that have not ended, and describes those that cannot be ended.

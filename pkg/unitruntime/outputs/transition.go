@@ -80,7 +80,7 @@ func (t transition) safeValuesBegan() bool { return t.after.enforced && !t.befor
 //  2. Replace the epoch, and decide whether the safe values are enforced.
 //  3. Update the round, and what is expected of each device and tag. A runtime that has just become active also inherits the devices that
 //     are out of service, and the open pulses.
-//  4. Judge whether the equipment has stopped.
+//  4. Evaluate whether the equipment has stopped.
 func (o *Outputs) update(change func(*mode)) {
 	defer o.options.Changes.Notify()
 	defer o.modes.Notify()

@@ -90,7 +90,7 @@ func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold 
 	}
 	read := func(path driver.Device) error { return d.ReadNow(ctx, path, tags) }
 	for _, r := range routesOf(d, forHold) {
-		if d.Exchanged() != nil || ctx.Err() != nil {
+		if d.Replaced() != nil || ctx.Err() != nil {
 			return false
 		}
 		if r == otherRoute && d.OnOtherPath(read) == nil {

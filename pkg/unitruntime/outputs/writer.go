@@ -228,7 +228,7 @@ func (w *writer) sleepDuration() time.Duration {
 func (w *writer) catchUp() circumstances {
 	if d := w.device; d != nil {
 		// Write all safe values again, because a restarted program or exchanged hardware may not have them.
-		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Exchanged() != nil {
+		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Replaced() != nil {
 			w.hold.resumed = resumed
 			w.forgetHold()
 		}

@@ -37,8 +37,8 @@ const (
 type Unit struct {
 	// State is empty until the server has sent the first desired state.
 	State isa88.State
-	// Latched is true if the runtime has begun a hold by itself, and the server has not stored that hold yet.
-	Latched bool
+	// HeldLocally is true if the runtime has begun a hold by itself, and the server has not stored that hold yet.
+	HeldLocally bool
 	// InContact is true while the desired state from the server is recent.
 	InContact bool
 	// During a failover, a Unit can have two runtimes. IsActiveRuntime is true if this runtime is the one in charge. Fencing is true while

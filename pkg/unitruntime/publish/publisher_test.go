@@ -79,7 +79,7 @@ func TestStateIsUncertainWithoutTheServer(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
 		assert.Equal(t, "Running Good", s.history.Current("State"))
-		s.setUnit(func(u *Unit) { *u = Unit{State: isa88.Holding, Latched: true, IsActiveRuntime: true} })
+		s.setUnit(func(u *Unit) { *u = Unit{State: isa88.Holding, HeldLocally: true, IsActiveRuntime: true} })
 		after(time.Second)
 		assert.Equal(t, "Holding Uncertain", s.history.Current("State"))
 		assert.Equal(t, "true Good", s.history.Current("HeldByRuntime"))

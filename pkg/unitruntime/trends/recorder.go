@@ -94,7 +94,7 @@ func (r *Recorder) start(tag *config.Tag) *trend {
 	r.byTag[tag.TagKey] = t
 	r.store.Observe(tag.TagKey, true)
 	current := r.store.Current(tag.TagKey)
-	if number, ok := current.Value.Number(); ok && current.Doubt == "" {
+	if number, ok := current.Value.Number(); ok && current.UncertainReason == "" {
 		t.record(number, r.clock.Since(r.epoch), tag.Period)
 	}
 	return t

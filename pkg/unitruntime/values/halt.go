@@ -19,7 +19,7 @@ const haltedAfterResume = 5 * time.Second
 // or its heartbeat channel stands still. A halt ends only when the device shows that it runs again, and not when it falls silent.
 type halt struct {
 	// last is what the device has reported about itself. A field that an answer leaves empty keeps its previous value.
-	last driver.Answer
+	last driver.CheckResult
 	// askedAt is the start of the newest check that was recorded.
 	askedAt time.Time
 	// cause describes the last halt, also after its end.
@@ -32,7 +32,7 @@ type halt struct {
 
 // record records the answer to a check. Checks can overlap, so an older answer can arrive after a newer answer. To be safe, such a late
 // answer counts only if it reports a halt.
-func (h *halt) record(answer driver.Answer, started time.Time) {
+func (h *halt) record(answer driver.CheckResult, started time.Time) {
 	if started.Before(h.askedAt) && !answer.Halted() {
 		return
 	}
@@ -88,7 +88,7 @@ func (d *Device) checkState(ctx context.Context, path driver.Device) error {
 	answer, err := path.Check(ctx)
 	if driver.ReasonOf(err) == driver.ReasonServerNotRunning {
 		// This error is the device's own report that it does not run, so record it as a halt.
-		answer = driver.Answer{Readiness: driver.NotReady, Message: driver.CauseOf(err)}
+		answer = driver.CheckResult{Readiness: driver.NotReady, Message: driver.CauseOf(err)}
 	} else if err != nil {
 		return err
 	}

@@ -103,8 +103,8 @@ func (d *Device) Failed() bool {
 
 // problem returns why a Unit must not rely on the device although it may answer, or "".
 func (d *Device) problem() (runtimeapi.DeviceProblem, string) {
-	if err := d.Exchanged(); err != nil {
-		return runtimeapi.DeviceExchanged, driver.CauseOf(err)
+	if err := d.Replaced(); err != nil {
+		return runtimeapi.DeviceReplaced, driver.CauseOf(err)
 	}
 	// Report a halt for some time after its end, so that even a short stop of the program holds the Unit.
 	if h := d.currentHalt(); h.halted || d.options.Clock.Since(h.resumedAt) < haltedAfterResume {

@@ -45,15 +45,15 @@ func (d *Device) currentIdentity() identity {
 	return d.identity
 }
 
-// Exchanged returns an error if the last identity that could be read is not allowed.
-func (d *Device) Exchanged() error {
+// Replaced returns an error if the last identity that could be read is not allowed.
+func (d *Device) Replaced() error {
 	reported := d.currentIdentity().reported
 	if d.allowedIdentities().Allow(v1alpha1.DeviceIdentity(reported)) {
 		return nil
 	}
 	name := strings.Join(strings.Fields(reported.Vendor+" "+reported.Product+" "+reported.Serial), " ")
 	return &driver.Error{
-		Reason: driver.Reason(runtimeapi.DeviceExchanged), Err: fmt.Errorf("another device answers: %q", physicalrules.Cut(name)),
+		Reason: driver.Reason(runtimeapi.DeviceReplaced), Err: fmt.Errorf("another device answers: %q", physicalrules.Cut(name)),
 	}
 }
 
@@ -92,7 +92,7 @@ func (d *Device) Verify(ctx context.Context, path driver.Device) error {
 		}
 		d.identify(ctx, path)
 	}
-	return d.Exchanged()
+	return d.Replaced()
 }
 
 // VerifyRecent is a cheaper Verify for frequent writes. While the device works, it trusts a recent identity, and does not ask a device
@@ -101,7 +101,7 @@ func (d *Device) VerifyRecent(ctx context.Context) error {
 	known := d.currentIdentity()
 	worthAsking := !known.silent && d.options.Clock.Since(known.askedAt) >= recentIdentity
 	if !d.State().Failing && !worthAsking {
-		return d.Exchanged()
+		return d.Replaced()
 	}
 	return d.Verify(ctx, d.Driver)
 }

@@ -52,7 +52,7 @@ func (p *sharedPath) firstCall(ctx context.Context, t *turn, own driver.Device, 
 	refused = p.recordFirstCheck(t, err, forHold)
 	// The write of a hold is sent even after a check without a response, because a device may ignore only reads.
 	holdWrite := forHold && kind == writeCall
-	silent := driver.IsSilence(err) && !holdWrite
+	silent := driver.IsNoResponse(err) && !holdWrite
 	switch {
 	case !refused && !silent:
 		// The connection is usable.
@@ -74,9 +74,9 @@ func (p *sharedPath) recordFirstCheck(t *turn, err error, forHold bool) (refused
 		p.turns.refuse(t)
 	} else {
 		p.turns.accept(t)
-		p.silent.Store(driver.IsSilence(err))
+		p.silent.Store(driver.IsNoResponse(err))
 	}
-	if driver.IsSilence(err) && !forHold {
+	if driver.IsNoResponse(err) && !forHold {
 		// End the turn after a timeout, so that the other devices of a gateway do not wait for a second timeout.
 		p.turns.expire(t)
 	}

@@ -140,7 +140,7 @@ func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 // readsSuspended reports whether ordinary reads wait, because the device must pass a check first, or was exchanged for another one.
 func (r *reader) readsSuspended() bool {
 	needsCheck := r.State().Failing || r.concurrent.failed
-	return needsCheck || r.Exchanged() != nil
+	return needsCheck || r.Replaced() != nil
 }
 
 // followSettings updates the schedule after a new config.
@@ -199,7 +199,7 @@ func (r *reader) readDueGroups(ctx context.Context) {
 	due := takeDue(own, r.now())
 	for i, g := range due {
 		// Do not read an exchanged device, because its addresses may mean something else.
-		if r.Exchanged() != nil || !r.readGroup(ctx, g) {
+		if r.Replaced() != nil || !r.readGroup(ctx, g) {
 			// Read the remaining groups at the next attempt, even if their period is long.
 			r.schedule.retry(due[i:], r.now().Add(r.Interval()))
 			break
@@ -224,7 +224,7 @@ func (r *reader) check(ctx context.Context) bool {
 	r.CheckAfter(started)
 	r.concurrent.failed = false
 	r.programCheckDue = r.Due()
-	if err == nil && r.currentHalt().last == (driver.Answer{}) {
+	if err == nil && r.currentHalt().last == (driver.CheckResult{}) {
 		// The device has never reported whether its program runs. Ask less often, because each ignored request blocks the line until its
 		// timeout.
 		r.programCheckDue = started.Add(max(r.Interval(), ignoredCheckFactor*took))

@@ -125,7 +125,7 @@ func (r *reader) recordExchange(started time.Time, err error) {
 	var down outage
 	if state := r.State(); state.Failing {
 		down = outage{state.Reason, state.Reason + ": " + state.Message}
-	} else if err := r.Exchanged(); err != nil {
+	} else if err := r.Replaced(); err != nil {
 		down = outage{string(driver.ReasonOf(err)), err.Error()}
 	}
 	r.options.Store.setDown(r.source, down)

@@ -154,7 +154,7 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 }
 
 // Check implements driver.Device.
-func (s sharedDriver) Check(ctx context.Context) (answer driver.Answer, err error) {
+func (s sharedDriver) Check(ctx context.Context) (answer driver.CheckResult, err error) {
 	err = s.do(ctx, checkCall, func(path driver.Device, _ bool) (err error) {
 		answer, err = path.Check(ctx)
 		return err

@@ -109,7 +109,7 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 			}
 			time.Sleep(15 * time.Second)
 			for i := range tc.silent {
-				gateway.Unit(byte(1 + tc.working + i)).Silent(true)
+				gateway.Unit(byte(1 + tc.working + i)).Unresponsive(true)
 			}
 
 			var running sync.WaitGroup
@@ -224,9 +224,9 @@ func TestRTUValuesReturnSoonAfterGap(t *testing.T) {
 		}
 		for gap := 4 * time.Second; gap < 12*time.Second; gap += 370 * time.Millisecond {
 			time.Sleep(5 * time.Second)
-			gateway.Unit(1).Silent(true)
+			gateway.Unit(1).Unresponsive(true)
 			time.Sleep(gap)
-			gateway.Unit(1).Silent(false)
+			gateway.Unit(1).Unresponsive(false)
 			within(t, 5*time.Second, fmt.Sprint("values after ", gap), func() bool {
 				return units[0].status("level").Good() && units[1].status("level").Good()
 			})

@@ -82,7 +82,7 @@ func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channel
 	}
 	started := time.Now()
 	samples, err := readAll(ctx, own, channels)
-	if options.Hold && p.device.HeartbeatInDoubt() {
+	if options.Hold && p.device.HeartbeatUncertain() {
 		// It is unclear whether the device's program runs. Deciding that needs many readings of its heartbeat without a gap, and the end of
 		// the turn would cause a gap. So keep the connection until the next read, which comes later the slower the reads are.
 		p.turns.extend(2 * max(minTurn, time.Since(started)))
@@ -97,7 +97,7 @@ func (p *sharedPath) claimSubscription(read driver.Options, schedule driver.Sche
 	switch d := p.device; {
 	case !d.Subscribes():
 		return false
-	case d.needsSubscription.Load(), d.HeartbeatInDoubt():
+	case d.needsSubscription.Load(), d.HeartbeatUncertain():
 		// The server is known to refresh only subscribed values, or that may be why its heartbeat seems to stand still.
 		return true
 	case !read.Condition, schedule == driver.Schedule{}:

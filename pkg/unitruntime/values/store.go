@@ -151,10 +151,10 @@ type Current struct {
 	Status driver.StatusCode
 	// Waiting is true before the first attempt to read the tag has ended.
 	Waiting bool
-	// Silent is true if the status is Bad because the device does not answer. A status that the device reports does not count.
-	Silent bool
-	// Doubt explains a status that is Uncertain because of the device. It is empty for a value that is only old.
-	Doubt string
+	// Unresponsive is true if the status is Bad because the device does not answer. A status that the device reports does not count.
+	Unresponsive bool
+	// UncertainReason explains a status that is Uncertain because of the device. It is empty for a value that is only old.
+	UncertainReason string
 	// Raw is the last usable raw value, or nil.
 	Raw any
 	// Value is in engineering units. It does not exist if the quality is Bad.
@@ -203,10 +203,10 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
 	// quality.periods is set only if the value is too old. Without it, the device has caused the Uncertain quality.
 	if status.Uncertain() && quality.periods == 0 {
-		current.Doubt = cmp.Or(c.source.halt, status.String())
+		current.UncertainReason = cmp.Or(c.source.halt, status.String())
 	}
 	if status.Bad() {
-		current.Silent = c.isSilent(now)
+		current.Unresponsive = c.isSilent(now)
 	} else {
 		current.Value = c.value
 	}

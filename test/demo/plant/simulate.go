@@ -140,7 +140,7 @@ func (m *simulatedModule) inject(fault string) error {
 	m.fault = ofModule
 	m.Halted.Store(fault == "halt")
 	if isModbus {
-		gateway.Unit(byte(*m.Spec.Modbus.UnitID)).Silent(fault == "silent").Fail(exceptionOf(fault))
+		gateway.Unit(byte(*m.Spec.Modbus.UnitID)).Unresponsive(fault == "silent").Fail(exceptionOf(fault))
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func TestUnitsBehindGatewayShareOneConnection(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	gateway := newDevice(t, 1, 2)
-	gateway.Absent(modbustest.AnswerTargetFailed)
+	gateway.Absent(modbustest.RespondTargetFailed)
 	s.addModule(t, "pump", gateway, 1)
 	s.addModule(t, "valve", gateway, 2)
 	s.addModule(t, "nobody", gateway, 9)

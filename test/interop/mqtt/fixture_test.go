@@ -198,7 +198,9 @@ func (d fakeDevice) Read(_ context.Context, channels []driver.Channel) ([]driver
 	return d.read(channels), nil
 }
 
-func (fakeDevice) Check(context.Context) (driver.Answer, error)      { return driver.Answer{}, nil }
+func (fakeDevice) Check(context.Context) (driver.CheckResult, error) {
+	return driver.CheckResult{}, nil
+}
 func (fakeDevice) Identify(context.Context) (driver.Identity, error) { return driver.Identity{}, nil }
 func (fakeDevice) Pace(period time.Duration, _ bool) driver.Pace     { return driver.Pace{Period: period} }
 func (fakeDevice) Close() error                                      { return nil }

@@ -204,9 +204,9 @@ func open(t testing.TB, d *opcua.Driver, c opcua.Config) opcuaDevice {
 }
 
 // check checks until the device responds. On a loaded machine, opening a session can take longer than one timeout.
-func check(t testing.TB, device driver.Device) driver.Answer {
+func check(t testing.TB, device driver.Device) driver.CheckResult {
 	t.Helper()
-	var answer driver.Answer
+	var answer driver.CheckResult
 	testkit.Within(15*time.Second).Every(50*time.Millisecond).NoError(t, func() (err error) {
 		answer, err = device.Check(context.Background())
 		return err

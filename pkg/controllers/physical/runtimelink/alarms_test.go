@@ -118,11 +118,11 @@ func TestFloodDelaysNoHold(t *testing.T) {
 	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
 		f.raise(5000, false)
 		s.c.Tell(mixer(), desiredState(2, isa88.Holding))
-		f.say(func(r *runtimeapi.ReportedState) { r.Latch = &runtimeapi.Latch{ID: "l"} })
+		f.say(func(r *runtimeapi.ReportedState) { r.LocalDecision = &runtimeapi.LocalDecision{ID: "l"} })
 		synctest.Wait()
 		reported := s.c.Contacts(mixer())[0].Reported
 		assert.Equal(t, isa88.Holding, reported.Desired.State)
-		assert.NotNil(t, reported.Latch)
+		assert.NotNil(t, reported.LocalDecision)
 	})
 }
 

@@ -23,7 +23,7 @@ func TestFloodOfReportedStatesIsLimited(t *testing.T) {
 	l.changed = func(types.NamespacedName) { calls++ }
 	say := func(i int) {
 		l.receive(runtimeapi.ReportedState{
-			Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: "uid-of-mixer"}, Latch: &runtimeapi.Latch{ID: fmt.Sprint(i)},
+			Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: "uid-of-mixer"}, LocalDecision: &runtimeapi.LocalDecision{ID: fmt.Sprint(i)},
 		})
 	}
 	say(0)
@@ -45,7 +45,7 @@ func TestFloodOfReportedStatesIsLimited(t *testing.T) {
 	say(-1)
 	before := calls
 	l.check()
-	assert.Equal(t, "-1", l.state().Reported.Latch.ID, calls-before)
+	assert.Equal(t, "-1", l.state().Reported.LocalDecision.ID, calls-before)
 	assert.Equal(t, before+1, calls)
 	l.check()
 	assert.Equal(t, before+1, calls, "notification without a new reported state")

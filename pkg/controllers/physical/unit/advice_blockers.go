@@ -159,7 +159,7 @@ func (a advisor) repairSensor() *v1alpha1.UnitAdvice {
 			return a.adviseOnSensor(tag, a.interlockFallback(interlock))
 		}
 	}
-	if tag := a.supervisedTag(a.outlook().BlindTags); tag != "" {
+	if tag := a.supervisedTag(a.outlook().BadQualityTags); tag != "" {
 		return a.adviseOnSensor(tag, bypassStep(tag))
 	}
 	if tag := a.blindTagOfCommand(a.command); tag != "" && a.acceptsManual(a.command) {

@@ -19,7 +19,7 @@ import (
 // "latched" failed stop keeps it that way until the operator sends CLEAR. Some devices accept no write, not even a stop, while their
 // watchdog is not fed. The fallback of an advice is what the operator can do if its steps are impossible.
 //
-// The "outlook" has the runtime's last readings: UnsafeTags show that equipment still runs, and BlindTags have no good value. A tag is
+// The "outlook" has the runtime's last readings: UnsafeTags show that equipment still runs, and BadQualityTags have no good value. A tag is
 // "supervised" if the Unit relies on it for its stop, which excludes, for example, the tags of a device that is out of service.
 
 // awaitRuntime applies while no runtime observes the equipment.
@@ -69,7 +69,7 @@ func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 		}
 		return advice
 	}
-	if tag := a.supervisedTag(a.outlook().BlindTags); tag != "" {
+	if tag := a.supervisedTag(a.outlook().BadQualityTags); tag != "" {
 		return a.adviseOnSensor(tag, bypassStep(tag))
 	}
 	return nil

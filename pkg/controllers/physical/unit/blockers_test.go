@@ -96,7 +96,7 @@ func TestBoundedListBeginsWithFinalBlockers(t *testing.T) {
 			modules = append(modules, moduleIn(long("m", i), v1alpha1.ModuleFault))
 		}
 		last := &modules[count-1]
-		last.connection.problem = runtimeapi.DeviceExchanged
+		last.connection.problem = runtimeapi.DeviceReplaced
 		status := decide(factsOf(unitIn(isa88.Idle), modules...)).status
 		require.Len(t, status.Blockers, min(count, v1alpha1.MaxBlockers))
 		assert.EqualValues(t, count, status.BlockerCount)

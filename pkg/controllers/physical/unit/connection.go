@@ -56,7 +56,7 @@ func (c connection) usable() bool { return c.state == connectionEstablished && c
 
 // exchanged reports whether a different device now answers at the address. No override covers an exchange, because the user may have meant
 // the override for the previous device.
-func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceExchanged }
+func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceReplaced }
 
 // halted reports whether the device reports a failure or a stopped program.
 func (c connection) halted() bool { return c.problem == runtimeapi.DeviceHalted }

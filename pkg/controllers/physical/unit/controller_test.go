@@ -692,7 +692,7 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		p.want("reactor", isa88.Running)
 		l.crash()
 		p.runtimes.set("reactor", func(u *fakeRuntime) {
-			u.reported.Latch = deviceLatch("flow")
+			u.reported.LocalDecision = deviceLatch("flow")
 		})
 		p.lead()
 		unit := p.want("reactor", isa88.Held)
@@ -700,10 +700,10 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		assert.Len(t, p.events.With("Warning "+v1alpha1.ReasonHeld), 1)
 		for _, d := range p.runtimes.desiredStates("reactor") {
 			if isa88.Holdable(d.State) {
-				assert.Empty(t, d.LatchAcknowledged, "have an early acknowledgement in desired state %+v", d)
+				assert.Empty(t, d.AcknowledgedDecision, "have an early acknowledgement in desired state %+v", d)
 			}
 		}
-		assert.Nil(t, p.runtimes.Contacts(types.NamespacedName{Name: "reactor"})[0].Reported.Latch)
+		assert.Nil(t, p.runtimes.Contacts(types.NamespacedName{Name: "reactor"})[0].Reported.LocalDecision)
 		p.send("reactor", v1alpha1.CommandRestart, false)
 		p.want("reactor", isa88.Running)
 	})

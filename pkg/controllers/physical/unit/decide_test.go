@@ -328,7 +328,7 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 		},
 		{
 			name:    "latch",
-			runtime: func(r *runtime) { r.reported.Latch = deviceLatch("flow") },
+			runtime: func(r *runtime) { r.reported.LocalDecision = deviceLatch("flow") },
 			never:   true,
 			want:    "failed while the server was away",
 		},
@@ -584,8 +584,8 @@ func TestHoldLimitsItsCauses(t *testing.T) {
 	assert.Equal(t, got, again.status.Hold)
 	assert.NotContains(t, reasons(again), v1alpha1.ReasonHoldCauseAdded)
 	// A latch is acknowledged even if the hold has no room for its causes.
-	f.runtime.reported.Latch = deviceLatch("m000")
-	assert.Equal(t, "latch", desiredStateOf(f.unit, f.runtime).LatchAcknowledged)
+	f.runtime.reported.LocalDecision = deviceLatch("m000")
+	assert.Equal(t, "latch", desiredStateOf(f.unit, f.runtime).AcknowledgedDecision)
 }
 
 // Req: P-16c
@@ -796,8 +796,8 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 func TestLatchBecomesHold(t *testing.T) {
 	for _, state := range isa88.States() {
 		f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.reported.Latch = deviceLatch("flow", "level")
-		before := desiredStateOf(f.unit, f.runtime).LatchAcknowledged
+		f.runtime.reported.LocalDecision = deviceLatch("flow", "level")
+		before := desiredStateOf(f.unit, f.runtime).AcknowledgedDecision
 		d := decide(f)
 		f = storedFacts(f, d)
 		after := desiredStateOf(f.unit, f.runtime)
@@ -807,23 +807,23 @@ func TestLatchBecomesHold(t *testing.T) {
 			assert.Equal(t, v1alpha1.HoldCauseDevice, d.status.Hold.Cause(), state)
 			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules(), state)
 			assert.Empty(t, before, state)
-			assert.Equal(t, "latch", after.LatchAcknowledged, state)
+			assert.Equal(t, "latch", after.AcknowledgedDecision, state)
 			assert.Equal(t, d.status.Hold.Episode, after.Episode, state)
 			assert.Equal(t, isa88.Holding, after.State, state)
 		case isa88.Holding, isa88.Held:
 			assert.Equal(t, state, isa88.State(d.status.State))
 			assert.Len(t, d.status.Hold.Causes, 3, state)
 			assert.Empty(t, before, state)
-			assert.Equal(t, "latch", after.LatchAcknowledged, state)
+			assert.Equal(t, "latch", after.AcknowledgedDecision, state)
 		default:
 			assert.Equal(t, state, isa88.State(d.status.State))
 			assert.Equal(t, "latch", before, state)
 		}
 		f = factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.reported.Latch = &runtimeapi.Latch{ID: "latch"}
+		f.runtime.reported.LocalDecision = &runtimeapi.LocalDecision{ID: "latch"}
 		f.runtime.reported.Runtime.UID = "another"
 		assert.Equal(t, state, isa88.State(decide(f).status.State))
-		assert.Empty(t, desiredStateOf(f.unit, f.runtime).LatchAcknowledged, "latch of another Unit in %s", state)
+		assert.Empty(t, desiredStateOf(f.unit, f.runtime).AcknowledgedDecision, "latch of another Unit in %s", state)
 	}
 }
 

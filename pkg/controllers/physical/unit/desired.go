@@ -62,7 +62,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		}
 	}
 	if latch := r.latch(unit); latch != nil && storesLatch(unit, latch) {
-		desired.LatchAcknowledged = latch.ID
+		desired.AcknowledgedDecision = latch.ID
 	}
 	return desired
 }
@@ -105,7 +105,7 @@ func (s *desiredStates) forget(unit types.NamespacedName) {
 // storesLatch reports whether the stored status reflects a latch, so that the server may acknowledge it. A latch is the runtime's own
 // decision to hold the Unit (latch.Holds) or to complete its run. The runtime keeps reporting the latch until it is acknowledged, so its
 // causes cannot get lost.
-func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
+func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.LocalDecision) bool {
 	switch state := stateOf(unit); state {
 	case isa88.Holding, isa88.Held:
 		return listsLatch(unit.Status.Hold, latch)
@@ -122,7 +122,7 @@ func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 
 // listsLatch reports whether the causes of a hold include the runtime's latch.
 // A full list counts as complete, because no further cause can be added.
-func listsLatch(hold *v1alpha1.UnitHold, latch *runtimeapi.Latch) bool {
+func listsLatch(hold *v1alpha1.UnitHold, latch *runtimeapi.LocalDecision) bool {
 	if hold == nil {
 		return false
 	}

@@ -132,7 +132,7 @@ func (d *draft) healthOf(m module) (reason, text string) {
 			time.Unix(m.outOfServiceUntil, 0).UTC().Format(time.RFC3339)
 	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
 		return v1alpha1.ReasonModuleFault, m.describe()
-	case m.connection.problem == runtimeapi.DeviceExchanged:
+	case m.connection.problem == runtimeapi.DeviceReplaced:
 		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
 	case m.connection.halted():
 		return v1alpha1.ReasonDeviceHalted, m.connection.describe(m.name)

@@ -32,10 +32,10 @@ func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 // or complete the Unit. That decision must not get lost when one runtime replaces another.
 func (r *runtime) adoptLatch() {
 	for _, other := range r.plan.Contacts {
-		if r.reported.Latch != nil {
+		if r.reported.LocalDecision != nil {
 			return
 		}
-		if other.Reported.Latch == nil || other.Gone {
+		if other.Reported.LocalDecision == nil || other.Gone {
 			continue
 		}
 		if unitUIDOf(&r.reported) == "" {
@@ -45,7 +45,7 @@ func (r *runtime) adoptLatch() {
 		}
 		// The UIDs differ if one of the runtimes belongs to a deleted Unit with the same name.
 		if unitUIDOf(&other.Reported) == unitUIDOf(&r.reported) {
-			r.reported.Latch = other.Reported.Latch
+			r.reported.LocalDecision = other.Reported.LocalDecision
 		}
 	}
 }

@@ -520,8 +520,8 @@ func (r *runtimes) do(name string) {
 	if desired.Check != nil {
 		u.reported.Permissive = &runtimeapi.Permissive{Check: desired.Check.ID}
 	}
-	if latch := u.reported.Latch; latch != nil && desired.LatchAcknowledged == latch.ID && !isa88.Holdable(desired.State) {
-		u.reported.Latch = nil
+	if latch := u.reported.LocalDecision; latch != nil && desired.AcknowledgedDecision == latch.ID && !isa88.Holdable(desired.State) {
+		u.reported.LocalDecision = nil
 	}
 }
 

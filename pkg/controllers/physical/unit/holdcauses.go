@@ -66,7 +66,7 @@ func systemCause(object string, at *metav1.Time, message string) []v1alpha1.Unit
 }
 
 // latchCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
-func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
+func latchCauses(latch *runtimeapi.LocalDecision) []v1alpha1.UnitHoldCause {
 	if !latch.Holds() {
 		return nil
 	}

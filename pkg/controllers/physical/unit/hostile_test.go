@@ -54,7 +54,7 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 	east := time.FixedZone("far west", -23*3600)
 	const device = v1alpha1.HoldCauseDevice
 	flow := deviceLatch("flow").Causes
-	for name, latch := range map[string]runtimeapi.Latch{
+	for name, latch := range map[string]runtimeapi.LocalDecision{
 		"latch with 400,000 modules":  *deviceLatch(names...),
 		"latch with huge texts":       *latchOf(device, strings.Repeat("\xff<", huge/3), strings.Repeat("\x00<", huge/3), "../flow", ""),
 		"latch with an unknown cause": *latchOf("Dance", "", "flow"),
@@ -66,7 +66,7 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 		for _, state := range []isa88.State{isa88.Running, isa88.Held} {
 			t.Run(fmt.Sprintf("%s, %s", name, state), func(t *testing.T) {
 				f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleFault))
-				f.runtime.reported.Latch = &latch
+				f.runtime.reported.LocalDecision = &latch
 				f.runtime.reported.Runtime.ConfigError = strings.Repeat("c", 1<<20)
 				text := strings.Repeat("\x00<", huge/2)
 				f.runtime.reported.FailedStop = &v1alpha1.FailedStop{ID: text, Tag: text, Message: text, ClearedAt: at(0)}
@@ -92,7 +92,7 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 				d = decide(f)
 				assert.LessOrEqual(t, len(d.status.Hold.Causes), v1alpha1.MaxHoldCauses)
 				storable(t, f, d)
-				assert.Equal(t, latch.ID, desiredStateOf(f.unit, f.runtime).LatchAcknowledged)
+				assert.Equal(t, latch.ID, desiredStateOf(f.unit, f.runtime).AcknowledgedDecision)
 			})
 		}
 	}
@@ -277,6 +277,6 @@ func TestRefusedHoldWithholdsDesiredState(t *testing.T) {
 
 func TestLatchWithUnknownCauseHoldsTheUnit(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running))
-	f.runtime.reported.Latch = latchOf("Dance", "", "flow")
+	f.runtime.reported.LocalDecision = latchOf("Dance", "", "flow")
 	assert.Equal(t, v1alpha1.HoldCauseSystem, decide(f).status.Hold.Cause())
 }

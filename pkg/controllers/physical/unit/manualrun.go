@@ -54,14 +54,14 @@ func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []st
 
 // dropTolerated ends the toleration of the conditions that have cleared, which are those that the runtime no longer lists. It trusts that
 // list only while the runtime executes this very manual run. Before the runtime has received the run, or after it has held the Unit by
-// itself (Latch), a missing name proves nothing.
+// itself (LocalDecision), a missing name proves nothing.
 func (d *draft) dropTolerated() {
 	manual := d.manual()
 	reported := &d.runtime.reported
 	if manual == nil || !d.activeRuntimeReports() {
 		return
 	}
-	if reported.Desired == nil || reported.Latch != nil {
+	if reported.Desired == nil || reported.LocalDecision != nil {
 		return
 	}
 	if executed := reported.Desired.Manual(); executed != nil && executed.CommandID == manual.CommandID {

@@ -270,7 +270,7 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 	return unit
 }
 
-func modelLatch() *runtimeapi.Latch {
+func modelLatch() *runtimeapi.LocalDecision {
 	return deviceLatch("m0")
 }
 
@@ -321,7 +321,7 @@ func (w *world) runtimeFacts(m *model, unit modelUnit) runtime {
 		r.reported.Applied = w.applied
 	}
 	if w.heardLatch {
-		r.reported.Latch = modelLatch()
+		r.reported.LocalDecision = modelLatch()
 	}
 	return r
 }
@@ -540,7 +540,7 @@ func (m *model) tell(w *world, unit modelUnit) {
 	w.received = true
 	w.desiredVersion = unit.version
 	w.desiredUnitState = stateIndex(desired.State)
-	w.acknowledged = desired.LatchAcknowledged != ""
+	w.acknowledged = desired.AcknowledgedDecision != ""
 	if w.acknowledged && unit.version == w.unit.version &&
 		(isa88.Holdable(unit.isa()) || ((unit.isa() == isa88.Holding || unit.isa() == isa88.Held) && !unit.listed)) {
 		m.fail(*w, "a latch is acknowledged in %s before it is stored", unit.isa())
@@ -993,7 +993,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			return decide(f)
 		}},
 		{name: "the latch is ignored", want: "despite the latch", decide: func(f facts) decision {
-			f.runtime.reported.Latch = nil
+			f.runtime.reported.LocalDecision = nil
 			return decide(f)
 		}},
 		{name: "only the probe matters", want: "despite the device that the runtime lost", decide: func(f facts) decision {
@@ -1119,8 +1119,8 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			want: "acknowledged",
 			desired: func(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 				desired := desiredStateOf(unit, r)
-				if r.reported.Latch != nil {
-					desired.LatchAcknowledged = r.reported.Latch.ID
+				if r.reported.LocalDecision != nil {
+					desired.AcknowledgedDecision = r.reported.LocalDecision.ID
 				}
 				return desired
 			},

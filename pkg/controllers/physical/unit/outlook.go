@@ -21,7 +21,7 @@ func (d *draft) outlook() runtimeapi.Outlook {
 
 // blindTag returns the first tag of a condition that has no good value, or "".
 func (d *draft) blindTag(condition *v1alpha1.TagCondition) string {
-	return firstTagIn(condition, d.outlook().BlindTags)
+	return firstTagIn(condition, d.outlook().BadQualityTags)
 }
 
 // firstTagIn returns the first tag of a condition that is in a list, or "".
@@ -110,13 +110,13 @@ func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
 	for _, interlock := range d.unit.Spec.Interlocks {
 		name := interlock.Name
 		blind := d.blindTag(&interlock.TagCondition)
-		reading := plantconfig.InterlockReading{Blind: blind != "", True: d.isTrue(name)}
+		reading := plantconfig.InterlockReading{BadQuality: blind != "", True: d.isTrue(name)}
 		switch {
 		case !d.inEffect(name), indexOfTrip(trips, name) >= 0:
 		// The interlock is bypassed, or its trip is already a blocker.
 		case !plantconfig.RefusesStart(&interlock, reading, manual):
 			// The interlock allows the command.
-		case reading.Blind:
+		case reading.BadQuality:
 			add(name, "interlock "+name+": "+blind+noValue)
 		default:
 			add(name, "interlock "+name+": its condition is true")
@@ -125,7 +125,7 @@ func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
 	if blind := d.blindTagOfCompletion(); blind != "" && !manual {
 		add(v1alpha1.ObjectCompleteWhen, "completeWhen: "+blind+noValue)
 	}
-	if blind := d.supervisedTag(d.outlook().BlindTags); blind != "" {
+	if blind := d.supervisedTag(d.outlook().BadQualityTags); blind != "" {
 		add("safeWhen", "safeWhen: "+blind+noValue)
 	}
 	return all

@@ -73,7 +73,7 @@ func (d *draft) keepManualAfterCompleting() {
 		return
 	}
 	// Also check the runtime's own decision (its latch), because it begins to complete a run before the server has stored Completing.
-	latch := ptr.Deref(d.runtime.latch(d.unit), runtimeapi.Latch{})
+	latch := ptr.Deref(d.runtime.latch(d.unit), runtimeapi.LocalDecision{})
 	completedByRuntime := latch.InCompleting || latch.Completion != ""
 	if completedByRuntime || d.status.Hold.PreviousState == v1alpha1.UnitCompleting {
 		d.status.Run.ManualOnly = true

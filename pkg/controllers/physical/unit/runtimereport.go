@@ -31,11 +31,11 @@ func (f facts) activeRuntimeReports() bool {
 // The result is a cleaned copy, because the runtime is not trusted: users who may edit the namespace can replace its pod. An invalid cause
 // or a huge text would make the store refuse the status, and then no hold of the Unit could be stored. A runtime also must not claim that
 // an operator has sent HOLD.
-func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
-	if !r.reportsOn(unit) || r.reported.Latch == nil {
+func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.LocalDecision {
+	if !r.reportsOn(unit) || r.reported.LocalDecision == nil {
 		return nil
 	}
-	latch := *r.reported.Latch
+	latch := *r.reported.LocalDecision
 	latch.Causes = storableCauses(latch.Causes)
 	latch.Completion = notice.Printable(latch.Completion, maxReportedText)
 	if latch.Holds() && len(latch.Causes) == 0 {

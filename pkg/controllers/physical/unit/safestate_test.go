@@ -61,7 +61,7 @@ func TestOverriddenDeviceHoldsWhenExchanged(t *testing.T) {
 	f.unit.Status.LastCommand.Override = true
 	f = storedFacts(f, decide(f))
 	require.Equal(t, v1alpha1.UnitRunning, f.unit.Status.State)
-	f.modules[0].connection = connection{answers: true, problem: runtimeapi.DeviceExchanged}
+	f.modules[0].connection = connection{answers: true, problem: runtimeapi.DeviceReplaced}
 	assert.Equal(t, v1alpha1.UnitHolding, decide(f).status.State)
 }
 
@@ -94,7 +94,7 @@ func TestDeviceProblemsHoldAndRefuseStart(t *testing.T) {
 	for problem, cause := range map[runtimeapi.DeviceProblem]v1alpha1.HoldCause{
 		runtimeapi.DeviceWithoutValues: "",
 		runtimeapi.DeviceUnreadable:    v1alpha1.HoldCauseDevice,
-		runtimeapi.DeviceExchanged:     v1alpha1.HoldCauseDevice,
+		runtimeapi.DeviceReplaced:      v1alpha1.HoldCauseDevice,
 		"OfANewerVersion":              v1alpha1.HoldCauseDevice,
 	} {
 		m := moduleIn("flow", v1alpha1.ModuleOnline)
@@ -107,6 +107,6 @@ func TestDeviceProblemsHoldAndRefuseStart(t *testing.T) {
 		assert.Equal(t, v1alpha1.CommandRefused, decide(f).status.LastCommand.Outcome, problem)
 		f.unit.Status.LastCommand.Override = true
 		runs := decide(storedFacts(f, decide(f))).status.State == v1alpha1.UnitRunning
-		assert.Equal(t, problem != runtimeapi.DeviceExchanged, runs, problem)
+		assert.Equal(t, problem != runtimeapi.DeviceReplaced, runs, problem)
 	}
 }

@@ -311,8 +311,8 @@ func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 		if previous != nil && previous.State != desired.State && desired.State != isa88.HoldOf(previous.State) {
 			r.Reported.Sequence = nil
 		}
-		if latch := r.Reported.Latch; latch != nil && latch.ID == desired.LatchAcknowledged {
-			r.Reported.Latch = nil
+		if latch := r.Reported.LocalDecision; latch != nil && latch.ID == desired.AcknowledgedDecision {
+			r.Reported.LocalDecision = nil
 		}
 	}
 	return changed
@@ -465,7 +465,7 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceHalted, detail: "the program is stopped"}
 		}},
 		{"DEVICE exchanged", func(s *scene, args []string) {
-			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceExchanged, detail: "another device answers"}
+			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceReplaced, detail: "another device answers"}
 		}},
 		{"DEVICE too slow", func(s *scene, args []string) { s.device(args[0]).connection.oldTags = "tank/level" }},
 		{"DEVICE misses a change", func(s *scene, args []string) { s.device(args[0]).connection.subscription = "missed" }},
@@ -484,7 +484,7 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.device(args[0]).connection = connection{state: connectionEstablished, answers: true}
 		}},
 		{"runtime held the Unit because of DEVICE", func(s *scene, args []string) {
-			s.runtime().Reported.Latch = deviceLatch(args...)
+			s.runtime().Reported.LocalDecision = deviceLatch(args...)
 		}},
 		{"runtime has no configuration yet", func(s *scene, _ []string) { s.runtime().Reported.Runtime.UID = "" }},
 		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Reported.Runtime.ConfigError = "no such tag" }},
@@ -492,7 +492,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("runtime-2") }},
 		{"previous runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
 		{"previous runtime wrote safe values", func(s *scene, _ []string) {
-			s.runtime().Reported.Latch = latchOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectOutputs)
+			s.runtime().Reported.LocalDecision = latchOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectOutputs)
 		}},
 
 		{"server restarts", func(s *scene, _ []string) {

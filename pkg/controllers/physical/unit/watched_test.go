@@ -20,10 +20,10 @@ func (p *plant) unwatched(name string) bool {
 	return all[len(all)-1].Phase == runtimeapi.PhaseUnwatched
 }
 
-func (p *plant) reportActive(name string, active bool, latch *runtimeapi.Latch) {
+func (p *plant) reportActive(name string, active bool, latch *runtimeapi.LocalDecision) {
 	p.runtimes.set(name, func(r *fakeRuntime) {
 		r.reported.IsActiveRuntime = active
-		r.reported.Latch = latch
+		r.reported.LocalDecision = latch
 	})
 }
 

@@ -42,7 +42,7 @@ type Tracker struct {
 	Timeout time.Duration
 	// Ask sends a check, which is a small request that shows whether the device responds. The driver numbers its possible checks: 0 is the
 	// usual one, and the others are alternatives. An n beyond the last check wraps around. trialTimeout is as in Requests.Send.
-	Ask func(ctx context.Context, n int, trialTimeout time.Duration) (driver.Answer, error)
+	Ask func(ctx context.Context, n int, trialTimeout time.Duration) (driver.CheckResult, error)
 
 	mu       sync.Mutex
 	failures map[key]requestHistory
@@ -84,7 +84,7 @@ type requestHistory struct {
 // Read sends the requests. Those that failed last time go last, and pause between their trials.
 func (t *Tracker) Read(ctx context.Context, r Requests) error {
 	// An examination ("device doctor") looks for faulty requests. So it sends each one with the full timeout, and records nothing.
-	if driver.ReadOptionsOf(ctx).Purpose == driver.ForExamination {
+	if driver.ReadOptionsOf(ctx).Purpose == driver.ForDiagnosis {
 		for i := range r.Count {
 			if err := r.Send(ctx, i, t.Timeout); err != nil {
 				return err

@@ -27,8 +27,8 @@ type device struct {
 func newDevice(requests int) *device {
 	d := &device{latencies: make([]time.Duration, requests)}
 	d.Timeout = time.Second
-	d.Ask = func(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
-		return driver.Answer{Message: strconv.Itoa(n % requests)}, d.send(ctx, n%requests, trial)
+	d.Ask = func(ctx context.Context, n int, trial time.Duration) (driver.CheckResult, error) {
+		return driver.CheckResult{Message: strconv.Itoa(n % requests)}, d.send(ctx, n%requests, trial)
 	}
 	return d
 }
@@ -145,8 +145,8 @@ func TestCheckMovesOnAndReturns(t *testing.T) {
 func TestReadsRecoverAlthoughChecksAreMalformed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDevice(1)
-		d.Ask = func(context.Context, int, time.Duration) (driver.Answer, error) {
-			return driver.Answer{}, &driver.Error{Reason: driver.ReasonProtocolError, Err: errors.New("wrong service")}
+		d.Ask = func(context.Context, int, time.Duration) (driver.CheckResult, error) {
+			return driver.CheckResult{}, &driver.Error{Reason: driver.ReasonProtocolError, Err: errors.New("wrong service")}
 		}
 		d.latencies[0] = never
 		_, _, err := d.poll(t.Context())

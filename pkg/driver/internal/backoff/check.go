@@ -14,7 +14,7 @@ import (
 const usualCheck = 0
 
 // Check implements driver.Device. After a check without a response, the next one asks for another address.
-func (t *Tracker) Check(ctx context.Context) (driver.Answer, error) {
+func (t *Tracker) Check(ctx context.Context) (driver.CheckResult, error) {
 	t.mu.Lock()
 	n := t.working + checkOffset(t.misses)
 	t.mu.Unlock()
@@ -65,6 +65,6 @@ func (t *Tracker) recordCheck(ctx context.Context, n int, err error) (recheck bo
 func (t *Tracker) WritesUnread(ctx context.Context, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	ignoresOnlyRead := driver.IsSilence(err) && t.misses == 0
+	ignoresOnlyRead := driver.IsNoResponse(err) && t.misses == 0
 	return driver.OptionsOf(ctx).Hold && ignoresOnlyRead
 }

@@ -125,7 +125,7 @@ func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time
 		return nil
 	}
 	moreUrgent := options.Condition && !f.forCondition
-	if moreUrgent && driver.IsSilence(f.err) {
+	if moreUrgent && driver.IsNoResponse(f.err) {
 		// Send the read of a condition, such as an interlock, anyway. The device may have ignored only the less urgent request.
 		return nil
 	}

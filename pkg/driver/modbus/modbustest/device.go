@@ -18,10 +18,10 @@ type AbsentUnit int
 
 // Reactions to a request for a missing unit ID.
 const (
-	// StaySilent sends nothing, like pymodbus. The client times out.
-	StaySilent AbsentUnit = iota
-	// AnswerTargetFailed returns exception 0x0B, like gateways.
-	AnswerTargetFailed
+	// NoResponse sends nothing, like pymodbus. The client times out.
+	NoResponse AbsentUnit = iota
+	// RespondTargetFailed returns exception 0x0B, like gateways.
+	RespondTargetFailed
 )
 
 // Malformation is a kind of malformed reply.
@@ -260,9 +260,9 @@ func (d *Device) handle(header, pdu []byte) []byte {
 		time.Sleep(answers)
 	}
 	switch {
-	case unit != nil && !(absent == AnswerTargetFailed && unit.isSilent()):
+	case unit != nil && !(absent == RespondTargetFailed && unit.isSilent()):
 		answer = unit.answer(pdu)
-	case absent == AnswerTargetFailed:
+	case absent == RespondTargetFailed:
 		answer = exception(pdu[0], 0x0B)
 	}
 	if answer == nil {

@@ -171,8 +171,8 @@ func (u *Unit) IgnoreBitAddresses() *Unit {
 	return u
 }
 
-// Silent stops or restarts the replies of this unit.
-func (u *Unit) Silent(on bool) *Unit {
+// Unresponsive stops or restarts the replies of this unit.
+func (u *Unit) Unresponsive(on bool) *Unit {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.silent = on

@@ -146,10 +146,10 @@ func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope
 				// A delay does no harm now, but the examination must end if the Unit starts.
 				s.unitsToWatch.Insert(key)
 			case !toleratesDelay(period, plantconfig.BlockingTime(spec)):
-				// Examine nothing, because one ignored request could make this tag stale.
+				// Diagnose nothing, because one ignored request could make this tag stale.
 				return &scope{omissionReason: couldHold(key.Name)}, nil
 			default:
-				// The active Unit tolerates one ignored request. Examine only the addresses that runtimes read anyway.
+				// The active Unit tolerates one ignored request. Diagnose only the addresses that runtimes read anyway.
 				riskOfHold = couldHold(key.Name)
 			}
 			if tag.IOModule == module.Name && tag.Access != physical.AccessWrite {

@@ -163,7 +163,7 @@ func (f facts) isWatched() bool {
 		active := f.reportsOnUnit(c) && c.Reported.IsActiveRuntime
 		// A runtime reports a latch after it has stopped the run without the server. It may have done so because it has found a gap, so
 		// only a runtime without a latch counts.
-		return active && c.Reported.Latch == nil
+		return active && c.Reported.LocalDecision == nil
 	})
 }
 

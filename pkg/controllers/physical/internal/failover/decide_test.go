@@ -92,7 +92,7 @@ func TestActiveRuntimeAndPhase(t *testing.T) {
 	)
 	silent := silentFor(time.Minute)
 	lagsBehind := func(p *pair) { p.a.Reported.Desired.State = isa88.Starting }
-	latches := func(p *pair) { p.a.Reported.Latch = &runtimeapi.Latch{} }
+	latches := func(p *pair) { p.a.Reported.LocalDecision = &runtimeapi.LocalDecision{} }
 	knowsHolding := func(p *pair) { p.a.Reported.Desired.State, p.b.Reported.Desired.State = isa88.Holding, isa88.Holding }
 	hasResult := func(p *pair) {
 		p.unit.Status.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceDone}

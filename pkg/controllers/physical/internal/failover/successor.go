@@ -64,7 +64,7 @@ func (f facts) betweenSequences(active, standby runtimelink.Contact) bool {
 	state := stateOf(f.unit)
 	knowsState := func(r runtimeapi.ReportedState) bool { return r.Desired != nil && r.Desired.State == state }
 	bothKnowState := knowsState(active.Reported) && knowsState(standby.Reported)
-	if !bothKnowState || active.Reported.Latch != nil {
+	if !bothKnowState || active.Reported.LocalDecision != nil {
 		return false
 	}
 	if len(plantconfig.StepsIn(f.unit, state)) == 0 {

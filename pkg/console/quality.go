@@ -87,7 +87,7 @@ func explainChannels(channels []physical.ModuleChannel) {
 		switch {
 		case channel.Problem != "":
 			// So far, Problem has the reason code of the refusal. Find the status that a value gets if a device answers with this reason.
-			status := driver.StatusOf(&driver.Error{Reason: driver.Reason(channel.Problem), Answered: true})
+			status := driver.StatusOf(&driver.Error{Reason: driver.Reason(channel.Problem), Responded: true})
 			channel.Problem = qualityProblem(physical.QualityBad, status.String(), noDeviceReason)
 		case channel.Quality != "" && channel.Quality != physical.QualityGood:
 			channel.Problem = qualityProblem(channel.Quality, channel.Status, noDeviceReason)

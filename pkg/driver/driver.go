@@ -27,7 +27,7 @@ type Device interface {
 	// If the link fails, Read returns an error and no samples. A problem of one channel is in the Err of its sample.
 	//
 	// A nil error does not prove that the device has responded, because invalid channels are reported without asking it. The proof is a
-	// sample with a Good or Uncertain status, or with Err.Answered.
+	// sample with a Good or Uncertain status, or with Err.Responded.
 	Read(ctx context.Context, channels []Channel) ([]Sample, error)
 
 	// Write writes one raw value of the channel's data type. It never sends the value twice. After an error, MaybeDone reports whether the

@@ -32,5 +32,5 @@ func MaybeDone(err error) bool {
 	if !ok {
 		return true
 	}
-	return !e.Answered && !notSent[e.Reason]
+	return !e.Responded && !notSent[e.Reason]
 }

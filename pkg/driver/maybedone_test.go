@@ -15,8 +15,8 @@ func TestMaybeDone(t *testing.T) {
 		maybe bool
 	}{
 		{"done", nil, false},
-		{"refused by the device", &Error{Reason: ReasonDeviceFailure, Answered: true}, false},
-		{"timeout reported by the device", &Error{Reason: ReasonTimeout, Answered: true}, false},
+		{"refused by the device", &Error{Reason: ReasonDeviceFailure, Responded: true}, false},
+		{"timeout reported by the device", &Error{Reason: ReasonTimeout, Responded: true}, false},
 		{"connection refused", &Error{Reason: ReasonRefused}, false},
 		{"a busy line", &Error{Reason: ReasonNotMeasured}, false},
 		{"the value does not fit", &Error{Reason: ReasonConfigurationError}, false},

@@ -14,7 +14,7 @@ import (
 // Reason is a machine-readable reason why a device did not do what it was asked, in CamelCase.
 type Reason string
 
-// Reasons of all protocols. Code must use them and Error.Answered, never the text of an error.
+// Reasons of all protocols. Code must use them and Error.Responded, never the text of an error.
 const (
 	// ReasonRefused: nothing listens on the port of the host.
 	ReasonRefused Reason = "Refused"
@@ -83,9 +83,9 @@ func (r Reason) MayBeConnectionLimit() bool {
 // Error is the error of all Device calls.
 type Error struct {
 	Reason Reason
-	// Answered is true if the device itself returned the error. It then concerns the request and not the link.
-	Answered bool
-	Err      error
+	// Responded is true if the device itself returned the error. It then concerns the request and not the link.
+	Responded bool
+	Err       error
 }
 
 // Error returns the reason and the cause.
@@ -179,7 +179,7 @@ func isTimeout(err error) bool {
 
 // RefusalOf returns err if the device itself has reported it. It returns nil for an error of the link, and without an error.
 func RefusalOf(err error) *Error {
-	if e, ok := errors.AsType[*Error](err); ok && e.Answered {
+	if e, ok := errors.AsType[*Error](err); ok && e.Responded {
 		return e
 	}
 	return nil
@@ -202,7 +202,7 @@ func IsUnusable(err error) bool {
 // isLinkFailure reports whether a request has failed for one of the reasons, without a response of the device.
 func isLinkFailure(err error, reasons ...Reason) bool {
 	failure, ok := errors.AsType[*Error](err)
-	if !ok || failure.Answered {
+	if !ok || failure.Responded {
 		return false
 	}
 	return slices.Contains(reasons, failure.Reason)

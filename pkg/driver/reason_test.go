@@ -56,7 +56,7 @@ func TestLostConnectionHasOneText(t *testing.T) {
 	} {
 		err := LinkError(cause, "unit %d at %s", 3, "192.0.2.1:502")
 		assert.Equal(t, "ConnectionLost: unit 3 at 192.0.2.1:502: the device closed the connection", err.Error())
-		assert.False(t, err.Answered, cause)
+		assert.False(t, err.Responded, cause)
 		assert.ErrorIs(t, err, cause)
 	}
 	refused := LinkError(&net.OpError{

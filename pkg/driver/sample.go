@@ -71,7 +71,7 @@ type Sample struct {
 	// them.
 	Range *Range
 	Unit  string
-	// Err is set if there is no value or a Bad one. Answered is then true if the device refused the channel, and false if the channel is
+	// Err is set if there is no value or a Bad one. Responded is then true if the device refused the channel, and false if the channel is
 	// invalid and the device was not asked.
 	Err *Error
 }

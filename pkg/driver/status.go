@@ -20,7 +20,7 @@ func StatusOf(err *Error) StatusCode {
 		// Modbus exceptions 1 to 3, or a tag that does not exist or has another type. The user must correct the configuration, not the
 		// link.
 		return StatusBadConfigurationError
-	case !err.Answered:
+	case !err.Responded:
 		return StatusBadNoCommunication
 	}
 	if status, ok := statuses[err.Reason]; ok {

@@ -20,13 +20,13 @@ func TestQualityOfErrors(t *testing.T) {
 		{"unit missing behind a gateway (Modbus 0x0A, 0x0B)", &Error{Reason: ReasonUnitNotResponding}, 0x80310000, "Bad_NoCommunication"},
 		{"device failure without a response", &Error{Reason: ReasonDeviceFailure}, 0x80310000, "Bad_NoCommunication"},
 		{"not measured", &Error{Reason: ReasonNotMeasured}, 0x80310000, "Bad_NoCommunication"},
-		{"missing register (Modbus 2, 3)", &Error{Reason: ReasonConfigurationError, Answered: true}, 0x80890000, "Bad_ConfigurationError"},
+		{"missing register (Modbus 2, 3)", &Error{Reason: ReasonConfigurationError, Responded: true}, 0x80890000, "Bad_ConfigurationError"},
 		{"invalid channel", &Error{Reason: ReasonConfigurationError}, 0x80890000, "Bad_ConfigurationError"},
-		{"missing function (Modbus 1)", &Error{Reason: ReasonNotSupported, Answered: true}, 0x80890000, "Bad_ConfigurationError"},
-		{"access denied", &Error{Reason: ReasonAccessDenied, Answered: true}, 0x80890000, "Bad_ConfigurationError"},
-		{"a device failure (Modbus 4)", &Error{Reason: ReasonDeviceFailure, Answered: true}, 0x808B0000, "Bad_DeviceFailure"},
-		{"busy after a retry (Modbus 6)", &Error{Reason: ReasonDeviceBusy, Answered: true}, 0x40900000, "Uncertain_LastUsableValue"},
-		{"response with an unknown reason", &Error{Reason: "Other", Answered: true}, 0x808B0000, "Bad_DeviceFailure"},
+		{"missing function (Modbus 1)", &Error{Reason: ReasonNotSupported, Responded: true}, 0x80890000, "Bad_ConfigurationError"},
+		{"access denied", &Error{Reason: ReasonAccessDenied, Responded: true}, 0x80890000, "Bad_ConfigurationError"},
+		{"a device failure (Modbus 4)", &Error{Reason: ReasonDeviceFailure, Responded: true}, 0x808B0000, "Bad_DeviceFailure"},
+		{"busy after a retry (Modbus 6)", &Error{Reason: ReasonDeviceBusy, Responded: true}, 0x40900000, "Uncertain_LastUsableValue"},
+		{"response with an unknown reason", &Error{Reason: "Other", Responded: true}, 0x808B0000, "Bad_DeviceFailure"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := StatusOf(c.err)

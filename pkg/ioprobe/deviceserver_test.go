@@ -67,7 +67,7 @@ func TestClientsReadAndWriteThroughProbe(t *testing.T) {
 			asked = channels
 			return []driver.Sample{
 				{Value: int16(-2), Status: 0x00300000},
-				driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.New("no such register")}),
+				driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: errors.New("no such register")}),
 			}, nil
 		}
 		channels := []probeapi.Channel{
@@ -102,7 +102,7 @@ func TestClientsReadAndWriteThroughProbe(t *testing.T) {
 		assert.Equal(t, "{}", answer, "write")
 		assert.Equal(t, "open", wrote["holding:0"], "write")
 		d.write = func(context.Context, driver.Channel, any) error {
-			return &driver.Error{Reason: driver.ReasonAccessDenied, Answered: true, Err: errors.New("not you")}
+			return &driver.Error{Reason: driver.ReasonAccessDenied, Responded: true, Err: errors.New("not you")}
 		}
 		code, answer = post(t, url+probeapi.WritePath("uid-a"), write(2, "open"))
 		assert.Equal(t, http.StatusOK, code, "refused write")

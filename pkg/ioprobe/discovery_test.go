@@ -152,7 +152,7 @@ func TestFailedDiscoveriesAreRetriedUnlessNotSupported(t *testing.T) {
 		min, max int
 	}{
 		{"a failure", &driver.Error{Reason: driver.ReasonConnectionLost, Err: errors.New("lost")}, 12, 20},
-		{"not supported", &driver.Error{Reason: driver.ReasonNotSupported, Answered: true, Err: errors.New("no browsing")}, 1, 1},
+		{"not supported", &driver.Error{Reason: driver.ReasonNotSupported, Responded: true, Err: errors.New("no browsing")}, 1, 1},
 		{"context error from the driver", context.Canceled, 12, 20},
 	} {
 		t.Run(c.name, func(t *testing.T) {

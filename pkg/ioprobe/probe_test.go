@@ -58,7 +58,7 @@ func (f *fakeDevice) Identify(context.Context) (driver.Identity, error) {
 	defer f.mu.Unlock()
 	f.asked++
 	if f.noName {
-		return driver.Identity{}, &driver.Error{Reason: driver.ReasonNotSupported, Answered: true}
+		return driver.Identity{}, &driver.Error{Reason: driver.ReasonNotSupported, Responded: true}
 	}
 	return f.identity, nil
 }

@@ -61,7 +61,7 @@ func TestAlarmsOfReportedState(t *testing.T) {
 
 		// A value of Bad quality does not end an alarm.
 		d.with(func(d *fakeDevice) {
-			d.refused["p"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+			d.refused["p"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 			d.values["p"] = int16(50)
 		})
 		after(time.Minute)

@@ -45,7 +45,7 @@ func TestDifferencesAreCorrectedInDeclaredOrder(t *testing.T) {
 			assert.Equal(t, "pump=0 discharge=0", d.writes())
 			assert.Len(t, s.ReportedState().Outstanding, 2)
 			assert.Contains(t, s.ReportedState().Outstanding[0].Message, "wrote 0, but the device reported 100")
-			assert.Equal(t, "False", s.outputs.Standing().SafeState)
+			assert.Equal(t, "False", s.outputs.UnitStatus().SafeState)
 			after(time.Minute)
 			assert.Equal(t, 2, s.ReportedState().Confirmed)
 		}
@@ -68,7 +68,7 @@ func TestRewritesEndUntilCommandOrReconnect(t *testing.T) {
 					later := d.writes()
 					assert.NotContains(t, later, "pump")
 					assert.Equal(t, policy != "Rewrite", strings.Contains(later, "alive"), "the watchdog goes on")
-					assert.Equal(t, "False", s.outputs.Standing().SafeState)
+					assert.Equal(t, "False", s.outputs.UnitStatus().SafeState)
 				}
 				for i, command := range []string{"first", "second"} {
 					s.putDesired(runtimeapi.DesiredState{Revision: int64(2 + i), State: isa88.Holding, Command: command})
@@ -170,7 +170,7 @@ func TestBusyMomentDoesNotRenewRewrites(t *testing.T) {
 		d.with(func(d *fakeDevice) {
 			d.onWrite = func(string, any) {
 				d.values["pump"] = int16(20)
-				d.refused["pump"] = &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true}
+				d.refused["pump"] = &driver.Error{Reason: driver.ReasonDeviceBusy, Responded: true}
 				time.AfterFunc(1100*time.Millisecond, func() { d.with(func(d *fakeDevice) { clear(d.refused) }) })
 			}
 		})
@@ -192,7 +192,7 @@ func TestNewWriteSettingsRepeatUnconfirmedWrites(t *testing.T) {
 		bubble(t, func(t *testing.T, s *site) {
 			d := s.runWith(moduleEntry("io", 1), tags...)
 			d.with(func(d *fakeDevice) {
-				d.refused["discharge"] = &driver.Error{Reason: driver.ReasonNotSupported, Answered: true}
+				d.refused["discharge"] = &driver.Error{Reason: driver.ReasonNotSupported, Responded: true}
 			})
 			s.putState(2, isa88.Holding, "e")
 			after(time.Minute)

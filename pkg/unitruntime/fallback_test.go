@@ -206,7 +206,7 @@ func TestRefusedSafeValueOnOtherPathIsReported(t *testing.T) {
 		d := s.runPump(true)
 		s.setPaths(probeLost, nil)
 		d.with(func(d *fakeDevice) {
-			d.refused["speed"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true, Err: errors.New("in local mode")}
+			d.refused["speed"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true, Err: errors.New("in local mode")}
 		})
 		after(time.Minute)
 		s.putState(2, isa88.Holding, "e")

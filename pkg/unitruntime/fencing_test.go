@@ -35,7 +35,7 @@ func TestStepWaitsTwoSecondsForLease(t *testing.T) {
 				if !tc.old {
 					heard = s.Info().Uptime
 				}
-				s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.Heard = heard })
+				s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.LeaseStart = heard })
 				after(time.Minute)
 				assert.Equal(t, tc.want, plc.writes())
 				assert.Equal(t, tc.want == safeValues, s.heldFor() == "Sequence start")

@@ -378,7 +378,7 @@ func (s *site) putDesired(d runtimeapi.DesiredState) runtimeapi.ReportedState {
 	} else if isa88.Holds(d.State) {
 		s.inherited = nil
 	}
-	d.Heard = cmp.Or(d.Heard, s.Info().Uptime)
+	d.LeaseStart = cmp.Or(d.LeaseStart, s.Info().Uptime)
 	reported, failure := s.PutDesiredState(context.Background(), d)
 	require.Nil(s.t, failure, "desired state %+v", d)
 	return reported
@@ -393,7 +393,7 @@ func (s *site) keepAlive() (stop func()) {
 		for ctx.Err() == nil {
 			if d := s.ReportedState().Desired; d != nil {
 				renewed := *d
-				renewed.Heard = s.Info().Uptime
+				renewed.LeaseStart = s.Info().Uptime
 				_, _ = s.PutDesiredState(ctx, renewed)
 			}
 			select {

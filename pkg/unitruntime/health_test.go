@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-var deviceFailure = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+var deviceFailure = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 
 func (s *site) problem() runtimeapi.DeviceProblem { return s.ReportedState().Modules[0].Problem }
 

@@ -68,7 +68,7 @@ func TestShortExcursionTripsNothing(t *testing.T) {
 func TestInterlockWithoutGoodValueTrips(t *testing.T) {
 	for name, spoil := range map[string]func(*fakeDevice){
 		"refused": func(f *fakeDevice) {
-			f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+			f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		},
 		"wrong type": func(f *fakeDevice) { f.values["level"] = "high" },
 	} {
@@ -188,7 +188,7 @@ func TestOneBadReadingOfSlowTagTripsNothing(t *testing.T) {
 			plc := s.equip(overfill, period)
 			s.next(isa88.Running)
 			plc.with(func(f *fakeDevice) {
-				f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true}
+				f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceBusy, Responded: true}
 			})
 			for s.tag("m/level").Status.Good() {
 				after(500 * time.Millisecond)

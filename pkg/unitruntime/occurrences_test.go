@@ -238,7 +238,7 @@ func TestRefusedTagIsNoFaultOfItsDevice(t *testing.T) {
 				tagEntry("m/discharge", "io", `"period":"100ms"`))
 			require.Nil(t, s.resumeAlarms())
 			after(time.Second)
-			d.with(func(d *fakeDevice) { d.refused["pump"] = &driver.Error{Reason: reason, Answered: true} })
+			d.with(func(d *fakeDevice) { d.refused["pump"] = &driver.Error{Reason: reason, Responded: true} })
 			after(time.Minute)
 			require.Len(t, s.ReportedState().Alarms, 1, reason)
 			assert.Zero(t, s.ReportedState().Alarms[0].Cause, reason)

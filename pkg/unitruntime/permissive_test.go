@@ -24,7 +24,7 @@ var startsWith = `"sequences":{"start":[` + write("command", "1") + `,{"wait":"5
 	`"restart":[` + write("command", "2") + `],"complete":[` + write("command", "3") + `]}`
 
 func breakSensor(f *fakeDevice) {
-	f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+	f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 }
 
 // checks asks for the permissive of a command.

@@ -14,7 +14,7 @@ import (
 // Req: P-15
 func TestDeviceErrorsDetermineQuality(t *testing.T) {
 	answered := func(reason driver.Reason) *driver.Error {
-		return &driver.Error{Reason: reason, Answered: true, Err: errors.New("the device says so")}
+		return &driver.Error{Reason: reason, Responded: true, Err: errors.New("the device says so")}
 	}
 	for _, c := range []struct {
 		name string

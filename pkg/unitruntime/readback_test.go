@@ -77,7 +77,7 @@ func TestSafeValuesAreReadBack(t *testing.T) {
 					io.values[address] = c.reported
 					if c.refused {
 						io.refused["x"] = &driver.Error{
-							Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.New("no such register"),
+							Reason: driver.ReasonConfigurationError, Responded: true, Err: errors.New("no such register"),
 						}
 					}
 				}

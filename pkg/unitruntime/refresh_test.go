@@ -79,7 +79,7 @@ func (i inverter) failWrites(answers bool) (end func()) {
 	i.plc.with(func(f *fakeDevice) {
 		f.ignored = map[string]bool{"limit": !answers}
 		if answers {
-			f.refused["limit"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+			f.refused["limit"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		}
 	})
 	return func() {

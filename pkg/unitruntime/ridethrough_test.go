@@ -93,7 +93,7 @@ func TestShownValueGetsNoMoreTime(t *testing.T) {
 
 func spoil(plc *fakeDevice, address string) {
 	plc.with(func(d *fakeDevice) {
-		d.refused[address] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+		d.refused[address] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 	})
 }
 

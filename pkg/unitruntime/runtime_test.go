@@ -300,7 +300,7 @@ func TestUnmeasuredDeviceIsLostAfterLimit(t *testing.T) {
 		m := s.ReportedState().Modules[0]
 		assert.True(t, m.Known, "unmeasured for more than a minute")
 		assert.False(t, m.Connected, "unmeasured for more than a minute")
-		assert.False(t, m.Answers, "unmeasured for more than a minute")
+		assert.False(t, m.Responds, "unmeasured for more than a minute")
 	})
 }
 
@@ -329,7 +329,7 @@ func TestEachWriteHasItsOwnResult(t *testing.T) {
 		d.values["a"] = int16(1)
 		d.values["b"] = int16(2)
 		d.values["learned"] = uint16(9)
-		d.refused["refused"] = &driver.Error{Reason: driver.ReasonAccessDenied, Answered: true, Err: errors.New("no")}
+		d.refused["refused"] = &driver.Error{Reason: driver.ReasonAccessDenied, Responded: true, Err: errors.New("no")}
 		s.apply(configFile([]string{moduleEntry("io", 1), moduleEntry("other", 1), `{"name":"broken","uid":"u"}`},
 			tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite","role":"Setpoint","scaling":{"factor":0.5}`),
 			tagEntry("m/b", "io", `"dataType":"int16"`),

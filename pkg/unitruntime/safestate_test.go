@@ -68,7 +68,7 @@ func (s *site) observeFor(d time.Duration, plc *fakeDevice) observed {
 	after(last)
 	writes := plc.writes()
 	return observed{
-		commands: strings.Count(before+writes, "command=4"), safeState: s.outputs.Standing().SafeState,
+		commands: strings.Count(before+writes, "command=4"), safeState: s.outputs.UnitStatus().SafeState,
 		fed: strings.Contains(writes, "alive"),
 	}
 }
@@ -93,7 +93,7 @@ func TestStopSensorLeavesSharedSettingsUnchanged(t *testing.T) {
 
 // Req: E-05
 func TestStopCommandArrivesAfterAnyOutage(t *testing.T) {
-	busy := &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true}
+	busy := &driver.Error{Reason: driver.ReasonDeviceBusy, Responded: true}
 	outages := map[string]func(*fakeDevice){
 		"lost packets": func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} },
 		"busy":         func(f *fakeDevice) { f.refused["command"] = busy },
@@ -154,7 +154,7 @@ func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
 		plc := s.commandMachine(stopsWith(write("code", "4"), write("command", "4")),
 			tagEntry("m/code", "plc", commandWord))
 		plc.with(func(f *fakeDevice) {
-			f.refused["code"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+			f.refused["code"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		})
 		s.next(isa88.Holding)
 		want := observed{safeState: "False", fed: true}
@@ -189,7 +189,7 @@ func TestMovingEquipmentIsStoppedAgainAtOnce(t *testing.T) {
 func TestBlindFeedbackClaimsNothing(t *testing.T) {
 	for name, spoil := range map[string]func(*fakeDevice){
 		"bad": func(f *fakeDevice) {
-			f.refused["state"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+			f.refused["state"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		},
 		"wrong type": func(f *fakeDevice) { f.values["state"] = true },
 		"slow":       func(f *fakeDevice) { f.delay = time.Hour },
@@ -368,7 +368,7 @@ func TestStopFollowsCompleteUnlessSafe(t *testing.T) {
 				defer s.keepAlive()()
 				after(time.Minute)
 				assert.Equal(t, tc.want, strings.TrimRight(outline(plc), " HR"))
-				assert.Equal(t, "True", s.outputs.Standing().SafeState)
+				assert.Equal(t, "True", s.outputs.UnitStatus().SafeState)
 			})
 		})
 	}
@@ -449,7 +449,7 @@ func TestHaltedDeviceConfirmsNothing(t *testing.T) {
 		plc.with(func(f *fakeDevice) { f.answer = driver.CheckResult{Mode: driver.ModeRun} })
 		after(8 * time.Second)
 		assert.Regexp(t, "pump=false.*valve=0", plc.writes(), "the program may have loaded initial values")
-		assert.Equal(t, "True", s.outputs.Standing().SafeState)
+		assert.Equal(t, "True", s.outputs.UnitStatus().SafeState)
 	})
 }
 
@@ -463,7 +463,7 @@ func TestOffDelayOfNotSafeBridgesSwings(t *testing.T) {
 			swing := func(level float64, duration time.Duration, safeState string) {
 				s.device("uid-sensor").set("level", level)
 				after(duration)
-				require.Equal(t, safeState, s.outputs.Standing().SafeState)
+				require.Equal(t, safeState, s.outputs.UnitStatus().SafeState)
 			}
 			s.putState(1, isa88.Holding, "e")
 			swing(2, 2300*time.Millisecond, "Unknown")

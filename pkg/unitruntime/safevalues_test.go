@@ -164,7 +164,7 @@ func TestRefusedSafeValueIsRetriedAndReported(t *testing.T) {
 		after(5 * time.Second)
 		s.putState(1, isa88.Running, "")
 		io.with(func(d *fakeDevice) {
-			d.refused["set"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true, Err: errors.New("in local mode")}
+			d.refused["set"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true, Err: errors.New("in local mode")}
 		})
 		s.putState(2, isa88.Holding, "e")
 		after(14 * time.Second)

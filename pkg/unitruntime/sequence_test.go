@@ -133,7 +133,7 @@ func TestSafeValuesFollowTheSteps(t *testing.T) {
 
 // Req: E-02
 func TestSafeValuesComeWhenStepFails(t *testing.T) {
-	refusal := &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+	refusal := &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 	for name, tc := range map[string]struct {
 		spoil         func(*fakeDevice)
 		writes, cause string
@@ -524,7 +524,7 @@ func TestDelayedDesiredStateBeginsNoStartSteps(t *testing.T) {
 		plc := s.equip(`"sequences":{"start":[`+write("command", "1")+`]}`, time.Second)
 		heard := s.ReportedState().Runtime.Uptime
 		after(40 * time.Second)
-		s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.Heard = heard })
+		s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.LeaseStart = heard })
 		after(time.Second)
 		s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.Steps = runtimeapi.StepsExpired })
 		after(time.Minute)

@@ -80,7 +80,7 @@ func TestAccessToAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", "")))
-		desired := inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Running, Heard: s.Info().Uptime})
+		desired := inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Running, LeaseStart: s.Info().Uptime})
 		writes := inJSON(runtimeapi.WriteRequest{
 			UID: "unit-1", Writes: []runtimeapi.TagWrite{{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "a"}, Value: "1"}},
 		})

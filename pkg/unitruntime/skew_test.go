@@ -70,7 +70,7 @@ func TestUnknownFieldsAllowOnlySafeValues(t *testing.T) {
 		putVariants(runtimeapi.TagsPath, runtimeapi.WriteRequest{UID: "unit-1", Writes: []runtimeapi.TagWrite{write}},
 			http.StatusBadRequest)
 		after(runtimeapi.Lease)
-		running := runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running, Heard: s.Info().Uptime}
+		running := runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running, LeaseStart: s.Info().Uptime}
 		putVariants(runtimeapi.UnitPath, running, http.StatusOK)
 		_, refusal := s.write("m/pump", "5")
 		assert.NotNil(t, refusal)

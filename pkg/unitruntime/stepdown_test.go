@@ -37,7 +37,7 @@ func TestOnlyActiveRuntimeWritesUserValues(t *testing.T) {
 		{"no active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "" }, time.Second, "another runtime"},
 		{"the previous runtime may still write", inPhase(runtimeapi.PhaseFencing), time.Second, "lease"},
 		{"the desired state is old", func(*runtimeapi.DesiredState) {}, runtimeapi.Lease + time.Second, "lease"},
-		{"the desired state was delayed", func(d *runtimeapi.DesiredState) { d.Heard = time.Second }, 0, "lease"},
+		{"the desired state was delayed", func(d *runtimeapi.DesiredState) { d.LeaseStart = time.Second }, 0, "lease"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -170,9 +170,9 @@ func TestDelayedDesiredStateDoesNotReduceContact(t *testing.T) {
 		s.restartAsPod("own")
 		io, _ := plant(s)
 		after(30 * time.Second)
-		desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own", Heard: 30 * time.Second}
+		desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own", LeaseStart: 30 * time.Second}
 		s.putDesired(desired)
-		desired.Heard = 10 * time.Second
+		desired.LeaseStart = 10 * time.Second
 		s.putDesired(desired)
 		_, refused := s.write("m/set", "9")
 		require.Nil(t, refused, "want no error and set=40")

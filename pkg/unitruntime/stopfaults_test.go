@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-var deviceRefusal = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+var deviceRefusal = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 
 const commandWord = `"dataType":"uint16","access":"Write","role":"Command"`
 
@@ -65,7 +65,7 @@ func TestUnobservedDeviceNeedsItsCommand(t *testing.T) {
 				b.with(spoil)
 				s.next(isa88.Stopping)
 				after(time.Minute)
-				assert.NotEqual(t, "True", s.outputs.Standing().SafeState)
+				assert.NotEqual(t, "True", s.outputs.UnitStatus().SafeState)
 			})
 		})
 	}
@@ -147,9 +147,9 @@ func TestEndedProgramClaimsNothing(t *testing.T) {
 		s.runDevices([]string{moduleEntry("a", 1)}, safeWhenStopped, tagEntry("m/state", "a", ""))
 		s.next(isa88.Holding)
 		after(time.Minute)
-		require.Equal(t, "False", s.outputs.Standing().SafeState)
+		require.Equal(t, "False", s.outputs.UnitStatus().SafeState)
 		s.Stop()
-		assert.NotEqual(t, "True", s.outputs.Standing().SafeState)
+		assert.NotEqual(t, "True", s.outputs.UnitStatus().SafeState)
 	})
 }
 
@@ -164,7 +164,7 @@ func TestLostDeviceIsNotSafeAtOnce(t *testing.T) {
 		after(10 * time.Second)
 		s.next(isa88.Holding)
 		after(9 * time.Second)
-		assert.Equal(t, "False", s.outputs.Standing().SafeState)
+		assert.Equal(t, "False", s.outputs.UnitStatus().SafeState)
 	})
 }
 
@@ -220,7 +220,7 @@ func TestRepeatedHoldPostponesNoAlarm(t *testing.T) {
 			s.next(isa88.Holding, repeatedCommand)
 			after(3 * time.Second)
 		}
-		assert.Equal(t, "False", s.outputs.Standing().SafeState)
+		assert.Equal(t, "False", s.outputs.UnitStatus().SafeState)
 	})
 }
 
@@ -235,7 +235,7 @@ func TestOwnHoldOfSafeEquipmentRaisesNoAlarm(t *testing.T) {
 			plc.set("level", uint16(99))
 			for range 30 {
 				after(100 * time.Millisecond)
-				require.NotEqual(t, "False", s.outputs.Standing().SafeState)
+				require.NotEqual(t, "False", s.outputs.UnitStatus().SafeState)
 			}
 			require.NotEmpty(t, s.heldFor())
 		})

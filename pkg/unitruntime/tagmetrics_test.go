@@ -24,7 +24,7 @@ func TestTagValuesAsMetrics(t *testing.T) {
 				"open": true, "level": int16(-55), "batch": "A7", "total": uint32(7), "speed": float32(1450), "wrong": int16(1),
 			}
 			f.units = map[string]string{"total": "m³\xff"}
-			f.refused["wrong"] = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true}
+			f.refused["wrong"] = &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true}
 		})
 		config := configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
 			tagEntry("tank/open", "io", ""), tagEntry("tank/level", "io", `"unit":"m","scaling":{"factor":0.1}`),

@@ -61,7 +61,7 @@ func TestRecordedTags(t *testing.T) {
 		want("m/asked", "1..5=5 5..5=5")
 		// Bad values are gaps.
 		d.with(func(d *fakeDevice) {
-			d.refused["asked"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+			d.refused["asked"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		})
 		after(20 * time.Second)
 		d.with(func(d *fakeDevice) { delete(d.refused, "asked") })

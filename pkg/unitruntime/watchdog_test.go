@@ -74,7 +74,7 @@ func TestWatchdogStopsIfSafeValueIsRefused(t *testing.T) {
 		s.putState(1, isa88.Running, "")
 		after(2500 * time.Millisecond)
 		drive.with(func(f *fakeDevice) {
-			f.refused["speed"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+			f.refused["speed"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		})
 		_ = drive.writes()
 		s.putState(2, isa88.Holding, "e")
@@ -111,7 +111,7 @@ func TestRefusedWatchdogIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := driveWithWatchdog(s)
-		drive.refused["alive"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+		drive.refused["alive"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		s.putState(1, isa88.Running, "")
 		after(3 * time.Second)
 		want := runtimeapi.HoldWrite{ControlModule: "m", Name: "alive", IOModule: "drive", Reason: "DeviceFailure"}

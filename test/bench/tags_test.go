@@ -219,7 +219,7 @@ func (r *runtimeProcess) keepRunning(b *testing.B) {
 		reported, err := r.client.Put(ctx, desired)
 		if err == nil {
 			// So the next desired state is a lease.
-			desired.Heard = reported.Runtime.Uptime
+			desired.LeaseStart = reported.Runtime.Uptime
 		}
 		return err
 	}

@@ -154,7 +154,7 @@ func (p *program) tags(t *testing.T) map[string]runtimeapi.TagValue {
 func (p *program) putDesired(t *testing.T, d runtimeapi.DesiredState) (reported runtimeapi.ReportedState) {
 	t.Helper()
 	d.UID = "unit-1"
-	d.Heard = p.reportedState(t).Runtime.Uptime
+	d.LeaseStart = p.reportedState(t).Runtime.Uptime
 	require.Equal(t, http.StatusOK, p.do(t, p.controllers, "PUT", runtimeapi.UnitPath, d, &reported), "desired state")
 	return reported
 }

@@ -92,7 +92,7 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 	single := *c
 	single.Namespace = unit.namespace
 	single.unit = unit.name
-	single.Terminal = c.Unresponsive()
+	single.Terminal = c.Silent()
 	single.progress = single.NewProgress()
 	single.ErrOut = unitWriter{shared, c.ErrOut, label}
 	if unit.held != nil {

@@ -124,8 +124,8 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 	if module == nil || string(module.UID) != c.UID {
 		return
 	}
-	// Answers means that the last request has succeeded. Connected follows only after some seconds without a failure.
-	reached := c.Connected || c.Answers
+	// Responds means that the last request has succeeded. Connected follows only after some seconds without a failure.
+	reached := c.Connected || c.Responds
 	// Known is false until the runtime has made enough requests to judge the connection, for example just after its start.
 	lost := c.Known && !reached
 	undecided := !c.Known && !lacksValue

@@ -79,7 +79,7 @@ func (d *drill) runtimesLose(connection runtimeapi.ModuleConnection) {
 			connection := connection
 			connection.Name = name
 			d.symptom(8, 8, func() { d.connect(unit, connection) },
-				func() { d.connect(unit, runtimeapi.ModuleConnection{Name: name, Connected: true, Answers: true}) }, name+".not-online")
+				func() { d.connect(unit, runtimeapi.ModuleConnection{Name: name, Connected: true, Responds: true}) }, name+".not-online")
 			for i := range 1 + d.random.IntN(4) {
 				bad = append(bad, d.bad(fmt.Sprint(name, "-", i), name))
 				d.lasting = append(d.lasting, fmt.Sprint(unit, ".mixing.", name, "-", i, ".bad-measurement"))
@@ -184,7 +184,7 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 		"network of the runtimes": func(d *drill) { d.runtimesLose(runtimeapi.ModuleConnection{Reason: "HostUnreachable"}) },
 		"halted PLC": func(d *drill) {
 			d.devices = d.devices[:1]
-			d.runtimesLose(runtimeapi.ModuleConnection{Connected: true, Answers: true, Problem: runtimeapi.DeviceHalted})
+			d.runtimesLose(runtimeapi.ModuleConnection{Connected: true, Responds: true, Problem: runtimeapi.DeviceHalted})
 		},
 		"lost probe": func(d *drill) { d.probeFinds(v1alpha1.ModuleUnknown, "ProbeUnavailable", 5, 30) },
 		"lost probe with the only connection": func(d *drill) {

@@ -124,7 +124,7 @@ func (s *survey) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
 		return false
 	}
 	works := func(c runtimeapi.ModuleConnection) bool {
-		healthy := c.Answers && c.Problem == ""
+		healthy := c.Responds && c.Problem == ""
 		return c.Name == device && healthy
 	}
 	return slices.ContainsFunc(s.Contacts(work.Key(unit)), func(c runtimelink.Contact) bool {

@@ -60,7 +60,7 @@ func TestHeldUnitAlwaysHasOneAlarm(t *testing.T) {
 		"lost":                    {runtimeapi.ModuleConnection{}, heldBy(v1alpha1.HoldCauseDevice, "plc")},
 		"blind before it is lost": {runtimeapi.ModuleConnection{Connected: true}, heldBlind("plc/level")},
 		"without values": {
-			runtimeapi.ModuleConnection{Connected: true, Answers: true, Problem: runtimeapi.DeviceWithoutValues}, heldBlind("plc/level"),
+			runtimeapi.ModuleConnection{Connected: true, Responds: true, Problem: runtimeapi.DeviceWithoutValues}, heldBlind("plc/level"),
 		},
 	} {
 		withGateway(t, func(t *testing.T, p *plant) {
@@ -72,7 +72,7 @@ func TestHeldUnitAlwaysHasOneAlarm(t *testing.T) {
 				assert.Equal(t, []string{device}, p.names(), name)
 			}
 			p.act(device, acknowledge)
-			p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Connected: true, Answers: true})
+			p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Connected: true, Responds: true})
 			p.wait(time.Second)
 			assert.Equal(t, []string{heldAlarm}, p.names(), name)
 
@@ -128,7 +128,7 @@ func TestGatewaySuppressesHeldUntilItsRepair(t *testing.T) {
 		p.wait(time.Hour)
 		assert.Equal(t, before, p.alarms(site), "after a restart of the server")
 
-		p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Connected: true, Answers: true})
+		p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Connected: true, Responds: true})
 		p.wait(time.Second)
 		assert.Equal(t, []string{heldAlarm}, p.names(), "the second device has time to return")
 	})
@@ -136,7 +136,7 @@ func TestGatewaySuppressesHeldUntilItsRepair(t *testing.T) {
 
 // Req: R-07
 func TestLostProbeHidesNoHoldOfWorkingDevice(t *testing.T) {
-	working := runtimeapi.ModuleConnection{Name: "plc", Connected: true, Answers: true}
+	working := runtimeapi.ModuleConnection{Name: "plc", Connected: true, Responds: true}
 	for name, event := range map[string]func(*plant){
 		"broken sensor": func(p *plant) { p.changeUnit(heldBlind("plc/level")) },
 		"repaired device": func(p *plant) {

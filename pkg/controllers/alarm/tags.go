@@ -79,7 +79,7 @@ func (s *survey) addConnections(unit *v1alpha1.Unit, reported *runtimeapi.Report
 		c := &reported.Modules[i]
 		// A missing value can hold the Unit a moment before its device counts as failed. Treat the device as failed already, so that its
 		// alarm can explain the hold.
-		silent := c.Known && !c.Answers
+		silent := c.Known && !c.Responds
 		failing := silent || c.Problem == runtimeapi.DeviceWithoutValues
 		causedHold := failing && slices.Contains(holding, c.Name)
 		lacksValue := blamed[c.Name] || causedHold

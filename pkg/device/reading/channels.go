@@ -104,7 +104,7 @@ func pointOf(declared plantconfig.Channels, info driver.ChannelInfo) (Point, *Re
 	case info.Access == driver.AccessWrite:
 		return Point{}, &Result{Status: driver.StatusBadNotReadable, Message: "the channel is write-only"}
 	case info.Problem != "":
-		return Point{}, &Result{Status: driver.StatusOf(&driver.Error{Reason: info.Problem, Answered: true}), Message: info.Message}
+		return Point{}, &Result{Status: driver.StatusOf(&driver.Error{Reason: info.Problem, Responded: true}), Message: info.Message}
 	}
 	tag := plantconfig.Tag{Channel: info.Name}
 	if !info.Declared {

@@ -109,7 +109,7 @@ func (b Batch) readChecked(ctx context.Context, read Read, indices []int, result
 		unchanged := part.sameRelated(n, before, samples) && part.sameRelated(n, samples, after)
 		if part.needsCheck(n, samples) && !unchanged {
 			changed = append(changed, i)
-			results[i] = driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf(
+			results[i] = driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: fmt.Errorf(
 				"channel %s changes during each read of this value. For Modbus, raise maxReadGap until one request reads both",
 				cmp.Or(points[n].Exponent.Name, points[n].Whole.Name))})
 		}
@@ -201,23 +201,23 @@ func (p *Point) applyExponent(value, exponent driver.Sample) driver.Sample {
 			exponent.Err = driver.ConfigurationError("the device has no value")
 		}
 		return driver.Sample{Status: exponent.Status, Err: &driver.Error{
-			Reason:   exponent.Err.Reason,
-			Answered: exponent.Err.Answered,
-			Err:      fmt.Errorf("scaleFrom channel %s: %s", p.Exponent.Name, driver.CauseOf(exponent.Err)),
+			Reason:    exponent.Err.Reason,
+			Responded: exponent.Err.Responded,
+			Err:       fmt.Errorf("scaleFrom channel %s: %s", p.Exponent.Name, driver.CauseOf(exponent.Err)),
 		}}
 	}
 	if driver.IsNoValue(exponent.Value, p.ExponentNoValue) {
 		return driver.Sample{Status: driver.StatusBadNoData, Err: &driver.Error{
-			Reason:   driver.ReasonConfigurationError,
-			Answered: true,
-			Err:      fmt.Errorf("scaleFrom channel %s: the device has no value", p.Exponent.Name),
+			Reason:    driver.ReasonConfigurationError,
+			Responded: true,
+			Err:       fmt.Errorf("scaleFrom channel %s: the device has no value", p.Exponent.Name),
 		}}
 	}
 	bits, fits := driver.ToBits(driver.Int64, exponent.Value)
 	power := int64(bits)
 	inRange := -maxExponent <= power && power <= maxExponent
 	if !fits || !inRange {
-		return driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf(
+		return driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: fmt.Errorf(
 			"scaleFrom channel %s has %v: a power of ten must be from -%d to %d. "+
 				"If that means that there is no value, add it to the noValue of the channel",
 			p.Exponent.Name, exponent.Value, maxExponent, maxExponent)})

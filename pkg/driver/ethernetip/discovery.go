@@ -202,7 +202,7 @@ func (disc *discovery) verify() error {
 			}
 			_, err = v.reading.valueAt(v.location, c.DataType)
 		}
-		if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered {
+		if e, ok := errors.AsType[*driver.Error](err); ok && e.Responded {
 			c.Problem = e.Reason
 			c.Message = e.Err.Error()
 		} else if err != nil {

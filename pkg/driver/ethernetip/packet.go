@@ -65,7 +65,7 @@ func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline
 		return 0, nil, nil
 	default:
 		// Unless the status reports a failure of the link, assume that the device does not support packets.
-		if refused := response.status.requestError(); !refused.Answered {
+		if refused := response.status.requestError(); !refused.Responded {
 			return 0, nil, refused
 		}
 		e.limitServices(1)
@@ -147,7 +147,7 @@ func (e *endpoint) store(r *tagRead, response reply) (err error) {
 		return nil
 	case response.status.general != 0:
 		refused := response.status.requestError()
-		if !refused.Answered {
+		if !refused.Responded {
 			return refused
 		}
 		r.refused = refused

@@ -141,7 +141,7 @@ func TestTagsInPacketHaveOwnQuality(t *testing.T) {
 			answered := false
 			if s.Err != nil {
 				reason = s.Err.Reason
-				answered = s.Err.Answered
+				answered = s.Err.Responded
 			}
 			assert.Equal(t, c.value, s.Value, "%s as %q", c.channel.Address, c.channel.DataType)
 			assert.Equal(t, c.status, s.Status, "%s as %q", c.channel.Address, c.channel.DataType)

@@ -132,7 +132,7 @@ func (s cipStatus) requestError() *driver.Error {
 	if !ok {
 		m = meaning{driver.ReasonDeviceFailure, true, "the device failed to do it"}
 	}
-	return &driver.Error{Reason: m.reason, Answered: m.answered, Err: fmt.Errorf("%s (%v)", m.text, s)}
+	return &driver.Error{Reason: m.reason, Responded: m.answered, Err: fmt.Errorf("%s (%v)", m.text, s)}
 }
 
 // openError returns the error of a refused Forward Open.

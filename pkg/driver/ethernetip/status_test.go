@@ -32,7 +32,7 @@ func TestForwardOpenStatus(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			err := c.status.openError("192.0.2.1:44818", "1,5")
 			assert.Equal(t, c.want, err.Reason, c.status)
-			assert.False(t, err.Answered, c.status)
+			assert.False(t, err.Responded, c.status)
 			assert.Contains(t, err.Error(), `"1,5"`)
 		})
 	}
@@ -61,7 +61,7 @@ func TestRequestStatus(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			err := c.status.requestError()
 			assert.Equal(t, c.want, err.Reason, c.status)
-			assert.Equal(t, c.answered, err.Answered, c.status)
+			assert.Equal(t, c.answered, err.Responded, c.status)
 		})
 	}
 }

@@ -206,7 +206,7 @@ func (r reading) mismatch(t driver.DataType) *driver.Error {
 
 // mismatchError returns the error of a channel that does not match the device's response.
 func mismatchError(format string, args ...any) *driver.Error {
-	return &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf(format, args...)}
+	return &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: fmt.Errorf(format, args...)}
 }
 
 // value returns the value as type t, or as the type in the device if t is empty. It only converts without loss: a number to another one

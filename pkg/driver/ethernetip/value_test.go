@@ -85,7 +85,7 @@ func TestValueIsLossless(t *testing.T) {
 				e, ok := err.(*driver.Error)
 				require.True(t, ok, "%v, %v", got, err)
 				assert.Equal(t, driver.ReasonConfigurationError, e.Reason)
-				assert.True(t, e.Answered)
+				assert.True(t, e.Responded)
 				return
 			}
 			require.NoError(t, err)

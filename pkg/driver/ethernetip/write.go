@@ -135,9 +135,9 @@ func (d *device) writeBit(ctx context.Context, channel driver.Channel, v *locate
 		return d.writeWhole(ctx, channel, v.location, r, on)
 	default:
 		return &driver.Error{
-			Reason:   e.Reason,
-			Answered: true,
-			Err:      fmt.Errorf("channel %q: the device cannot change one bit (Read-Modify-Write Tag): %w", channel.Name, e.Err),
+			Reason:    e.Reason,
+			Responded: true,
+			Err:       fmt.Errorf("channel %q: the device cannot change one bit (Read-Modify-Write Tag): %w", channel.Name, e.Err),
 		}
 	}
 }

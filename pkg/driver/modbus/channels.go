@@ -133,7 +133,7 @@ func (p *channelProblems) record(ctx context.Context, info *driver.ChannelInfo, 
 	switch {
 	case err == nil:
 		p.silences = 0
-	case ok && failure.Answered:
+	case ok && failure.Responded:
 		p.silences = 0
 		info.Problem = failure.Reason
 		info.Message = fmt.Sprintf("the device refuses the read: %v", failure.Err)

@@ -73,7 +73,7 @@ func (d *device) checkResult(r request, err error) (driver.CheckResult, error) {
 		return d.describeLoad(driver.CheckResult{Health: driver.HealthNormal}), nil
 	}
 	failure, ok := errors.AsType[*driver.Error](err)
-	if !ok || !failure.Answered {
+	if !ok || !failure.Responded {
 		return driver.CheckResult{}, err
 	}
 	if !d.probeDeclared && failure.Reason != driver.ReasonDeviceFailure {

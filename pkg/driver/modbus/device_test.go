@@ -432,7 +432,7 @@ func TestReadEveryTable(t *testing.T) {
 		_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:101"})
 		e, ok := errors.AsType[*driver.Error](err)
 		require.True(t, ok, "read of an absent register: %v", err)
-		assert.True(t, e.Answered, "read of an absent register")
+		assert.True(t, e.Responded, "read of an absent register")
 		assert.Equal(t, driver.ReasonConfigurationError, e.Reason, "read of an absent register")
 	})
 }

@@ -30,5 +30,5 @@ func exceptionError(e *modbus.ModbusError) *driver.Error {
 		x.reason = driver.ReasonDeviceFailure
 		x.answered = true
 	}
-	return &driver.Error{Reason: x.reason, Answered: x.answered, Err: e}
+	return &driver.Error{Reason: x.reason, Responded: x.answered, Err: e}
 }

@@ -30,6 +30,6 @@ func TestExceptionsMapToReasons(t *testing.T) {
 			reason = driver.ReasonDeviceFailure
 		}
 		assert.Equal(t, reason, got.Reason, "exception %d", code)
-		assert.Equal(t, code != 10 && code != 11, got.Answered, "exception %d", code)
+		assert.Equal(t, code != 10 && code != 11, got.Responded, "exception %d", code)
 	}
 }

@@ -100,7 +100,7 @@ func (e *endpoint) recordSuspicion(d *device, limit, elapsed time.Duration, fail
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case failure == nil || failure.Answered:
+	case failure == nil || failure.Responded:
 		// Update the average time for which a request of d occupies the line.
 		d.measure(elapsed + e.pause())
 		d.unit.suspect = false

@@ -238,7 +238,7 @@ func TestRefusedRegistersAreRemembered(t *testing.T) {
 					for i, s := range samples {
 						if slices.Contains(c.refused, i) {
 							require.NotNil(t, s.Err, "channel %d", i)
-							assert.True(t, s.Err.Answered, "channel %d", i)
+							assert.True(t, s.Err.Responded, "channel %d", i)
 							assert.Equal(t, driver.StatusBadConfigurationError, s.Status, "channel %d", i)
 							continue
 						}
@@ -323,7 +323,7 @@ func TestUnreadableChannelsDoNotAffectOthers(t *testing.T) {
 		require.Equal(t, uint16(7), samples[0].Value)
 		for i, s := range samples[1:] {
 			require.NotNil(t, s.Err, "channel %d", i+1)
-			assert.False(t, s.Err.Answered, "channel %d", i+1)
+			assert.False(t, s.Err.Responded, "channel %d", i+1)
 			assert.Equal(t, driver.StatusBadConfigurationError, s.Status, "channel %d", i+1)
 			assert.Nil(t, s.Value, "channel %d", i+1)
 		}

@@ -67,7 +67,7 @@ func (d *device) fetchLongText(ctx context.Context, r request, p purpose) ([]byt
 		}
 		previous = raw
 	}
-	return nil, &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true,
+	return nil, &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true,
 		Err: errors.New("the text changes during each read: raise maxReadRegisters or lower count, so that one request reads it")}
 }
 

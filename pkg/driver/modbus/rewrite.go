@@ -251,10 +251,10 @@ func notWritten(plan *address.Rewrite, err error) error {
 	if e, ok := errors.AsType[*driver.Error](err); ok {
 		result = *e
 	}
-	if result.Answered && result.Reason != driver.ReasonDeviceBusy {
+	if result.Responded && result.Reason != driver.ReasonDeviceBusy {
 		// The device has refused only the read. Do not report that as a refusal of the value, so that a hold tries the write again.
 		result.Reason = driver.ReasonConfigurationError
-		result.Answered = false
+		result.Responded = false
 	}
 	result.Err = fmt.Errorf("not written: %s must read %s first: %w", plan.Setting(), plan.Block, result.Err)
 	return &result

@@ -57,7 +57,7 @@ func TestRTUFunctions(t *testing.T) {
 	}
 	e := samples[4].Err
 	require.NotNil(t, e, "an absent register: want the device's exception")
-	assert.True(t, e.Answered, "an absent register")
+	assert.True(t, e.Responded, "an absent register")
 	for _, w := range []struct {
 		channel driver.Channel
 		value   any

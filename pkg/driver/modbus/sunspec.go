@@ -180,7 +180,7 @@ func (d *device) checkModel(ctx context.Context) error {
 	if !answered(err) {
 		return err
 	}
-	return &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: samples[0].Err.Err}
+	return &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: samples[0].Err.Err}
 }
 
 func (d *device) modelsMoved() error {

@@ -85,7 +85,7 @@ func TestMissingSunSpecModel(t *testing.T) {
 			for i, text := range []string{missing, "model 113 of the device has only the registers 0 to 61"} {
 				e := samples[i].Err
 				require.NotNil(t, e, "%q", text)
-				assert.False(t, e.Answered, "%q", text)
+				assert.False(t, e.Responded, "%q", text)
 				assert.Equal(t, driver.StatusBadConfigurationError, samples[i].Status, "%q", text)
 				assert.Contains(t, e.Error(), text)
 			}

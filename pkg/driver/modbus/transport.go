@@ -198,7 +198,7 @@ func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot t
 	if exception, ok := errors.AsType[*modbus.ModbusError](err); ok {
 		failure = exceptionError(exception)
 	} else if size, ok := errors.AsType[*sizeError](err); ok {
-		failure = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: size}
+		failure = &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: size}
 	} else if !ambiguous {
 		e.dropIfUnusable(driver.RequestTimeout(ctx, d.timeout), result)
 	}

@@ -100,7 +100,7 @@ func withAdvice(err error, advice string) error {
 	if !ok || e.Reason == driver.ReasonDeviceBusy {
 		return err
 	}
-	refusedOrIgnored := e.Answered || driver.IsNoResponse(err)
+	refusedOrIgnored := e.Responded || driver.IsNoResponse(err)
 	if !refusedOrIgnored {
 		return err
 	}

@@ -191,7 +191,7 @@ func TestRefusedWrite(t *testing.T) {
 		err := write(t, d, driver.Channel{Address: "holding:999"}, 1)
 		e, ok := err.(*driver.Error)
 		require.True(t, ok, err)
-		assert.True(t, e.Answered)
+		assert.True(t, e.Responded)
 		assert.Equal(t, driver.ReasonConfigurationError, e.Reason)
 		mustCheck(t, d)
 		assert.Equal(t, 1, dev.Accepted())
@@ -316,7 +316,7 @@ func TestWriteBitKeepsOtherBits(t *testing.T) {
 		err := write(t, d, driver.Channel{Name: "start", Address: "holding:9.3"}, true)
 		e, ok := err.(*driver.Error)
 		require.True(t, ok)
-		assert.True(t, e.Answered)
+		assert.True(t, e.Responded)
 		assert.Equal(t, driver.ReasonNotSupported, e.Reason)
 		assert.ErrorContains(t, err, "modbus.bitWrite: ReadModifyWrite")
 		if dev.Unit(1).Holding(9) != 5 || dev.Requests() != before+1 {

@@ -45,7 +45,7 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, rule repetit
 			return nil
 		}
 		failure := linkError(err, c.opener.hostPort, noStep)
-		if failure.Answered || errors.Is(ctx.Err(), context.Canceled) {
+		if failure.Responded || errors.Is(ctx.Err(), context.Canceled) {
 			return failure
 		}
 		// The reply was complete, but had no usable result. Keep the session, which still works. A server that allows only one connection

@@ -450,7 +450,7 @@ func (c *channel) exchange(ctx context.Context, kind string, request any, sessio
 	id := c.requestID.Add(1)
 	body, err := encode(request, session, id, timeout)
 	if err != nil {
-		return nil, &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: err}
+		return nil, &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: err}
 	}
 	if len(body) > c.messageSize {
 		return nil, ua.StatusBadRequestTooLarge

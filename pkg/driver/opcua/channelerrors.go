@@ -26,14 +26,14 @@ func statusError(status ua.StatusCode) *driver.Error {
 
 // withChannelName adds the channel's name to an error of the device.
 func withChannelName(channel driver.Channel, err error) error {
-	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Answered {
+	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Responded {
 		return channelFailure(channel, failure)
 	}
 	return err
 }
 
 func channelFailure(channel driver.Channel, failure *driver.Error) *driver.Error {
-	return &driver.Error{Reason: failure.Reason, Answered: failure.Answered, Err: fmt.Errorf("channel %q: %w", channel.Name, failure.Err)}
+	return &driver.Error{Reason: failure.Reason, Responded: failure.Responded, Err: fmt.Errorf("channel %q: %w", channel.Name, failure.Err)}
 }
 
 // isUnknown reports whether the server does not know the node.

@@ -39,7 +39,7 @@ func (d *device) Check(ctx context.Context) (driver.CheckResult, error) {
 		return err
 	})
 	// A refusal is no failed check, because it proves that the server is alive.
-	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Answered {
+	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Responded {
 		return driver.CheckResult{
 			Reason:  failure.Reason,
 			Message: fmt.Sprintf("the server responds, but refuses to report its state: %v", failure.Err),

@@ -109,7 +109,7 @@ func TestReadIdentifyAndWrite(t *testing.T) {
 			_, err := drivertest.ReadOne(t.Context(), dev, channel)
 			failure, ok := err.(*driver.Error)
 			require.True(t, ok, name)
-			assert.True(t, failure.Answered, name)
+			assert.True(t, failure.Responded, name)
 			assert.Equal(t, driver.ReasonConfigurationError, failure.Reason, name)
 			assert.ErrorContains(t, err, `channel "x"`, name)
 		}
@@ -198,7 +198,7 @@ func TestRefusedSessions(t *testing.T) {
 					failure, ok := err.(*driver.Error)
 					require.True(t, ok, err)
 					assert.Equal(t, c.want, failure.Reason)
-					assert.False(t, failure.Answered)
+					assert.False(t, failure.Responded)
 				}
 				assert.Equal(t, f.accepted.Load() == 1, c.waits)
 			})

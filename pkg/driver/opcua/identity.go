@@ -53,7 +53,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	// The serial number can need three requests: for the devices, for their members, and for the values.
 	err = d.connection.do(ctx, 3*d.timeout, repeatable, func(ctx context.Context, s *session) (err error) {
 		id.Serial, err = d.serial(ctx, s)
-		if err != nil && !linkError(err, d.connection.opener.hostPort, noStep).Answered {
+		if err != nil && !linkError(err, d.connection.opener.hostPort, noStep).Responded {
 			return err
 		}
 		// The serial number is optional.

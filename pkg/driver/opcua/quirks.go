@@ -115,7 +115,7 @@ var errNotRefreshed = errors.New("the server refreshes only subscribed values: e
 func (e *evidence) markIfMayBeFrozen(sample *driver.Sample) {
 	if e.needsSubscription() && sample.Status.Good() {
 		sample.Status = driver.StatusUncertainLastUsableValue
-		sample.Err = &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true, Err: errNotRefreshed}
+		sample.Err = &driver.Error{Reason: driver.ReasonDeviceBusy, Responded: true, Err: errNotRefreshed}
 	}
 }
 

@@ -59,7 +59,7 @@ func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (
 		return nil
 	})
 	// If the server has refused the whole request, the link works. So return Bad samples instead of an error.
-	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Answered {
+	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Responded {
 		for _, channel := range channels {
 			samples = append(samples, refused(channel, failure))
 		}
@@ -93,7 +93,7 @@ func (d *device) readChannels(ctx context.Context, s *session, channels []driver
 	}
 	if err := d.locate(ctx, s, first.addressesToLocate); err != nil {
 		failure := linkError(err, d.connection.opener.hostPort, noStep)
-		if !failure.Answered {
+		if !failure.Responded {
 			return err
 		}
 		// The server has refused the search. The values of the other channels are still valid.

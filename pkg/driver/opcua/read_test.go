@@ -212,16 +212,16 @@ func TestUnknownNamespaceStillChecksServer(t *testing.T) {
 			samples, err := dev.Read(t.Context(), channels)
 			require.NoError(t, err)
 			require.NotNil(t, samples[0].Err)
-			assert.True(t, samples[0].Err.Answered)
+			assert.True(t, samples[0].Err.Responded)
 			require.NotNil(t, samples[1].Err)
-			assert.False(t, samples[1].Err.Answered)
+			assert.False(t, samples[1].Err.Responded)
 			assert.NotEqual(t, before, f.requests.Load())
 		}
 		f.hangUp()
 		_ = f.listener.Close()
 		if samples, err := dev.Read(t.Context(), channels); err == nil {
 			t.Errorf("have %+v from a stopped server, want an error", samples)
-		} else if failure, ok := errors.AsType[*driver.Error](err); !ok || failure.Answered {
+		} else if failure, ok := errors.AsType[*driver.Error](err); !ok || failure.Responded {
 			t.Errorf("stopped server: have %v, want an unanswered *driver.Error", err)
 		}
 	})
@@ -253,7 +253,7 @@ func TestServerRefusesRead(t *testing.T) {
 		require.NoError(t, err)
 		require.NotNil(t, samples[1].Err)
 		assert.Equal(t, driver.ReasonAccessDenied, samples[1].Err.Reason)
-		assert.True(t, samples[1].Err.Answered)
+		assert.True(t, samples[1].Err.Responded)
 	})
 }
 

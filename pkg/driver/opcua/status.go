@@ -124,7 +124,7 @@ func linkError(err error, hostPort, step string) *driver.Error {
 	if status, ok := errors.AsType[ua.StatusCode](err); ok {
 		m := meaningOf(status)
 		return &driver.Error{
-			Reason: m.reason, Answered: m.answered, Err: fmt.Errorf("%s: the server reports %s", where, statusText(status)),
+			Reason: m.reason, Responded: m.answered, Err: fmt.Errorf("%s: the server reports %s", where, statusText(status)),
 		}
 	}
 	if reason := driver.LinkReason(err); reason == driver.ReasonTimeout {
@@ -133,10 +133,10 @@ func linkError(err error, hostPort, step string) *driver.Error {
 	return driver.LinkError(err, "%s", where)
 }
 
-// atStep returns the error of one step of connecting. It clears Answered, because the caller's own request has not reached the server yet.
+// atStep returns the error of one step of connecting. It clears Responded, because the caller's own request has not reached the server yet.
 func atStep(err error, hostPort, step string) *driver.Error {
 	e := *linkError(err, hostPort, step)
-	e.Answered = false
+	e.Responded = false
 	return &e
 }
 

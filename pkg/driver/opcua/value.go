@@ -141,5 +141,5 @@ func typeName(t ua.TypeID) string { return cmp.Or(builtinTypes[t].name, strconv.
 
 // deviceError returns an error of the device itself, which does not concern the link.
 func deviceError(reason driver.Reason, format string, args ...any) *driver.Error {
-	return &driver.Error{Reason: reason, Answered: true, Err: fmt.Errorf(format, args...)}
+	return &driver.Error{Reason: reason, Responded: true, Err: fmt.Errorf(format, args...)}
 }

@@ -185,7 +185,7 @@ func (e *examination) recordRefusal(v value, err *driver.Error) {
 	if err == nil || len(e.refusals) == maxRefusals {
 		return
 	}
-	wrongAddress := err.Answered && driver.StatusOf(err) == driver.StatusBadConfigurationError
+	wrongAddress := err.Responded && driver.StatusOf(err) == driver.StatusBadConfigurationError
 	if !wrongAddress {
 		return
 	}

@@ -27,7 +27,7 @@ const (
 
 // refusal returns an error that the CPU has reported.
 func refusal(reason driver.Reason, format string, args ...any) *driver.Error {
-	return &driver.Error{Reason: reason, Answered: true, Err: fmt.Errorf(format, args...)}
+	return &driver.Error{Reason: reason, Responded: true, Err: fmt.Errorf(format, args...)}
 }
 
 // itemError names the usual causes of a refused item. CPUs have no special code for an optimized block.

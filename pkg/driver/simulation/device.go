@@ -244,8 +244,8 @@ func (d *device) value(channel driver.Channel, now time.Time) any {
 // refusal returns an error for one channel of a working device.
 func refusal(channel driver.Channel, format string, args ...any) *driver.Error {
 	return &driver.Error{
-		Reason:   driver.ReasonConfigurationError,
-		Answered: true,
-		Err:      fmt.Errorf("channel %q: "+format, append([]any{channel.Name}, args...)...),
+		Reason:    driver.ReasonConfigurationError,
+		Responded: true,
+		Err:       fmt.Errorf("channel %q: "+format, append([]any{channel.Name}, args...)...),
 	}
 }

@@ -113,7 +113,7 @@ func TestRefusedChannels(t *testing.T) {
 		e, ok := c.err.(*driver.Error)
 		require.True(t, ok, "%s: %v", c.name, c.err)
 		assert.Equal(t, driver.ReasonConfigurationError, e.Reason, "%s: %v", c.name, c.err)
-		assert.True(t, e.Answered, "%s: %v", c.name, c.err)
+		assert.True(t, e.Responded, "%s: %v", c.name, c.err)
 		assert.Contains(t, e.Error(), c.says, "%s: %v", c.name, c.err)
 	}
 	_, err := Open(Config{Channels: []driver.Channel{{Address: "a", DataType: "int7"}}})
@@ -174,7 +174,7 @@ func TestReadIsConsistent(t *testing.T) {
 		require.Nil(t, s.Value)
 		assert.Equal(t, driver.StatusBadConfigurationError, s.Status)
 		require.NotNil(t, s.Err)
-		assert.Equal(t, answered, s.Err.Answered)
+		assert.Equal(t, answered, s.Err.Responded)
 	}
 	err = d.Write(t.Context(), driver.Channel{Address: "count", Count: 3}, 1)
 	assert.Equal(t, driver.ReasonNotSupported, driver.ReasonOf(err), "write of an array")

@@ -23,9 +23,9 @@ func DeviceErrorOf(err error) *DeviceError {
 	case !ok:
 		return &DeviceError{Reason: driver.LinkReason(err), Message: err.Error()}
 	case e.Err == nil:
-		return &DeviceError{Reason: e.Reason, Answered: e.Answered}
+		return &DeviceError{Reason: e.Reason, Responded: e.Responded}
 	default:
-		return &DeviceError{Reason: e.Reason, Answered: e.Answered, Message: e.Err.Error()}
+		return &DeviceError{Reason: e.Reason, Responded: e.Responded, Message: e.Err.Error()}
 	}
 }
 
@@ -34,7 +34,7 @@ func (e *DeviceError) Driver() *driver.Error {
 	if e == nil {
 		return nil
 	}
-	d := &driver.Error{Reason: e.Reason, Answered: e.Answered}
+	d := &driver.Error{Reason: e.Reason, Responded: e.Responded}
 	if e.Message != "" {
 		d.Err = errors.New(e.Message)
 	}
@@ -59,7 +59,7 @@ func SampleOf(s driver.Sample) Sample {
 		if value, ok := ValueOf(s.Value); ok {
 			sample.Value = &value
 		} else if sample.Error == nil {
-			return SampleOf(driver.Refused(&driver.Error{Reason: driver.ReasonNotSupported, Answered: true,
+			return SampleOf(driver.Refused(&driver.Error{Reason: driver.ReasonNotSupported, Responded: true,
 				Err: fmt.Errorf("values of type %T are not supported", s.Value)}))
 		}
 	}

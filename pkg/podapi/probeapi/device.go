@@ -66,9 +66,9 @@ type Channel struct {
 // DeviceError is a driver.Error in JSON.
 type DeviceError struct {
 	Reason driver.Reason `json:"reason"`
-	// Answered is true if the device itself returned the error. It then concerns the request and not the link.
-	Answered bool   `json:"answered,omitempty"`
-	Message  string `json:"message,omitempty"`
+	// Responded is true if the device itself returned the error. It then concerns the request and not the link.
+	Responded bool   `json:"answered,omitempty"`
+	Message   string `json:"message,omitempty"`
 }
 
 // CheckRequest asks the probe to check a device.

@@ -99,7 +99,7 @@ func TestRemoteDeviceUsesConnectionOfProbe(t *testing.T) {
 		for i, answered := range map[int]bool{2: true, 3: false} {
 			s := samples[i]
 			require.NotNil(t, s.Err, "sample %d", i)
-			assert.Equal(t, answered, s.Err.Answered, "sample %d", i)
+			assert.Equal(t, answered, s.Err.Responded, "sample %d", i)
 			assert.Equal(t, driver.ReasonConfigurationError, s.Err.Reason, "sample %d", i)
 			assert.Equal(t, driver.StatusBadConfigurationError, s.Status, "sample %d", i)
 		}
@@ -184,7 +184,7 @@ func TestErrorsBetweenClientAndProbe(t *testing.T) {
 				e, ok := errors.AsType[*driver.Error](err)
 				require.True(t, ok, "read: %v", err)
 				assert.Equal(t, c.want, e.Reason, "read")
-				assert.False(t, e.Answered, "read")
+				assert.False(t, e.Responded, "read")
 				assert.Contains(t, e.Error(), "the probe at", "read")
 				ctx, cancel = context.WithTimeout(t.Context(), limit)
 				defer cancel()

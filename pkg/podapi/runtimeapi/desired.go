@@ -10,7 +10,7 @@ import (
 const (
 	// KeepAlive is how often the controllers repeat an unchanged DesiredState.
 	KeepAlive = time.Second
-	// Lease is how long after DesiredState.Heard the active runtime may send writes that can start something. The server names another
+	// Lease is how long after DesiredState.LeaseStart the active runtime may send writes that can start something. The server names another
 	// active runtime only after that time, or after this one has stepped down or ended.
 	Lease = 3 * time.Second
 	// RenewalWait is how long such a write waits for the next lease.
@@ -85,10 +85,10 @@ type DesiredState struct {
 	ActiveRuntime string `json:"activeRuntime,omitempty"`
 	// Phase is the state of the failover or switchover to that runtime.
 	Phase Phase `json:"phase,omitempty"`
-	// Heard is the RuntimeInfo.Uptime in the last reported state that the server received. The lease counts from that uptime, so a delay
-	// in the network cannot extend it. With Heard at 100 s, the lease ends at an uptime of 103 s, whenever the message arrives. With 0,
+	// LeaseStart is the RuntimeInfo.Uptime in the last reported state that the server received. The lease counts from that uptime, so a delay
+	// in the network cannot extend it. With LeaseStart at 100 s, the lease ends at an uptime of 103 s, whenever the message arrives. With 0,
 	// the desired state grants no lease.
-	Heard time.Duration `json:"heard,omitempty"`
+	LeaseStart time.Duration `json:"heard,omitempty"`
 	// Previous is the progress that the last active runtime has reported, or nil. A new active runtime continues it.
 	Previous *PreviousProgress `json:"previous,omitempty"`
 	// Probes has the host:port of the probes through which the runtime uses devices, by the name of the IOModule. The config file has

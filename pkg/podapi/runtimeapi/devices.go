@@ -11,10 +11,10 @@ type ModuleConnection struct {
 	// Known is true once enough exchanges have shown whether the device is Connected.
 	Known     bool `json:"known"`
 	Connected bool `json:"connected"`
-	// Answers is true if the last exchange succeeded. A lost device is Connected again after some seconds without a failure.
-	Answers bool   `json:"answers,omitempty"`
-	Reason  string `json:"reason,omitempty"`
-	Message string `json:"message,omitempty"`
+	// Responds is true if the last exchange succeeded. A lost device is Connected again after some seconds without a failure.
+	Responds bool   `json:"answers,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+	Message  string `json:"message,omitempty"`
 	// Via is "probe" if the runtime uses the device through its probe, because the device accepts fewer connections than it has clients.
 	// Otherwise it is empty.
 	Via string `json:"via,omitempty"`

@@ -86,14 +86,14 @@ func TestSamplesSurviveJSON(t *testing.T) {
 		{"a value", driver.Sample{Value: int16(7)}},
 		{"the device's own status and time", driver.Sample{Value: 1.5, Status: 0x40920000, SourceTime: at}},
 		{"a refusal",
-			driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.New("no such register")})},
+			driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: errors.New("no such register")})},
 		{
 			"a bad value",
 			driver.Sample{
 				Value:      1.5,
 				Status:     driver.StatusBadSensorFailure,
 				SourceTime: at,
-				Err:        &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true, Err: errors.New("sensor")},
+				Err:        &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true, Err: errors.New("sensor")},
 			},
 		},
 		{"a refusal without a message", driver.Refused(&driver.Error{Reason: driver.ReasonNotSupported})},
@@ -110,7 +110,7 @@ func TestSamplesSurviveJSON(t *testing.T) {
 			assert.True(t, got.SourceTime.Equal(c.in.SourceTime), "%s: %+v", raw, got)
 			switch {
 			case got.Err == nil && c.in.Err == nil:
-			case got.Err == nil || c.in.Err == nil || got.Err.Reason != c.in.Err.Reason || got.Err.Answered != c.in.Err.Answered ||
+			case got.Err == nil || c.in.Err == nil || got.Err.Reason != c.in.Err.Reason || got.Err.Responded != c.in.Err.Responded ||
 				got.Err.Error() != c.in.Err.Error():
 				t.Errorf("%s: have error %v", raw, got.Err)
 			}

@@ -48,7 +48,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	if refusal := cmp.Or(o.checkUnit(desired.UID), checkDesiredState(desired, previous.desired)); refusal != nil {
 		return refusal
 	}
-	sentAt, sentAtKnown := o.sentAt(desired.Heard)
+	sentAt, sentAtKnown := o.sentAt(desired.LeaseStart)
 	o.locked(func() { o.current.lastContact = times.Later(o.current.lastContact, sentAt) })
 	if desired.ActiveRuntime == previous.pod && !previous.namedByServer() {
 		o.takeOver(desired, previous)
@@ -57,10 +57,10 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 		o.StepDown()
 	}
 	desired = normalized(desired, previous)
-	latch := remainingLatch(previous.latch, &desired)
-	repeated := previous.fresh && reflect.DeepEqual(previous.desired, &desired)
-	if !repeated || latch != previous.latch {
-		o.change(&desired, latch)
+	decision := remainingDecision(previous.decision, &desired)
+	repeated := previous.fromServer && reflect.DeepEqual(previous.desired, &desired)
+	if !repeated || decision != previous.decision {
+		o.change(&desired, decision)
 	}
 	// Renew the lease last, so that it cannot allow a write that this desired state forbids.
 	if sentAtKnown && desired.Phase.GrantsLease() {
@@ -69,34 +69,34 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	return nil
 }
 
-// remainingLatch returns the latch that stays in force under a desired state, or nil.
-func remainingLatch(latch *runtimeapi.LocalDecision, desired *runtimeapi.DesiredState) *runtimeapi.LocalDecision {
+// remainingDecision returns the latch that stays in force under a desired state, or nil.
+func remainingDecision(decision *runtimeapi.LocalDecision, desired *runtimeapi.DesiredState) *runtimeapi.LocalDecision {
 	// Drop the latch only when the server has acknowledged it and has ended the run too (a Holdable state means that a run goes on).
 	// Otherwise the desired state would let the equipment run again.
-	acknowledged := latch != nil && desired.AcknowledgedDecision == latch.ID
+	acknowledged := decision != nil && desired.AcknowledgedDecision == decision.ID
 	if acknowledged && !isa88.Holdable(desired.State) {
 		return nil
 	}
-	return latch
+	return decision
 }
 
 // normalized returns a desired state as the runtime stores and applies it.
 func normalized(desired runtimeapi.DesiredState, previous *mode) runtimeapi.DesiredState {
-	hasWatched := previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched
+	hasWatched := previous.fromServer && previous.desired.Phase != runtimeapi.PhaseUnwatched
 	if desired.Phase == runtimeapi.PhaseUnwatched && hasWatched {
 		// A restarted server sends PhaseUnwatched if it must assume that no runtime has supervised the Unit, as after a power cut. That
 		// would hold the Unit, but this runtime has supervised it. So use PhaseFencing, which only withholds the lease.
 		desired.Phase = runtimeapi.PhaseFencing
 	}
 	// Clear the fields that change often. Otherwise each request would count as a change and be written to the disk.
-	desired.Heard = 0
+	desired.LeaseStart = 0
 	desired.Previous = nil
 	desired.Probes = nil
 	return desired
 }
 
 // change puts a new desired state in force. The caller holds commitMu.
-func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision) {
+func (o *Outputs) change(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision) {
 	o.locked(func() { o.stop.adopt(desired.FailedStop) })
 	// If the Unit leaves a stopped state, record the result of the last run now, before RESET or a new run changes the values.
 	if !isa88.Holds(desired.State) {
@@ -110,14 +110,14 @@ func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Loc
 	// tripped holds the Unit before the desired state allows any write.
 	next := *current
 	next.desired = desired
-	next.latch = latch
-	next.fresh = true
+	next.decision = decision
+	next.fromServer = true
 	next.schedule(current, o.now())
-	o.commit(desired, o.nextLatch(&next), true /* fresh */)
+	o.commit(desired, o.nextDecision(&next), true /* fromServer */)
 }
 
 // sentAt returns the earliest time at which the server can have sent a desired state. The runtime puts its uptime in each report, and the
-// server sends the last uptime that it has received back in the field Heard. If heard is 60 s, the message was sent no earlier than 60 s
+// server sends the last uptime that it has received back in the field LeaseStart. If heard is 60 s, the message was sent no earlier than 60 s
 // after the start of this program, whatever the server's clock shows. sentAt returns the present time and false if heard is missing or
 // cannot come from this program.
 func (o *Outputs) sentAt(heard time.Duration) (time.Time, bool) {
@@ -151,7 +151,7 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 	}
 	// In a planned move (switchover), no sequence was running, so this runtime may execute the next one. Trust that only if this program
 	// has already had a desired state as the standby. Otherwise it may have restarted in the middle of a sequence after the move.
-	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fresh })
+	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fromServer })
 }
 
 // checkUnit refuses a request for another Unit.
@@ -192,18 +192,18 @@ func conflict(format string, args ...any) *wire.Error {
 //
 // So a slow disk never prolongs a run, and a run does not begin before the save. If the disk fails, the runtime continues, because applying
 // a desired state is more important than remembering it. The caller holds commitMu.
-func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision, fresh bool) {
+func (o *Outputs) commit(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision, fromServer bool) {
 	activate := func(stored bool) {
 		o.update(func(m *mode) {
 			m.desired = desired
-			m.latch = latch
-			m.fresh = fresh
+			m.decision = decision
+			m.fromServer = fromServer
 			m.stored = stored
 		})
 	}
 	// Every path ends with this activation, also if the save is skipped or fails.
 	defer activate(true /* stored */)
-	s := State{Desired: desired, LocalDecision: latch, FailedStop: o.failedStop()}
+	s := State{Desired: desired, LocalDecision: decision, FailedStop: o.failedStop()}
 	sameTask := s.sameTask(o.saved)
 	// sameTask implies that both desired states exist. It ignores Stop, the progress of a stop, which must be saved too because the runtime
 	// continues from it.
@@ -213,7 +213,7 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Loc
 		return
 	}
 	running := desired != nil && desired.State == isa88.Running
-	forbidsWrites := !running || latch != nil
+	forbidsWrites := !running || decision != nil
 	if forbidsWrites && !sameTask {
 		activate(false /* stored */)
 	}
@@ -224,7 +224,7 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Loc
 func (o *Outputs) saveState(s State) {
 	o.saved = s
 	if err := o.options.State.Save(s); err != nil {
-		// Forget the desired state, so that the next commit saves again. Keep the failed stop, because latchIfDue would otherwise retry
+		// Forget the desired state, so that the next commit saves again. Keep the failed stop, because decideIfDue would otherwise retry
 		// the save at every tick.
 		o.saved = State{FailedStop: s.FailedStop}
 		o.options.Metrics.StateErrors.Inc()
@@ -251,7 +251,7 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 	if desired := o.mode().desired; desired != nil && desired.UID != unit.UID {
 		o.options.Log.Info("Ignoring the stored desired state of another Unit", "uid", desired.UID)
 		o.locked(func() { o.stop = stop{} })
-		o.commit(nil /* desired */, nil /* latch */, false /* fresh */)
+		o.commit(nil /* desired */, nil /* decision */, false /* fromServer */)
 	}
 }
 

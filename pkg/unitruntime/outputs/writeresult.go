@@ -61,28 +61,28 @@ func resultOf(err error) writeResult {
 		return writeResult{response: accepted}
 	case driver.ReasonOf(err) == driver.ReasonDeviceBusy:
 		// "Busy" is no refusal, because the device asks for another attempt.
-		return writeResult{unanswered, err}
-	case typed && e.Answered:
+		return writeResult{noResponse, err}
+	case typed && e.Responded:
 		return writeResult{refused, err}
-	case values.Answered(err):
+	case values.Responded(err):
 		// A driver or a probe has rejected the value. The path works, but the device itself has given no answer.
-		return writeResult{unanswered, err}
+		return writeResult{noResponse, err}
 	case !driver.MaybeDone(err):
 		return writeResult{notSent, err}
 	case errors.Is(err, context.Canceled):
 		// In this case and the following ones, the request may have reached the device. They differ only in the reported error.
-		return writeResult{unanswered, errCanceled}
+		return writeResult{noResponse, errCanceled}
 	case !typed:
-		return writeResult{unanswered, &driver.Error{Reason: driver.LinkReason(err), Err: err}}
+		return writeResult{noResponse, &driver.Error{Reason: driver.LinkReason(err), Err: err}}
 	default:
-		return writeResult{unanswered, err}
+		return writeResult{noResponse, err}
 	}
 }
 
 func (r writeResult) superseded() bool { return driver.ReasonOf(r.err) == reasonSuperseded }
 
 // uncertain reports whether the device may or may not have the value.
-func (r writeResult) uncertain() bool { return r.response == unanswered && driver.MaybeDone(r.err) }
+func (r writeResult) uncertain() bool { return r.response == noResponse && driver.MaybeDone(r.err) }
 
 func (r writeResult) problem() outputProblem {
 	if r.err == nil {

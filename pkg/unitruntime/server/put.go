@@ -21,9 +21,9 @@ func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.E
 		return nil, wire.Invalid(err.Error())
 	}
 	if len(unknown) > 0 {
-		// The unknown fields may forbid what this version would start. Without Heard, the desired state grants no lease, and the
+		// The unknown fields may forbid what this version would start. Without LeaseStart, the desired state grants no lease, and the
 		// runtime needs a lease to start equipment.
-		desired.Heard = 0
+		desired.LeaseStart = 0
 	}
 	return s.Unit.PutDesiredState(ctx, desired)
 }

@@ -179,7 +179,7 @@ func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
 	module := d.Module()
 	s := d.State()
 	m := runtimeapi.ModuleConnection{
-		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Answers: s.Known && !s.Failing,
+		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Responds: s.Known && !s.Failing,
 		Generation: module.Generation, Reason: s.Reason, Message: s.Message,
 	}
 	if !s.Known && !s.Failing {

@@ -89,7 +89,7 @@ func (h *health) recordFailure(f device.Failure, t device.Tolerance, allTagsFail
 	h.failure = cmp.Or(h.failure, f.Err)
 	// Count an interruption only for silence or repeated refusals. A device that is briefly busy, such as after a write, has not
 	// restarted.
-	if !Answered(f.Err) || h.failures > briefFailures {
+	if !Responded(f.Err) || h.failures > briefFailures {
 		h.interruptedAt = f.Ended
 	}
 }

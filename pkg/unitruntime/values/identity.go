@@ -71,7 +71,7 @@ func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.identity.askedAt = d.options.Clock.Now()
-	d.identity.silent = !Answered(err)
+	d.identity.silent = !Responded(err)
 	if err == nil {
 		known := &d.identity.reported
 		// Keep the previous value of a field that could not be read this time.
@@ -106,13 +106,13 @@ func (d *Device) VerifyRecent(ctx context.Context) error {
 	return d.Verify(ctx, d.Driver)
 }
 
-// Answered reports whether the result of a call leaves no doubt about the connection: the call has succeeded, the device has refused it, or
+// Responded reports whether the result of a call leaves no doubt about the connection: the call has succeeded, the device has refused it, or
 // the request itself was invalid. It is false for a timeout, for example.
-func Answered(err error) bool {
+func Responded(err error) bool {
 	e, typed := errors.AsType[*driver.Error](err)
 	if !typed {
 		return err == nil
 	}
 	invalidRequest := e.Reason == driver.ReasonConfigurationError || e.Reason == driver.ReasonNotSupported
-	return e.Answered || invalidRequest
+	return e.Responded || invalidRequest
 }

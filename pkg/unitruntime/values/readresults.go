@@ -83,7 +83,7 @@ func (r *reader) repeatFailed(g *group, started time.Time) {
 // deviceAnswered reports whether samples prove that the device itself answered.
 func deviceAnswered(samples []driver.Sample) bool {
 	for _, s := range samples {
-		refused := s.Err != nil && s.Err.Answered
+		refused := s.Err != nil && s.Err.Responded
 		// A sample with an age comes from a subscription's memory, and so does not prove that the device answers now.
 		fromDevice := !s.Status.Bad() && s.Age == 0
 		if fromDevice || refused {

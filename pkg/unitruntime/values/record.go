@@ -119,7 +119,7 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 	}
 	c.sampled = true
 	// A gateway can itself answer with BadNoCommunication, so the status is not enough to show that the read got no response.
-	linkFailed := sample.Err != nil && !sample.Err.Answered
+	linkFailed := sample.Err != nil && !sample.Err.Responded
 	c.unanswered = status == driver.StatusBadNoCommunication && linkFailed
 	c.status = status
 	if !value.Exists() {

@@ -48,7 +48,7 @@ func TestGroupReadsMatchSingleReads(t *testing.T) {
 		}
 		if i >= len(names) {
 			require.NotNil(t, s.Err, channels[i].Name)
-			assert.True(t, s.Err.Answered, channels[i].Name)
+			assert.True(t, s.Err.Responded, channels[i].Name)
 		}
 	}
 }

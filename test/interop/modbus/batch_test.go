@@ -46,7 +46,7 @@ func TestJoinedReadsMatchSingleReads(t *testing.T) {
 				assert.Equal(t, err == nil, s.Err == nil, channels[i])
 				if s.Err == nil {
 					read++
-				} else if refused++; !s.Err.Answered || s.Status != driver.StatusBadConfigurationError {
+				} else if refused++; !s.Err.Responded || s.Status != driver.StatusBadConfigurationError {
 					t.Errorf("%+v: %+v", channels[i], s)
 				}
 			}

@@ -112,7 +112,7 @@ func TestWrittenValuesAreReadBack(t *testing.T) {
 		err := d.Write(t.Context(), driver.Channel{Address: "holding:28"}, 1)
 		e, ok := errors.AsType[*driver.Error](err)
 		require.True(t, ok, "a register that is not there: %v", err)
-		assert.True(t, e.Answered, "a register that is not there")
+		assert.True(t, e.Responded, "a register that is not there")
 		assert.Equal(t, driver.ReasonConfigurationError, e.Reason, "a register that is not there")
 	})
 }

@@ -318,7 +318,7 @@ func TestEveryValueTypeIsReadAndWritten(t *testing.T) {
 			failure, ok := err.(*driver.Error)
 			require.True(t, ok, "%s: %v", c.address, err)
 			assert.Equal(t, c.reason, failure.Reason, c.address)
-			assert.True(t, failure.Answered, c.address)
+			assert.True(t, failure.Responded, c.address)
 			continue
 		}
 		require.NoError(t, err, c.address)
@@ -350,7 +350,7 @@ func TestEveryValueTypeIsReadAndWritten(t *testing.T) {
 			failure, ok := err.(*driver.Error)
 			require.True(t, ok, "%s: %v", c.address, err)
 			assert.Equal(t, c.reason, failure.Reason, c.address)
-			assert.True(t, failure.Answered, c.address)
+			assert.True(t, failure.Responded, c.address)
 			continue
 		}
 		got, readErr := drivertest.ReadOne(t.Context(), device, channel)

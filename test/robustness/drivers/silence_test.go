@@ -23,7 +23,7 @@ func (s site) poll(client driver.Device, channels []driver.Channel, silent []int
 	samples, err := client.Read(s.within(callTime), channels)
 	<-next
 	for point, sample := range samples {
-		ignored := sample.Status.Bad() && !sample.Err.Answered && strings.Contains(sample.Err.Error(), "device doctor")
+		ignored := sample.Status.Bad() && !sample.Err.Responded && strings.Contains(sample.Err.Error(), "device doctor")
 		if slices.Contains(silent, point) {
 			if !ignored {
 				return fmt.Errorf("silent point %d: %+v", point, sample)

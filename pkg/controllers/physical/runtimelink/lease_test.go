@@ -42,7 +42,7 @@ func TestLeaseCountsFromNewestReportedState(t *testing.T) {
 	<-s.wakeups
 	heard := func() time.Duration {
 		desired, _ := s.beginSend(nil)
-		return desired.Heard
+		return desired.LeaseStart
 	}
 	assert.Zero(t, heard(), "before the first reported state")
 	assert.True(t, s.state().Renewing)
@@ -74,7 +74,7 @@ func TestDeletedRuntimeStaysUntilItsLeaseEnds(t *testing.T) {
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		time.Sleep(time.Minute)
 		taken := f.taken()
-		assert.Greater(t, taken[len(taken)-1].Heard, 50*time.Second, "only the responses have an uptime")
+		assert.Greater(t, taken[len(taken)-1].LeaseStart, 50*time.Second, "only the responses have an uptime")
 
 		require.NoError(t, s.host.CoreV1().Pods(ns).Delete(t.Context(), "unit-runtime-mixer", metav1.DeleteOptions{}))
 		synctest.Wait()

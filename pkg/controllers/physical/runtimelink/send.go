@@ -151,7 +151,7 @@ func (s *session) beginSend(interrupt context.CancelFunc) (runtimeapi.DesiredSta
 		return runtimeapi.DesiredState{}, false
 	}
 	desired := *current
-	desired.Heard = s.lease.renew(s.grantsLease(current), s.clock.Now())
+	desired.LeaseStart = s.lease.renew(s.grantsLease(current), s.clock.Now())
 	desired.Previous = s.progresses.previous(s.pod.unitUID)
 	desired.Probes = s.probes()
 	s.interrupt = interrupt

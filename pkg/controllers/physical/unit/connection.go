@@ -120,7 +120,7 @@ func connectionOf(reported runtimeapi.ModuleConnection) connection {
 	}
 	return connection{
 		state:          state,
-		answers:        reported.Answers,
+		answers:        reported.Responds,
 		reason:         reported.Reason,
 		throughProbe:   reported.Via != "",
 		problem:        reported.Problem,

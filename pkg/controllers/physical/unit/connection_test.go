@@ -13,9 +13,9 @@ import (
 
 // Links from the runtime to the device flow.
 var (
-	reached      = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Connected: true, Answers: true}
+	reached      = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Connected: true, Responds: true}
 	notReached   = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Reason: "Timeout"}
-	answersAgain = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Answers: true}
+	answersAgain = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Responds: true}
 	otherLost    = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-another", Known: true, Reason: "Timeout"}
 )
 

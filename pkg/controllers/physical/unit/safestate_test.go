@@ -98,7 +98,7 @@ func TestDeviceProblemsHoldAndRefuseStart(t *testing.T) {
 		"OfANewerVersion":              v1alpha1.HoldCauseDevice,
 	} {
 		m := moduleIn("flow", v1alpha1.ModuleOnline)
-		m.connection = connectionOf(runtimeapi.ModuleConnection{Known: true, Connected: true, Answers: true, Problem: problem})
+		m.connection = connectionOf(runtimeapi.ModuleConnection{Known: true, Connected: true, Responds: true, Problem: problem})
 		running := decide(factsOf(unitIn(isa88.Running), m))
 		assert.Equal(t, cause, running.status.Hold.Cause())
 

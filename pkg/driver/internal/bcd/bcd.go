@@ -13,7 +13,7 @@ func Decode(digits uint64, address fmt.Stringer, t driver.DataType) (uint64, *dr
 	for weight := uint64(1); digits != 0; weight *= 10 {
 		if digits&0xF > 9 {
 			err := fmt.Errorf("%s is not a %s: it has a digit from A to F. Check the address and the dataType", address, t)
-			return 0, &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: err}
+			return 0, &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: err}
 		}
 		number += (digits & 0xF) * weight
 		digits >>= 4

@@ -91,7 +91,7 @@ func (s *Single) acquire(ctx context.Context, m *Module, q Exchange, interrupt c
 // send runs an exchange and records its result. The caller has the line.
 func (s *Single) send(ctx context.Context, m *Module, q Exchange) error {
 	err := q.Send(ctx)
-	m.responsive.Store(err == nil || err.Answered)
+	m.responsive.Store(err == nil || err.Responded)
 	// Share the result with the other IOModules, except after a canceled call or a failed trial, which say nothing about the device.
 	failedTrial := q.Trial && err != nil
 	if ctx.Err() == nil && !failedTrial {
@@ -137,7 +137,7 @@ func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time
 func (s *Single) record(ctx context.Context, m *Module, err *driver.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err == nil || err.Answered {
+	if err == nil || err.Responded {
 		s.Dialer.Unreachable = false
 		s.failure = linkFailure{}
 	} else if err.Reason != driver.ReasonNotMeasured {

@@ -22,12 +22,12 @@ func conditionsSection(t *testing.T, comment string) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/reference/conditions.md")
 	require.NoError(t, err)
-	kind := regexp.MustCompile(`of an? [A-Z]\w+`).FindString(comment)
-	if kind == "" {
+	kind := regexp.MustCompile(`of an? ([A-Z]\w+)`).FindStringSubmatch(comment)
+	if kind == nil {
 		return string(page)
 	}
-	_, section, found := strings.Cut(string(page), kind+"\n")
-	require.True(t, found, "no heading ends with %q", kind)
+	_, section, found := strings.Cut(string(page), "\n## "+kind[1]+" ")
+	require.True(t, found, "no heading starts with %q", kind[1])
 	section, _, _ = strings.Cut(section, "\n## ")
 	return section
 }
@@ -74,7 +74,7 @@ func TestBundleReasonsAreDocumentedWithTheirStatus(t *testing.T) {
 	}
 }
 
-// Drivers and the messages between the programs have their own reasons, which the server passes on.
+// Drivers and the messages between the binaries have their own reasons, which the server passes on.
 func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 	literal := regexp.MustCompile(`(?:` + strings.Join([]string{
 		`\b(?:\w*[rR]eason|[cC]ondition)(?:[A-Z]\w*)?(?: +\w+)? +[:!=]?= `, // a declaration or a comparison
@@ -91,7 +91,7 @@ func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 				return err
 			}
 			source, err := os.ReadFile(path)
-			// Only a few lines have a text that begins with a capital. The others would slow the search down.
+			// Only a few lines have a string that begins with a capital. The others would slow the search down.
 			var candidates strings.Builder
 			for line := range strings.Lines(string(source)) {
 				if capital.MatchString(line) || strings.Contains(line, "Condition{") {

@@ -128,7 +128,7 @@ func TestOptionsSurviveTheQuery(t *testing.T) {
 	codec := runtime.NewParameterCodec(newScheme())
 	filler := randfill.NewWithSeed(1).NilChance(0).NumElements(1, 3).Funcs(
 		func(*metav1.TypeMeta, randfill.Continue) {},
-		// The encoder omits empty texts.
+		// The encoder omits empty strings.
 		func(text *string, c randfill.Continue) { *text = "x" + c.String(0) },
 	)
 	for _, empty := range []runtime.Object{&physical.ChannelListOptions{}, &physical.TagListOptions{}} {

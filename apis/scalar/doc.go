@@ -3,5 +3,5 @@
 // +k8s:protobuf-gen=package
 // +k8s:openapi-model-package=com.github.fieldplane.fieldplane.apis.scalar
 
-// Package scalar has the types of single values that both API groups use.
+// Package scalar defines the scalar types that both API groups use.
 package scalar

@@ -16,18 +16,18 @@ const maxDurationLength = 32
 // +protobuf.options.(gogoproto.goproto_stringer)=false
 type Duration struct {
 	time.Duration `protobuf:"varint,1,opt,name=duration,casttype=time.Duration"`
-	// Spelling is the text that the user wrote, such as "60s". It is empty if that is the canonical text, such as "1m0s".
-	// kubectl apply and GitOps tools compare texts, so they would take the canonical text for a change.
+	// Spelling is the string that the user wrote, such as "60s". It is empty if that is the canonical form, such as "1m0s". kubectl apply
+	// and GitOps tools compare strings, so they would report the canonical form as a change.
 	Spelling string `protobuf:"bytes,2,opt,name=spelling"`
 }
 
-// Semantic comparisons ignore the spelling, as they do for a resource.Quantity. So an edit from 60s to 1m is stored, but it
-// raises no generation and passes every guard.
+// Semantic comparisons ignore the spelling, as they do for a resource.Quantity. So an edit from 60s to 1m is stored, but it does not
+// increment the generation, and passes every guard.
 func init() {
 	utilruntime.Must(equality.Semantic.AddFunc(func(a, b Duration) bool { return a.Duration == b.Duration }))
 }
 
-// ParseDuration parses a text in the format of time.ParseDuration. Its error is written to follow a field name: "must be a duration ...".
+// ParseDuration parses a string in the format of time.ParseDuration. Its error is written to follow a field name: "must be a duration ...".
 func ParseDuration(text string) (Duration, error) {
 	if len(text) > maxDurationLength {
 		return Duration{}, fmt.Errorf("must be a duration of at most %d characters, such as 5s, not %.64q", maxDurationLength, text)

@@ -2,7 +2,7 @@ package v1alpha1
 
 import "time"
 
-// MaxSummary is the maximum length of the summary of an alarm, in characters.
+// MaxSummary is the maximum length of an alarm summary, in characters.
 const MaxSummary = 60
 
 // EffectiveDelay returns the delay, or its default. The server does not store the default, because it depends on
@@ -36,10 +36,10 @@ func (a *Alarm) Shelvable() bool {
 	return a.Spec.Reason != ReasonNotSafe && a.Spec.Reason != ReasonTooManyAlarms
 }
 
-// Active reports whether the cause of the alarm lasts.
+// Active reports whether the alarm condition is still present.
 func (a *Alarm) Active() bool { return a.Status.ReturnedAt == nil }
 
-// AwaitsAcknowledgement reports whether the alarm waits for an operator, also if it has ended.
+// AwaitsAcknowledgement reports whether the alarm waits for an operator, even if it has ended.
 func (a *Alarm) AwaitsAcknowledgement() bool {
 	return a.Status.State == AlarmUnacknowledged || a.Status.State == AlarmReturned
 }

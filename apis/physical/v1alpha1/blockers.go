@@ -1,6 +1,6 @@
 package v1alpha1
 
-// MaxBlockers is the number of blockers that a status or a command lists.
+// MaxBlockers is the maximum number of blockers that a status or a command lists.
 const MaxBlockers = 32
 
 // Reasons of the blockers of a Unit. Blockers also have the reasons of the conditions that show the same problem.
@@ -39,5 +39,5 @@ const (
 	ReasonValueLost      = "ValueLost"
 )
 
-// ReasonTooManyAlarms is the reason of the Alarm that stands for all alarms beyond the budget of a namespace.
+// ReasonTooManyAlarms is the reason of the Alarm that represents all alarms beyond the namespace budget.
 const ReasonTooManyAlarms = "TooManyAlarms"

@@ -10,5 +10,5 @@ func (c UnitCommandName) Stops() bool {
 	return slices.Contains([]UnitCommandName{CommandHold, CommandStop, CommandAbort}, c)
 }
 
-// DefaultManualFor is the length of a manual run whose command sets none.
+// DefaultManualFor is the default duration of a manual run.
 const DefaultManualFor = 15 * time.Minute

@@ -12,16 +12,16 @@ const ConditionReconcileFailed = "ReconcileFailed"
 const (
 	// ConditionControllerFound is False when the Controller that spec.controllerRef names does not exist.
 	ConditionControllerFound = "ControllerFound"
-	// ConditionDeviceExchanged is True while the identity of the device is not allowed. Otherwise it is absent.
+	// ConditionDeviceExchanged is True while the device identity is not allowed. Otherwise it is absent.
 	ConditionDeviceExchanged = "DeviceExchanged"
-	// ConditionNamespacesChanged is True while a namespace of an OPC UA server has another index, or is gone. Otherwise it is absent.
+	// ConditionNamespacesChanged is True while an OPC UA namespace has a different index, or no longer exists. Otherwise it is absent.
 	ConditionNamespacesChanged = "NamespacesChanged"
 )
 
 // Condition types of a ControlModule.
 const (
-	// ConditionReferencesResolved is True when the Unit and the IOModules of all tags exist and each tag fits its IOModule.
-	// A Unit has it if it has conditions or steps. It is True when their tags exist and fit their use.
+	// ConditionReferencesResolved is True when the Unit and the IOModules of all tags exist and each tag is compatible with its IOModule. A
+	// Unit has it if it has conditions or steps. It is True when their tags exist and suit their use.
 	ConditionReferencesResolved = "ReferencesResolved"
 	// ConditionOutputTaken is True while a tag writes an output that an older tag writes. Neither of their Units can start.
 	ConditionOutputTaken = "OutputTaken"
@@ -35,13 +35,13 @@ const (
 	// ConditionRuntimeDeployed is False while the server cannot deploy the pod or the configuration of the runtime.
 	// It is set after the first such problem.
 	ConditionRuntimeDeployed = "RuntimeDeployed"
-	// ConditionRuntimeReady is True when the runtime is in contact and has loaded its configuration.
+	// ConditionRuntimeReady is True when the runtime is reachable and has loaded its configuration.
 	ConditionRuntimeReady = "RuntimeReady"
 	// ConditionSafeState is True while each output has its safe value and spec.safeWhen is true. It is set while the Unit holds.
 	ConditionSafeState = "SafeState"
-	// ConditionWatchdogFailed is True while a device does not take the values of a watchdog tag. Otherwise it is absent.
+	// ConditionWatchdogFailed is True while a device does not accept the values of a watchdog tag. Otherwise it is absent.
 	ConditionWatchdogFailed = "WatchdogFailed"
-	// ConditionPublishing is True while an MQTT broker takes the values of the Unit. It is set if the Unit has spec.publish.
+	// ConditionPublishing is True while an MQTT broker accepts the Unit's values. It is set if the Unit has spec.publish.
 	ConditionPublishing = "Publishing"
 	// ConditionTransientStateTimeout is True while a transient state lasts too long. Otherwise it is absent.
 	ConditionTransientStateTimeout = "TransientStateTimeout"

@@ -42,7 +42,7 @@ func SetDefaults_UnitPublish(publish *UnitPublish) {
 	publish.QueueSize = cmp.Or(publish.QueueSize, "32Mi")
 }
 
-// SetDefaults_ModbusConnection sets unit id 1. The IOModule's profile may set the word order and the addressing.
+// SetDefaults_ModbusConnection sets unit ID 1. The IOModule's profile may set the word order and the addressing.
 func SetDefaults_ModbusConnection(modbus *ModbusConnection) {
 	if modbus.UnitID == nil {
 		modbus.UnitID = ptr.To[int32](1)
@@ -101,10 +101,10 @@ func SetDefaults_DeviceScanSpec(spec *DeviceScanSpec) {
 	}
 }
 
-// defaultPorts are the ports that the protocols have at IANA.
+// defaultPorts are the IANA ports of the protocols.
 var defaultPorts = map[Protocol]int32{ProtocolModbus: 502, ProtocolOPCUA: 4840, ProtocolEtherNetIP: 44818, ProtocolS7: 102}
 
-// SetDefaults_ScanProtocol sets the port of the protocol, and Modbus unit id 1.
+// SetDefaults_ScanProtocol sets the port of the protocol, and Modbus unit ID 1.
 func SetDefaults_ScanProtocol(protocol *ScanProtocol) {
 	if port, ok := defaultPorts[protocol.Protocol]; ok && protocol.Port == nil {
 		protocol.Port = &port
@@ -121,14 +121,14 @@ func SetDefaults_UnitSpec(spec *UnitSpec) {
 	}
 }
 
-// SetDefaults_DeviceHeartbeat lets a heartbeat stand still for 3 s.
+// SetDefaults_DeviceHeartbeat sets the heartbeat timeout to 3 s.
 func SetDefaults_DeviceHeartbeat(heartbeat *DeviceHeartbeat) {
 	if heartbeat.Timeout == nil {
 		heartbeat.Timeout = &scalar.Duration{Duration: 3 * time.Second}
 	}
 }
 
-// DefaultSafeWithin is the time for spec.safeWithin of a Unit that sets none.
+// DefaultSafeWithin is the default of a Unit's spec.safeWithin.
 const DefaultSafeWithin = 10 * time.Second
 
 // RoleOf returns the role of a tag from its fields role and safeValue. A tag with a safe value needs no declared role: it is an Output.

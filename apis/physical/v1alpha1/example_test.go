@@ -29,7 +29,7 @@ func Example_command() {
 	// Output: Done Holding
 }
 
-// Follow the values of a Unit's tags.
+// Watch the values of a Unit's tags.
 func Example_watchTags() {
 	client := newClient() // in your program: versioned.NewForConfig(restConfig)
 

@@ -21,7 +21,7 @@ const (
 	ControlModuleUnitRef = "spec.unitRef.name"
 	// UnitStateField selects Units by state.
 	UnitStateField = "status.state"
-	// AlarmKindField and AlarmNameField select Alarms by the object that has the problem.
+	// AlarmKindField and AlarmNameField select Alarms by the affected object.
 	AlarmKindField = "spec.kind"
 	AlarmNameField = "spec.name"
 	// AlarmStateField selects Alarms by state.

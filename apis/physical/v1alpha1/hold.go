@@ -53,11 +53,11 @@ func (c UnitHoldCause) SameAs(other UnitHoldCause) bool {
 const (
 	// ObjectCompleteWhen: the cause concerns spec.completeWhen, the condition that ends a run. No interlock can have this name.
 	ObjectCompleteWhen = "completeWhen"
-	// ObjectUntil: the time of a manual run is over.
+	// ObjectUntil: a manual run has expired.
 	ObjectUntil = "until"
-	// ObjectRuntime: the runtime is lost, or had to end before a standby runtime took over.
+	// ObjectRuntime: the runtime has failed, or had to exit before a standby runtime took over.
 	ObjectRuntime = "runtime"
-	// ObjectSupervision: the server and the runtime were lost at the same time, as in a power cut.
+	// ObjectSupervision: the server and the runtime failed at the same time, as in a power cut.
 	ObjectSupervision = "supervision"
 	// ObjectOutputs: a previous runtime seems to have stopped the equipment, or a stop failed just before a start.
 	ObjectOutputs = "outputs"

@@ -3,7 +3,7 @@ package v1alpha1
 // Values of JournalRecord.Action. Some types of record use other values: Command has the name of the command, Step has the name of the
 // sequence, and State, Device and Machine have the new state, phase or step.
 //
-// A gap is a record of the type Gap. It marks a period for which records may be missing, and its action gives the cause.
+// A Gap record marks a period for which records may be missing, and its action gives the cause.
 const (
 	// ActionBegan and ActionEnded are for runs, overrides and alarms. ActionBegan is also for the first cause of a hold.
 	ActionBegan = "Began"
@@ -35,7 +35,7 @@ const (
 	ActionAcknowledged = "Acknowledged"
 	ActionShelved      = "Shelved"
 	ActionUnshelved    = "Unshelved"
-	// ActionSuppressed is for an Alarm that has become a consequence of another one.
+	// ActionSuppressed is for an Alarm that a root cause now suppresses.
 	ActionSuppressed = "Suppressed"
 
 	// ActionWrite is for writes.
@@ -67,7 +67,7 @@ const (
 
 	// ActionDropped is for a gap because the queue was full, or the database rejected a record.
 	ActionDropped = "Dropped"
-	// ActionInterrupted is for a gap because a server ended before it could store all records.
+	// ActionInterrupted is for a gap because a server exited before it could store all records.
 	ActionInterrupted = "Interrupted"
 	// ActionLost is for a gap because the database was damaged, deleted, or replaced by an older copy.
 	ActionLost = "Lost"

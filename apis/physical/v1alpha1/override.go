@@ -52,7 +52,7 @@ func (u *Unit) SafeWhenTags() []string {
 	return tags
 }
 
-// OwedStops returns the names of the IOModules that missed a stop while they were out of service, and must still get it.
+// OwedStops returns the names of the IOModules with a pending stop, which they missed while out of service.
 func (s *UnitStatus) OwedStops() []string {
 	var names []string
 	for _, device := range s.OutOfService {

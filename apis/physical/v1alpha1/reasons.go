@@ -17,21 +17,21 @@ const (
 
 // Reasons of an IOModule that the server finds. The probe reports all others, see pkg/driver and pkg/podapi/probeapi.
 const (
-	// ReasonProbePending: the pod of the probe starts, or has not loaded the IOModule yet.
+	// ReasonProbePending: the probe pod is starting, or has not loaded the IOModule yet.
 	ReasonProbePending = "ProbePending"
-	// ReasonProbeUnschedulable: no node takes the pod of the probe.
+	// ReasonProbeUnschedulable: the probe pod cannot be scheduled.
 	ReasonProbeUnschedulable = "ProbeUnschedulable"
 	// ReasonProbeDistrusted: the probe and the server refuse each other's certificate.
 	ReasonProbeDistrusted = "ProbeDistrusted"
-	// ReasonProbeNodeLost: neither the probe nor its node answers.
+	// ReasonProbeNodeLost: neither the probe nor its node responds.
 	ReasonProbeNodeLost = "ProbeNodeLost"
-	// ReasonNotConnected: the probe has lost the device and reports no cause.
+	// ReasonNotConnected: the probe has lost its connection to the device and reports no cause.
 	ReasonNotConnected = "NotConnected"
 	// ReasonControllerNotFound: the Controller that spec.controllerRef names does not exist.
 	ReasonControllerNotFound = "ControllerNotFound"
 	// ReasonAwaitingNode: the Controller has no node.
 	ReasonAwaitingNode = "AwaitingNode"
-	// ReasonControllerNotReady: the node of the Controller is not ready, and its probe does not answer.
+	// ReasonControllerNotReady: the node of the Controller is not ready, and its probe does not respond.
 	ReasonControllerNotReady = "ControllerNotReady"
 	// ReasonControllerAlive: the simulation Controller has a recent heartbeat. The IOModule is Online.
 	ReasonControllerAlive = "ControllerAlive"

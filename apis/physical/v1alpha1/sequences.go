@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// A sequence is a list of steps that runs when a Unit changes its state, such as: switch the pump off, wait 2s, close the valve. Users
-// declare sequences in spec.sequences, and may leave some out. This file finds the steps that apply.
+// Users declare sequences in spec.sequences, and may omit some. This file finds the steps that apply.
 //
 // The runtime brings equipment to rest in three parts:
 //
@@ -53,7 +52,7 @@ func (n SequenceName) Stops() bool {
 }
 
 // Steps returns the steps that run once, before any safe values are written. The stop sequence replaces a missing hold or complete
-// sequence. It does not replace a missing abort sequence here, because ABORT then writes the safe values at once. s may be nil.
+// sequence. It does not replace a missing abort sequence here, because ABORT then writes the safe values immediately. s may be nil.
 func (s *Sequences) Steps(name SequenceName) []Step {
 	steps := s.Declared(name)
 	defaultsToStop := name == SequenceHold || name == SequenceComplete
@@ -111,7 +110,7 @@ func (s *Sequences) TotalWait(name SequenceName) time.Duration {
 	return total
 }
 
-// Describe returns a text such as "wait until dosing/flow is below 1, at most 5s".
+// Describe returns a string such as "wait until dosing/flow is below 1, at most 5s".
 func (s *Step) Describe() string {
 	switch {
 	case s.Write != nil && s.Write.ValueParameter != "":
@@ -127,7 +126,7 @@ func (s *Step) Describe() string {
 	}
 }
 
-// Describe returns a text such as "hold sequence, step 2 of 3: wait 2s".
+// Describe returns a string such as "hold sequence, step 2 of 3: wait 2s".
 func (s *SequenceStatus) Describe() string {
 	switch {
 	case s.Phase == SequenceDone:

@@ -24,10 +24,10 @@ func (c *TagCondition) firstComparison() TagComparison {
 	}
 }
 
-// Describe returns a text such as "tank/level is above 90 for 2s".
+// Describe returns a string such as "tank/level is above 90 for 2s".
 func (c *TagCondition) Describe() string { return c.Tag + " is " + c.Comparison() }
 
-// Describe returns a text such as "dosing/dosed has counted at least parameter size (Batch)".
+// Describe returns a string such as "dosing/dosed has counted at least parameter size (Batch)".
 func (c *CompleteWhen) Describe() string {
 	if c.Counter == "" {
 		return c.TagCondition.Describe()
@@ -69,7 +69,7 @@ func (c TagComparison) IsAbove() bool {
 	return c.Above != nil || aboveVariable
 }
 
-// Describe returns a text such as "above 90" or "below parameter size".
+// Describe returns a string such as "above 90" or "below parameter size".
 func (c TagComparison) Describe() string {
 	side := "below "
 	if c.IsAbove() {
@@ -90,5 +90,5 @@ func (c TagComparison) Describe() string {
 	}
 }
 
-// FormatNumber returns a limit or the value of a parameter as text.
+// FormatNumber returns a limit or the value of a parameter as a string.
 func FormatNumber(number float64) string { return strconv.FormatFloat(number, 'f', -1, 64) }

@@ -3,14 +3,14 @@ package v1alpha1
 // UnitAdvice lists what an operator must do so that the Unit runs automatically, for example: repair a device, then send RESTART. The
 // server never executes these steps itself.
 type UnitAdvice struct {
-	// What to do, in order. Do any leading steps with the action Check, and the one step after them. Then read the advice again, because
-	// the server revises the remaining steps.
+	// Steps to take, in order. Perform any leading steps with the action Check, and the one step after them. Then read the advice again,
+	// because the server revises the remaining steps.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=8
 	Steps []AdviceStep `json:"steps,omitempty" protobuf:"bytes,1,rep,name=steps"`
-	// What to do if the steps are not possible, for example because a sensor stays broken. Only this step can suspend a protection.
+	// Fallback if the steps are not possible, for example because a sensor stays broken. Only this step can suspend a protection.
 	// +optional
 	// +k8s:optional
 	Fallback *AdviceStep `json:"fallback,omitempty" protobuf:"bytes,2,opt,name=fallback"`
@@ -23,7 +23,7 @@ type UnitAdvice struct {
 	Commands []AvailableCommand `json:"commands,omitempty" protobuf:"bytes,3,rep,name=commands"`
 }
 
-// AvailableCommand is a command that no blocker refuses.
+// AvailableCommand is a command that is not blocked.
 type AvailableCommand struct {
 	// START, RESTART or RESET.
 	// +required
@@ -39,7 +39,7 @@ type AvailableCommand struct {
 	Override bool `json:"override,omitempty" protobuf:"varint,3,opt,name=override"`
 }
 
-// AdviceStep is one thing that an operator does.
+// AdviceStep is one operator action.
 type AdviceStep struct {
 	// Kind of step.
 	// +required
@@ -71,7 +71,7 @@ type AdviceStep struct {
 	// +optional
 	// +k8s:optional
 	Value string `json:"value,omitempty" protobuf:"bytes,7,opt,name=value"`
-	// The step in full sentences.
+	// Human-readable description of the step.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,8,opt,name=message"`
@@ -83,11 +83,11 @@ type AdviceStep struct {
 type AdviceAction string
 
 const (
-	// AdviceWait: the problem ends by itself.
+	// AdviceWait: the problem resolves itself.
 	AdviceWait AdviceAction = "Wait"
-	// AdviceRepair: remove a problem of the object. The server notices that, and changes its advice.
+	// AdviceRepair: repair the object. The server detects the repair, and updates its advice.
 	AdviceRepair AdviceAction = "Repair"
-	// AdviceCheck: do work that the server cannot observe, then go on with the next step.
+	// AdviceCheck: do work that the server cannot observe, then continue with the next step.
 	AdviceCheck AdviceAction = "Check"
 	// AdviceCommand: send a command to the Unit.
 	AdviceCommand AdviceAction = "Command"

@@ -10,8 +10,8 @@ import (
 // +genclient:method=Shelve,verb=create,subresource=shelve,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.AlarmShelveRequest,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.AlarmShelveRequest
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// Alarm is an alarm by ISA-18.2: something that needs an operator. Only the server creates and deletes Alarms, one for each source. An
-// Alarm stays until it has ended and a user has acknowledged it.
+// Alarm is an ISA-18.2 alarm: a condition that requires an operator response. Only the server creates and deletes Alarms, one for each
+// source. An Alarm stays until it has ended and a user has acknowledged it.
 type Alarm struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata. One source always has the same name.
@@ -38,10 +38,10 @@ type AlarmList struct {
 	Items []Alarm `json:"items" protobuf:"bytes,2,rep,name=items"`
 }
 
-// AlarmSpec is the source of an alarm. It never changes.
+// AlarmSpec is the source of an alarm. It is immutable.
 type AlarmSpec struct {
-	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for a full budget,
-	// and Server for fieldplane itself.
+	// Kind of the affected object: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for an exhausted budget, and Server
+	// for fieldplane itself.
 	// +required
 	// +k8s:required
 	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
@@ -49,25 +49,25 @@ type AlarmSpec struct {
 	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
-	// The problem in one word, for example OutsideLimits or Held. docs/reference/alarms.md lists them.
+	// Machine-readable reason, for example OutsideLimits or Held. docs/reference/alarms.md lists them.
 	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,3,opt,name=reason"`
-	// Tag of the Unit that has the problem, as CONTROLMODULE/TAG.
+	// Affected tag of the Unit, as CONTROLMODULE/TAG.
 	// +optional
 	// +k8s:optional
 	Tag string `json:"tag,omitempty" protobuf:"bytes,4,opt,name=tag"`
-	// Limit that the value of the tag exceeds.
+	// Limit that the tag value exceeds.
 	// +optional
 	// +k8s:optional
 	Limit AlarmLimit `json:"limit,omitempty" protobuf:"bytes,5,opt,name=limit,casttype=AlarmLimit"`
-	// Interlock of the Unit that has the problem.
+	// Affected interlock of the Unit.
 	// +optional
 	// +k8s:optional
 	Interlock string `json:"interlock,omitempty" protobuf:"bytes,6,opt,name=interlock"`
 }
 
-// AlarmState is a state of an alarm by ISA-18.2. A source in the state Normal has no Alarm.
+// AlarmState is an ISA-18.2 alarm state. A source in the Normal state has no Alarm.
 // +enum
 // +k8s:enum
 type AlarmState string
@@ -75,11 +75,12 @@ type AlarmState string
 const (
 	// AlarmUnacknowledged: the alarm is active, and waits for an operator.
 	AlarmUnacknowledged AlarmState = "Unacknowledged"
-	// AlarmAcknowledged: the alarm is active, and an operator has seen it. With returnedAt, it has ended, and the server deletes it.
+	// AlarmAcknowledged: the alarm is active, and an operator has acknowledged it. With returnedAt, it has ended, and the server deletes
+	// it.
 	AlarmAcknowledged AlarmState = "Acknowledged"
 	// AlarmReturned: the alarm has ended, and no operator has acknowledged it.
 	AlarmReturned AlarmState = "Returned"
-	// AlarmShelved: an operator has put the alarm aside for a time. It may be active or not.
+	// AlarmShelved: an operator has shelved the alarm for a limited time. It may be active or inactive.
 	AlarmShelved AlarmState = "Shelved"
 )
 
@@ -89,7 +90,7 @@ type AlarmStatus struct {
 	// +optional
 	// +k8s:optional
 	State AlarmState `json:"state,omitempty" protobuf:"bytes,1,opt,name=state,casttype=AlarmState"`
-	// Id of the last occurrence. An acknowledgement names it.
+	// ID of the last occurrence. An acknowledgement refers to it.
 	// +optional
 	// +k8s:optional
 	OccurrenceID string `json:"occurrenceID,omitempty" protobuf:"bytes,2,opt,name=occurrenceID"`
@@ -97,19 +98,19 @@ type AlarmStatus struct {
 	// +optional
 	// +k8s:optional
 	Count int32 `json:"count,omitempty" protobuf:"varint,3,opt,name=count"`
-	// High, Medium or Low. A cause has at least the priority of its consequences.
+	// High, Medium or Low. A root cause has at least the priority of the alarms that it suppresses.
 	// +optional
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,4,opt,name=priority,casttype=AlarmPriority"`
-	// What is wrong, in at most 60 characters. For example: tank/level is above 80 %.
+	// Alarm summary, at most 60 characters. For example: tank/level is above 80 %.
 	// +optional
 	// +k8s:optional
 	Summary string `json:"summary,omitempty" protobuf:"bytes,5,opt,name=summary"`
-	// What the operator does.
+	// Operator instruction.
 	// +optional
 	// +k8s:optional
 	Instruction string `json:"instruction,omitempty" protobuf:"bytes,6,opt,name=instruction"`
-	// What else is known about the problem, such as values and the error of a device.
+	// Additional details, such as values and the device error.
 	// +optional
 	// +k8s:optional
 	Details string `json:"details,omitempty" protobuf:"bytes,7,opt,name=details"`
@@ -121,11 +122,11 @@ type AlarmStatus struct {
 	// +optional
 	// +k8s:optional
 	ReturnedAt *metav1.Time `json:"returnedAt,omitempty" protobuf:"bytes,9,opt,name=returnedAt"`
-	// Who has acknowledged the last occurrence.
+	// Acknowledgement of the last occurrence.
 	// +optional
 	// +k8s:optional
 	Acknowledgement *AlarmAcknowledgement `json:"acknowledgement,omitempty" protobuf:"bytes,10,opt,name=acknowledgement"`
-	// Who has shelved the alarm, and until when. Only in the state Shelved.
+	// Who shelved the alarm, and until when. Set only in the Shelved state.
 	// +optional
 	// +k8s:optional
 	Shelf *AlarmShelf `json:"shelf,omitempty" protobuf:"bytes,11,opt,name=shelf"`
@@ -134,18 +135,18 @@ type AlarmStatus struct {
 	// +listType=atomic
 	// +k8s:optional
 	Consequences []AlarmConsequence `json:"consequences,omitempty" protobuf:"bytes,14,rep,name=consequences"`
-	// Number of all alarms that this one suppresses.
+	// Total number of alarms that this one suppresses.
 	// +optional
 	// +k8s:optional
 	ConsequenceCount int32 `json:"consequenceCount,omitempty" protobuf:"varint,15,opt,name=consequenceCount"`
 }
 
-// AlarmConsequence is an alarm that its cause suppresses.
+// AlarmConsequence is an alarm that its root cause suppresses.
 type AlarmConsequence struct {
 	// Source of the suppressed alarm.
 	// +required
 	Source AlarmSpec `json:"source" protobuf:"bytes,1,opt,name=source"`
-	// What is wrong, in at most 60 characters.
+	// Alarm summary, at most 60 characters.
 	// +required
 	Summary string `json:"summary" protobuf:"bytes,2,opt,name=summary"`
 	// High, Medium or Low.
@@ -154,7 +155,7 @@ type AlarmConsequence struct {
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,3,opt,name=priority,casttype=AlarmPriority"`
 }
 
-// AlarmAcknowledgement shows who has seen an alarm.
+// AlarmAcknowledgement records who acknowledged an alarm.
 type AlarmAcknowledgement struct {
 	// Authenticated user.
 	// +required
@@ -162,13 +163,13 @@ type AlarmAcknowledgement struct {
 	// When the user acknowledged the alarm.
 	// +required
 	AcknowledgedAt metav1.Time `json:"acknowledgedAt" protobuf:"bytes,2,opt,name=acknowledgedAt"`
-	// Note of the user.
+	// The user's comment.
 	// +optional
 	// +k8s:optional
 	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
 }
 
-// AlarmShelf shows who has put an alarm aside, why, and for how long.
+// AlarmShelf records who shelved an alarm, why, and for how long.
 type AlarmShelf struct {
 	// Authenticated user.
 	// +required
@@ -176,14 +177,15 @@ type AlarmShelf struct {
 	// Reason that the user gave.
 	// +required
 	Reason string `json:"reason" protobuf:"bytes,2,opt,name=reason"`
-	// When the shelf ends. An active alarm is then Unacknowledged.
+	// When shelving expires. An active alarm then becomes Unacknowledged.
 	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,3,opt,name=until"`
 }
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// AlarmAcknowledgeRequest acknowledges an alarm. POST it to alarms/acknowledge. It means "seen": it ends no hold and no interlock.
+// AlarmAcknowledgeRequest acknowledges an alarm. POST it to alarms/acknowledge. An acknowledgement does not end a hold or reset an
+// interlock.
 type AlarmAcknowledgeRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Alarm.
@@ -197,7 +199,7 @@ type AlarmAcknowledgeRequest struct {
 
 // AlarmAcknowledgeRequestSpec names the occurrence that a user has seen.
 type AlarmAcknowledgeRequestSpec struct {
-	// The status.occurrenceID that you have seen. If the alarm has begun again since then, the server refuses the request.
+	// The status.occurrenceID that you have seen. If the alarm has recurred since then, the server refuses the request.
 	// +required
 	// +k8s:required
 	// +k8s:maxLength=128
@@ -211,22 +213,22 @@ type AlarmAcknowledgeRequestSpec struct {
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// AlarmShelveRequest shelves an alarm, or ends its shelf. POST it to alarms/shelve. A shelved alarm makes no sound and is not counted. It
-// is still recorded, and its cause still holds a Unit. It suppresses no other alarm. NotSafe cannot be shelved.
+// AlarmShelveRequest shelves or unshelves an alarm. POST it to alarms/shelve. A shelved alarm is muted and is not counted. It is still
+// recorded, and its cause still holds a Unit. It suppresses no other alarm. NotSafe cannot be shelved.
 type AlarmShelveRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Alarm.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// The shelf.
+	// The shelving request.
 	// +optional
 	Spec AlarmShelveRequestSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 }
 
-// AlarmShelveRequestSpec defines a shelf. Set either duration and reason, or unshelve.
+// AlarmShelveRequestSpec defines how to shelve an alarm. Set either duration and reason, or unshelve.
 type AlarmShelveRequestSpec struct {
-	// How long the shelf lasts, from now, 1s to 168h.
+	// Shelving duration, from now, 1s to 168h.
 	// +optional
 	// +k8s:optional
 	Duration *metav1.Duration `json:"duration,omitempty" protobuf:"bytes,1,opt,name=duration"`
@@ -235,7 +237,7 @@ type AlarmShelveRequestSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,2,opt,name=reason"`
-	// End the shelf now. An active alarm is then Acknowledged.
+	// Unshelve the alarm now. An active alarm then becomes Acknowledged.
 	// +optional
 	// +k8s:optional
 	Unshelve bool `json:"unshelve,omitempty" protobuf:"varint,3,opt,name=unshelve"`

@@ -14,20 +14,20 @@ type ChannelListOptions struct {
 	// +optional
 	// +k8s:optional
 	Limit int64 `json:"limit,omitempty" protobuf:"varint,1,opt,name=limit"`
-	// The continue value of the previous page. It requests the next page.
+	// The continue token of the previous page. It requests the next page.
 	// +optional
 	// +k8s:optional
 	Continue string `json:"continue,omitempty" protobuf:"bytes,2,opt,name=continue"`
-	// Return only channels whose name or address matches, where * matches any text.
+	// Return only channels whose name or address matches, where * matches any string.
 	// +optional
 	// +k8s:optional
 	Filter string `json:"filter,omitempty" protobuf:"bytes,3,opt,name=filter"`
-	// Read the values of the channels from the device. The page then has at most 200 channels.
+	// Read the channel values from the device. The page then has at most 200 channels.
 	// +optional
 	// +k8s:optional
 	Values bool `json:"values,omitempty" protobuf:"varint,4,opt,name=values"`
-	// Examine the device, and return its quirks instead of channels. The probe reads the addresses of tags and channels together
-	// and singly, for up to 45 s. This also works while the channels are unknown.
+	// Diagnose the device, and return its quirks instead of channels. The probe reads the addresses of tags and channels together and
+	// individually, for up to 45 s. This also works while the channels are unknown.
 	// +optional
 	// +k8s:optional
 	Quirks bool `json:"quirks,omitempty" protobuf:"varint,5,opt,name=quirks"`
@@ -65,10 +65,10 @@ type IOModuleChannels struct {
 
 // DeviceQuirk is a deviation of a device from its protocol, or from the settings of its IOModule.
 type DeviceQuirk struct {
-	// What the probe has observed, in a sentence.
+	// Human-readable description of what the probe observed.
 	// +required
 	Evidence string `json:"evidence" protobuf:"bytes,1,opt,name=evidence"`
-	// The setting that helps, in a sentence.
+	// Human-readable description of the recommended setting.
 	// +required
 	Remedy string `json:"remedy" protobuf:"bytes,2,opt,name=remedy"`
 	// The remedy as a JSON merge patch of the IOModule, if it is a setting.
@@ -86,7 +86,7 @@ type QuirkType string
 const (
 	// QuirkWrongValues means that tags are Good, but wrong.
 	QuirkWrongValues QuirkType = "WrongValues"
-	// QuirkIncomplete means that the probe has not examined all addresses.
+	// QuirkIncomplete means that the probe has not checked all addresses.
 	QuirkIncomplete QuirkType = "Incomplete"
 )
 
@@ -102,7 +102,7 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,3,opt,name=dataType,casttype=DataType"`
-	// The device's own name of the type.
+	// Native type name on the device.
 	// +optional
 	// +k8s:optional
 	DeviceType string `json:"deviceType,omitempty" protobuf:"bytes,4,opt,name=deviceType"`
@@ -118,7 +118,7 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,7,opt,name=engineeringUnit"`
-	// Range of values in engineering units, as the device reports it.
+	// Value range in engineering units, as the device reports it.
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,8,opt,name=range"`
@@ -127,19 +127,19 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	Source ChannelSource `json:"source,omitempty" protobuf:"bytes,16,opt,name=source,casttype=ChannelSource"`
-	// Why the device refuses this channel, in one word. Absent if it does not.
+	// Machine-readable reason why the device rejects this channel. Absent if the device accepts it.
 	// +optional
 	// +k8s:optional
 	Problem string `json:"problem,omitempty" protobuf:"bytes,10,opt,name=problem"`
-	// Why the device refuses this channel, in a sentence.
+	// Human-readable explanation of why the device rejects this channel.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,11,opt,name=message"`
-	// Value in engineering units, as text ("25.5", "true"). Only in requests for values, and only if the device has one.
+	// Value in engineering units, as a string ("25.5", "true"). Only in requests for values, and only if the device has one.
 	// +optional
 	// +k8s:optional
 	Value *string `json:"value,omitempty" protobuf:"bytes,12,opt,name=value"`
-	// Text for the value, if the channel has texts.
+	// Display text for the value, if the channel sets texts.
 	// +optional
 	// +k8s:optional
 	Text string `json:"text,omitempty" protobuf:"bytes,13,opt,name=text"`
@@ -151,7 +151,7 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	Status string `json:"status,omitempty" protobuf:"bytes,15,opt,name=status"`
-	// What the value means, if the IOModule or its profile declares that.
+	// Channel description, if the IOModule or its profile declares one.
 	// +optional
 	// +k8s:optional
 	Description string `json:"description,omitempty" protobuf:"bytes,17,opt,name=description"`
@@ -173,11 +173,11 @@ const (
 
 // ValueRange is a range of values in engineering units.
 type ValueRange struct {
-	// Lowest value. Absent: no lower limit.
+	// Lowest value. If absent, there is no lower limit.
 	// +optional
 	// +k8s:optional
 	Low *float64 `json:"low,omitempty" protobuf:"fixed64,1,opt,name=low"`
-	// Highest value. Absent: no upper limit.
+	// Highest value. If absent, there is no upper limit.
 	// +optional
 	// +k8s:optional
 	High *float64 `json:"high,omitempty" protobuf:"fixed64,2,opt,name=high"`

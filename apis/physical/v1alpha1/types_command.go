@@ -28,13 +28,13 @@ const CauseUnitChanged = "UnitChanged"
 
 // UnitCommandSpec is a command.
 type UnitCommandSpec struct {
-	// Id that the sender chooses, at most 128 characters. The Unit executes a command with a repeated id only once.
-	// If absent, the server creates one.
+	// Client-chosen ID, at most 128 characters. The Unit executes a command with a repeated ID only once. If absent, the server generates
+	// one.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=128
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
-	// START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR. START, RESTART, RESET and CLEAR also require the verb start on units/command.
+	// START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR. START, RESTART, RESET and CLEAR also require the start verb on units/command.
 	// +required
 	// +k8s:required
 	Command UnitCommandName `json:"command" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`
@@ -43,26 +43,27 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
-	// Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online.
-	// CLEAR needs it if status.stop.clear is NeedsOverride.
-	// Requires a reason and the verb override on units/command. It never ignores an interlock.
+	// Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online. CLEAR
+	// needs it if status.stop.clear is NeedsOverride. Requires a reason and the override verb on units/command. It never ignores an
+	// interlock.
 	// +optional
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,4,opt,name=override"`
-	// Id of the batch that the run of a START belongs to: at most 64 letters, digits, and the characters "-", "_", "." and "/".
-	// Several runs may have the same one. The server creates the id of the run.
+	// ID of the batch that the run of a START belongs to: at most 64 letters, digits, and the characters "-", "_", "." and "/". Several
+	// runs may share it. The server generates the run ID.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=64
 	BatchID string `json:"batchID,omitempty" protobuf:"bytes,5,opt,name=batchID"`
-	// Values for the Unit's parameters, with START or RESTART. The others get their defaults at START, and stay at RESTART.
+	// Values for the Unit's parameters, with START or RESTART. Omitted parameters get their defaults at START, and keep their values at
+	// RESTART.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=16
 	Parameters []ParameterValue `json:"parameters,omitempty" protobuf:"bytes,6,rep,name=parameters"`
-	// Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands.
-	// With RESET, go to Idle without the reset sequence. Requires the verb manual on units/command.
+	// Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands. With RESET, go to Idle
+	// without the reset sequence. Requires the manual verb on units/command.
 	// +optional
 	// +k8s:optional
 	Manual bool `json:"manual,omitempty" protobuf:"varint,7,opt,name=manual"`
@@ -82,7 +83,7 @@ type UnitCommandStatus struct {
 	// +optional
 	// +k8s:optional
 	State UnitState `json:"state,omitempty" protobuf:"bytes,2,opt,name=state,casttype=UnitState"`
-	// Id of the Unit's run after the command.
+	// ID of the Unit's run after the command.
 	// +optional
 	// +k8s:optional
 	RunID string `json:"runID,omitempty" protobuf:"bytes,4,opt,name=runID"`

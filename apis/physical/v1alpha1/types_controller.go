@@ -16,7 +16,7 @@ type Controller struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// Which node this Controller is.
+	// Node that this Controller represents.
 	// +optional
 	Spec ControllerSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 	// State of the node.
@@ -53,18 +53,17 @@ const (
 // ControllerSpec selects the node of the Controller. Set at most one of nodeName,
 // machineRef and simulation.
 type ControllerSpec struct {
-	// Name of the Node. Not together with machineRef or simulation.
+	// Name of the Node. Mutually exclusive with machineRef and simulation.
 	// +optional
 	// +k8s:optional
 	// +k8s:format=k8s-long-name
 	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,1,opt,name=nodeName"`
-	// TalosMachine whose Node this Controller is. The server finds the Node by the
-	// machine's SMBIOS UUID. Not together with nodeName or simulation.
+	// TalosMachine whose Node this Controller represents. The server finds the Node by the machine's SMBIOS UUID. Mutually exclusive with
+	// nodeName and simulation.
 	// +optional
 	// +k8s:optional
 	MachineRef *MachineReference `json:"machineRef,omitempty" protobuf:"bytes,2,opt,name=machineRef"`
-	// Marks a Controller without a node. Its heartbeat shows whether it is alive.
-	// Not together with nodeName or machineRef.
+	// Marks a Controller without a node. Its heartbeat shows whether it is alive. Mutually exclusive with nodeName and machineRef.
 	// +optional
 	// +k8s:optional
 	Simulation bool `json:"simulation" protobuf:"varint,3,opt,name=simulation"`

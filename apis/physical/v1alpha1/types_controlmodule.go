@@ -21,7 +21,7 @@ type ControlModule struct {
 	// Tags and the Unit they belong to.
 	// +required
 	Spec ControlModuleSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
-	// Whether the Unit and the IOModules exist and the tags fit them.
+	// Whether the Unit and the IOModules exist and the tags are compatible with them.
 	// +optional
 	Status ControlModuleStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
@@ -62,7 +62,7 @@ type ControlModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=1024
 	TagsFrom []TagSource `json:"tagsFrom,omitempty" protobuf:"bytes,3,rep,name=tagsFrom"`
-	// What the ControlModule is, in the words of the operators, at most 256 characters.
+	// Description for operators, at most 256 characters.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -74,24 +74,24 @@ type ControlModuleSpec struct {
 	MonitorOnly bool `json:"monitorOnly" protobuf:"varint,5,opt,name=monitorOnly"`
 }
 
-// TagSource makes a read-only tag of each channel that an IOModule or its profile declares and that matches a pattern.
+// TagSource generates a read-only tag for each channel that an IOModule or its profile declares and that matches a pattern.
 type TagSource struct {
-	// IOModule that has the channels.
+	// IOModule that provides the channels.
 	// +required
 	IOModuleRef IOModuleReference `json:"ioModuleRef" protobuf:"bytes,1,opt,name=ioModuleRef"`
-	// Names of channels, where * matches any text: "power", "phase-*", or "*" for all. At most 16.
+	// Channel names, where * matches any string: "power", "phase-*", or "*" for all. At most 16.
 	// +required
 	// +listType=set
 	// +k8s:required
 	// +k8s:listType=set
 	// +k8s:maxItems=16
 	Channels []string `json:"channels" protobuf:"bytes,2,rep,name=channels"`
-	// Text before the channel's name in the name of the tag, for example "meter-7/".
+	// Prefix added to the channel name to form the tag name, for example "meter-7/".
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=128
 	Prefix string `json:"prefix,omitempty" protobuf:"bytes,3,opt,name=prefix"`
-	// Time between two reads, 100ms to 1h. Default 1s.
+	// Poll interval, 100ms to 1h. Default 1s.
 	// +optional
 	// +k8s:optional
 	Period *scalar.Duration `json:"period,omitempty" protobuf:"bytes,4,opt,name=period"`
@@ -122,7 +122,7 @@ type Tag struct {
 	// +k8s:required
 	// +k8s:maxLength=253
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-	// IOModule that has the tag's channel.
+	// IOModule that provides the tag's channel.
 	// +required
 	IOModuleRef IOModuleReference `json:"ioModuleRef" protobuf:"bytes,2,opt,name=ioModuleRef"`
 	// Address of the value in the IOModule's protocol, as in the IOModule's channels.
@@ -131,7 +131,7 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Address string `json:"address,omitempty" protobuf:"bytes,3,opt,name=address"`
-	// Type of the raw value. Required unless the tag's channel, its address or the device shows the type.
+	// Type of the raw value. Required unless the tag's channel, its address or the device determines the type.
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,4,opt,name=dataType,casttype=DataType"`
@@ -139,7 +139,7 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	Access Access `json:"access,omitempty" protobuf:"bytes,5,opt,name=access,casttype=Access"`
-	// Time between two reads, 100ms to 1h. Default 1s.
+	// Poll interval, 100ms to 1h. Default 1s.
 	// +optional
 	// +k8s:optional
 	Period *scalar.Duration `json:"period,omitempty" protobuf:"bytes,6,opt,name=period"`
@@ -152,19 +152,19 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=32
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,8,opt,name=engineeringUnit"`
-	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
-	// in engineering units and as text ("0", "false"). A tag with a safe value is an Output.
+	// Fixed value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as a string ("0",
+	// "false"). A tag with a safe value is an Output.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	SafeValue *string `json:"safeValue,omitempty" protobuf:"bytes,9,opt,name=safeValue"`
-	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
-	// The safe value and the limits of conditions must be in the range too.
+	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe
+	// value and condition limits must be in the range too.
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,10,opt,name=range"`
-	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output.
-	// Every other writable tag must name its role.
+	// Role of a writable tag: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must
+	// declare its role.
 	// +optional
 	// +k8s:optional
 	Role TagRole `json:"role,omitempty" protobuf:"bytes,11,opt,name=role,casttype=TagRole"`
@@ -174,13 +174,13 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Channel string `json:"channel,omitempty" protobuf:"bytes,12,opt,name=channel"`
-	// Size of a string: its registers over Modbus (1 to 125), or its declared length over S7 (1 to 254).
+	// String size: the number of registers over Modbus (1 to 125), or the declared length over S7 (1 to 254).
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=254
 	Count *int32 `json:"count,omitempty" protobuf:"varint,13,opt,name=count"`
-	// Order of registers and bytes, if it differs from the IOModule's.
+	// Word and byte order, if it differs from the IOModule's.
 	// +optional
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,14,opt,name=wordOrder,casttype=WordOrder"`
@@ -191,8 +191,8 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,15,rep,name=noValue"`
-	// Readings of a working sensor, in engineering units. Outside them, the tag has quality Bad. Only for read-only numbers, and not
-	// for counters. It replaces the validRange of the channel. A Bad value acts only after faultTime, so omit the bound on the side
+	// Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not
+	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime, so omit the bound on the side
 	// where a condition or an alarm trips.
 	// +optional
 	// +k8s:optional
@@ -203,8 +203,7 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=253
 	ScaleFrom string `json:"scaleFrom,omitempty" protobuf:"bytes,16,opt,name=scaleFrom"`
-	// Texts for numbers, for example "0": "Off" and "1": "Running". Clients show the
-	// text beside the number.
+	// Display texts for numeric values, for example "0": "Off" and "1": "Running". Clients show the text next to the number.
 	// +optional
 	// +k8s:optional
 	Texts map[string]string `json:"texts,omitempty" protobuf:"bytes,17,rep,name=texts"`
@@ -212,37 +211,38 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	Alarm *TagAlarm `json:"alarm,omitempty" protobuf:"bytes,18,opt,name=alarm"`
-	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. An Output that a run has not written must show its safe value. The runtime corrects only safe values.
+	// What the runtime does if the read-back value differs from the commanded value: Rewrite (default), Report or Accept. An Output that a
+	// run has not written must read back its safe value. The runtime corrects only safe values.
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
-	// Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without
-	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.
+	// Interval at which the runtime rewrites an Output or a Setpoint, 1s to 1h, for a device that falls back without writes. Choose a
+	// quarter of the device's fallback time, or less. A value that the device has lost is not rewritten.
 	// +optional
 	// +k8s:optional
 	RefreshPeriod *scalar.Duration `json:"refreshPeriod,omitempty" protobuf:"bytes,20,opt,name=refreshPeriod"`
-	// What the value means, at most 256 characters. Default: the description of its channel.
+	// Tag description, at most 256 characters. Default: the channel description.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,21,opt,name=description"`
-	// Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.
+	// Pulse duration, 10ms to 5s. After each write of a Command, the runtime waits this long and writes 0 or false, like a momentary push
+	// button.
 	// +optional
 	// +k8s:optional
 	Pulse *scalar.Duration `json:"pulse,omitempty" protobuf:"bytes,22,opt,name=pulse"`
 }
 
-// TagRole is what a writable tag is for the equipment.
+// TagRole is the purpose of a writable tag.
 // +enum
 // +k8s:enum
 type TagRole string
 
 const (
-	// TagRoleOutput: a lasting value that the Unit controls, such as the position of a valve. It needs a safeValue.
-	// If the device loses the value in a run, the Unit is held.
+	// TagRoleOutput: a maintained value that the Unit controls, such as a valve position. It needs a safeValue. If the device loses the
+	// value during a run, the Unit is held.
 	TagRoleOutput TagRole = "Output"
-	// TagRoleSetpoint: a lasting value that may stay while the Unit holds. Users can also write it in Idle and Held.
+	// TagRoleSetpoint: a maintained value that may remain in effect while the Unit holds. Users can also write it in Idle and Held.
 	TagRoleSetpoint TagRole = "Setpoint"
 	// TagRoleCommand: an event for the device, such as a button or a command word. The runtime does not verify it.
 	// The Unit needs safeWhen, and a stop sequence that writes a Command.
@@ -252,7 +252,7 @@ const (
 	TagRoleWatchdog TagRole = "Watchdog"
 )
 
-// DifferencePolicy defines what the runtime does if an output shows another value than was written.
+// DifferencePolicy defines what the runtime does if the read-back value of an output differs from its commanded value.
 // +enum
 // +k8s:enum
 type DifferencePolicy string
@@ -267,8 +267,8 @@ const (
 	DifferenceAccept DifferencePolicy = "Accept"
 )
 
-// TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number.
-// Set the field "in" for a fault bit or a status word.
+// TagAlarm defines when a tag raises an alarm and how the operator responds. Set low, high or both for a number. Set the field "in" for a
+// fault bit or a status word.
 type TagAlarm struct {
 	// Lowest normal value in engineering units.
 	// +optional
@@ -287,7 +287,7 @@ type TagAlarm struct {
 	// +optional
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,4,opt,name=priority,casttype=AlarmPriority"`
-	// What the operator does. For example: close valve V7, then check the level sensor.
+	// Operator instruction. For example: close valve V7, then check the level sensor.
 	// +required
 	// +k8s:required
 	// +k8s:maxLength=256
@@ -297,16 +297,16 @@ type TagAlarm struct {
 	// +optional
 	// +k8s:optional
 	When AlarmWhen `json:"when,omitempty" protobuf:"bytes,6,opt,name=when,casttype=AlarmWhen"`
-	// How far a value that has crossed a limit must come back before it is normal again, in
-	// engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.
+	// Hysteresis: how far a value must return inside a limit before it is normal again, in engineering units. With high 80 and deadband 2,
+	// it must fall to 78. Default 0.
 	// +optional
 	// +k8s:optional
 	Deadband *float64 `json:"deadband,omitempty" protobuf:"fixed64,7,opt,name=deadband"`
-	// Second limit, below low. It needs low, and raises an alarm of its own.
+	// Second limit, below low. It requires low, and raises a separate alarm.
 	// +optional
 	// +k8s:optional
 	LowLow *float64 `json:"lowLow,omitempty" protobuf:"fixed64,8,opt,name=lowLow"`
-	// Second limit, above high. It needs high, and raises an alarm of its own.
+	// Second limit, above high. It requires high, and raises a separate alarm.
 	// +optional
 	// +k8s:optional
 	HighHigh *float64 `json:"highHigh,omitempty" protobuf:"fixed64,9,opt,name=highHigh"`
@@ -321,36 +321,36 @@ type TagAlarm struct {
 	// +k8s:listMapKey=limit
 	// +k8s:maxItems=4
 	PerLimit []AlarmLimitSettings `json:"perLimit,omitempty" patchStrategy:"merge" patchMergeKey:"limit" protobuf:"bytes,10,rep,name=perLimit"`
-	// Values that raise the alarm, as text: "true" for a fault bit, or the codes of a status word. At most 32.
+	// Values that raise the alarm, as a string: "true" for a fault bit, or the codes of a status word. At most 32.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=32
 	In []string `json:"in,omitempty" protobuf:"bytes,11,rep,name=in"`
-	// What is wrong, in at most 60 characters. For example: The drive has tripped. Default: the description of the tag, with the limit
-	// or the text of the value.
+	// Alarm summary, at most 60 characters. For example: The drive has tripped. Default: the tag description, with the limit or the value's
+	// display text.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=60
 	Summary string `json:"summary,omitempty" protobuf:"bytes,12,opt,name=summary"`
 }
 
-// AlarmLimitSettings are the priority and the texts of one limit.
+// AlarmLimitSettings are the priority, summary and instruction of one limit.
 type AlarmLimitSettings struct {
 	// LowLow, Low, High or HighHigh. The alarm must set that limit.
 	// +required
 	// +k8s:required
 	Limit AlarmLimit `json:"limit" protobuf:"bytes,1,opt,name=limit,casttype=AlarmLimit"`
-	// How soon the operator must act. Default: the priority of the alarm.
+	// How soon the operator must act. Default: the alarm's priority.
 	// +optional
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,2,opt,name=priority,casttype=AlarmPriority"`
-	// What the operator does. Default: the instruction of the alarm.
+	// Operator instruction. Default: the alarm's instruction.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Instruction string `json:"instruction,omitempty" protobuf:"bytes,3,opt,name=instruction"`
-	// What is wrong, in at most 60 characters. Default: the summary of the alarm.
+	// Alarm summary, at most 60 characters. Default: the alarm's summary.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=60
@@ -399,7 +399,7 @@ const (
 	AlarmWhileRunning AlarmWhen = "Running"
 )
 
-// ControlModuleStatus shows whether the Unit and the IOModules exist and the tags fit them.
+// ControlModuleStatus shows whether the Unit and the IOModules exist and the tags are compatible with them.
 type ControlModuleStatus struct {
 	// Generation of the spec that this status describes.
 	// +optional

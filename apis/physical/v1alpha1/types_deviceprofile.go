@@ -7,16 +7,15 @@ import (
 // +genclient
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// DeviceProfile describes a device model: its channels and protocol settings. Any
-// number of IOModules can use it by spec.profileRef.
+// DeviceProfile describes a device model: its channels and protocol settings. Any number of IOModules can reference it in spec.profileRef.
 type DeviceProfile struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// Channels and protocol settings. Immutable: create a profile with a new name for a
-	// new version, and change spec.profileRef of one IOModule after the other.
+	// Channels and protocol settings. Immutable: create a profile with a new name for a new version, and change spec.profileRef of one
+	// IOModule at a time.
 	// +required
 	Spec DeviceProfileSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 }
@@ -39,19 +38,18 @@ type DeviceProfileSpec struct {
 	// +required
 	// +k8s:required
 	Protocol Protocol `json:"protocol" protobuf:"bytes,1,opt,name=protocol,casttype=Protocol"`
-	// Devices that the profile fits, by the identity that they report. In each text, *
-	// matches any text. A DeviceScan proposes the profile for them. At most 32.
-	// Without any, a profile with only SunSpec addresses fits devices with its models.
+	// Devices that the profile matches, by the identity that they report. In each field, * matches any string. A DeviceScan proposes the
+	// profile for them. At most 32. If empty, a profile with only SunSpec addresses matches devices with its models.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Devices []DeviceIdentity `json:"devices,omitempty" protobuf:"bytes,2,rep,name=devices"`
-	// Settings of Modbus devices. Only for protocol modbus.
+	// Modbus settings. Only for protocol modbus.
 	// +optional
 	// +k8s:optional
 	Modbus *ModbusSettings `json:"modbus,omitempty" protobuf:"bytes,3,opt,name=modbus"`
-	// Settings of EtherNet/IP devices. Only for protocol ethernetip.
+	// EtherNet/IP settings. Only for protocol ethernetip.
 	// +optional
 	// +k8s:optional
 	Ethernetip *EtherNetIPProfile `json:"ethernetip,omitempty" protobuf:"bytes,4,opt,name=ethernetip"`

@@ -8,16 +8,15 @@ import (
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +k8s:supportsSubresource="/status"
 
-// DeviceScan looks once for field devices at the declared addresses and ports, and
-// lists those that answer. It only reads identities, one register of each Modbus unit,
-// and its list of SunSpec models. To create one, you need the verb scan on devicescans.
+// DeviceScan scans once for field devices at the declared addresses and ports, and lists those that respond. It only reads identities, one
+// register of each Modbus unit, and its list of SunSpec models. To create one, you need the scan verb on devicescans.
 type DeviceScan struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// Where to look. Immutable: create another DeviceScan to look again.
+	// Addresses and protocols to scan. Immutable: create another DeviceScan to scan again.
 	// +required
 	Spec DeviceScanSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// Progress and the devices found.
@@ -37,7 +36,7 @@ type DeviceScanList struct {
 	Items []DeviceScan `json:"items" protobuf:"bytes,2,rep,name=items"`
 }
 
-// DeviceScanSpec defines where to look for devices.
+// DeviceScanSpec defines the addresses and protocols to scan.
 type DeviceScanSpec struct {
 	// IPv4 addresses, at most 64.
 	// +optional
@@ -61,7 +60,7 @@ type DeviceScanSpec struct {
 	// +optional
 	// +k8s:optional
 	NodeSelector map[string]string `json:"nodeSelector,omitempty" protobuf:"bytes,4,rep,name=nodeSelector"`
-	// Number of addresses that are tried at the same time (1 to 64). Default 8. Each device has only one connection at a time.
+	// Number of addresses to scan concurrently (1 to 64). Default 8. Each device has only one connection at a time.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
@@ -75,13 +74,13 @@ type ScanProtocol struct {
 	// +required
 	// +k8s:required
 	Protocol Protocol `json:"protocol" protobuf:"bytes,1,opt,name=protocol,casttype=Protocol"`
-	// TCP port (1 to 65535). Default: the protocol's own, such as 502 for Modbus.
+	// TCP port (1 to 65535). Default: the protocol's standard port, such as 502 for Modbus.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=65535
 	Port *int32 `json:"port,omitempty" protobuf:"varint,2,opt,name=port"`
-	// Modbus unit ids to try at each address, for gateways: "1-32" or "1,2,17". Default "1". A unit id without a device takes 1s to 10s.
+	// Modbus unit IDs to try at each address, for gateways: "1-32" or "1,2,17". Default "1". A unit ID without a device takes 1s to 10s.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -94,11 +93,11 @@ type ScanProtocol struct {
 type DeviceScanPhase string
 
 const (
-	// ScanPending: the scan's pod does not run yet.
+	// ScanPending: the scan pod is not running yet.
 	ScanPending DeviceScanPhase = "Pending"
-	// ScanRunning: the scan looks for devices.
+	// ScanRunning: the scan is in progress.
 	ScanRunning DeviceScanPhase = "Running"
-	// ScanComplete: all addresses were tried.
+	// ScanComplete: all addresses were scanned.
 	ScanComplete DeviceScanPhase = "Complete"
 	// ScanFailed: the scan ended early.
 	ScanFailed DeviceScanPhase = "Failed"
@@ -110,7 +109,7 @@ type DeviceScanStatus struct {
 	// +optional
 	// +k8s:optional
 	Phase DeviceScanPhase `json:"phase,omitempty" protobuf:"bytes,1,opt,name=phase,casttype=DeviceScanPhase"`
-	// Why the scan is in this phase, in a sentence.
+	// Human-readable explanation of the phase.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,2,opt,name=message"`
@@ -122,11 +121,11 @@ type DeviceScanStatus struct {
 	// +optional
 	// +k8s:optional
 	CompletedAt *metav1.Time `json:"completedAt,omitempty" protobuf:"bytes,4,opt,name=completedAt"`
-	// Number of addresses that were tried.
+	// Number of addresses that were scanned.
 	// +optional
 	// +k8s:optional
 	Tried int32 `json:"tried,omitempty" protobuf:"varint,5,opt,name=tried"`
-	// Devices that answered, by address. At most 1024.
+	// Devices that responded, sorted by address. At most 1024.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -144,7 +143,7 @@ type DeviceScanStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty" patchStrategy:"merge" patchMergeKey:"type" protobuf:"bytes,7,rep,name=conditions"`
 }
 
-// FoundDevice is a device that answered a scan.
+// FoundDevice is a device that responded to a scan.
 type FoundDevice struct {
 	// Protocol that the device speaks.
 	// +required
@@ -154,7 +153,7 @@ type FoundDevice struct {
 	// +required
 	// +k8s:required
 	Endpoint string `json:"endpoint" protobuf:"bytes,2,opt,name=endpoint"`
-	// Modbus unit id.
+	// Modbus unit ID.
 	// +optional
 	// +k8s:optional
 	UnitID *int32 `json:"unitID,omitempty" protobuf:"varint,3,opt,name=unitID"`
@@ -166,15 +165,15 @@ type FoundDevice struct {
 	// +optional
 	// +k8s:optional
 	Identity *DeviceIdentity `json:"identity,omitempty" protobuf:"bytes,4,opt,name=identity"`
-	// DeviceProfile of the namespace that fits the identity or the SunSpec models.
+	// DeviceProfile in the namespace that matches the identity or the SunSpec models.
 	// +optional
 	// +k8s:optional
 	Profile string `json:"profile,omitempty" protobuf:"bytes,5,opt,name=profile"`
-	// IOModule of the namespace that already has the device.
+	// IOModule in the namespace that already represents the device.
 	// +optional
 	// +k8s:optional
 	IOModule string `json:"ioModule,omitempty" protobuf:"bytes,6,opt,name=ioModule"`
-	// Security that an OPC UA server offers, as POLICY/MODE, for example "Basic256Sha256/SignAndEncrypt".
+	// Security settings that an OPC UA server offers, as POLICY/MODE, for example "Basic256Sha256/SignAndEncrypt".
 	// +optional
 	// +listType=atomic
 	// +k8s:optional

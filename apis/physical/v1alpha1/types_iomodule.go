@@ -23,7 +23,7 @@ type IOModule struct {
 	// How to connect to the device and how to monitor it.
 	// +required
 	Spec IOModuleSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
-	// Measured state of the device. Only the server's controllers write it.
+	// Observed state of the device. Only the server's controllers write it.
 	// +optional
 	Status IOModuleStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
@@ -114,9 +114,8 @@ type IOModuleSpec struct {
 	// +optional
 	// +k8s:optional
 	ProfileRef *DeviceProfileReference `json:"profileRef,omitempty" protobuf:"bytes,11,opt,name=profileRef"`
-	// Devices that may answer at the endpoint, in addition to status.baseline.identity: a
-	// replacement, or the partner of a redundant PLC. An empty field matches any value, and
-	// the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
+	// Devices that may respond at the endpoint, in addition to status.baseline.identity: a replacement, or the partner of a redundant PLC.
+	// An empty field matches any value, and the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -127,13 +126,13 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,13,opt,name=description"`
-	// Value that the program of the device keeps changing. While the value does not change, the device counts as halted:
-	// its Units are held, and its values cannot confirm a safe state.
+	// Value that the device's program keeps changing. While the value does not change, the device is considered halted: its Units are held,
+	// and its values cannot confirm a safe state.
 	// +optional
 	// +k8s:optional
 	Heartbeat *DeviceHeartbeat `json:"heartbeat,omitempty" protobuf:"bytes,14,opt,name=heartbeat"`
-	// How long the device may be unreachable. It has failed when its requests have failed without a break for this
-	// long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.
+	// How long the device may be unreachable. It has failed when its requests have failed continuously for this long, and one more attempt
+	// has failed too. A shorter interruption does not hold a Unit. 250ms to 10m, default 5s.
 	// +optional
 	// +k8s:optional
 	FaultTime *scalar.Duration `json:"faultTime,omitempty" protobuf:"bytes,16,opt,name=faultTime"`
@@ -151,7 +150,7 @@ type DeviceHeartbeat struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Channel string `json:"channel,omitempty" protobuf:"bytes,2,opt,name=channel"`
-	// Type of the raw value. Only its changes count, so one Modbus register or an S7 address needs none.
+	// Type of the raw value. Only changes matter, so one Modbus register or an S7 address needs none.
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,3,opt,name=dataType,casttype=DataType"`
@@ -236,8 +235,7 @@ type ModbusConnection struct {
 	// +k8s:required
 	// +k8s:maxLength=512
 	Endpoint string `json:"endpoint" protobuf:"bytes,1,opt,name=endpoint"`
-	// Unit id (0 to 255) behind the endpoint. Default 1. Several IOModules can have the
-	// same endpoint; they then share one TCP connection.
+	// Unit ID (0 to 255) behind the endpoint. Default 1. Several IOModules can have the same endpoint; they then share one TCP connection.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=0
@@ -248,24 +246,21 @@ type ModbusConnection struct {
 	// +optional
 	// +k8s:optional
 	Framing ModbusFraming `json:"framing,omitempty" protobuf:"bytes,3,opt,name=framing,casttype=ModbusFraming"`
-	// Time to wait between connecting and the first request, for devices that are not
-	// ready earlier. At most 10s. Default 0s.
+	// Delay between connecting and the first request, for devices that are not ready earlier. At most 10s. Default 0s.
 	// +optional
 	// +k8s:optional
 	ConnectDelay *scalar.Duration `json:"connectDelay,omitempty" protobuf:"bytes,4,opt,name=connectDelay"`
-	// Settings of the device's model. Each replaces the same setting of the IOModule's profile.
+	// Device model settings. Each overrides the same setting of the IOModule's profile.
 	ModbusSettings `json:",inline" protobuf:"bytes,5,opt,name=modbusSettings"`
 }
 
 // ModbusSettings are the settings that all Modbus devices of a model share. An IOModule's
 // setting replaces that of its DeviceProfile.
 type ModbusSettings struct {
-	// Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several
-	// registers needs it, here or in its channel or tag, unless it has a sunspec address.
-	// CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and
-	// DCBA swap the two bytes of every register: also of 16-bit values, of texts, and
-	// before bits and bytes are selected. A channel's or tag's wordOrder overrides it.
-	// A wrong order gives wrong values without an error. Compare a value with a known reading.
+	// Word and byte order: ABCD, CDAB, BADC or DCBA. A multi-register number requires it, here or in its channel or tag, unless it has a
+	// sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a string. BADC and DCBA swap the two bytes of
+	// every register: also of 16-bit values, of strings, and before bits and bytes are selected. A channel's or tag's wordOrder overrides
+	// it. A wrong order gives wrong values without an error. Compare a value with a known reading.
 	// +optional
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,1,opt,name=wordOrder,casttype=WordOrder"`
@@ -286,26 +281,24 @@ type ModbusSettings struct {
 	// +k8s:minimum=1
 	// +k8s:maximum=64
 	MaxConnections *int32 `json:"maxConnections,omitempty" protobuf:"varint,4,opt,name=maxConnections"`
-	// Pause between a response and the next request, for devices that lose requests
-	// without it. At most 1s. Default 0s.
+	// Delay between a response and the next request, for devices that drop requests without it. At most 1s. Default 0s.
 	// +optional
 	// +k8s:optional
 	RequestDelay *scalar.Duration `json:"requestDelay,omitempty" protobuf:"bytes,5,opt,name=requestDelay"`
-	// Largest number of registers in one read request (1 to 125). Default 125.
+	// Maximum number of registers in one read request (1 to 125). Default 125.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=125
 	MaxReadRegisters *int32 `json:"maxReadRegisters,omitempty" protobuf:"varint,6,opt,name=maxReadRegisters"`
-	// Largest number of coils or discrete inputs in one read request (1 to 2000). Default 2000.
+	// Maximum number of coils or discrete inputs in one read request (1 to 2000). Default 2000.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=2000
 	MaxReadBits *int32 `json:"maxReadBits,omitempty" protobuf:"varint,7,opt,name=maxReadBits"`
-	// Largest number of unused registers or bits between two values of one read request
-	// (0 to 125). Default 0: only declared addresses are read. A larger gap saves requests,
-	// but some devices then return wrong values. The plugin's command `device doctor` finds that.
+	// Maximum number of unused registers or bits between two values of one read request (0 to 125). Default 0: only declared addresses are
+	// read. A larger gap saves requests, but some devices then return wrong values. The plugin's `device doctor` command detects this.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=0
@@ -315,8 +308,8 @@ type ModbusSettings struct {
 	// +optional
 	// +k8s:optional
 	CoilWriteFunction *int32 `json:"coilWriteFunction,omitempty" protobuf:"varint,9,opt,name=coilWriteFunction"`
-	// Function code that writes one register: 6 or 16. Default: 6, and 16 if the device
-	// answers "illegal function". Wider values and writeBlocks always use 16.
+	// Function code that writes one register: 6 or 16. Default: 6, and 16 if the device responds with "illegal function". Wider values and
+	// writeBlocks always use 16.
 	// +optional
 	// +k8s:optional
 	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty" protobuf:"varint,10,opt,name=registerWriteFunction"`
@@ -455,10 +448,9 @@ type OPCUAConnection struct {
 	// +k8s:required
 	// +k8s:maxLength=512
 	Endpoint string `json:"endpoint" protobuf:"bytes,1,opt,name=endpoint"`
-	// Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or
-	// Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it
-	// must trust the client certificate: the one that fieldplane keeps for the namespace, or
-	// opcua-application.pem of the Secret fieldplane-device-credentials if that exists.
+	// Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or Aes256_Sha256_RsaPss. The server must offer this policy.
+	// Except with None, it must trust the client certificate: the one that fieldplane manages for the namespace, or opcua-application.pem
+	// of the Secret fieldplane-device-credentials if that exists.
 	// +optional
 	// +k8s:optional
 	SecurityPolicy OPCUASecurityPolicy `json:"securityPolicy,omitempty" protobuf:"bytes,2,opt,name=securityPolicy,casttype=OPCUASecurityPolicy"`
@@ -572,15 +564,15 @@ type S7Connection struct {
 	// +k8s:optional
 	// +k8s:maxLength=16
 	RemoteTSAP string `json:"remoteTSAP,omitempty" protobuf:"bytes,5,opt,name=remoteTSAP"`
-	// Number of S7 connections that the PLC has left for fieldplane (1 to 256). If there are more
-	// clients, only the probe connects to the device, and the other clients use the probe.
+	// Number of S7 connections that the PLC has available for fieldplane (1 to 256). If there are more clients, only the probe connects to
+	// the device, and the other clients use the probe.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=256
 	MaxConnections *int32 `json:"maxConnections,omitempty" protobuf:"varint,6,opt,name=maxConnections"`
-	// Largest number of unused bytes between two values that are read as one range (0 to 200).
-	// Default 0: only declared bytes are read. A larger gap saves requests.
+	// Maximum number of unused bytes between two values that are read as one range (0 to 200). Default 0: only declared bytes are read. A
+	// larger gap saves requests.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=0
@@ -659,14 +651,13 @@ type Channel struct {
 	// +k8s:minimum=1
 	// +k8s:maximum=2000
 	Count *int32 `json:"count,omitempty" protobuf:"varint,3,opt,name=count"`
-	// Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64,
-	// uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8
-	// decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address
-	// shows the type: for Modbus, S7 and CIP attributes, except for bits and bit fields.
+	// Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64, uint64, float32, float64 or string. Modbus and S7 also
+	// have bcd16 and bcd32: 4 or 8 decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address determines the
+	// type: for Modbus, S7 and CIP attributes, except for bits and bit fields.
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,4,opt,name=dataType,casttype=DataType"`
-	// Order of registers and bytes, if it differs from the IOModule's.
+	// Word and byte order, if it differs from the IOModule's.
 	// +optional
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,5,opt,name=wordOrder,casttype=WordOrder"`
@@ -694,8 +685,8 @@ type Channel struct {
 	// +k8s:optional
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,10,rep,name=noValue"`
-	// Readings of a working sensor, in engineering units. Outside them, the value has quality Bad, for example if the wire of a
-	// 4 to 20 mA sensor is broken. Only for read-only numbers.
+	// Valid measuring range of the sensor, in engineering units. Outside it, the value has quality Bad, for example after a wire break in a
+	// 4 to 20 mA loop. Only for read-only numbers.
 	// +optional
 	// +k8s:optional
 	ValidRange *ValueRange `json:"validRange,omitempty" protobuf:"bytes,14,opt,name=validRange"`
@@ -705,12 +696,11 @@ type Channel struct {
 	// +k8s:optional
 	// +k8s:maxLength=253
 	ScaleFrom string `json:"scaleFrom,omitempty" protobuf:"bytes,11,opt,name=scaleFrom"`
-	// Texts for numbers, for example "0": "Off" and "1": "Running". Clients show the
-	// text beside the number.
+	// Display texts for numeric values, for example "0": "Off" and "1": "Running". Clients show the text next to the number.
 	// +optional
 	// +k8s:optional
 	Texts map[string]string `json:"texts,omitempty" protobuf:"bytes,12,rep,name=texts"`
-	// What the value means, at most 256 characters.
+	// Channel description, at most 256 characters.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -731,11 +721,11 @@ type Scaling struct {
 
 // ProbeSettings define how often the probe checks the device, and how many results change the state.
 type ProbeSettings struct {
-	// Time between two checks, 250ms to 60s. Default 1s.
+	// Check interval, 250ms to 60s. Default 1s.
 	// +optional
 	// +k8s:optional
 	Period *scalar.Duration `json:"period,omitempty" protobuf:"bytes,1,opt,name=period"`
-	// Time within which the device must respond, 50ms to 30s. Default 1s.
+	// Response timeout, 50ms to 30s. Default 1s.
 	// +optional
 	// +k8s:optional
 	Timeout *scalar.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
@@ -753,13 +743,13 @@ type ProbeSettings struct {
 type ModuleState string
 
 const (
-	// ModuleUnknown: the device is not measured.
+	// ModuleUnknown: the device is not being probed.
 	ModuleUnknown ModuleState = "Unknown"
 	// ModuleOnline: the device responds.
 	ModuleOnline ModuleState = "Online"
-	// ModuleFault: the device is measured and does not respond.
+	// ModuleFault: the device is probed and does not respond.
 	ModuleFault ModuleState = "Fault"
-	// ModuleOffline: the system itself knows that the device is off.
+	// ModuleOffline: fieldplane knows that the device is off.
 	ModuleOffline ModuleState = "Offline"
 )
 
@@ -781,22 +771,22 @@ const (
 	HealthMaintenanceRequired ModuleHealth = "MaintenanceRequired"
 )
 
-// IOModuleStatus is the measured state of the device.
+// IOModuleStatus is the observed state of the device.
 type IOModuleStatus struct {
 	// Generation of the spec that this status describes.
 	// +optional
 	// +k8s:optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty" protobuf:"varint,1,opt,name=observedGeneration"`
-	// Online (the device responds), Fault (measured, and the device does not respond),
-	// Offline (the system itself knows that it is off) or Unknown (not measured).
+	// Online (the device responds), Fault (the device is probed and does not respond), Offline (fieldplane knows that it is off) or Unknown
+	// (not being probed).
 	// +optional
 	// +k8s:optional
 	State ModuleState `json:"state,omitempty" protobuf:"bytes,2,opt,name=state,casttype=ModuleState"`
-	// Reason of the state, in one word: for example Connected, Refused, Timeout, UnitNotResponding, ProbeUnavailable.
+	// Machine-readable reason for the state, for example Connected, Refused, Timeout, UnitNotResponding, ProbeUnavailable.
 	// +optional
 	// +k8s:optional
 	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
-	// Reason of the state, in a sentence.
+	// Human-readable explanation of the state.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
@@ -812,7 +802,7 @@ type IOModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	ChannelCount *int32 `json:"channelCount,omitempty" protobuf:"varint,7,opt,name=channelCount"`
-	// Time of the last change of state.
+	// Time of the last state change.
 	// +optional
 	// +k8s:optional
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty" protobuf:"bytes,8,opt,name=lastTransitionTime"`
@@ -835,7 +825,7 @@ type IOModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	ServerCertificate *ServerCertificate `json:"serverCertificate,omitempty" protobuf:"bytes,12,opt,name=serverCertificate"`
-	// What the device reported first. It is reset when the IOModule names another device.
+	// Baseline from the device's first report. It is reset when the IOModule points to a different device.
 	// +optional
 	// +k8s:optional
 	Baseline *DeviceBaseline `json:"baseline,omitempty" protobuf:"bytes,13,opt,name=baseline"`
@@ -845,7 +835,7 @@ type IOModuleStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=1
 	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,14,rep,name=timedOverrides"`
-	// Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat shows a stopped program.
+	// Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat detects a stopped program.
 	// +optional
 	// +k8s:optional
 	ReportsMode bool `json:"reportsMode,omitempty" protobuf:"varint,15,opt,name=reportsMode"`

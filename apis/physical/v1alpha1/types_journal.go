@@ -9,30 +9,30 @@ import (
 // +genclient:onlyVerbs=get,list,watch
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// JournalRecord is one record of the journal: what happened, when, who did it, and why. Only the server adds records, and no record
-// ever changes. It outlives its object.
+// JournalRecord is one journal entry: what happened, when, who did it, and why. Only the server adds records, and records are immutable. A
+// record outlives its object.
 type JournalRecord struct {
 	metav1.TypeMeta `json:",inline"`
-	// Object metadata. Name and resourceVersion are the number of the record. A later record has a higher number.
+	// Object metadata. Name and resourceVersion are the record's sequence number. A later record has a higher number.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// When it happened. For an event at the equipment, this is the time of the runtime.
+	// When the event occurred. For equipment events, the runtime's clock is used.
 	// +required
 	OccurredAt metav1.MicroTime `json:"occurredAt" protobuf:"bytes,2,opt,name=occurredAt"`
 	// When the journal stored the record.
 	// +required
 	RecordedAt metav1.MicroTime `json:"recordedAt" protobuf:"bytes,3,opt,name=recordedAt"`
-	// What the record is about.
+	// Record type.
 	// +required
 	// +k8s:required
 	Type RecordType `json:"type" protobuf:"bytes,4,opt,name=type,casttype=RecordType"`
-	// What happened, in one word: the command, the new state, or a verb such as Updated or Acknowledged.
-	// docs/reference/journal.md lists the actions of each type.
+	// Machine-readable action: the command, the new state, or a verb such as Updated or Acknowledged. docs/reference/journal.md lists the
+	// actions of each type.
 	// +optional
 	// +k8s:optional
 	Action string `json:"action,omitempty" protobuf:"bytes,5,opt,name=action"`
-	// Object that it happened to. Absent if the record is about the journal or the store.
+	// Affected object. Absent if the record is about the journal or the store.
 	// +optional
 	// +k8s:optional
 	Object *RecordObject `json:"object,omitempty" protobuf:"bytes,6,opt,name=object"`
@@ -44,11 +44,11 @@ type JournalRecord struct {
 	// +optional
 	// +k8s:optional
 	Unit string `json:"unit,omitempty" protobuf:"bytes,8,opt,name=unit"`
-	// Id of the Unit's run at that time.
+	// ID of the Unit's run at that time.
 	// +optional
 	// +k8s:optional
 	RunID string `json:"runID,omitempty" protobuf:"bytes,9,opt,name=runID"`
-	// Authenticated user who did it. Absent if no user did.
+	// Authenticated user who performed the action. Absent if no user was involved.
 	// +optional
 	// +k8s:optional
 	Actor string `json:"actor,omitempty" protobuf:"bytes,10,opt,name=actor"`
@@ -64,7 +64,7 @@ type JournalRecord struct {
 	// +optional
 	// +k8s:optional
 	Outcome string `json:"outcome,omitempty" protobuf:"bytes,13,opt,name=outcome"`
-	// Details in a sentence.
+	// Human-readable details.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,14,opt,name=message"`
@@ -73,7 +73,7 @@ type JournalRecord struct {
 	// +listType=atomic
 	// +k8s:optional
 	Changes []RecordChange `json:"changes,omitempty" protobuf:"bytes,15,rep,name=changes"`
-	// Id that the records of one command, hold, operation, or occurrence of an alarm share.
+	// Correlation ID shared by the records of one command, hold, operation or alarm occurrence.
 	// +optional
 	// +k8s:optional
 	CorrelationID string `json:"correlationID,omitempty" protobuf:"bytes,16,opt,name=correlationID"`
@@ -86,7 +86,7 @@ type JournalRecord struct {
 	// +optional
 	// +k8s:optional
 	Until *metav1.MicroTime `json:"until,omitempty" protobuf:"bytes,18,opt,name=until"`
-	// Number of repeats that the record stands for, from occurredAt to until. Absent for a single event.
+	// Number of repeats that the record represents, from occurredAt to until. Absent for a single event.
 	// +optional
 	// +k8s:optional
 	Count int32 `json:"count,omitempty" protobuf:"varint,19,opt,name=count"`
@@ -100,11 +100,11 @@ type JournalRecordList struct {
 	// Standard list metadata. A watch from its resourceVersion gets all later records.
 	metav1.ListMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// The records, in the order of their numbers.
+	// The records, ordered by sequence number.
 	Items []JournalRecord `json:"items" protobuf:"bytes,2,rep,name=items"`
 }
 
-// RecordType is what a record of the journal is about.
+// RecordType is the category of a journal record.
 // +enum
 // +k8s:enum
 type RecordType string
@@ -116,11 +116,11 @@ const (
 	RecordState RecordType = "State"
 	// RecordHold: a hold has a new cause, or a failed stop has begun or ended.
 	RecordHold RecordType = "Hold"
-	// RecordRun: a run has begun or ended, or has got its parameters, its rules or its result.
+	// RecordRun: a run has begun or ended, or its parameters, rules or result were recorded.
 	RecordRun RecordType = "Run"
 	// RecordInterlock: an interlock has tripped or cleared.
 	RecordInterlock RecordType = "Interlock"
-	// RecordStep: the runtime has executed a step of a sequence.
+	// RecordStep: the runtime has executed a sequence step.
 	RecordStep RecordType = "Step"
 	// RecordStop: the runtime has written safe values, or has repeated a stop command.
 	RecordStop RecordType = "Stop"
@@ -136,7 +136,7 @@ const (
 	RecordAlarm RecordType = "Alarm"
 	// RecordApproval: a machine was approved or rejected, or its approval was withdrawn.
 	RecordApproval RecordType = "Approval"
-	// RecordCredential: a user got a certificate for a cluster.
+	// RecordCredential: a cluster certificate was issued to a user.
 	RecordCredential RecordType = "Credential"
 	// RecordMachine: a machine has a new phase, or its operation a new step.
 	RecordMachine RecordType = "Machine"
@@ -158,7 +158,7 @@ type RecordObject struct {
 	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
-	// UID of the object. A later object with the same name has another one.
+	// UID of the object. A later object with the same name has a different UID.
 	// +optional
 	// +k8s:optional
 	UID types.UID `json:"uid,omitempty" protobuf:"bytes,3,opt,name=uid,casttype=k8s.io/apimachinery/pkg/types.UID"`
@@ -170,11 +170,11 @@ type RecordChange struct {
 	// +required
 	// +k8s:required
 	Field string `json:"field" protobuf:"bytes,1,opt,name=field"`
-	// Previous value as text. Absent if there was none, or if it is not known.
+	// Previous value as a string. Absent if there was none, or if it is not known.
 	// +optional
 	// +k8s:optional
 	From string `json:"from,omitempty" protobuf:"bytes,2,opt,name=from"`
-	// New value as text. Absent if there is none.
+	// New value as a string. Absent if there is none.
 	// +optional
 	// +k8s:optional
 	To string `json:"to,omitempty" protobuf:"bytes,3,opt,name=to"`

@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// OverrideType is the protection that a timed override takes out of effect.
+// OverrideType is the protection that a timed override suspends.
 // +enum
 // +k8s:enum
 type OverrideType string
@@ -15,12 +15,12 @@ const (
 	OverrideBypass OverrideType = "Bypass"
 	// OverrideUnlock: a user may make guarded edits of a Unit and its parts in every state. The subject is that user.
 	OverrideUnlock OverrideType = "Unlock"
-	// OverrideOutOfService: Units start nothing at an IOModule, and its failure holds no Unit. It has no subject.
+	// OverrideOutOfService: Units start no equipment through the IOModule, and its failure does not hold them. It has no subject.
 	OverrideOutOfService OverrideType = "OutOfService"
 )
 
-// TimedOverride takes a protection out of effect for a limited time. It is not in the spec, so no apply sets, keeps or ends it.
-// It also ends if the store is restored.
+// TimedOverride suspends a protection for a limited time. It is not in the spec, so applying a manifest does not affect it. It also ends if
+// the store is restored.
 type TimedOverride struct {
 	// Bypass, Unlock or OutOfService.
 	// +required
@@ -41,15 +41,15 @@ type TimedOverride struct {
 	// When the server stored it.
 	// +required
 	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,5,opt,name=startedAt"`
-	// When it ends, unless a user ends it earlier.
+	// When it expires, unless a user ends it earlier.
 	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,6,opt,name=until"`
 }
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// OverrideRequest begins, replaces or ends a timed override. POST it to units/override or iomodules/override. To begin or replace one,
-// you also need the verb override on units/command.
+// OverrideRequest begins, replaces or ends a timed override. POST it to units/override or iomodules/override. To begin or replace one, you
+// also need the override verb on units/command.
 type OverrideRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Unit or IOModule.
@@ -70,13 +70,13 @@ type OverrideRequestSpec struct {
 	// +required
 	// +k8s:required
 	Type OverrideType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OverrideType"`
-	// For Bypass, an interlock, or a tag of safeWhen as CONTROLMODULE/TAG.
-	// For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.
+	// For Bypass, an interlock, or a tag of safeWhen as CONTROLMODULE/TAG. For Unlock, the user who may edit, such as the account of a
+	// GitOps tool. Defaults to the caller.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=512
 	Subject string `json:"subject,omitempty" protobuf:"bytes,2,opt,name=subject"`
-	// How long the override lasts, from now, 1s to 168h.
+	// Override duration, from now, 1s to 168h.
 	// +optional
 	// +k8s:optional
 	Duration *metav1.Duration `json:"duration,omitempty" protobuf:"bytes,3,opt,name=duration"`

@@ -12,7 +12,7 @@ type TagCondition struct {
 	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
-	// The value is one of these, in engineering units as text ("17", "true"). At most 32.
+	// The value is one of these, in engineering units as a string ("17", "true"). At most 32.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -30,15 +30,15 @@ type TagCondition struct {
 	// +optional
 	// +k8s:optional
 	For *scalar.Duration `json:"for,omitempty" protobuf:"bytes,6,opt,name=for"`
-	// The value is greater than this parameter of the run.
+	// The value is greater than this run parameter.
 	// +optional
 	// +k8s:optional
 	AboveParameter string `json:"aboveParameter,omitempty" protobuf:"bytes,7,opt,name=aboveParameter"`
-	// The value is less than this parameter of the run.
+	// The value is less than this run parameter.
 	// +optional
 	// +k8s:optional
 	BelowParameter string `json:"belowParameter,omitempty" protobuf:"bytes,8,opt,name=belowParameter"`
-	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.
+	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.
 	// +optional
 	// +k8s:optional
 	AboveTag string `json:"aboveTag,omitempty" protobuf:"bytes,9,opt,name=aboveTag"`
@@ -46,7 +46,7 @@ type TagCondition struct {
 	// +optional
 	// +k8s:optional
 	BelowTag string `json:"belowTag,omitempty" protobuf:"bytes,10,opt,name=belowTag"`
-	// Further comparisons that must be true too, at most 4.
+	// Additional comparisons that must also be true, at most 4.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -60,7 +60,7 @@ type TagComparison struct {
 	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
-	// The value is one of these, in engineering units as text ("17", "true"). At most 32.
+	// The value is one of these, in engineering units as a string ("17", "true"). At most 32.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -74,15 +74,15 @@ type TagComparison struct {
 	// +optional
 	// +k8s:optional
 	Below *float64 `json:"below,omitempty" protobuf:"fixed64,4,opt,name=below"`
-	// The value is greater than this parameter of the run.
+	// The value is greater than this run parameter.
 	// +optional
 	// +k8s:optional
 	AboveParameter string `json:"aboveParameter,omitempty" protobuf:"bytes,5,opt,name=aboveParameter"`
-	// The value is less than this parameter of the run.
+	// The value is less than this run parameter.
 	// +optional
 	// +k8s:optional
 	BelowParameter string `json:"belowParameter,omitempty" protobuf:"bytes,6,opt,name=belowParameter"`
-	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.
+	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.
 	// +optional
 	// +k8s:optional
 	AboveTag string `json:"aboveTag,omitempty" protobuf:"bytes,7,opt,name=aboveTag"`
@@ -104,13 +104,13 @@ type CompleteWhen struct {
 	Counter CounterKind `json:"counter,omitempty" protobuf:"bytes,3,opt,name=counter,casttype=CounterKind"`
 }
 
-// CounterKind defines how a counter shows the amount of a run.
+// CounterKind defines how a counter measures the amount of a run.
 // +enum
 // +k8s:enum
 type CounterKind string
 
 const (
-	// CounterTotal: the counter keeps a running total. The amount is its rise since START.
+	// CounterTotal: the counter keeps a running total. The amount is its increase since START.
 	CounterTotal CounterKind = "Total"
 	// CounterBatch: the counter is cleared for each run. START needs a reading near 0, unless a start step waits for one.
 	CounterBatch CounterKind = "Batch"
@@ -126,19 +126,19 @@ type RunCount struct {
 	// +required
 	// +k8s:required
 	Phase CountPhase `json:"phase" protobuf:"bytes,2,opt,name=phase,casttype=CountPhase"`
-	// Number that rises with each change of the phase. The server and the runtimes use it to find the newer of two counts.
+	// Sequence number that increases with each phase change. The server and the runtimes use it to find the newer of two counts.
 	// +optional
 	// +k8s:optional
 	Revision int32 `json:"revision,omitempty" protobuf:"varint,3,opt,name=revision"`
-	// Reading of the counter that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.
+	// Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.
 	// +optional
 	// +k8s:optional
 	Base float64 `json:"base,omitempty" protobuf:"fixed64,4,opt,name=base"`
-	// Counted amount, in engineering units. This is not a live value: while Counting, it follows in steps of a tenth of the limit.
+	// Counted amount, in engineering units. This is not a live value: while Counting, it is updated in steps of a tenth of the limit.
 	// +optional
 	// +k8s:optional
 	Amount float64 `json:"amount,omitempty" protobuf:"fixed64,5,opt,name=amount"`
-	// Whether the true amount may be higher, for example because the counter has fallen.
+	// Whether the actual amount may be higher, for example because the counter has decreased.
 	// +optional
 	// +k8s:optional
 	Uncertain bool `json:"uncertain,omitempty" protobuf:"varint,6,opt,name=uncertain"`
@@ -156,20 +156,21 @@ type CountPhase string
 const (
 	// CountCounting: the amount follows the counter.
 	CountCounting CountPhase = "Counting"
-	// CountPaused: changes of the counter are ignored until RESTART, or until a step has seen that the counter was cleared.
+	// CountPaused: counter changes are ignored until RESTART, or until a step has seen that the counter was cleared.
 	CountPaused CountPhase = "Paused"
 	// CountFinal: the run has its result.
 	CountFinal CountPhase = "Final"
 )
 
-// Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.
+// Interlock holds the Unit while its condition is true, or one of its tags has no good-quality value. It is not a certified safety
+// function.
 type Interlock struct {
 	// Name of the interlock, such as "overfill".
 	// +required
 	// +k8s:required
 	// +k8s:format=k8s-short-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-	// When the interlock trips.
+	// Trip condition.
 	TagCondition `json:",inline" protobuf:"bytes,2,opt,name=tagCondition"`
 	// Always (default): the interlock also refuses commands that move equipment, such as START.
 	// Running: it is checked only after the start or restart sequence.
@@ -189,13 +190,13 @@ type Interlock struct {
 	// +optional
 	// +k8s:optional
 	Manual InterlockManual `json:"manual,omitempty" protobuf:"bytes,6,opt,name=manual,casttype=InterlockManual"`
-	// What the operator does when the interlock has tripped, at most 256 characters. For example: close the lid.
+	// Operator instruction for a trip, at most 256 characters. For example: close the lid.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Instruction string `json:"instruction,omitempty" protobuf:"bytes,7,opt,name=instruction"`
-	// Set it if only the reset sequence can end the condition, as with the fault of a drive. While the condition is true, the server
-	// advises RESET instead of RESTART or START. It needs "armed: Running" and a reset sequence.
+	// Set it if only the reset sequence can clear the condition, as with a drive fault. While the condition is true, the server advises
+	// RESET instead of RESTART or START. It needs "armed: Running" and a reset sequence.
 	// +optional
 	// +k8s:optional
 	NeedsReset bool `json:"needsReset" protobuf:"varint,8,opt,name=needsReset"`
@@ -225,10 +226,10 @@ const (
 	ManualIgnore InterlockManual = "Ignore"
 )
 
-// Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the sequences hold,
-// stop, abort and complete, each Output gets its safe value, the safeValue of its tag. The sequences hold, stop and abort may write only
-// Commands and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than
-// 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.
+// Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the hold, stop, abort
+// and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands and safe values.
+// Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare
+// hold and abort, because they would otherwise use the slow steps of stop.
 type Sequences struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	// +optional
@@ -254,8 +255,8 @@ type Sequences struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Stop []Step `json:"stop,omitempty" protobuf:"bytes,4,rep,name=stop"`
-	// Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values at once, and then executes
-	// the steps of stop.
+	// Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values immediately, and then
+	// executes the steps of stop.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -297,11 +298,11 @@ type WriteStep struct {
 	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
-	// Value in engineering units, as text ("25.5", "true").
+	// Value in engineering units, as a string ("25.5", "true").
 	// +optional
 	// +k8s:optional
 	Value string `json:"value,omitempty" protobuf:"bytes,2,opt,name=value"`
-	// Parameter of the run whose value is written, instead of value.
+	// Run parameter whose value is written, instead of value.
 	// +optional
 	// +k8s:optional
 	ValueParameter string `json:"valueParameter,omitempty" protobuf:"bytes,3,opt,name=valueParameter"`
@@ -356,11 +357,11 @@ type SequenceStatus struct {
 	// +required
 	// +k8s:required
 	Phase SequencePhase `json:"phase" protobuf:"bytes,2,opt,name=phase,casttype=SequencePhase"`
-	// Number of the current or last step, from 1. It is 0 if no step is known to have begun.
+	// Number of the current or last step, starting at 1. It is 0 if no step is known to have begun.
 	// +optional
 	// +k8s:optional
 	Step int32 `json:"step,omitempty" protobuf:"varint,3,opt,name=step"`
-	// Number of all steps.
+	// Total number of steps.
 	// +optional
 	// +k8s:optional
 	Steps int32 `json:"steps,omitempty" protobuf:"varint,4,opt,name=steps"`
@@ -374,7 +375,7 @@ type SequenceStatus struct {
 	ChangedAt *metav1.Time `json:"changedAt,omitempty" protobuf:"bytes,6,opt,name=changedAt"`
 }
 
-// TrippedInterlock is an interlock whose condition is true, or whose tag has no good value.
+// TrippedInterlock is an interlock whose condition is true, or whose tag has no good-quality value.
 type TrippedInterlock struct {
 	// Name of the interlock.
 	// +required
@@ -397,7 +398,7 @@ type TrippedInterlock struct {
 	// +optional
 	// +k8s:optional
 	IdleActivity string `json:"idleActivity,omitempty" protobuf:"bytes,6,opt,name=idleActivity"`
-	// Whether this interlock may really have tripped before the first one of the list. Tags are read at intervals, so the order of two
+	// Whether this interlock may actually have tripped before the first one of the list. Tags are read at intervals, so the order of two
 	// trips that are close together can be unknown.
 	// +optional
 	// +k8s:optional

@@ -6,16 +6,16 @@ import (
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// TagListOptions are the query parameters of GET units/tags. The watch path also accepts the parameter tags.
+// TagListOptions are the query parameters of GET units/tags. The watch path also accepts the tags parameter.
 type TagListOptions struct {
 	metav1.TypeMeta `json:",inline"`
 
-	// Also return the past values of each tag for this period, such as "10m", at most "1h". The runtime always records key values and tags
-	// with an alarm. It begins to record any other tag at the first such request.
+	// Also return the history of each tag for this period, such as "10m", at most "1h". The runtime always records key values and tags with
+	// an alarm. It begins to record any other tag at the first such request.
 	// +optional
 	// +k8s:optional
 	Since string `json:"since,omitempty" protobuf:"bytes,1,opt,name=since"`
-	// Return only these tags, as CONTROLMODULE/TAG, where * matches any text. At most 64.
+	// Return only these tags, as CONTROLMODULE/TAG, where * matches any string. At most 64.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -28,7 +28,7 @@ type TagListOptions struct {
 	// +optional
 	// +k8s:optional
 	Limit int64 `json:"limit,omitempty" protobuf:"varint,4,opt,name=limit"`
-	// The field continue of the previous response.
+	// Continue token from the previous response.
 	// +optional
 	// +k8s:optional
 	Continue string `json:"continue,omitempty" protobuf:"bytes,5,opt,name=continue"`
@@ -66,16 +66,16 @@ type UnitTags struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,5,opt,name=reason"`
-	// Set if the parameter limit has left out tags. Pass it as the parameter continue to get the next ones.
+	// Continue token, set if the limit parameter truncated the list. Pass it as the continue parameter to get the next page.
 	// +optional
 	// +k8s:optional
 	Continue string `json:"continue,omitempty" protobuf:"bytes,6,opt,name=continue"`
-	// Number of tags that the watch has not sent yet. An event has at most 1000 tags; the others follow at once.
+	// Number of tags that the watch has not sent yet. An event has at most 1000 tags; the others follow immediately.
 	// +optional
 	// +k8s:optional
 	RemainingItemCount int64 `json:"remainingItemCount,omitempty" protobuf:"varint,7,opt,name=remainingItemCount"`
 	// Time at which all values that the watch has sent were still current, by the runtime's clock. A watch does not repeat an unchanged
-	// value, so use this time to judge the age of a Good value. Only on a watch, and absent while more changes wait for the client.
+	// value, so use this time to judge the age of a Good value. Only on a watch, and absent while more changes are queued for the client.
 	// +optional
 	// +k8s:optional
 	ObservedAt *metav1.MicroTime `json:"observedAt,omitempty" protobuf:"bytes,8,opt,name=observedAt"`
@@ -107,7 +107,7 @@ type TagValue struct {
 	// The tag, as CONTROLMODULE/TAG.
 	// +required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
-	// Last value in engineering units, as text ("25.5", "true"). Absent before the first value.
+	// Last value in engineering units, as a string ("25.5", "true"). Absent before the first value.
 	// +optional
 	// +k8s:optional
 	Value *string `json:"value,omitempty" protobuf:"bytes,3,opt,name=value"`
@@ -115,11 +115,11 @@ type TagValue struct {
 	// +required
 	// +k8s:required
 	Quality TagQuality `json:"quality" protobuf:"bytes,4,opt,name=quality,casttype=TagQuality"`
-	// OPC UA name of the status, for example Bad_NoCommunication. If it has no name, the number in hexadecimal.
+	// OPC UA status code name, for example Bad_NoCommunication. If it has no name, the number in hexadecimal.
 	// +optional
 	// +k8s:optional
 	Status string `json:"status,omitempty" protobuf:"bytes,5,opt,name=status"`
-	// OPC UA number of the status.
+	// Numeric OPC UA status code.
 	// +required
 	StatusCode int64 `json:"statusCode" protobuf:"varint,6,opt,name=statusCode"`
 	// Engineering unit.
@@ -131,7 +131,7 @@ type TagValue struct {
 	// +optional
 	// +k8s:optional
 	SourceTimestamp *metav1.MicroTime `json:"sourceTimestamp,omitempty" protobuf:"bytes,8,opt,name=sourceTimestamp"`
-	// IOModule that has the tag's channel.
+	// IOModule that provides the tag's channel.
 	// +optional
 	// +k8s:optional
 	IOModule string `json:"ioModule,omitempty" protobuf:"bytes,9,opt,name=ioModule"`
@@ -143,26 +143,26 @@ type TagValue struct {
 	// +optional
 	// +k8s:optional
 	Access Access `json:"access,omitempty" protobuf:"bytes,11,opt,name=access,casttype=Access"`
-	// Why the quality is not Good, in a sentence.
+	// Human-readable explanation of why the quality is not Good.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,12,opt,name=message"`
-	// Text for the value, if the tag or its channel has texts.
+	// Display text for the value, if the tag or its channel sets texts.
 	// +optional
 	// +k8s:optional
 	Text string `json:"text,omitempty" protobuf:"bytes,14,opt,name=text"`
-	// Past values, oldest first. Only if the request has the parameter since. Times without a usable value are missing.
+	// Value history, oldest first. Only if the request sets the since parameter. Intervals without a usable value are omitted.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	Trend []TagInterval `json:"trend,omitempty" protobuf:"bytes,15,rep,name=trend"`
-	// Why the device delivers no values at all, in one word, for example Timeout or Refused. Absent while it answers.
+	// Machine-readable reason why the device delivers no values, for example Timeout or Refused. Absent while it responds.
 	// +optional
 	// +k8s:optional
 	Reason string `json:"reason,omitempty" protobuf:"bytes,16,opt,name=reason"`
 }
 
-// TagInterval summarizes the values of a tag in 10 seconds.
+// TagInterval summarizes the values of a tag over 10 seconds.
 type TagInterval struct {
 	// When the interval began.
 	// +required
@@ -183,7 +183,7 @@ type TagWrite struct {
 	// The tag, as CONTROLMODULE/TAG.
 	// +required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
-	// Value in engineering units, as text ("25.5", "true").
+	// Value in engineering units, as a string ("25.5", "true").
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=1024

@@ -7,15 +7,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
-// Terms in this file:
-//
-//	runtime     The pod that reads and writes the devices of one Unit.
-//	tag         A named value in a device. A writable tag is an Output, a Setpoint, a Command or a Watchdog: see TagRole.
-//	hold        An interruption of a run that brings the equipment to its safe state. RESTART continues the run.
-//	safe value  The safe value of an Output, such as "closed" for a valve.
-//	interlock   A condition on tags that holds the Unit when it becomes true (trips).
-//	watchdog    A value that the runtime keeps changing. The device switches off if the changes stop.
-
 // +genclient
 // +genclient:method=Command,verb=create,subresource=command,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitCommand,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitCommand
 // +genclient:method=GetTags,verb=get,subresource=tags,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitTags
@@ -63,19 +54,19 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	UnknownHoldAfter *scalar.Duration `json:"unknownHoldAfter,omitempty" protobuf:"bytes,3,opt,name=unknownHoldAfter"`
-	// Publishes the values of tags in the format of Prometheus. By default none.
+	// Exposes tag values as Prometheus metrics. By default, none are exposed.
 	// +optional
 	// +k8s:optional
 	Metrics *UnitMetrics `json:"metrics,omitempty" protobuf:"bytes,6,opt,name=metrics"`
-	// Tags that describe the Unit best, as CONTROLMODULE/TAG, at most 4. The console shows their values for
-	// each Unit. By default it shows the first tags that have a range.
+	// The Unit's most important tags, as CONTROLMODULE/TAG, at most 4. The console shows their values for each Unit. By default it shows
+	// the first tags that have a range.
 	// +optional
 	// +listType=set
 	// +k8s:optional
 	// +k8s:listType=set
 	// +k8s:maxItems=4
 	KeyValues []string `json:"keyValues,omitempty" protobuf:"bytes,7,rep,name=keyValues"`
-	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
+	// Tag conditions that hold the Unit, at most 64. The runtime evaluates them even if the server is unavailable.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
@@ -94,7 +85,7 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	Sequences *Sequences `json:"sequences,omitempty" protobuf:"bytes,10,opt,name=sequences"`
-	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
+	// Publishes tag values and the Unit state over MQTT. By default nothing is published.
 	// +optional
 	// +k8s:optional
 	Publish *UnitPublish `json:"publish,omitempty" protobuf:"bytes,11,opt,name=publish"`
@@ -105,17 +96,17 @@ type UnitSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=16
 	SafeWhen []TagCondition `json:"safeWhen,omitempty" protobuf:"bytes,12,rep,name=safeWhen"`
-	// Time that the equipment needs until safeWhen is true and the Outputs show their safe values, from the end of the sequence.
-	// After it, the stop has failed. 1s to 10m, default 10s.
+	// Time allowed for safeWhen to become true and for the Outputs to read back their safe values, measured from the end of the sequence.
+	// If it expires, the stop has failed. 1s to 10m, default 10s.
 	// +optional
 	// +k8s:optional
 	SafeWithin *scalar.Duration `json:"safeWithin,omitempty" protobuf:"bytes,13,opt,name=safeWithin"`
-	// What the Unit is, in the words of the operators, at most 256 characters.
+	// Description for operators, at most 256 characters.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,14,opt,name=description"`
-	// Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.
+	// Numeric parameters that START and RESTART can set for one run, such as the batch size. Conditions and steps use them. At most 16.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
@@ -126,25 +117,25 @@ type UnitSpec struct {
 	// +k8s:listMapKey=name
 	// +k8s:maxItems=16
 	Parameters []UnitParameter `json:"parameters,omitempty" patchStrategy:"merge" patchMergeKey:"name" protobuf:"bytes,15,rep,name=parameters"`
-	// Priority of the alarm Held: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.
+	// Priority of the Held alarm: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.
 	// +optional
 	// +k8s:optional
 	HoldPriority AlarmPriority `json:"holdPriority,omitempty" protobuf:"bytes,16,opt,name=holdPriority,casttype=AlarmPriority"`
-	// Part of the site that the Unit is in, such as "Packing hall", at most 63 characters. The console groups Units by it.
+	// Plant area of the Unit, such as "Packing hall", at most 63 characters. The console groups Units by it.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=63
 	Area string `json:"area,omitempty" protobuf:"bytes,17,opt,name=area"`
 }
 
-// UnitParameter declares a number that belongs to a run.
+// UnitParameter declares a numeric run parameter.
 type UnitParameter struct {
 	// Name of the parameter, such as "size".
 	// +required
 	// +k8s:required
 	// +k8s:format=k8s-short-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-	// Value of a run whose START sets none.
+	// Value used if START does not set the parameter.
 	// +required
 	Default *float64 `json:"default,omitempty" protobuf:"fixed64,2,opt,name=default"`
 	// Values that users may set. Both limits are required.
@@ -156,7 +147,7 @@ type UnitParameter struct {
 	// +k8s:optional
 	// +k8s:maxLength=32
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,4,opt,name=engineeringUnit"`
-	// What the parameter means, at most 256 characters.
+	// Parameter description, at most 256 characters.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -177,7 +168,7 @@ type ParameterValue struct {
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
 type UnitMetrics struct {
-	// Tags as CONTROLMODULE/TAG, where * matches any text: "pump/speed", "pump/*", or "*" for all. At most 64.
+	// Tags as CONTROLMODULE/TAG, where * matches any string: "pump/speed", "pump/*", or "*" for all. At most 64.
 	// +required
 	// +listType=set
 	// +k8s:required
@@ -191,7 +182,7 @@ type UnitMetrics struct {
 // +k8s:enum
 type UnitState string
 
-// The states of ISA-88. Starting is from PackML.
+// The ISA-88 states. Starting is from PackML.
 const (
 	UnitIdle       UnitState = "Idle"
 	UnitStarting   UnitState = "Starting"
@@ -244,16 +235,16 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty" protobuf:"bytes,8,opt,name=lastTransitionTime"`
-	// Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids.
-	// Their reasons, blockers and warnings are only in the journal.
+	// Earlier commands, newest first, at most 15. The server ignores a new command that has one of their IDs. Their reasons, blockers and
+	// warnings are only in the journal.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=15
 	RecentCommands []UnitCommandRecord `json:"recentCommands,omitempty" protobuf:"bytes,9,rep,name=recentCommands"`
-	// Values that the devices should have, so that a new runtime knows what to expect. The list has the last value that a user or a step
-	// wrote to each Setpoint. For Outputs and Commands, it has the last value since the last hold. It also has the writes of users that are
-	// in progress. Newest first, at most 256. The journal has all writes of users.
+	// Commanded values, which a new runtime expects to find in the devices. The list has the last value that a user or a step wrote to each
+	// Setpoint. For Outputs and Commands, it has the last value since the last hold. It also has user writes that are in progress. Newest
+	// first, at most 256. The journal has all user writes.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -273,7 +264,7 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	AlarmCount int32 `json:"alarmCount,omitempty" protobuf:"varint,14,opt,name=alarmCount"`
-	// Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.
+	// Progress of the current sequence, or the result of the last one. Absent if the last state change had no steps.
 	// +optional
 	// +k8s:optional
 	Sequence *SequenceStatus `json:"sequence,omitempty" protobuf:"bytes,15,opt,name=sequence"`
@@ -284,22 +275,22 @@ type UnitStatus struct {
 	// +k8s:maxItems=64
 	Interlocks []TrippedInterlock `json:"interlocks,omitempty" protobuf:"bytes,16,rep,name=interlocks"`
 	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most
-	// 32. Blockers that cannot be overridden come first. A command can be refused for further reasons, because the interlocks are read
-	// again when it arrives.
+	// 32. Blockers that cannot be overridden come first. A command can be refused for other reasons, because the interlocks are read again
+	// when it arrives.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Blockers []UnitBlocker `json:"blockers,omitempty" protobuf:"bytes,17,rep,name=blockers"`
-	// Number of blockers, including those that blockers does not list.
+	// Total number of blockers, including those omitted from the list.
 	// +optional
 	// +k8s:optional
 	BlockerCount int32 `json:"blockerCount,omitempty" protobuf:"varint,18,opt,name=blockerCount"`
-	// What the operator does next. Absent in an automatic run, during an ordinary change of state, and while the Unit only monitors.
+	// Recommended next steps for the operator. Absent in an automatic run, during a normal state change, and while the Unit only monitors.
 	// +optional
 	// +k8s:optional
 	Advice *UnitAdvice `json:"advice,omitempty" protobuf:"bytes,30,opt,name=advice"`
-	// Id of the last restore of the store from a snapshot that the server has applied to this Unit.
+	// ID of the last snapshot restore that the server has applied to this Unit.
 	// +optional
 	// +k8s:optional
 	RestoreID string `json:"restoreID,omitempty" protobuf:"bytes,19,opt,name=restoreID"`
@@ -312,7 +303,7 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	FailedStop *FailedStop `json:"failedStop,omitempty" protobuf:"bytes,21,opt,name=failedStop"`
-	// Protections that are suspended for a limited time: bypasses of sensors, and at most 16 unlocks for edits. Users change them through
+	// Protections that are suspended for a limited time: sensor bypasses, and at most 16 unlocks for edits. Users change them through
 	// units/override. The server removes those that have ended.
 	// +optional
 	// +listType=atomic
@@ -335,9 +326,9 @@ type UnitStatus struct {
 	MonitorOnly bool `json:"monitorOnly,omitempty" protobuf:"varint,23,opt,name=monitorOnly"`
 }
 
-// UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
+// UnitRun is one run of a Unit, such as a batch. Its journal records carry its ID.
 type UnitRun struct {
-	// Id that the server has created. No other run has it.
+	// Unique, server-generated run ID.
 	// +required
 	// +k8s:required
 	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
@@ -354,8 +345,8 @@ type UnitRun struct {
 	// +optional
 	// +k8s:optional
 	Manual *ManualRun `json:"manual,omitempty" protobuf:"bytes,4,opt,name=manual"`
-	// Whether only a manual RESTART is allowed, because there is no automatic run to continue. That is so if the run began with a manual
-	// START, or if the Unit was held while Completing or Resetting.
+	// Whether only a manual RESTART is allowed, because there is no automatic run to continue. This is the case if the run began with a
+	// manual START, or if the Unit was held while Completing or Resetting.
 	// +optional
 	// +k8s:optional
 	ManualOnly bool `json:"manualOnly,omitempty" protobuf:"varint,5,opt,name=manualOnly"`
@@ -363,19 +354,19 @@ type UnitRun struct {
 	// +optional
 	// +k8s:optional
 	BatchID string `json:"batchID,omitempty" protobuf:"bytes,6,opt,name=batchID"`
-	// What the counter of completeWhen has counted.
+	// Amount counted for completeWhen.
 	// +optional
 	// +k8s:optional
 	Count *RunCount `json:"count,omitempty" protobuf:"bytes,7,opt,name=count"`
 }
 
-// ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.
+// ManualRun is a period in which the operator writes Outputs and Commands, instead of sequences.
 type ManualRun struct {
-	// Id of the command that began the manual run.
+	// ID of the command that began the manual run.
 	// +required
 	// +k8s:required
 	CommandID string `json:"commandID" protobuf:"bytes,1,opt,name=commandID"`
-	// When the Unit is held, unless something else holds it first.
+	// When the manual run expires and the Unit is held, unless it is held earlier.
 	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
 	// Conditions that do not hold the Unit, because they have been true since the manual run began. For example, the operator can drain a
@@ -387,22 +378,22 @@ type ManualRun struct {
 	Tolerated []string `json:"tolerated,omitempty" protobuf:"bytes,3,rep,name=tolerated"`
 }
 
-// UnitStop shows whether the equipment has really stopped after the runtime has told it to. It survives restarts of the runtime and the
+// UnitStop shows whether the equipment has actually stopped after the runtime commanded it to. It survives restarts of the runtime and the
 // server.
 type UnitStop struct {
 	// Last result of the stop. Absent while it has none. Only the condition SafeState shows whether the equipment is safe now.
 	// +optional
 	// +k8s:optional
 	State StopState `json:"state,omitempty" protobuf:"bytes,1,opt,name=state,casttype=StopState"`
-	// Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not answer.
+	// Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not respond.
 	// +optional
 	// +k8s:optional
 	Clear ClearAcceptance `json:"clear,omitempty" protobuf:"bytes,2,opt,name=clear,casttype=ClearAcceptance"`
-	// Why CLEAR needs override, in a sentence.
+	// Human-readable explanation of why CLEAR needs override.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,3,opt,name=message"`
-	// True from CLEAR until the equipment shows its safe state.
+	// True from CLEAR until the equipment reports its safe state.
 	// +optional
 	// +k8s:optional
 	ClearUnconfirmed bool `json:"clearUnconfirmed,omitempty" protobuf:"varint,4,opt,name=clearUnconfirmed"`
@@ -415,22 +406,22 @@ type DeviceOutOfService struct {
 	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-	// State of the stop that the device has missed. Absent if it has missed none. The runtime then writes nothing to it.
+	// State of the pending stop that the device missed. Absent if it has missed none. The runtime then writes nothing to it.
 	// +optional
 	// +k8s:optional
 	OwedStop OwedStopState `json:"owedStop,omitempty" protobuf:"bytes,2,opt,name=owedStop,casttype=OwedStopState"`
 }
 
-// OwedStopState is the state of a stop that the Unit must still deliver, because the device was taken out of service before it had accepted
-// the stop.
+// OwedStopState is the state of a pending stop. The Unit must still deliver it, because the device was taken out of service before it had
+// accepted the stop.
 // +enum
 // +k8s:enum
 type OwedStopState string
 
 const (
-	// OwedStopPending means that the runtime sends the stop when the device answers, in any state of the Unit.
+	// OwedStopPending means that the runtime sends the stop when the device responds, in any state of the Unit.
 	OwedStopPending OwedStopState = "Pending"
-	// OwedStopOverdue means that the device answers, but has refused or contradicted the stop for safeWithin.
+	// OwedStopOverdue means that the device responds, but has refused or contradicted the stop for safeWithin.
 	OwedStopOverdue OwedStopState = "Overdue"
 )
 
@@ -440,7 +431,7 @@ const (
 type StopState string
 
 const (
-	// StopConfirmed means that the equipment has shown its safe state, and that nothing has contradicted it since.
+	// StopConfirmed means that the equipment has reported its safe state, and that nothing has contradicted it since.
 	StopConfirmed StopState = "Confirmed"
 	// StopOverdue means that the equipment has not stopped in time. The runtime pauses all watchdogs, so that the devices switch off.
 	StopOverdue StopState = "Overdue"
@@ -460,20 +451,20 @@ const (
 )
 
 // FailedStop records that equipment did not stop. The runtime pauses all watchdogs, so that the devices switch off. The failure is latched:
-// even if the equipment then stands still, it lasts until a user acknowledges it with the command CLEAR.
+// even if the equipment then stops, it remains until a user acknowledges it with the CLEAR command.
 type FailedStop struct {
-	// Id that the runtime gave this failure.
+	// Failure ID, assigned by the runtime.
 	// +required
 	// +k8s:required
 	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
 	// When the server stored the failure.
 	// +required
 	DetectedAt metav1.Time `json:"detectedAt" protobuf:"bytes,2,opt,name=detectedAt"`
-	// Tag that showed the failure, as CONTROLMODULE/TAG.
+	// Tag that indicated the failure, as CONTROLMODULE/TAG.
 	// +optional
 	// +k8s:optional
 	Tag string `json:"tag,omitempty" protobuf:"bytes,3,opt,name=tag"`
-	// What the tag showed, in a sentence.
+	// Human-readable description of the tag's reading.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
@@ -485,12 +476,11 @@ type FailedStop struct {
 
 // UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
 type UnitBlocker struct {
-	// The problem in one word, for example ModuleFault, DeviceExchanged or InterlockTripped.
+	// Machine-readable reason, for example ModuleFault, DeviceExchanged or InterlockTripped.
 	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
-	// Name of the IOModule, ControlModule, tag, interlock or pod that has the problem. The reason defines its kind.
-	// Absent for the Unit itself.
+	// Name of the affected IOModule, ControlModule, tag, interlock or pod. The reason defines its kind. Absent for the Unit itself.
 	// +optional
 	// +k8s:optional
 	Object string `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
@@ -498,7 +488,7 @@ type UnitBlocker struct {
 	// +optional
 	// +k8s:optional
 	Overridable bool `json:"overridable,omitempty" protobuf:"varint,3,opt,name=overridable"`
-	// The problem in a sentence.
+	// Human-readable description of the problem.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
@@ -534,13 +524,13 @@ const (
 	HoldCauseOperator HoldCause = "Operator"
 	// HoldCauseInterlock: an interlock tripped, or completeWhen cannot end the run. The object is the interlock, or completeWhen.
 	HoldCauseInterlock HoldCause = "Interlock"
-	// HoldCauseDevice: a required device has failed, is missing, or is not measured. The object is its IOModule.
+	// HoldCauseDevice: a required device has failed, is missing, or is not being probed. The object is its IOModule.
 	HoldCauseDevice HoldCause = "Device"
 	// HoldCauseSequence: the start, restart or reset sequence failed. The object is the sequence.
 	HoldCauseSequence HoldCause = "Sequence"
-	// HoldCauseOutput: an Output has lost the value that was written. The object is its tag.
+	// HoldCauseOutput: an Output has lost its commanded value. The object is its tag.
 	HoldCauseOutput HoldCause = "Output"
-	// HoldCauseManual: a manual run has ended. The object is "until" if its time is over, or "completeWhen" if that condition ended it.
+	// HoldCauseManual: a manual run has ended. The object is "until" if it expired, or "completeWhen" if that condition ended it.
 	HoldCauseManual HoldCause = "Manual"
 	// HoldCauseSystem: fieldplane could not supervise the run. The object is runtime, supervision, outputs, holdPlan or store.
 	HoldCauseSystem HoldCause = "System"
@@ -582,17 +572,17 @@ type UnitHoldCause struct {
 	// +optional
 	// +k8s:optional
 	DetectedAt *metav1.Time `json:"detectedAt,omitempty" protobuf:"bytes,3,opt,name=detectedAt"`
-	// Cause in a sentence.
+	// Human-readable description of the cause.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
-	// Whether this cause may really have come before the first cause of the list. Tags are read at intervals, so the order of two events
+	// Whether this cause may actually have come before the first cause of the list. Tags are read at intervals, so the order of two events
 	// that are close together can be unknown.
 	// +optional
 	// +k8s:optional
 	Simultaneous bool `json:"simultaneous,omitempty" protobuf:"varint,6,opt,name=simultaneous"`
-	// Set if an interlock has tripped because a tag has no good value. It names that tag, as CONTROLMODULE/TAG. If the condition of the
-	// same interlock becomes true, the hold lists that as a separate cause.
+	// Set if an interlock has tripped because a tag has no good-quality value. It names that tag, as CONTROLMODULE/TAG. If the condition of
+	// the same interlock becomes true, the hold lists that as a separate cause.
 	// +optional
 	// +k8s:optional
 	BlindTag string `json:"blindTag,omitempty" protobuf:"bytes,7,opt,name=blindTag"`
@@ -626,15 +616,15 @@ const (
 	CommandDone CommandOutcome = "Done"
 	// CommandRefused: the controller refused the command. The message shows why.
 	CommandRefused CommandOutcome = "Refused"
-	// CommandSuperseded: a hold or a command with priority came first.
+	// CommandSuperseded: a hold or a higher-priority command came first.
 	CommandSuperseded CommandOutcome = "Superseded"
-	// CommandExpired: the command was not executed within 10 s and is void.
+	// CommandExpired: the command was not executed within 10 s and was discarded.
 	CommandExpired CommandOutcome = "Expired"
 )
 
 // UnitCommandRecord is a command and its outcome.
 type UnitCommandRecord struct {
-	// Id that the sender chose. A repeated id is the same command.
+	// Client-chosen ID. Requests with the same ID are the same command.
 	// +optional
 	// +k8s:optional
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
@@ -662,7 +652,7 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,7,opt,name=message"`
-	// Whether the sender overrode IOModules that are not Online or not measured.
+	// Whether the sender overrode IOModules that are not Online or not being probed.
 	// +optional
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,8,opt,name=override"`
@@ -672,17 +662,17 @@ type UnitCommandRecord struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Blockers []UnitBlocker `json:"blockers,omitempty" protobuf:"bytes,9,rep,name=blockers"`
-	// Number of blockers, including those that blockers does not list.
+	// Total number of blockers, including those omitted from the list.
 	// +optional
 	// +k8s:optional
 	BlockerCount int32 `json:"blockerCount,omitempty" protobuf:"varint,10,opt,name=blockerCount"`
-	// What the sender of an executed START, RESTART or CLEAR should know, at most 16.
+	// Warnings for the sender of an executed START, RESTART or CLEAR, at most 16.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=16
 	Warnings []CommandWarning `json:"warnings,omitempty" protobuf:"bytes,11,rep,name=warnings"`
-	// Id of the batch that the sender of a START gave.
+	// Batch ID specified with START.
 	// +optional
 	// +k8s:optional
 	BatchID string `json:"batchID,omitempty" protobuf:"bytes,12,opt,name=batchID"`
@@ -692,7 +682,7 @@ type UnitCommandRecord struct {
 	// +k8s:optional
 	// +k8s:maxItems=16
 	Parameters []ParameterValue `json:"parameters,omitempty" protobuf:"bytes,13,rep,name=parameters"`
-	// Length of the manual run that the command asks for. Absent for other commands.
+	// Requested duration of the manual run. Absent for other commands.
 	// +optional
 	// +k8s:optional
 	ManualFor *metav1.Duration `json:"manualFor,omitempty" protobuf:"bytes,14,opt,name=manualFor"`
@@ -704,11 +694,11 @@ type UnitCommandRecord struct {
 
 // CommandWarning is a risk that does not block a command.
 type CommandWarning struct {
-	// The risk in one word, for example AlarmsActive or Bypassed.
+	// Machine-readable reason, for example AlarmsActive or Bypassed.
 	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
-	// The risk in a sentence, with the first objects that it concerns.
+	// Human-readable description of the risk, with the first affected objects.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,2,opt,name=message"`
@@ -735,7 +725,7 @@ type TagWriteRecord struct {
 	// The tag, as CONTROLMODULE/TAG.
 	// +required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
-	// Value in engineering units, as text.
+	// Value in engineering units, as a string.
 	// +required
 	Value string `json:"value" protobuf:"bytes,3,opt,name=value"`
 	// When the write was recorded.

@@ -22,6 +22,6 @@ const DefaultTalosRole = "os:reader"
 const (
 	// CauseUserRefused means that no permission helps, because no certificate may have the caller's name.
 	CauseUserRefused metav1.CauseType = "UserRefused"
-	// CauseEscalationRefused means that the caller lacks the verb escalate.
+	// CauseEscalationRefused means that the caller lacks the escalate verb.
 	CauseEscalationRefused metav1.CauseType = "EscalationRefused"
 )

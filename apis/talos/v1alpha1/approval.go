@@ -40,12 +40,12 @@ func IsApproved(machine *TalosMachine) bool {
 	return machine.Spec.Approved != nil && *machine.Spec.Approved
 }
 
-// IsConfigured reports whether a machine has taken its first configuration.
+// IsConfigured reports whether a machine has accepted its first configuration.
 func IsConfigured(machine *TalosMachine) bool {
 	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
 }
 
-// KeepsConfiguration reports whether a machine has taken a configuration, and has not been wiped since.
+// KeepsConfiguration reports whether a machine has accepted a configuration, and has not been wiped since.
 func KeepsConfiguration(machine *TalosMachine) bool {
 	return IsConfigured(machine) && !meta.IsStatusConditionTrue(machine.Status.Conditions, ConditionBackInMaintenance)
 }

@@ -39,8 +39,8 @@ func (c *Consent) covers(reason string, required *Consent) bool {
 	case ReasonQuorumLoss:
 		return c.AcceptQuorumLoss
 	case ReasonUnitNeedsMachine, ReasonHoldUnavailable:
-		// Users accept effects on Units by namespace. Demand all affected namespaces, and not only that of one blocker, because the list of
-		// blockers has a maximum length and may leave Units out.
+		// Users accept effects on Units by namespace. Require all affected namespaces, and not only that of one blocker, because the list
+		// of blockers has a maximum length and may leave Units out.
 		missing := func(namespace string) bool { return !slices.Contains(c.Namespaces, namespace) }
 		return !slices.ContainsFunc(required.Namespaces, missing)
 	}

@@ -2,8 +2,8 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// ConditionReady is on every kind. It is True when a cluster waits for no user, and when a machine reports that it is ready.
-// kubectl wait, Flux and Argo CD read it.
+// ConditionReady is on every kind. It is True when a cluster needs no user action, and when a machine reports that it is ready. kubectl
+// wait, Flux and Argo CD read it.
 const ConditionReady = "Ready"
 
 // Condition types of a TalosCluster.
@@ -22,11 +22,11 @@ const (
 const (
 	// ConditionRendered is True when the server could render the machine's configuration.
 	ConditionRendered = "Rendered"
-	// ConditionConfigured is True when the machine took its configuration. Otherwise the reason names the problem.
+	// ConditionConfigured is True when the machine accepted its configuration. Otherwise the reason names the problem.
 	ConditionConfigured = "Configured"
 	// ConditionUpToDate is True when the configuration that the server renders for the machine now is observed in effect.
 	ConditionUpToDate = "UpToDate"
-	// ConditionDrifted is True when the machine runs another configuration than the server sent.
+	// ConditionDrifted is True when the machine runs a different configuration from the one that the server sent.
 	ConditionDrifted = "Drifted"
 	// ConditionRebootRequired is True when a change takes effect only after a reboot that a user has to request.
 	ConditionRebootRequired = "RebootRequired"
@@ -45,7 +45,7 @@ const (
 	// ConditionBackInMaintenance means that a configured machine is in maintenance mode again: it was wiped or has a new disk.
 	// The server configures it again only after a new approval.
 	ConditionBackInMaintenance = "BackInMaintenance"
-	// ConditionApprovalLapsed means that the approval came from a snapshot and is void. Approve or reject the machine again.
+	// ConditionApprovalLapsed means that the approval came from a snapshot and is no longer valid. Approve or reject the machine again.
 	ConditionApprovalLapsed = "ApprovalLapsed"
 	// ConditionRenderFailed means that the server cannot render the configuration.
 	ConditionRenderFailed = "RenderFailed"
@@ -53,7 +53,7 @@ const (
 	ConditionBundleNotForThisCluster = "BundleNotForThisCluster"
 )
 
-// CauseMachineSilent is in the details of a server error if the machine did not answer the server.
+// CauseMachineSilent is in the details of a server error if the machine did not respond to the server.
 const CauseMachineSilent metav1.CauseType = "MachineSilent"
 
 // CauseClusterChanged is in the details of a conflict if the TalosCluster has changed, and not the machine.

@@ -2,8 +2,8 @@ package v1alpha1
 
 import "slices"
 
-// MaintenanceLabel marks a Node that the server empties for an operation. Runtimes and probes leave such a Node and avoid it, also when
-// it is not cordoned. It is also the key of the taint that closes the Node of fieldplane's server, which tolerates it.
+// MaintenanceLabel marks a Node that the server drains for an operation. Runtimes and probes leave such a Node and avoid it, even when it
+// is not cordoned. It is also the key of the taint that closes the Node of fieldplane's server, which tolerates it.
 const MaintenanceLabel = "fieldplane.dev/maintenance"
 
 // Underway reports whether an operation has begun and has not failed. Only one machine of a cluster has such an operation.

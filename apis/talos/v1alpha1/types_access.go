@@ -30,14 +30,14 @@ type AccessRequestSpec struct {
 	// +k8s:required
 	// +k8s:maxLength=4096
 	PublicKey string `json:"publicKey" protobuf:"bytes,1,opt,name=publicKey"`
-	// Lifetime of the certificate, 60 to 28800 (8 hours). Default 3600.
+	// Certificate lifetime in seconds, 60 to 28800 (8 hours). Default 3600.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=60
 	// +k8s:maximum=28800
 	ExpirationSeconds *int32 `json:"expirationSeconds,omitempty" protobuf:"varint,2,opt,name=expirationSeconds"`
-	// Groups in Kubernetes, or roles in Talos, at most 16. By default a certificate has no
-	// group, or the role os:reader. For more you need the verb escalate on the subresource.
+	// Kubernetes groups or Talos roles, at most 16. By default a certificate has no group, or the role os:reader. Anything more requires
+	// the escalate verb on the subresource.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -51,7 +51,7 @@ type AccessRequestStatus struct {
 	// +optional
 	// +k8s:optional
 	Certificate string `json:"certificate,omitempty" protobuf:"bytes,1,opt,name=certificate"`
-	// Certificate of the cluster's CA in PEM.
+	// Cluster CA certificate in PEM.
 	// +optional
 	// +k8s:optional
 	CertificateAuthority string `json:"certificateAuthority,omitempty" protobuf:"bytes,2,opt,name=certificateAuthority"`

@@ -4,13 +4,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// ClusterBackup defines regular, encrypted snapshots of a cluster's etcd.
+// ClusterBackup defines scheduled, encrypted snapshots of a cluster's etcd.
 type ClusterBackup struct {
 	// Secret with the target and the age recipients. Like the secrets bundle, it is in the
 	// namespace of the fieldplane server and has the label talos.fieldplane.dev/cluster.
 	// +required
 	SecretRef SecretReference `json:"secretRef" protobuf:"bytes,1,opt,name=secretRef"`
-	// Times of backups in cron format, in UTC, for example "17 * * * *".
+	// Backup schedule in cron format, in UTC, for example "17 * * * *".
 	// +required
 	// +k8s:required
 	// +k8s:maxLength=128
@@ -49,7 +49,7 @@ type BackupStatus struct {
 	// +optional
 	// +k8s:optional
 	FailedAt *metav1.Time `json:"failedAt,omitempty" protobuf:"bytes,6,opt,name=failedAt"`
-	// When a user last requested a backup. The request is open while succeededAt is earlier.
+	// When a user last requested a backup. The request is pending while succeededAt is earlier.
 	// +optional
 	// +k8s:optional
 	RequestedAt *metav1.Time `json:"requestedAt,omitempty" protobuf:"bytes,7,opt,name=requestedAt"`
@@ -71,7 +71,7 @@ type BackupRequest struct {
 	Status BackupRequestStatus `json:"status,omitempty" protobuf:"bytes,2,opt,name=status"`
 }
 
-// BackupRequestStatus is the result of a request for a backup.
+// BackupRequestStatus is the result of a backup request.
 type BackupRequestStatus struct {
 	// When the backup was requested. It begins at this time or later.
 	// +optional

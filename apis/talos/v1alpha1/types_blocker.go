@@ -1,6 +1,6 @@
 package v1alpha1
 
-// Assessment is the server's answer to whether an operation may go on, and what it does to Units and the cluster.
+// Assessment reports whether an operation may proceed, and how it affects Units and the cluster.
 type Assessment struct {
 	// Why the operation waits or is refused, the most important first. At most 64 Units are listed.
 	// +optional
@@ -19,9 +19,9 @@ type Assessment struct {
 	RequiredConsent *Consent `json:"requiredConsent,omitempty" protobuf:"bytes,3,opt,name=requiredConsent"`
 }
 
-// Blocker is one reason why a configuration, an operation or an upgrade cannot go on. In a list of warnings, it does not block.
+// Blocker is one reason why a configuration, an operation or an upgrade cannot proceed. In a list of warnings, it does not block.
 type Blocker struct {
-	// Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.
+	// Machine-readable reason, for example UnitNeedsMachine or QuorumLoss.
 	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
@@ -33,7 +33,7 @@ type Blocker struct {
 	// +optional
 	// +k8s:optional
 	Overridable bool `json:"overridable,omitempty" protobuf:"varint,3,opt,name=overridable"`
-	// Explanation for people. Its wording may change.
+	// Human-readable explanation. Its wording may change.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`

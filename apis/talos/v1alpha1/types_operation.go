@@ -14,7 +14,7 @@ const (
 	OperationConfigure OperationType = "Configure"
 	// OperationUpgrade installs another version of Talos and reboots.
 	OperationUpgrade OperationType = "Upgrade"
-	// OperationReboot reboots the machine, into its waiting configuration if it has one.
+	// OperationReboot reboots the machine, into its pending configuration if it has one.
 	OperationReboot OperationType = "Reboot"
 	// OperationReset removes the machine from its cluster and erases its configuration and data.
 	OperationReset OperationType = "Reset"
@@ -32,11 +32,11 @@ const (
 	StepWaiting OperationStep = "Waiting"
 	// StepChecking: the server checks the Units for the last time before it sends a configuration.
 	StepChecking OperationStep = "Checking"
-	// StepApplying: the machine gets its configuration, or has it and is not healthy with it yet.
+	// StepApplying: the machine is receiving its configuration, or has it and is not healthy with it yet.
 	StepApplying OperationStep = "Applying"
 	// StepInstalling: the machine pulls and installs Talos. Its pods keep running.
 	StepInstalling OperationStep = "Installing"
-	// StepDraining: the pods leave the Node.
+	// StepDraining: the Node is being drained.
 	StepDraining OperationStep = "Draining"
 	// StepRebooting: the machine reboots, or has rebooted and is not ready yet.
 	StepRebooting OperationStep = "Rebooting"
@@ -48,9 +48,9 @@ const (
 	StepFailed OperationStep = "Failed"
 )
 
-// MachineOperation is work that can disturb a running machine.
+// MachineOperation is work that can disrupt a running machine.
 type MachineOperation struct {
-	// Unique id of the operation. A ConsentRequest names it.
+	// Unique operation ID. A ConsentRequest refers to it.
 	// +required
 	ID string `json:"id" protobuf:"bytes,12,opt,name=id"`
 	// Configure, Upgrade, Reboot, Reset or Replace.
@@ -62,7 +62,7 @@ type MachineOperation struct {
 	// +required
 	// +k8s:required
 	Step OperationStep `json:"step" protobuf:"bytes,2,opt,name=step,casttype=OperationStep"`
-	// What the operation does or waits for. After a failure: what to do.
+	// Human-readable progress message. After a failure, it explains how to recover.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,3,opt,name=message"`
@@ -81,11 +81,11 @@ type MachineOperation struct {
 	// +optional
 	// +k8s:optional
 	Upgrade *MachineUpgrade `json:"upgrade,omitempty" protobuf:"bytes,7,opt,name=upgrade"`
-	// Configuration that the machine gets. A reboot has it only if one waits for the reboot.
+	// Configuration to apply. For a reboot, it is set only if a configuration is pending.
 	// +optional
 	// +k8s:optional
 	Change *MachineChange `json:"change,omitempty" protobuf:"bytes,13,opt,name=change"`
-	// Boot id of the machine's kernel before the reboot.
+	// Kernel boot ID before the reboot.
 	// +optional
 	// +k8s:optional
 	BootID string `json:"bootID,omitempty" protobuf:"bytes,8,opt,name=bootID"`
@@ -102,8 +102,7 @@ type MachineChange struct {
 	// SHA-256 of the new configuration.
 	// +required
 	ConfigHash string `json:"configHash" protobuf:"bytes,1,opt,name=configHash"`
-	// Whether static pods of the control plane restart. The change is then done only when
-	// the Kubernetes API shows the new pods.
+	// Whether control plane static pods restart. The change is then done only when the Kubernetes API shows the new pods.
 	// +optional
 	// +k8s:optional
 	RestartsControlPlane bool `json:"restartsControlPlane,omitempty" protobuf:"varint,2,opt,name=restartsControlPlane"`
@@ -112,19 +111,19 @@ type MachineChange struct {
 	// +optional
 	// +k8s:optional
 	Repair bool `json:"repair,omitempty" protobuf:"varint,3,opt,name=repair"`
-	// Since when the machine is healthy with the new configuration.
+	// When the machine became healthy with the new configuration.
 	// +optional
 	// +k8s:optional
 	HealthyAt *metav1.Time `json:"healthyAt,omitempty" protobuf:"bytes,4,opt,name=healthyAt"`
 }
 
-// UnverifiedChange is a change that may have broken its machine. It ends when that machine is
-// healthy with it, when the cluster's configuration changes, or when a user ends a pause of upgrades.
+// UnverifiedChange is a change that may have broken its machine. It ends when that machine is healthy with it, when the cluster's
+// configuration changes, or when a user resumes paused upgrades.
 type UnverifiedChange struct {
-	// Name of the TalosMachine that got the change.
+	// Name of the TalosMachine that received the change.
 	// +required
 	MachineName string `json:"machineName" protobuf:"bytes,1,opt,name=machineName"`
-	// Keyed hash of the values that the cluster gave to configurations at that time.
+	// Keyed hash of the cluster's configuration inputs at that time.
 	// +required
 	SourceHash string `json:"sourceHash" protobuf:"bytes,2,opt,name=sourceHash"`
 	// When the server sent the change.
@@ -136,7 +135,7 @@ type UnverifiedChange struct {
 	RolledBack bool `json:"rolledBack,omitempty" protobuf:"varint,4,opt,name=rolledBack"`
 }
 
-// ClusterLock names the only operation of a cluster that may disturb a machine.
+// ClusterLock names the only operation of a cluster that may disrupt a machine.
 type ClusterLock struct {
 	// Name of the TalosMachine.
 	// +required
@@ -144,7 +143,7 @@ type ClusterLock struct {
 	// Value of status.operation.id of the machine.
 	// +required
 	OperationID string `json:"operationID" protobuf:"bytes,2,opt,name=operationID"`
-	// When the operation got the lock.
+	// When the operation acquired the lock.
 	// +required
 	AcquiredAt metav1.Time `json:"acquiredAt" protobuf:"bytes,3,opt,name=acquiredAt"`
 	// What the operation makes unavailable. It is set from the last check of the Units until the operation
@@ -160,13 +159,13 @@ type Outage struct {
 	// +optional
 	// +k8s:optional
 	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,1,opt,name=nodeName"`
-	// Whether fieldplane's server or the Kubernetes API stops, so that no Unit can get a HOLD.
+	// Whether fieldplane's server or the Kubernetes API stops, so that no Unit can receive a HOLD.
 	// +optional
 	// +k8s:optional
 	HoldUnavailable bool `json:"holdUnavailable,omitempty" protobuf:"varint,2,opt,name=holdUnavailable"`
 }
 
-// MachineUpgrade is an upgrade of Talos on one machine.
+// MachineUpgrade is a Talos upgrade on one machine.
 type MachineUpgrade struct {
 	// Target version.
 	// +optional
@@ -186,10 +185,10 @@ type MachineUpgrade struct {
 	Schematic string `json:"schematic,omitempty" protobuf:"bytes,4,opt,name=schematic"`
 }
 
-// Consent has the effects that a user accepts for one operation.
+// Consent lists the effects that a user accepts for one operation.
 type Consent struct {
-	// Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user
-	// needs the verb override on units/command in each. At most 256.
+	// Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user needs the override verb on units/command in
+	// each. At most 256.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -199,8 +198,7 @@ type Consent struct {
 	// +optional
 	// +k8s:optional
 	AcceptQuorumLoss bool `json:"acceptQuorumLoss,omitempty" protobuf:"varint,2,opt,name=acceptQuorumLoss"`
-	// Accepts a reboot without a drain if the Kubernetes API does not answer, and an
-	// operation while the health of the cluster is unknown.
+	// Accepts a reboot without a drain if the Kubernetes API does not respond, and an operation while the cluster health is unknown.
 	// +optional
 	// +k8s:optional
 	SkipDrain bool `json:"skipDrain,omitempty" protobuf:"varint,3,opt,name=skipDrain"`
@@ -243,9 +241,8 @@ type ConsentRequestSpec struct {
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// RemovalRequest takes a machine out of its cluster. POST it to talosmachines/reset to erase
-// a running machine, or to talosmachines/replace to remove a dead one. With dryRun, the
-// response only shows the effects. status.operation of the machine shows the progress.
+// RemovalRequest removes a machine from its cluster. POST it to talosmachines/reset to erase a running machine, or to talosmachines/replace
+// to remove a dead one. With dryRun, the response only shows the effects. status.operation of the machine shows the progress.
 type RemovalRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the machine.

@@ -1,6 +1,6 @@
 package v1alpha1
 
-// MachineReview shows all that a machine gets if it is approved. It contains no values from Secrets.
+// MachineReview shows everything that is applied to a machine if it is approved. It contains no values from Secrets.
 type MachineReview struct {
 	// Identifies this review. If an approval has it, the write fails
 	// with 409 after a change of the machine, its cluster or their Secrets.
@@ -40,18 +40,18 @@ type MachineReview struct {
 	// +k8s:optional
 	// +listType=atomic
 	Settings []ReviewedSetting `json:"settings,omitempty" protobuf:"bytes,9,rep,name=settings"`
-	// Patches of the cluster and of the machine that apply, in their order.
+	// Patches of the cluster and of the machine that apply, in order.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
 	Patches []ReviewedPatch `json:"patches,omitempty" protobuf:"bytes,10,rep,name=patches"`
-	// Doubts about the machine, and reasons why it would get no configuration.
+	// Warnings about the machine, and reasons why it would not be configured.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
 	Warnings []ReviewWarning `json:"warnings,omitempty" protobuf:"bytes,11,rep,name=warnings"`
-	// Why the machine that last answered would not get its first configuration with this approval.
-	// The plugin and the console do not send such an approval.
+	// Why the machine that last responded would not receive its first configuration with this approval. The plugin and the console do not
+	// send such an approval.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -61,8 +61,8 @@ type MachineReview struct {
 	// +optional
 	// +k8s:optional
 	Renewal *ReviewWarning `json:"renewal,omitempty" protobuf:"bytes,13,opt,name=renewal"`
-	// Talos that the machine runs in maintenance mode. The default installer follows it.
-	// Absent if the machine has not reported it.
+	// Talos image that the machine runs in maintenance mode. The default installer is derived from it. Absent if the machine has not
+	// reported it.
 	// +optional
 	// +k8s:optional
 	BootMedium *BootMedium `json:"bootMedium,omitempty" protobuf:"bytes,14,opt,name=bootMedium"`
@@ -98,7 +98,7 @@ type ReviewedSetting struct {
 	// +optional
 	// +k8s:optional
 	Removed bool `json:"removed,omitempty" protobuf:"varint,3,opt,name=removed"`
-	// How the setting can run code, give access or erase data, if it can.
+	// How the setting can run code, grant access or erase data, if it can.
 	// +optional
 	// +k8s:optional
 	Mark ReviewMark `json:"mark,omitempty" protobuf:"bytes,4,opt,name=mark,casttype=ReviewMark"`
@@ -124,12 +124,12 @@ const (
 	MarkDisk ReviewMark = "Disk"
 )
 
-// ReviewWarning is a problem that an approver should know.
+// ReviewWarning is a problem that an approver should know about.
 type ReviewWarning struct {
-	// Kind of the problem, for programs.
+	// Machine-readable reason.
 	// +required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
-	// The problem, for users.
+	// Human-readable description of the problem.
 	// +required
 	Message string `json:"message" protobuf:"bytes,2,opt,name=message"`
 }
@@ -138,14 +138,14 @@ type ReviewWarning struct {
 const (
 	// WarningMarkedSettings: the patches have settings with a mark.
 	WarningMarkedSettings = "MarkedSettings"
-	// WarningOtherAddress: the machine last responded at another address than spec.endpoint.
+	// WarningOtherAddress: the machine last responded at an address other than spec.endpoint.
 	WarningOtherAddress = "OtherAddress"
 	// WarningAlreadyInstalled: the machine has Talos on a disk, and installs nothing.
 	WarningAlreadyInstalled = "AlreadyInstalled"
-	// WarningOtherInstaller: the declared installer has another Talos than the machine has booted.
+	// WarningOtherInstaller: the declared installer differs from the Talos image that the machine booted.
 	WarningOtherInstaller = "OtherInstaller"
-	// WarningTalosChanges: a new version of Talos changes something that the cluster uses.
+	// WarningTalosChanges: a new Talos version changes something that the cluster uses.
 	WarningTalosChanges = "TalosChanges"
-	// WarningNewerTalos: the version of Talos is newer than this release of fieldplane knows.
+	// WarningNewerTalos: the Talos version is newer than this release of fieldplane knows.
 	WarningNewerTalos = "NewerTalos"
 )

@@ -13,8 +13,8 @@ import (
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +k8s:supportsSubresource="/status"
 
-// TalosCluster is a cluster of Talos Linux machines. It defines their configuration
-// and the address ranges in which the server looks for new machines.
+// TalosCluster is a cluster of Talos Linux machines. It defines their configuration and the address ranges in which the server discovers
+// new machines.
 type TalosCluster struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
@@ -24,7 +24,7 @@ type TalosCluster struct {
 	// Configuration of the machines and the address ranges for discovery.
 	// +required
 	Spec TalosClusterSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
-	// Results of discovery and the state of the machines.
+	// Discovery results and machine states.
 	// +optional
 	Status TalosClusterStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
@@ -43,7 +43,7 @@ type TalosClusterList struct {
 
 // TalosClusterSpec defines the configuration of the machines and the address ranges for discovery.
 type TalosClusterSpec struct {
-	// URL of the Kubernetes API of the cluster, as https://HOST[:PORT].
+	// Kubernetes API URL of the cluster, as https://HOST[:PORT].
 	// +required
 	// +k8s:required
 	// +k8s:maxLength=512
@@ -55,9 +55,8 @@ type TalosClusterSpec struct {
 	// +required
 	// +k8s:immutable
 	SecretsRef SecretReference `json:"secretsRef" protobuf:"bytes,2,opt,name=secretsRef"`
-	// Talos version whose format and defaults the generated configuration has, for
-	// example v1.14. It is not the version that machines run: see upgrade.talosVersion.
-	// It can only be raised, and only after all machines run that version.
+	// Talos version whose format and defaults the generated configuration uses, for example v1.14. It is not the version that machines run:
+	// see upgrade.talosVersion. It can only be raised, and only after all machines run that version.
 	// +required
 	// +k8s:required
 	// +k8s:maxLength=32
@@ -73,21 +72,21 @@ type TalosClusterSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=512
 	InstallImage string `json:"installImage,omitempty" protobuf:"bytes,5,opt,name=installImage"`
-	// Talos configuration patches, at most 32, in the order in which they apply. A patch
-	// without role and machineSelector is for all machines of the cluster.
+	// Talos configuration patches, at most 32, in the order in which they apply. A patch without role and machineSelector applies to all
+	// machines of the cluster.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=32
 	ConfigPatches []ConfigPatch `json:"configPatches,omitempty" protobuf:"bytes,6,rep,name=configPatches"`
-	// Addresses at which the server looks for machines in maintenance mode. Default none.
+	// Addresses that the server scans for machines in maintenance mode. Default none.
 	// +optional
 	Discovery TalosDiscovery `json:"discovery,omitempty" protobuf:"bytes,7,opt,name=discovery"`
 	// Stops discovery, configuration and all other work on the machines.
 	// +optional
 	// +k8s:optional
 	Paused bool `json:"paused" protobuf:"varint,8,opt,name=paused"`
-	// Talos version of the machines, and the times at which upgrades may run.
+	// Talos version of the machines, and the maintenance windows for upgrades.
 	// +optional
 	Upgrade ClusterUpgrade `json:"upgrade,omitempty" protobuf:"bytes,9,opt,name=upgrade"`
 	// Backups of the cluster's etcd. Default none.
@@ -99,8 +98,7 @@ type TalosClusterSpec struct {
 // ConfigPatch is a part of a Talos configuration: YAML documents for a strategic merge.
 // JSON patches are not supported. Set exactly one of inline and secretRef.
 type ConfigPatch struct {
-	// Text of the patch. All users who may read this object see it, so it must not
-	// contain passwords or keys.
+	// Patch content. All users who may read this object see it, so it must not contain passwords or keys.
 	// +optional
 	// +k8s:optional
 	Inline string `json:"inline,omitempty" protobuf:"bytes,1,opt,name=inline"`
@@ -143,8 +141,7 @@ type SecretReference struct {
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 }
 
-// TalosDiscovery lists the addresses at which the server looks for machines, on
-// Talos's port 50000. Discovery contacts no other addresses.
+// TalosDiscovery lists the addresses that the server scans for machines, on Talos's port 50000. Discovery contacts no other addresses.
 type TalosDiscovery struct {
 	// IPv4 addresses, at most 64.
 	// +optional
@@ -158,7 +155,7 @@ type TalosDiscovery struct {
 	Cidrs []string `json:"cidrs,omitempty" protobuf:"bytes,2,rep,name=cidrs"`
 }
 
-// TalosClusterStatus shows the results of discovery and the state of the machines.
+// TalosClusterStatus shows discovery results and machine states.
 type TalosClusterStatus struct {
 	// Generation of the spec that this status describes.
 	// +optional
@@ -190,7 +187,7 @@ type TalosClusterStatus struct {
 	// +optional
 	// +k8s:optional
 	BundleHash string `json:"bundleHash,omitempty" protobuf:"bytes,6,opt,name=bundleHash"`
-	// Progress of upgrades.
+	// Upgrade progress.
 	// +optional
 	// +k8s:optional
 	Upgrade *ClusterUpgradeStatus `json:"upgrade,omitempty" protobuf:"bytes,7,opt,name=upgrade"`
@@ -198,17 +195,17 @@ type TalosClusterStatus struct {
 	// +optional
 	// +k8s:optional
 	Backup *BackupStatus `json:"backup,omitempty" protobuf:"bytes,8,opt,name=backup"`
-	// The operation that is underway. Absent if there is none.
+	// The operation in progress. Absent if there is none.
 	// +optional
 	// +k8s:optional
 	Lock *ClusterLock `json:"lock,omitempty" protobuf:"bytes,9,opt,name=lock"`
-	// A configuration change after which its machine has not become healthy yet. No other
-	// machine gets a change meanwhile, also after that machine is removed.
+	// A configuration change after which its machine has not become healthy yet. No other machine is reconfigured in the meantime, even
+	// after that machine is removed.
 	// +optional
 	// +k8s:optional
 	UnverifiedChange *UnverifiedChange `json:"unverifiedChange,omitempty" protobuf:"bytes,10,opt,name=unverifiedChange"`
-	// How often users have ended spec.upgrade.pauseBeforeNextMachine. Each time, the server
-	// repeats a change that was rolled back.
+	// Number of times that users have cleared spec.upgrade.pauseBeforeNextMachine. Each time, the server retries a change that was rolled
+	// back.
 	// +optional
 	// +k8s:optional
 	ResumeCount int64 `json:"resumeCount,omitempty" protobuf:"varint,11,opt,name=resumeCount"`
@@ -248,7 +245,7 @@ type DiscoveryStatus struct {
 	// +optional
 	// +k8s:optional
 	CompletedAt *metav1.Time `json:"completedAt,omitempty" protobuf:"bytes,3,opt,name=completedAt"`
-	// Number of addresses to ask.
+	// Number of addresses to scan.
 	// +optional
 	// +k8s:optional
 	Candidates int32 `json:"candidates,omitempty" protobuf:"varint,4,opt,name=candidates"`
@@ -271,7 +268,7 @@ type DiscoveryStatus struct {
 	// +k8s:optional
 	// +listType=atomic
 	Collisions []IdentityCollision `json:"collisions,omitempty" protobuf:"bytes,8,rep,name=collisions"`
-	// Number of addresses asked so far. Absent if no sweep is running.
+	// Number of addresses scanned so far. Absent if no sweep is running.
 	// +optional
 	// +k8s:optional
 	Asked int32 `json:"asked,omitempty" protobuf:"varint,9,opt,name=asked"`
@@ -348,23 +345,23 @@ const (
 
 // MachineCounts counts the machines of a cluster.
 type MachineCounts struct {
-	// All machines.
+	// Total number of machines.
 	// +optional
 	// +k8s:optional
 	Total int32 `json:"total,omitempty" protobuf:"varint,1,opt,name=total"`
-	// Machines that wait for approval.
+	// Number of machines awaiting approval.
 	// +optional
 	// +k8s:optional
 	Pending int32 `json:"pending,omitempty" protobuf:"varint,2,opt,name=pending"`
-	// Machines that are approved.
+	// Number of approved machines.
 	// +optional
 	// +k8s:optional
 	Approved int32 `json:"approved,omitempty" protobuf:"varint,3,opt,name=approved"`
-	// Machines that run.
+	// Number of running machines.
 	// +optional
 	// +k8s:optional
 	Running int32 `json:"running,omitempty" protobuf:"varint,4,opt,name=running"`
-	// Machines that failed.
+	// Number of failed machines.
 	// +optional
 	// +k8s:optional
 	Failed int32 `json:"failed,omitempty" protobuf:"varint,5,opt,name=failed"`
@@ -386,7 +383,7 @@ type DiscoveryRequest struct {
 	Status DiscoveryRequestStatus `json:"status,omitempty" protobuf:"bytes,2,opt,name=status"`
 }
 
-// DiscoveryRequestStatus is the result of a request for a sweep.
+// DiscoveryRequestStatus is the result of a sweep request.
 type DiscoveryRequestStatus struct {
 	// When the sweep was requested. It starts after this time.
 	// +optional

@@ -66,13 +66,12 @@ type TalosMachineSpec struct {
 	// +required
 	// +k8s:immutable
 	Identity MachineIdentity `json:"identity" protobuf:"bytes,2,opt,name=identity"`
-	// controlplane or worker. There is no default: the approver sets it. To change it
-	// on an approved machine, you need the verb approve.
+	// controlplane or worker. There is no default: the approver sets it. To change it on an approved machine, you need the approve verb.
 	// +optional
 	// +k8s:optional
 	Role MachineRole `json:"role,omitempty" protobuf:"bytes,3,opt,name=role,casttype=MachineRole"`
-	// Whether the server may configure the machine. To set it, you need the verb approve
-	// on talosmachines/approval. A manifest without this field keeps the stored value.
+	// Whether the server may configure the machine. To set it, you need the approve verb on talosmachines/approval. A manifest without this
+	// field keeps the stored value.
 	// +optional
 	// +k8s:optional
 	Approved *bool `json:"approved,omitempty" protobuf:"varint,4,opt,name=approved"`
@@ -88,11 +87,11 @@ type TalosMachineSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=15
 	Endpoint string `json:"endpoint,omitempty" protobuf:"bytes,6,opt,name=endpoint"`
-	// Labels of the Node. They also select patches of the cluster.
+	// Node labels. They also select cluster patches.
 	// +optional
 	// +k8s:optional
 	NodeLabels map[string]string `json:"nodeLabels,omitempty" protobuf:"bytes,7,rep,name=nodeLabels"`
-	// Taints of the Node.
+	// Node taints.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -125,8 +124,8 @@ type TalosMachineSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	ConfigPatches []ConfigPatch `json:"configPatches,omitempty" protobuf:"bytes,12,rep,name=configPatches"`
-	// How the server knows that the right machine gets the configuration. The approval of a
-	// control plane needs it. Without it, a worker's certificate is not checked.
+	// How the server verifies that the right machine receives the configuration. Required to approve a control plane machine. Without it, a
+	// worker's certificate is not checked.
 	// +optional
 	// +k8s:optional
 	Trust *MachineTrust `json:"trust,omitempty" protobuf:"bytes,13,opt,name=trust"`
@@ -134,15 +133,15 @@ type TalosMachineSpec struct {
 	// +optional
 	// +k8s:optional
 	AcceptSharedHardware bool `json:"acceptSharedHardware" protobuf:"varint,15,opt,name=acceptSharedHardware"`
-	// Accepts that the server overwrites a configuration that it did not send. It is the
-	// value of status.drift, and is valid only until that value changes.
+	// Allows the server to overwrite a configuration that it did not send. It is the value of status.drift, and is valid only until that
+	// value changes.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=64
 	AcceptedDrift string `json:"acceptedDrift,omitempty" protobuf:"bytes,16,opt,name=acceptedDrift"`
 }
 
-// TrustMode is the way in which an approver trusts a machine.
+// TrustMode defines how an approver trusts a machine.
 // +enum
 // +k8s:enum
 type TrustMode string
@@ -150,7 +149,7 @@ type TrustMode string
 const (
 	// TrustFingerprint sends the first configuration only to a machine whose certificate has the fingerprint.
 	TrustFingerprint TrustMode = "Fingerprint"
-	// TrustUnverified sends the first configuration without a check of the certificate.
+	// TrustUnverified sends the first configuration without verifying the certificate.
 	TrustUnverified TrustMode = "Unverified"
 	// TrustAdopt accepts only a machine that already runs with the cluster's secrets. The server neither installs nor bootstraps it.
 	TrustAdopt TrustMode = "Adopt"
@@ -163,8 +162,8 @@ type MachineTrust struct {
 	// +required
 	// +k8s:required
 	Mode TrustMode `json:"mode" protobuf:"bytes,1,opt,name=mode,casttype=TrustMode"`
-	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
-	// The mode Fingerprint needs it, and the other modes refuse it.
+	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console. Required in Fingerprint mode, and forbidden in
+	// other modes.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=128
@@ -215,9 +214,9 @@ type MachineRejection struct {
 type TaintEffect string
 
 const (
-	// TaintNoSchedule keeps new pods away.
+	// TaintNoSchedule prevents scheduling of new pods.
 	TaintNoSchedule TaintEffect = "NoSchedule"
-	// TaintPreferNoSchedule keeps new pods away where possible.
+	// TaintPreferNoSchedule avoids scheduling new pods where possible.
 	TaintPreferNoSchedule TaintEffect = "PreferNoSchedule"
 	// TaintNoExecute also evicts running pods.
 	TaintNoExecute TaintEffect = "NoExecute"
@@ -264,9 +263,9 @@ type MachineInstall struct {
 type DiskType string
 
 const (
-	// DiskTypeHDD is a rotating disk.
+	// DiskTypeHDD is a rotational disk.
 	DiskTypeHDD DiskType = "hdd"
-	// DiskTypeSSD is a disk that does not rotate, including NVMe disks.
+	// DiskTypeSSD is a solid-state disk, including NVMe disks.
 	DiskTypeSSD DiskType = "ssd"
 	// DiskTypeNVMe is an NVMe disk.
 	DiskTypeNVMe DiskType = "nvme"
@@ -281,22 +280,22 @@ type DiskSelector struct {
 	// +k8s:optional
 	// +k8s:maxLength=64
 	Capacity string `json:"capacity,omitempty" protobuf:"bytes,7,opt,name=capacity"`
-	// Model; * matches any text.
+	// Model; * matches any string.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Model string `json:"model,omitempty" protobuf:"bytes,2,opt,name=model"`
-	// Serial number; * matches any text.
+	// Serial number; * matches any string.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Serial string `json:"serial,omitempty" protobuf:"bytes,3,opt,name=serial"`
-	// World Wide Identifier; * matches any text.
+	// World Wide Identifier; * matches any string.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
 	WWID string `json:"wwid,omitempty" protobuf:"bytes,4,opt,name=wwid"`
-	// Bus path; * matches any text.
+	// Bus path; * matches any string.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -318,12 +317,12 @@ type DiskRole struct {
 	// Properties of the disk.
 	// +required
 	DiskSelector DiskSelector `json:"diskSelector" protobuf:"bytes,2,opt,name=diskSelector"`
-	// Smallest size of the volume, for example "10GiB".
+	// Minimum volume size, for example "10GiB".
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=32
 	MinSize string `json:"minSize,omitempty" protobuf:"bytes,3,opt,name=minSize"`
-	// Largest size of the volume, for example "100GiB". Default: the whole disk.
+	// Maximum volume size, for example "100GiB". Default: the whole disk.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=32
@@ -337,7 +336,7 @@ type MachineNetwork struct {
 	// +k8s:optional
 	// +k8s:maxLength=253
 	Hostname string `json:"hostname,omitempty" protobuf:"bytes,1,opt,name=hostname"`
-	// Links, selected by their permanent MAC address, at most 16.
+	// Network links, selected by their permanent MAC address, at most 16.
 	// +optional
 	// +listType=map
 	// +listMapKey=permanentMAC
@@ -425,12 +424,12 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	ObservedEndpoint string `json:"observedEndpoint,omitempty" protobuf:"bytes,3,opt,name=observedEndpoint"`
-	// Hardware that an approver should compare.
+	// Hardware that an approver should verify.
 	// +optional
 	// +k8s:optional
 	Hardware *MachineHardware `json:"hardware,omitempty" protobuf:"bytes,4,opt,name=hardware"`
-	// All that the machine gets if it is approved. Only the response to a dry run of
-	// talosmachines/approval has it. It is never stored.
+	// Everything that is applied to the machine if it is approved. Only the response to a dry run of talosmachines/approval includes it. It
+	// is never stored.
 	// +optional
 	// +k8s:optional
 	Review *MachineReview `json:"review,omitempty" protobuf:"bytes,25,opt,name=review"`
@@ -439,7 +438,7 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Approval *MachineApproval `json:"approval,omitempty" protobuf:"bytes,5,opt,name=approval"`
-	// The transfer of the configuration. It is recorded before it begins.
+	// The configuration transfer. It is recorded before it begins.
 	// +optional
 	// +k8s:optional
 	Configuration *MachineConfiguration `json:"configuration,omitempty" protobuf:"bytes,6,opt,name=configuration"`
@@ -465,13 +464,12 @@ type TalosMachineStatus struct {
 	// +k8s:listType=map
 	// +k8s:listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty" patchStrategy:"merge" patchMergeKey:"type" protobuf:"bytes,10,rep,name=conditions"`
-	// Why the machine does not get its configuration, the first or a changed one. An operation
-	// has its own blockers.
+	// Why the machine does not receive its initial or updated configuration. An operation has its own blockers.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
 	Blockers []Blocker `json:"blockers,omitempty" protobuf:"bytes,20,rep,name=blockers"`
-	// Findings that block no configuration, such as several Nodes with the machine's UUID.
+	// Findings that do not block configuration, such as several Nodes with the machine's UUID.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -480,8 +478,7 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	PendingConfigHash string `json:"pendingConfigHash,omitempty" protobuf:"bytes,22,opt,name=pendingConfigHash"`
-	// Kubernetes version that the machine was last seen to run: that of the API server on
-	// a control plane machine, that of the kubelet on a worker.
+	// Last observed Kubernetes version: the API server version on a control plane machine, or the kubelet version on a worker.
 	// +optional
 	// +k8s:optional
 	KubernetesVersion string `json:"kubernetesVersion,omitempty" protobuf:"bytes,13,opt,name=kubernetesVersion"`
@@ -490,7 +487,7 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Drift string `json:"drift,omitempty" protobuf:"bytes,14,opt,name=drift"`
-	// Networks of Kubernetes in the running configuration.
+	// Kubernetes networks in the running configuration.
 	// +optional
 	// +k8s:optional
 	ClusterNetwork *ClusterNetwork `json:"clusterNetwork,omitempty" protobuf:"bytes,15,opt,name=clusterNetwork"`
@@ -499,11 +496,11 @@ type TalosMachineStatus struct {
 	// +k8s:optional
 	// +listType=atomic
 	ManagedTaints []string `json:"managedTaints,omitempty" protobuf:"bytes,16,rep,name=managedTaints"`
-	// A change, upgrade, reboot, reset or replacement that waits, runs or has failed.
+	// A change, upgrade, reboot, reset or replacement that is pending, running or failed.
 	// +optional
 	// +k8s:optional
 	Operation *MachineOperation `json:"operation,omitempty" protobuf:"bytes,17,opt,name=operation"`
-	// Versions of the components that the machine was last seen to run.
+	// Last observed component versions.
 	// +optional
 	// +k8s:optional
 	Components *KubernetesComponents `json:"components,omitempty" protobuf:"bytes,18,opt,name=components"`
@@ -521,7 +518,7 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Trial *ConfigTrial `json:"trial,omitempty" protobuf:"bytes,27,opt,name=trial"`
-	// A change that the machine has rolled back. No machine of the cluster gets a change meanwhile.
+	// A change that the machine has rolled back. No machine of the cluster is reconfigured in the meantime.
 	// +optional
 	// +k8s:optional
 	Rollback *ConfigRollback `json:"rollback,omitempty" protobuf:"bytes,28,opt,name=rollback"`
@@ -529,26 +526,26 @@ type TalosMachineStatus struct {
 
 // ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.
 type ClusterNetwork struct {
-	// CIDRs of pods.
+	// Pod CIDRs.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
 	PodSubnets []string `json:"podSubnets,omitempty" protobuf:"bytes,1,rep,name=podSubnets"`
-	// CIDRs of Services.
+	// Service CIDRs.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
 	ServiceSubnets []string `json:"serviceSubnets,omitempty" protobuf:"bytes,2,rep,name=serviceSubnets"`
-	// DNS domain of the cluster.
+	// Cluster DNS domain.
 	// +optional
 	// +k8s:optional
 	DNSDomain string `json:"dnsDomain,omitempty" protobuf:"bytes,3,opt,name=dnsDomain"`
 }
 
-// BootMedium is the Talos that a machine has booted, from an ISO, the network or its disk.
-// Maintenance mode is not authenticated, so a machine can report false values.
+// BootMedium is the Talos image that a machine has booted, from an ISO, the network or its disk. Maintenance mode is not authenticated, so
+// a machine can report false values.
 type BootMedium struct {
-	// Version of Talos, for example v1.14.1. Absent if the machine does not report it.
+	// Talos version, for example v1.14.1. Absent if the machine does not report it.
 	// +optional
 	// +k8s:optional
 	TalosVersion string `json:"talosVersion,omitempty" protobuf:"bytes,1,opt,name=talosVersion"`
@@ -570,13 +567,13 @@ type BootMedium struct {
 	// +optional
 	// +k8s:optional
 	SecureBoot *bool `json:"secureBoot,omitempty" protobuf:"varint,5,opt,name=secureBoot"`
-	// Platform of Talos, for example metal or nocloud. Absent if the machine does not report it.
+	// Talos platform, for example metal or nocloud. Absent if the machine does not report it.
 	// +optional
 	// +k8s:optional
 	Platform string `json:"platform,omitempty" protobuf:"bytes,6,opt,name=platform"`
 }
 
-// MachineHardware is the hardware that an approver should compare.
+// MachineHardware is the hardware that an approver should verify.
 type MachineHardware struct {
 	// Manufacturer of the machine.
 	// +optional
@@ -591,7 +588,7 @@ type MachineHardware struct {
 	// +optional
 	// +k8s:optional
 	Fingerprint string `json:"fingerprint,omitempty" protobuf:"bytes,3,opt,name=fingerprint"`
-	// Disks that can hold Talos. At most 64 are listed.
+	// Disks on which Talos can be installed. At most 64 are listed.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -601,7 +598,7 @@ type MachineHardware struct {
 	// +k8s:optional
 	// +listType=atomic
 	Links []MachineLink `json:"links,omitempty" protobuf:"bytes,5,rep,name=links"`
-	// Talos that the machine ran in maintenance mode.
+	// Talos image that the machine ran in maintenance mode.
 	// +optional
 	// +k8s:optional
 	BootMedium *BootMedium `json:"bootMedium,omitempty" protobuf:"bytes,6,opt,name=bootMedium"`
@@ -633,7 +630,7 @@ type MachineDisk struct {
 	// +optional
 	// +k8s:optional
 	Transport string `json:"transport,omitempty" protobuf:"bytes,6,opt,name=transport"`
-	// Whether the disk rotates.
+	// Whether the disk is rotational.
 	// +optional
 	// +k8s:optional
 	Rotational bool `json:"rotational,omitempty" protobuf:"varint,7,opt,name=rotational"`
@@ -697,8 +694,8 @@ type MachineApproval struct {
 	// +optional
 	// +k8s:optional
 	SharedHardware bool `json:"sharedHardware,omitempty" protobuf:"varint,8,opt,name=sharedHardware"`
-	// Talos that the machine ran at the approval. A machine that has booted another one
-	// gets no configuration. Absent if the machine had not reported it.
+	// Talos image that the machine ran at the approval. A machine that has booted a different image is not configured. Absent if the
+	// machine had not reported it.
 	// +optional
 	// +k8s:optional
 	BootMedium *BootMedium `json:"bootMedium,omitempty" protobuf:"bytes,9,opt,name=bootMedium"`
@@ -730,8 +727,7 @@ type MachineConfiguration struct {
 	// +optional
 	// +k8s:optional
 	BundleHash string `json:"bundleHash,omitempty" protobuf:"bytes,5,opt,name=bundleHash"`
-	// Fingerprint of the machine's maintenance-mode certificate at the transfer. The
-	// machine has a new certificate after each start.
+	// Fingerprint of the machine's maintenance-mode certificate at the transfer. The machine has a new certificate after each boot.
 	// +optional
 	// +k8s:optional
 	Fingerprint string `json:"fingerprint,omitempty" protobuf:"bytes,6,opt,name=fingerprint"`
@@ -743,9 +739,8 @@ type MachineConfiguration struct {
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// RebootRequest requests that a TalosMachine reboots, into its waiting configuration if
-// it has one. POST it to talosmachines/reboot. It is not stored; status.operation of the
-// machine shows the progress.
+// RebootRequest requests that a TalosMachine reboots, into its pending configuration if it has one. POST it to talosmachines/reboot. It is
+// not stored; status.operation of the machine shows the progress.
 type RebootRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the machine.
@@ -762,8 +757,8 @@ type RebootRequest struct {
 
 // RebootRequestSpec defines the requested reboot.
 type RebootRequestSpec struct {
-	// SHA-256 of the configuration to reboot into: status.pendingConfigHash
-	// of the machine, or status.configHash to keep it. Default: the waiting one, if any.
+	// SHA-256 of the configuration to reboot into: status.pendingConfigHash of the machine, or status.configHash to keep it. Default: the
+	// pending one, if any.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=64
@@ -775,7 +770,7 @@ type RebootRequestSpec struct {
 	AcceptQuorumLoss bool `json:"acceptQuorumLoss,omitempty" protobuf:"varint,2,opt,name=acceptQuorumLoss"`
 }
 
-// RebootRequestStatus is the result of a request for a reboot.
+// RebootRequestStatus is the result of a reboot request.
 type RebootRequestStatus struct {
 	// Value of status.operation.id of the machine.
 	// +optional

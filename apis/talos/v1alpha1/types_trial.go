@@ -5,8 +5,8 @@ import (
 )
 
 // ConfigTrial is a configuration change that the machine applies for a limited time. Unless the server confirms the change in that time,
-// the machine rolls it back by itself. So a change that makes the machine unreachable does not last. The trial ends with the confirmation,
-// or when the machine has recovered from the rollback.
+// the machine rolls it back automatically. So a change that makes the machine unreachable does not persist. The trial ends with the
+// confirmation, or when the machine has recovered from the rollback.
 type ConfigTrial struct {
 	// SHA-256 of the new configuration.
 	// +required
@@ -20,7 +20,7 @@ type ConfigTrial struct {
 	// SHA-256 of the configuration that the machine had for its next boot.
 	// +required
 	NextBootHash string `json:"nextBootHash" protobuf:"bytes,4,opt,name=nextBootHash"`
-	// Boot id of the machine's kernel. A reboot also rolls the change back.
+	// Kernel boot ID. A reboot also rolls the change back.
 	// +optional
 	// +k8s:optional
 	BootID string `json:"bootID,omitempty" protobuf:"bytes,5,opt,name=bootID"`
@@ -38,7 +38,7 @@ type ConfigTrial struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,9,opt,name=message"`
-	// Since when the machine is healthy with the configuration that it runs.
+	// When the machine became healthy with its running configuration.
 	// +optional
 	// +k8s:optional
 	HealthyAt *metav1.Time `json:"healthyAt,omitempty" protobuf:"bytes,10,opt,name=healthyAt"`
@@ -57,7 +57,7 @@ type ConfigRollback struct {
 	// Identifies the objects and Secrets from which it was rendered.
 	// +required
 	SourceHash string `json:"sourceHash" protobuf:"bytes,2,opt,name=sourceHash"`
-	// What has happened, and why.
+	// Human-readable explanation of the rollback.
 	// +required
 	Message string `json:"message" protobuf:"bytes,3,opt,name=message"`
 	// Value of status.resumeCount of the cluster at the rollback.

@@ -15,13 +15,12 @@ type ClusterUpgrade struct {
 	// +k8s:optional
 	// +k8s:maxLength=32
 	TalosVersion string `json:"talosVersion,omitempty" protobuf:"bytes,1,opt,name=talosVersion"`
-	// Stops upgrades before the next machine. A machine that has begun finishes, and
-	// all other work goes on. spec.paused stops all work at once. The end of this pause
-	// also resumes an upgrade that has failed, and repeats a change that was rolled back.
+	// Pauses upgrades before the next machine. A machine upgrade in progress finishes, and all other work continues. spec.paused stops all
+	// work immediately. Clearing this field also resumes a failed upgrade, and retries a change that was rolled back.
 	// +optional
 	// +k8s:optional
 	PauseBeforeNextMachine bool `json:"pauseBeforeNextMachine" protobuf:"varint,2,opt,name=pauseBeforeNextMachine"`
-	// Times at which a machine may begin, at most 16. Default: at any time.
+	// Maintenance windows in which a machine upgrade may start, at most 16. Default: at any time.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -45,7 +44,7 @@ const (
 	Sunday    Weekday = "Sunday"
 )
 
-// MaintenanceWindow is a time of the week at which upgrades may run.
+// MaintenanceWindow is a weekly period in which upgrades may run.
 type MaintenanceWindow struct {
 	// Days on which the window opens. Default: every day.
 	// +optional
@@ -58,10 +57,10 @@ type MaintenanceWindow struct {
 	// +k8s:required
 	// +k8s:maxLength=5
 	Start string `json:"start" protobuf:"bytes,2,opt,name=start"`
-	// Length of the window, from 10m to 168h.
+	// Window duration, from 10m to 168h.
 	// +required
 	Duration scalar.Duration `json:"duration" protobuf:"bytes,3,opt,name=duration"`
-	// IANA name of the time zone, for example Europe/Berlin. Default: UTC.
+	// IANA time zone name, for example Europe/Berlin. Default: UTC.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=64
@@ -70,16 +69,15 @@ type MaintenanceWindow struct {
 
 // ClusterUpgradeStatus shows the progress of upgrades.
 type ClusterUpgradeStatus struct {
-	// The last upgrade of Talos.
+	// The last Talos upgrade.
 	// +optional
 	// +k8s:optional
 	Talos *UpgradeProgress `json:"talos,omitempty" protobuf:"bytes,1,opt,name=talos"`
-	// The last upgrade of Kubernetes.
+	// The last Kubernetes upgrade.
 	// +optional
 	// +k8s:optional
 	Kubernetes *UpgradeProgress `json:"kubernetes,omitempty" protobuf:"bytes,2,opt,name=kubernetes"`
-	// Versions that the configurations of the machines have during an upgrade of
-	// Kubernetes. Absent if all components have spec.kubernetesVersion.
+	// Component versions in the machine configurations during a Kubernetes upgrade. Absent if all components have spec.kubernetesVersion.
 	// +optional
 	// +k8s:optional
 	Components *KubernetesComponents `json:"components,omitempty" protobuf:"bytes,3,opt,name=components"`
@@ -91,7 +89,7 @@ type ClusterUpgradeStatus struct {
 type UpgradePhase string
 
 const (
-	// UpgradeRunning: the server works on a step.
+	// UpgradeRunning: a step is in progress.
 	UpgradeRunning UpgradePhase = "Running"
 	// UpgradeWaiting: the next step waits, for example for a window, a Unit or consent.
 	UpgradeWaiting UpgradePhase = "Waiting"
@@ -126,11 +124,11 @@ type UpgradeProgress struct {
 	// +optional
 	// +k8s:optional
 	Done int32 `json:"done,omitempty" protobuf:"varint,5,opt,name=done"`
-	// Number of all machines or steps.
+	// Total number of machines or steps.
 	// +optional
 	// +k8s:optional
 	Total int32 `json:"total,omitempty" protobuf:"varint,6,opt,name=total"`
-	// What the upgrade does or waits for. After a failure: what to do.
+	// Human-readable progress message. After a failure, it explains how to recover.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,7,opt,name=message"`
@@ -146,13 +144,13 @@ type UpgradeProgress struct {
 	// +optional
 	// +k8s:optional
 	CompletedAt *metav1.Time `json:"completedAt,omitempty" protobuf:"bytes,11,opt,name=completedAt"`
-	// What an upgrade that waits or is paused needs first. The operation of the machine lists all its blockers.
+	// First blocker of a waiting or paused upgrade. The operation of the machine lists all its blockers.
 	// +optional
 	// +k8s:optional
 	Blocker *Blocker `json:"blocker,omitempty" protobuf:"bytes,12,opt,name=blocker"`
 }
 
-// KubernetesComponents has the version of each component of Kubernetes, for example v1.36.2.
+// KubernetesComponents has the version of each Kubernetes component, for example v1.36.2.
 type KubernetesComponents struct {
 	// Version of kube-apiserver.
 	// +optional
@@ -210,12 +208,12 @@ type UpgradePlanSpec struct {
 
 // UpgradePlanStatus is the plan of an upgrade.
 type UpgradePlanStatus struct {
-	// Machines that get the Talos version, in their order.
+	// Machines to upgrade to the Talos version, in order.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
 	Machines []PlannedMachine `json:"machines,omitempty" protobuf:"bytes,1,rep,name=machines"`
-	// Upgrade of Kubernetes. It reboots no machine and moves no Unit.
+	// Kubernetes upgrade plan. The upgrade does not reboot machines or move Units.
 	// +optional
 	// +k8s:optional
 	Kubernetes *KubernetesPlan `json:"kubernetes,omitempty" protobuf:"bytes,2,opt,name=kubernetes"`
@@ -224,15 +222,15 @@ type UpgradePlanStatus struct {
 	// +k8s:optional
 	// +listType=atomic
 	Blockers []Blocker `json:"blockers,omitempty" protobuf:"bytes,3,rep,name=blockers"`
-	// Why no machine would begin now, such as a pause, and what the new Talos changes for
-	// this cluster (reason TalosChanges).
+	// Why no machine upgrade would start now, such as a pause, and what the new Talos version changes for this cluster (reason
+	// TalosChanges).
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
 	Warnings []Blocker `json:"warnings,omitempty" protobuf:"bytes,4,rep,name=warnings"`
 }
 
-// PlannedMachine is the upgrade of Talos on one machine.
+// PlannedMachine is the Talos upgrade on one machine.
 type PlannedMachine struct {
 	// Name of the TalosMachine.
 	// +required
@@ -254,9 +252,9 @@ type PlannedMachine struct {
 	Assessment `json:",inline" protobuf:"bytes,7,opt,name=assessment"`
 }
 
-// KubernetesPlan is the plan of an upgrade of Kubernetes.
+// KubernetesPlan is the plan for a Kubernetes upgrade.
 type KubernetesPlan struct {
-	// Steps in their order, each as one sentence.
+	// Steps in order, each as one sentence.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -266,7 +264,7 @@ type KubernetesPlan struct {
 	// +k8s:optional
 	// +listType=atomic
 	PinnedImages []string `json:"pinnedImages,omitempty" protobuf:"bytes,3,rep,name=pinnedImages"`
-	// Objects of Talos's manifests that the last step would change. Their pods may restart.
+	// Objects from Talos manifests that the last step would change. Their pods may restart.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic

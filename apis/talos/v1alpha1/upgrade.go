@@ -11,7 +11,7 @@ func (c *TalosCluster) UpgradeUnfinished() bool {
 	}
 	// Unlike the Talos version, the Kubernetes version is always set. So it counts only if the status shows that an upgrade has begun.
 	kubernetesUnfinished := status.Kubernetes != nil && !status.Kubernetes.reached(c.Spec.KubernetesVersion)
-	// Components is set only while some component of Kubernetes, such as the kubelet, has another version than the spec.
+	// Components is set only while some Kubernetes component, such as the kubelet, differs in version from the spec.
 	componentsDiffer := status.Components != nil
 	return componentsDiffer || kubernetesUnfinished
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	// The images have no time zones.
+	// The container images have no time zone database.
 	_ "time/tzdata"
 )
 

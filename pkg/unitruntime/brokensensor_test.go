@@ -68,13 +68,13 @@ func TestBypassLetsClearEndLatchOfStuckSensor(t *testing.T) {
 }
 
 // Req: E-13
-func TestBlindCompleteWhenAllowsManualRun(t *testing.T) {
+func TestBadQualityCompleteWhenAllowsManualRun(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"completeWhen":{"tag":"m/flow","above":60}`, time.Second)
 		removeValue(plc, "flow")
 		after(time.Minute)
 		assert.NotEmpty(t, s.permissive(isa88.Idle, checks(v1alpha1.CommandStart)).Blockers)
-		s.startByHand()
+		s.startManually()
 		after(time.Minute)
 		assert.Nil(t, s.ReportedState().LocalDecision)
 	})

@@ -60,7 +60,7 @@ func TestAndTimesAllComparisonsTogether(t *testing.T) {
 }
 
 // Req: E-06
-func TestPermissiveJudgesAndWithoutDelay(t *testing.T) {
+func TestPermissiveEvaluatesAndWithoutDelay(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.equip(dryRun, time.Hour)
 		s.addTag("motor", "drive", `"period":"1h"`, false).set("motor", true)
@@ -69,7 +69,7 @@ func TestPermissiveJudgesAndWithoutDelay(t *testing.T) {
 }
 
 // Req: E-01
-func TestOneBlindComparisonTripsInterlock(t *testing.T) {
+func TestOneBadQualityComparisonTripsInterlock(t *testing.T) {
 	for _, module := range []string{"plc", "drive"} {
 		bubble(t, func(t *testing.T, s *site) {
 			s.equip(dryRun, time.Second).set("flow", uint16(8))
@@ -86,7 +86,7 @@ func TestOneBlindComparisonTripsInterlock(t *testing.T) {
 }
 
 // Req: R-07
-func TestTripByValueReplacesBlindTrip(t *testing.T) {
+func TestTripByValueReplacesBadQualityTrip(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","above":90}]`, time.Second)
 		s.next(isa88.Running)

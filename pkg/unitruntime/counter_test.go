@@ -94,7 +94,7 @@ func (b *batch) shows(tenths int) {
 	after(1100 * time.Millisecond)
 }
 
-func (b *batch) answersOnce(tenths int) {
+func (b *batch) respondsOnce(tenths int) {
 	b.plc.with(func(f *fakeDevice) {
 		f.onRead = func(address string, sample *driver.Sample) {
 			if address == "meter" {
@@ -134,11 +134,11 @@ func TestSingleWrongReadingsChangeNoBatch(t *testing.T) {
 			base := n % 2 * random.IntN(900_000)
 			b := newBatch(s, []string{"Batch", "Total"}[n%2], base, "")
 			wrong := func() int { return []int{0, 32767, base + 590, 4_000_000}[random.IntN(4)] }
-			b.answersOnce(32767)
+			b.respondsOnce(32767)
 			b.start()
 			for amount := 0; amount < 560; amount += random.IntN(150) {
 				b.shows(base + amount)
-				b.answersOnce(wrong())
+				b.respondsOnce(wrong())
 				after(time.Second)
 			}
 			b.shows(base + 580)
@@ -149,7 +149,7 @@ func TestSingleWrongReadingsChangeNoBatch(t *testing.T) {
 }
 
 // Req: E-12
-func TestCounterOutsideItsRangeIsBlind(t *testing.T) {
+func TestCounterOutsideItsRangeHasBadQuality(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		b := newBatch(s, "Batch", 0, "")
 		b.start()
@@ -216,7 +216,7 @@ func TestFallAfterPermissiveHoldsOnlyAutomaticRuns(t *testing.T) {
 		after(3 * time.Second)
 		b.shows(0)
 		assert.False(t, b.ReportedState().Count.Uncertain, "it stood still")
-		b.next(isa88.Running, b.stored, byHand())
+		b.next(isa88.Running, b.stored, manualRun())
 		after(3 * time.Second)
 		assert.Empty(t, b.causes())
 		b.next(isa88.Held, b.stored)
@@ -275,7 +275,7 @@ func TestCountIsStoredOnlyInSteps(t *testing.T) {
 }
 
 // Req: E-12
-func TestLimitPassedWhileBlindIsReported(t *testing.T) {
+func TestLimitPassedDuringBadQualityIsReported(t *testing.T) {
 	for tenths, exceeded := range map[int]bool{500: false, 600: false, 960: true} {
 		bubble(t, func(t *testing.T, s *site) {
 			b := newBatch(s, "Batch", 0, "")

@@ -143,7 +143,7 @@ func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
 }
 
 // Req: R-07
-func TestLatchKeepsInterlocksThatItDisarms(t *testing.T) {
+func TestLocalDecisionKeepsInterlocksThatItDisarms(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"interlocks":[{"name":"a","tag":"m/flow","above":7,"armed":"Running"},`+
 			`{"name":"b","tag":"m/level","above":90,"armed":"Running"}]`, time.Second)

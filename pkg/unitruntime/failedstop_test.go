@@ -123,7 +123,7 @@ func TestFailedStopStaysLatchedUntilClear(t *testing.T) {
 			after(time.Minute)
 			motor.expect(t, 0, step.name)
 			assert.Equal(t, failed, s.ReportedState().FailedStop, step.name)
-			assert.Equal(t, "False", s.outputs.Standing().SafeState, step.name)
+			assert.Equal(t, "False", s.outputs.UnitStatus().SafeState, step.name)
 		}
 	})
 }
@@ -197,7 +197,7 @@ func TestMovingEquipmentGetsTimeAfterClear(t *testing.T) {
 		s.next(isa88.Held, cleared(s.ReportedState().FailedStop))
 		assert.Equal(t, observed{commands: 1, safeState: "False", fed: true}, s.observeFor(7900*time.Millisecond, plc))
 		assert.Nil(t, s.ReportedState().FailedStop)
-		assert.False(t, s.outputs.Standing().StopFailed)
+		assert.False(t, s.outputs.UnitStatus().StopFailed)
 		assert.Equal(t, notSafeAfter(1), s.observeFor(3*time.Second, plc))
 		assert.NotNil(t, s.ReportedState().FailedStop)
 	})

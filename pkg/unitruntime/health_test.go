@@ -54,7 +54,7 @@ func TestLostProbeDoesNotHideDeadDevice(t *testing.T) {
 }
 
 // Req: S-15
-func TestExchangedDeviceGetsNoWritesUntilAccepted(t *testing.T) {
+func TestReplacedDeviceGetsNoWritesUntilAccepted(t *testing.T) {
 	module := func(allowed string) string {
 		return moduleEntry("io", 1, `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"allowedIdentities":[`+allowed+`]},`+
 			`"baseline":{"identity":{"product":"P1","serial":"1"}}`)
@@ -128,7 +128,7 @@ func TestDeadbandBridgesShortReturns(t *testing.T) {
 }
 
 // Req: S-15
-func TestExchangeEndsTheWritesOfAHold(t *testing.T) {
+func TestReplacementEndsTheWritesOfAHold(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		module := moduleEntry("io", 1,
@@ -152,7 +152,7 @@ func TestExchangeEndsTheWritesOfAHold(t *testing.T) {
 }
 
 // Req: S-13
-func TestSilentDeviceDoesNotProlongItsReading(t *testing.T) {
+func TestUnresponsiveDeviceDoesNotProlongItsReading(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""))

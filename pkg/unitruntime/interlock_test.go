@@ -215,7 +215,7 @@ func TestExtraReadingIsRepeatedAfterFailure(t *testing.T) {
 }
 
 // Req: E-01
-func TestInterlockWorksWhileProbeIsAway(t *testing.T) {
+func TestInterlockWorksWhileProbeIsUnavailable(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(overfill, time.Second)
 		s.apply(strings.Replace(string(s.Config().File), `"spec"`, `"via":{"address":"127.0.0.1:9443"},"spec"`, 1))

@@ -28,8 +28,8 @@ func checksManual(command v1alpha1.UnitCommandName) func(*runtimeapi.DesiredStat
 	}
 }
 
-// byHand returns a change for a manual run that begins now, and lasts five minutes.
-func byHand(tolerated ...string) func(*runtimeapi.DesiredState) {
+// manualRun returns a change for a manual run that begins now, and lasts five minutes.
+func manualRun(tolerated ...string) func(*runtimeapi.DesiredState) {
 	now := metav1.Now().Rfc3339Copy()
 	manual := &v1alpha1.ManualRun{CommandID: now.String(), Until: metav1.NewTime(now.Add(5 * time.Minute)), Tolerated: tolerated}
 	return func(d *runtimeapi.DesiredState) {
@@ -38,12 +38,12 @@ func byHand(tolerated ...string) func(*runtimeapi.DesiredState) {
 	}
 }
 
-// startByHand starts a manual run as the server does, and returns its change.
-func (s *site) startByHand() func(*runtimeapi.DesiredState) {
+// startManually starts a manual run as the server does, and returns its change.
+func (s *site) startManually() func(*runtimeapi.DesiredState) {
 	s.t.Helper()
 	result := s.permissive(isa88.Idle, checksManual(v1alpha1.CommandStart))
 	require.Empty(s.t, result.Blockers)
-	manual := byHand(result.Tolerated...)
+	manual := manualRun(result.Tolerated...)
 	s.next(isa88.Running, manual)
 	return manual
 }
@@ -78,7 +78,7 @@ func TestOverfullTankCanBeDrained(t *testing.T) {
 				s.equip(overfillWithDrain, time.Second)
 				s.measure(95)
 				require.NotEmpty(t, s.permissive(isa88.Idle, checks(v1alpha1.CommandStart)).Blockers, "an automatic run")
-				event(s, s.startByHand())
+				event(s, s.startManually())
 				defer s.keepAlive()()
 				assert.False(t, s.mayWrite("pump=true"))
 				assert.True(t, s.mayWrite("valve=100"))
@@ -109,7 +109,7 @@ func TestOneManualRunDrainsThroughWaves(t *testing.T) {
 					wave := 1.5 * math.Sin(2*math.Pi*float64(n)/float64(period))
 					s.measure(uint16(math.Round(mean + wave)))
 					if n == startsAt {
-						s.startByHand()
+						s.startManually()
 					}
 					require.Empty(t, s.causes(), "period %d, start at %d, reading %d", period, startsAt, n)
 				}
@@ -141,7 +141,7 @@ func TestNewParameterRestartsNoDelay(t *testing.T) {
 func TestManualRunToleratesOnlyWhatWasTripped(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.equip(overfillWithDrain, time.Second)
-		s.startByHand()
+		s.startManually()
 		s.measure(95)
 		assert.Contains(t, s.causes(), "Interlock overfill")
 	})
@@ -152,11 +152,11 @@ func TestManualRunToleratesOnlyWhatWasTripped(t *testing.T) {
 }
 
 // Req: E-11
-func TestBlindInterlockIsNotTolerated(t *testing.T) {
+func TestBadQualityInterlockIsNotTolerated(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(overfillWithDrain, time.Second)
 		s.measure(95)
-		s.startByHand()
+		s.startManually()
 		plc.with(breakSensor)
 		after(3900 * time.Millisecond)
 		assert.Empty(t, s.causes(), "within the fault time")
@@ -172,7 +172,7 @@ func TestManualRunArmsInterlocksUnlessIgnored(t *testing.T) {
 	for more, holds := range map[string]bool{"": true, `,"manual":"Ignore"`: false} {
 		bubble(t, func(t *testing.T, s *site) {
 			s.equip(`"interlocks":[{"name":"dry","tag":"m/flow","below":1,"for":"2s","armed":"Running"`+more+`}]`, time.Second)
-			s.startByHand()
+			s.startManually()
 			after(10 * time.Second)
 			assert.Equal(t, holds, s.causes() != "", more)
 			for _, state := range []isa88.State{isa88.Held, isa88.Restarting} {
@@ -189,7 +189,7 @@ func TestManualRunEndsWithoutServer(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		bubble(t, func(t *testing.T, s *site) {
 			plc := s.equip(startsWith, time.Second)
-			s.startByHand()
+			s.startManually()
 			if restarts {
 				s.restartProgram()
 			}
@@ -208,7 +208,7 @@ func TestManualRunIsHeldWhenCompleteWhenBecomesTrue(t *testing.T) {
 		bubble(t, func(t *testing.T, s *site) {
 			plc := s.equip(dose+","+startsWith, time.Second)
 			s.measure(levels[0])
-			s.startByHand()
+			s.startManually()
 			for _, level := range levels {
 				require.Nil(t, s.ReportedState().LocalDecision, levels)
 				s.measure(level)
@@ -260,7 +260,7 @@ func TestWhoMayWriteWhat(t *testing.T) {
 						delete(d.Bypasses, name)
 					}
 					if c.manual {
-						byHand("a", "b")(d)
+						manualRun("a", "b")(d)
 					}
 				})
 				after(time.Second)

@@ -14,7 +14,7 @@ type metrics struct {
 	duration      prometheus.Histogram
 	writes        *prometheus.CounterVec
 	desiredStates *prometheus.CounterVec
-	latches       prometheus.Counter
+	localDecisions       prometheus.Counter
 	configErrors  prometheus.Counter
 	stateErrors   prometheus.Counter
 	watches       prometheus.Gauge
@@ -39,7 +39,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 			Name: "fieldplane_runtime_desired_states_total",
 			Help: "Desired states from the controllers: Accepted or Refused.",
 		}, []string{"outcome"}),
-		latches: prometheus.NewCounter(prometheus.CounterOpts{
+		localDecisions: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_latches_total",
 			Help: "How often the runtime held the Unit without the server.",
 		}),
@@ -56,7 +56,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 			Help: "Clients that watch the reported state or the tags.",
 		}),
 	}
-	registry.MustRegister(m.exchanges, m.duration, m.writes, m.desiredStates, m.latches, m.configErrors, m.stateErrors, m.watches,
+	registry.MustRegister(m.exchanges, m.duration, m.writes, m.desiredStates, m.localDecisions, m.configErrors, m.stateErrors, m.watches,
 		&countCollector{
 			runtime: r,
 			tags:    prometheus.NewDesc("fieldplane_runtime_tags", "Tags that the runtime reads, by quality.", []string{"quality"}, nil),
@@ -83,7 +83,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 	return m
 }
 
-func (m *metrics) exchanged(err error, took time.Duration) {
+func (m *metrics) recordRead(err error, took time.Duration) {
 	reason := "Answered"
 	if err != nil {
 		reason = string(driver.ReasonOf(err))

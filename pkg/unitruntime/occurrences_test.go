@@ -315,7 +315,7 @@ func TestBrokerGetsTheAlarmsOfTheServer(t *testing.T) {
 }
 
 // Req: R-05
-func TestBrokerGetsProblemsWithoutTheServer(t *testing.T) {
+func TestBrokerGetsRootCausesWithoutTheServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		_, _, history := s.startBroker()
 		s.apply(publishingConfig(publishAll))

@@ -21,7 +21,7 @@ func outOfService(config string, duration time.Duration) string {
 }
 
 // Req: S-12, A-13
-func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
+func TestDeviceOutOfServiceCausesNoLocalDecision(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		stop := s.keepAlive()
 		io, drive := plant(s)
@@ -87,7 +87,7 @@ func (s *site) storedService() func(*runtimeapi.DesiredState) {
 	return func(d *runtimeapi.DesiredState) { d.OutOfService = stored }
 }
 
-func (s *site) wantOwedStop(want v1alpha1.OwedStopState) {
+func (s *site) wantPendingStop(want v1alpha1.OwedStopState) {
 	s.t.Helper()
 	require.Equal(s.t, []v1alpha1.DeviceOutOfService{{Name: "plc", OwedStop: want}}, s.ReportedState().OutOfService)
 }
@@ -101,7 +101,7 @@ func (s *site) missStop(duration time.Duration) *fakeDevice {
 	after(30 * time.Second)
 	s.apply(outOfService(string(s.Config().File), duration))
 	after(2 * time.Second)
-	s.wantOwedStop(v1alpha1.OwedStopPending)
+	s.wantPendingStop(v1alpha1.OwedStopPending)
 	reported := s.ReportedState()
 	require.True(s.t, reported.AtGoal(), "a dead device must not block RESET")
 	require.EqualValues(s.t, "Unknown", reported.SafeState())
@@ -109,7 +109,7 @@ func (s *site) missStop(duration time.Duration) *fakeDevice {
 }
 
 // Req: E-13
-func TestOwedStopPrecedesWatchdogInEachState(t *testing.T) {
+func TestPendingStopPrecedesWatchdogInEachState(t *testing.T) {
 	for _, state := range []isa88.State{isa88.Stopped, isa88.Idle, isa88.Running} {
 		for _, loss := range []string{"none", "program", "pod"} {
 			for _, duration := range []time.Duration{time.Minute, time.Hour} {
@@ -146,7 +146,7 @@ func TestOwedStopPrecedesWatchdogInEachState(t *testing.T) {
 }
 
 // Req: E-13
-func TestRestartedRuntimeSendsOwedStopWithoutServer(t *testing.T) {
+func TestRestartedRuntimeSendsPendingStopWithoutServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.missStop(time.Hour)
 		s.next(isa88.Idle, s.storedService())
@@ -154,10 +154,10 @@ func TestRestartedRuntimeSendsOwedStopWithoutServer(t *testing.T) {
 		plc.restore()
 		after(30 * time.Second)
 		assert.Contains(t, plc.writes(), "command=4")
-		s.wantOwedStop(v1alpha1.OwedStopPending)
+		s.wantPendingStop(v1alpha1.OwedStopPending)
 		s.next(isa88.Idle, s.storedService())
 		after(30 * time.Second)
-		s.wantOwedStop("")
+		s.wantPendingStop("")
 	})
 }
 
@@ -190,7 +190,7 @@ func TestStartByWatchdogLatchesOutOfService(t *testing.T) {
 					assert.NotContains(t, plc.writes(), "alive")
 					s.next(isa88.Stopped, cleared(failed))
 					assert.Equal(t, safeAfter(1), s.observeFor(time.Minute, plc))
-					s.wantOwedStop("")
+					s.wantPendingStop("")
 				})
 			})
 		}
@@ -206,7 +206,7 @@ func TestLatchedDeviceLeavesServiceOnProbation(t *testing.T) {
 		after(2 * time.Minute)
 		if motor.refused["command"] != nil {
 			motor.expect(t, 0, "a device that refuses its stop gets no watchdog")
-			s.wantOwedStop(v1alpha1.OwedStopOverdue)
+			s.wantPendingStop(v1alpha1.OwedStopOverdue)
 			return
 		}
 		motor.expect(t, 1, "CLEAR")
@@ -215,18 +215,18 @@ func TestLatchedDeviceLeavesServiceOnProbation(t *testing.T) {
 }
 
 // Req: E-13
-func TestIgnoredOwedStopGetsNoWatchdog(t *testing.T) {
+func TestIgnoredPendingStopGetsNoWatchdog(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.missStop(time.Hour)
 		s.next(isa88.Idle)
 		obey(plc, false)
 		plc.restore()
 		assert.Equal(t, observed{commands: 4}, s.observeFor(5*time.Minute, plc))
-		s.wantOwedStop(v1alpha1.OwedStopOverdue)
+		s.wantPendingStop(v1alpha1.OwedStopOverdue)
 
 		s.next(isa88.Idle, bypassOf("m/state", time.Hour))
 		assert.Equal(t, observed{fed: true}, s.observeFor(time.Minute, plc), "only the sensor was wrong")
-		s.wantOwedStop("")
+		s.wantPendingStop("")
 	})
 }
 
@@ -239,7 +239,7 @@ func TestStoppedDeviceIsLeftToPeople(t *testing.T) {
 		inService := string(s.Config().File)
 		s.apply(outOfService(inService, time.Hour))
 		require.Equal(t, safeAfter(0), s.observeFor(3*time.Second, plc))
-		s.wantOwedStop("")
+		s.wantPendingStop("")
 		stored := s.storedService()
 
 		plc.set("state", executes)
@@ -276,7 +276,7 @@ func TestLeavingServiceStopsStartedEquipmentInOrder(t *testing.T) {
 		after(5 * time.Second)
 		assert.Contains(t, plc.writes(), "pump=false")
 		after(10 * time.Second)
-		s.wantOwedStop("")
+		s.wantPendingStop("")
 	})
 }
 
@@ -289,6 +289,6 @@ func TestSwitchedOffDeviceLeavesServiceInRun(t *testing.T) {
 		s.apply(outOfService(string(s.Config().File), time.Hour))
 		after(5 * time.Second)
 		assert.Nil(t, s.ReportedState().LocalDecision)
-		s.wantOwedStop("")
+		s.wantPendingStop("")
 	})
 }

@@ -115,7 +115,7 @@ func TestNoiseAtRestStopsNoWatchdog(t *testing.T) {
 		for range 12 {
 			p.meter.set("flow", uint16(1))
 			after(1300 * time.Millisecond)
-			require.Equal(t, "False", s.outputs.Standing().SafeState)
+			require.Equal(t, "False", s.outputs.UnitStatus().SafeState)
 			p.meter.set("flow", uint16(0))
 			require.Equal(t, safeAfter(0), s.observeFor(65*time.Second, p.plc))
 		}
@@ -150,14 +150,14 @@ func TestConfirmedStopOutlivesMainSwitchAndRuntime(t *testing.T) {
 			s.next(isa88.Stopped, stored)
 			for range 200 {
 				after(200 * time.Millisecond)
-				require.NotEqual(t, "False", s.outputs.Standing().SafeState, "step %d", step)
+				require.NotEqual(t, "False", s.outputs.UnitStatus().SafeState, "step %d", step)
 				require.False(t, s.ReportedState().Stop.Paused, "step %d: CLEAR would only cancel the confirmation", step)
 			}
 			if step < 3 && p.meter == p.drive {
-				assert.Equal(t, "Unknown", s.outputs.Standing().SafeState, "step %d", step)
+				assert.Equal(t, "Unknown", s.outputs.UnitStatus().SafeState, "step %d", step)
 			}
 		}
-		assert.Equal(t, "True", s.outputs.Standing().SafeState)
+		assert.Equal(t, "True", s.outputs.UnitStatus().SafeState)
 		p.expectNeighbourRuns(t)
 	})
 }
@@ -276,9 +276,9 @@ func TestOnlyReadHeartbeatCancelsConfirmedStop(t *testing.T) {
 				beat++
 				plc.set("holding:9", beat)
 				after(200 * time.Millisecond)
-				require.NotEqual(t, "False", s.outputs.Standing().SafeState)
+				require.NotEqual(t, "False", s.outputs.UnitStatus().SafeState)
 			}
-			require.Equal(t, want, s.outputs.Standing().SafeState)
+			require.Equal(t, want, s.outputs.UnitStatus().SafeState)
 		}
 		s.next(isa88.Stopping)
 		runUntil("True")
@@ -310,7 +310,7 @@ func TestConfirmationWaitsForMissedStopCommand(t *testing.T) {
 		var wasSafe bool
 		for range 2000 {
 			after(10 * time.Millisecond)
-			safe := s.outputs.Standing().SafeState == "True"
+			safe := s.outputs.UnitStatus().SafeState == "True"
 			require.False(t, wasSafe && !safe, "the confirmation was withdrawn")
 			wasSafe = safe
 		}

@@ -15,7 +15,7 @@ func (r *Runtime) newPublisher() *publish.Publisher {
 		Subscribe: func(tags []*config.Tag, handle func([]values.Change)) func() {
 			return r.store.Subscribe(tags, handle).Cancel
 		},
-		Unit: func() publish.Unit { return publish.Unit(r.outputs.Standing()) },
+		Unit: func() publish.Unit { return publish.Unit(r.outputs.UnitStatus()) },
 	})
 }
 

@@ -41,7 +41,7 @@ func (s *site) startBroker() (*mqtttest.Broker, *mqtttest.Consumer, *mqtttest.Hi
 }
 
 // Req: R-02
-func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
+func TestRuntimePublishesValuesAgeAndLocalDecision(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		broker, consumer, history := s.startBroker()
 		s.apply(publishingConfig(publishAll))

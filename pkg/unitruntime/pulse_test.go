@@ -97,7 +97,7 @@ func TestInterruptedPulseEndsBeforeStopCommand(t *testing.T) {
 				assert.Regexp(t, "^(off=false )?on=false off=true$", buttons(plc))
 				after(time.Minute)
 				assert.Equal(t, "off=false", buttons(plc))
-				assert.Equal(t, "True", s.outputs.Standing().SafeState)
+				assert.Equal(t, "True", s.outputs.UnitStatus().SafeState)
 			})
 		})
 	}
@@ -125,7 +125,7 @@ func TestNewRuntimeEndsPulsesUnlessIdle(t *testing.T) {
 }
 
 // Req: E-05, E-08
-func TestPulseWithoutAnswerIsEnded(t *testing.T) {
+func TestPulseWithoutResponseIsEnded(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.sealIn()
 		plc.with(ignoreOnce("on"))
@@ -148,11 +148,11 @@ func TestLateEndOfPulseRepeatsStop(t *testing.T) {
 		after(3 * time.Second)
 		assert.Equal(t, "on=true off=true off=false", buttons(plc))
 		assert.Contains(t, s.ReportedState().Equipment.Message, "the pulse of m/on has not ended")
-		assert.Equal(t, "False", s.outputs.Standing().SafeState)
+		assert.Equal(t, "False", s.outputs.UnitStatus().SafeState)
 		plc.with(func(f *fakeDevice) { f.ignored = nil })
 		after(7 * time.Second)
 		assert.Equal(t, "on=false off=true off=false", buttons(plc))
-		assert.Equal(t, "True", s.outputs.Standing().SafeState)
+		assert.Equal(t, "True", s.outputs.UnitStatus().SafeState)
 	})
 }
 
@@ -192,7 +192,7 @@ func TestSafeValueReplacesOpenPulse(t *testing.T) {
 		plc.restore()
 		after(time.Minute)
 		assert.Equal(t, "on=true on=false", buttons(plc))
-		assert.Equal(t, "True", s.outputs.Standing().SafeState)
+		assert.Equal(t, "True", s.outputs.UnitStatus().SafeState)
 	})
 }
 

@@ -102,7 +102,7 @@ func repair(plc *fakeDevice, address string) {
 }
 
 // Req: S-22
-func TestEachGoodReadingEndsBlindTime(t *testing.T) {
+func TestEachGoodReadingEndsBadQualityTime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(overfill, time.Second)
 		s.next(isa88.Running)

@@ -32,7 +32,7 @@ func withCooler(t *testing.T, hold time.Duration, test func(*testing.T, cooler))
 		plc := s.equip(logic, time.Second,
 			tagEntry("m/fan", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false","refreshPeriod":"2s"`),
 			tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","role":"Watchdog"`))
-		s.next(isa88.Running, byHand())
+		s.next(isa88.Running, manualRun())
 		s.operate("pump", "true")
 		s.operate("fan", "true")
 		s.operate("valve", "80")

@@ -112,7 +112,7 @@ func New(o Options) *Runtime {
 	r.metrics = newMetrics(o.Registry, r)
 	r.devices = values.NewDevices(values.Options{
 		Open: o.Open, Store: r.store, Clock: o.Clock, Seed: o.Seed, Stalls: o.Stalls,
-		Changed: r.changes.Notify, Measured: r.metrics.exchanged, Log: o.Log,
+		Changed: r.changes.Notify, Measured: r.metrics.recordRead, Log: o.Log,
 	})
 	r.events = events.New(o.Clock, o.BootID, o.StateFile+".events")
 	r.publisher = r.newPublisher()
@@ -120,10 +120,10 @@ func New(o Options) *Runtime {
 	r.alarms = alarms.New(alarms.Options{
 		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections, Failed: r.devices.Failed,
 		Restored:    r.events.RestoredAlarms(),
-		Standing:    func() outputs.Standing { return r.outputs.Standing() },
+		Standing:    func() outputs.UnitStatus { return r.outputs.UnitStatus() },
 		Holding:     func() []string { return r.outputs.HoldingDevices() },
 		Moved:       func() bool { return r.outputs.RecentlyMoved() },
-		Silence:     func() time.Duration { return r.outputs.SinceDesiredState() },
+		SinceContact:     func() time.Duration { return r.outputs.SinceDesiredState() },
 		IsActive:    func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
 		LostValues:  func() []runtimeapi.Alarm { return r.outputs.LostValues() },
 		StopSensors: func() []runtimeapi.TagKey { return r.outputs.StopSensors() },
@@ -134,7 +134,7 @@ func New(o Options) *Runtime {
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
 		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
 		Conditions: conditions.New(r.store, o.Clock, r.events), Failed: r.devices.FailedRequired, Events: r.events,
-		Metrics: outputs.Metrics{Writes: r.metrics.writes, LocalDecisions: r.metrics.latches, StateErrors: r.metrics.stateErrors},
+		Metrics: outputs.Metrics{Writes: r.metrics.writes, LocalDecisions: r.metrics.localDecisions, StateErrors: r.metrics.stateErrors},
 	})
 	return r
 }

@@ -124,7 +124,7 @@ func TestStopCommandArrivesAfterAnyOutage(t *testing.T) {
 }
 
 // Req: E-05
-func TestAnsweredCommandIsRepeatedThreeTimes(t *testing.T) {
+func TestDeliveredCommandIsRepeatedThreeTimes(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		obey(plc, false)
@@ -186,7 +186,7 @@ func TestMovingEquipmentIsStoppedAgainAtOnce(t *testing.T) {
 }
 
 // Req: E-05
-func TestBlindFeedbackClaimsNothing(t *testing.T) {
+func TestBadQualityFeedbackClaimsNothing(t *testing.T) {
 	for name, spoil := range map[string]func(*fakeDevice){
 		"bad": func(f *fakeDevice) {
 			f.refused["state"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}

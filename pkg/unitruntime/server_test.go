@@ -229,7 +229,7 @@ func TestNumberOfWatchesIsLimited(t *testing.T) {
 }
 
 // Req: R-01
-func TestTagWatchesLeaveRoomForControllers(t *testing.T) {
+func TestTagWatchesLeaveCapacityForControllers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
 		s.apply(configFile(nil))

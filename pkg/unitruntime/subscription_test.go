@@ -112,7 +112,7 @@ func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
 }
 
 // Req: F-12
-func TestSilentItemsDelayNoAlarm(t *testing.T) {
+func TestUnresponsiveItemsDelayNoAlarm(t *testing.T) {
 	for offset := time.Duration(0); offset < 3*time.Second; offset += 700 * time.Millisecond {
 		bubble(t, func(t *testing.T, s *site) {
 			server, history := s.subscribe(opcuatest.Options{}, "", time.Second)

@@ -106,7 +106,7 @@ func TestStartWaitsForLateReadbackOfReset(t *testing.T) {
 // Req: E-12
 func TestExplainedDifferenceLastsUntilSafeValueShows(t *testing.T) {
 	for name, begin := range map[string]func(*site){
-		"a manual START": func(s *site) { s.next(isa88.Running, byHand()) },
+		"a manual START": func(s *site) { s.next(isa88.Running, manualRun()) },
 		"writes that the server does not know": func(s *site) {
 			s.takeOver(isa88.Running, runtimeapi.PhaseFailover, func(d *runtimeapi.DesiredState) { d.WrittenIncomplete = true })
 		},

@@ -37,7 +37,7 @@ type Options struct {
 	// IsActive reports whether this is the Unit's active runtime, and not a standby that waits to take over.
 	IsActive func() bool
 	// Standing returns the state of the Unit, and Connections that of its devices.
-	Standing    func() outputs.Standing
+	Standing    func() outputs.UnitStatus
 	Connections func() []runtimeapi.ModuleConnection
 	// Failed returns the names of the failed devices.
 	Failed func() []string
@@ -46,7 +46,7 @@ type Options struct {
 	// Moved reports whether stopped equipment has moved again within the off-delay of the alarm NotSafe.
 	Moved func() bool
 	// Silence returns the time since the server last sent a desired state.
-	Silence func() time.Duration
+	SinceContact func() time.Duration
 	// LostValues returns an alarm for each output whose device no longer has the written value. The List adds the ID and the summary.
 	LostValues func() []runtimeapi.Alarm
 	// StopSensors returns the tags that are needed now to prove that the equipment has stopped. They raise BadMeasurement even if no alarm

@@ -111,11 +111,11 @@ func compare(h history, c holdInputs) comparison {
 	age := c.now.Sub(h.readAt)
 	readback := h.readback
 	if age > c.maxAge {
-		readback = nothing
+		readback = noReading
 	}
 	result := comparison{write: h.writeDue(readback, c), read: h.readDue(c)}
 	// Give the read priority from half of maxAge on, so that a busy line does not let the confirmation expire.
-	expiresSoon := readback == nothing || age > c.maxAge/2
+	expiresSoon := readback == noReading || age > c.maxAge/2
 	// An output whose reads keep failing gets no priority, because it has no confirmation to preserve.
 	result.urgent = expiresSoon && h.readFailures < failureThreshold
 	// Refreshes begin after the first write. The next one counts from the last attempt, but a lapse counts from the last success.
@@ -139,7 +139,7 @@ func compare(h history, c holdInputs) comparison {
 // parameter readback has the value "nothing" if that reading has expired. lapsed is true if the refreshes have failed for too long.
 func (h history) state(readback observation, lapsed bool, c holdInputs) (state, outputProblem) {
 	var none outputProblem
-	writeFails := h.response == refused || h.silences >= failureThreshold
+	writeFails := h.response == refused || h.missedResponses >= failureThreshold
 	switch {
 	case c.lost != none:
 		return unreachable, c.lost
@@ -163,7 +163,7 @@ func (h history) stateWithoutReading(lapsed bool, c holdInputs) (state, outputPr
 	unreadable := !c.readable || h.readFailures >= failureThreshold
 	wasReadBack := h.response == accepted && h.wasRead
 	// There is no valid reading here. So if h.readback has one, it has expired.
-	unreadableOrExpired := unreadable || h.readback != nothing
+	unreadableOrExpired := unreadable || h.readback != noReading
 	switch {
 	case wasReadBack && unreadableOrExpired:
 		// The output was readable before. Now its reads fail, or its last reading (h.readback) has become too old.
@@ -215,9 +215,9 @@ func (h history) writeDue(readback observation, c holdInputs) bool {
 	case h.interrupted && !c.writeOnce:
 		// The device may have restarted, and no reading can show whether it has kept the value.
 		return true
-	case h.response == unanswered:
+	case h.response == noResponse:
 		// Retry after 1 s, after 2 s, and then every 3 s without a limit, because the value may never have arrived.
-		return waited >= min(time.Duration(h.silences)*retryDelay, maxRetryDelay)
+		return waited >= min(time.Duration(h.missedResponses)*retryDelay, maxRetryDelay)
 	case c.writeOnce || h.writes > maxRewrites:
 		return false
 	case readback == otherValue || stillRefused:
@@ -235,10 +235,10 @@ func (h history) readDue(c holdInputs) bool {
 		return false
 	case h.readFailures >= failureThreshold:
 		return waited > unreadableBackoff*c.readPeriod
-	case h.readback == nothing && h.response == refused:
+	case h.readback == noReading && h.response == refused:
 		// Read less often than after an accepted write: no new value is expected, and other devices need the line.
 		return waited >= settleDelay
-	case h.readback == nothing:
+	case h.readback == noReading:
 		// No reading has counted since the write. Read often, so that the hold is confirmed soon.
 		return waited >= tick
 	default:

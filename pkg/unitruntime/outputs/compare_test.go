@@ -27,7 +27,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 			now: time.Unix(1e9, 0), readable: seed%5 > 0, writeOnce: seed%7 == 0, readPeriod: time.Second, maxAge: 7 * time.Second,
 		}
 		var h history
-		var answered []time.Time
+		var responded []time.Time
 		var lastRead observation
 		var lastReadAt time.Time
 		var lastResponse response
@@ -40,22 +40,22 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 				t.Fatalf("seed %d: the hold does not begin with a write", seed)
 			case result.state == confirmed && (lastRead != safeValue || c.now.Sub(lastReadAt) > c.maxAge):
 				t.Fatalf("seed %d: confirmed without a recent reading: %+v", seed, h)
-			case result.state == sent && (lastResponse != accepted || lastRead != nothing):
+			case result.state == sent && (lastResponse != accepted || lastRead != noReading):
 				t.Fatalf("seed %d: sent, but the output was read or the write failed: %+v", seed, h)
 			case result.state == pending && step > 200:
 				t.Fatalf("seed %d: still pending: %+v", seed, h)
-			case result.write && c.writeOnce && len(answered) > 0:
+			case result.write && c.writeOnce && len(responded) > 0:
 				t.Fatalf("seed %d: a second write: %+v", seed, h)
-			case result.write && len(answered) > maxRewrites && c.now.Sub(answered[len(answered)-maxRewrites]) < quietPeriod:
+			case result.write && len(responded) > maxRewrites && c.now.Sub(responded[len(responded)-maxRewrites]) < quietPeriod:
 				t.Fatalf("seed %d: too many writes: %+v", seed, h)
 			case result.write:
-				lastResponse = pick(ignores(), unanswered, pick(refuses(), refused, accepted))
+				lastResponse = pick(ignores(), noResponse, pick(refuses(), refused, accepted))
 				h.recordWrite(c.now, lastResponse, outputProblem{reason: "Failed"})
-				if lastResponse != unanswered {
-					answered = append(answered, c.now)
+				if lastResponse != noResponse {
+					responded = append(responded, c.now)
 				}
 			case result.read && hides():
-				h.recordReading(c.now, nothing, "")
+				h.recordReading(c.now, noReading, "")
 			case result.read:
 				lastRead = pick(changes(), otherValue, safeValue)
 				lastReadAt = c.now

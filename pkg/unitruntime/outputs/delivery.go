@@ -27,23 +27,23 @@ import (
 //	refused        after 1 s, 4 s and 10 s, then no more
 //	accepted       if the equipment starts again, does not stop in time, or lacks a sensor; at most 3 times
 type delivery struct {
-	// owed is true while an attempt is due whatever the sensors show. needed is true while the device has yet to accept the commands.
-	owed, needed bool
+	// pending is true while an attempt is due whatever the sensors show. needed is true while the device has yet to accept the commands.
+	pending, needed bool
 	// triedAt is the end of the last attempt.
 	triedAt time.Time
 	// failure is the error of the last attempt, or the zero value.
 	failure outputProblem
-	// answers counts the attempts that the device has accepted or refused. Only these use up the limited repetitions.
-	// silences counts the attempts in a row that got no response.
-	answers, silences int
+	// responses counts the attempts that the device has accepted or refused. Only these use up the limited repetitions.
+	// missedResponses counts the attempts in a row that got no response.
+	responses, missedResponses int
 	// wasSafe is true if the equipment has been safe since the last attempt. If it is not safe now, it has started again.
 	wasSafe bool
 	// recovered is the time of the last recovery that recordRecovery has handled, so that each recovery counts only once.
 	recovered time.Time
 }
 
-// situation has the inputs of due that do not come from the attempts.
-type situation struct {
+// retryInputs has the inputs of due that do not come from the attempts.
+type retryInputs struct {
 	now time.Time
 	// safe is true if safeWhen is true. unsafe is true if safeWhen is false or unreadable, or the time to stop is over. Both are false
 	// while the runtime waits for a new reading.
@@ -55,23 +55,23 @@ type situation struct {
 }
 
 // due reports whether to send the commands now. It decides everything about their repetition.
-func (d *delivery) due(s situation) bool {
+func (d *delivery) due(s retryInputs) bool {
 	waited := s.now.Sub(d.triedAt)
 	switch {
-	case d.owed:
+	case d.pending:
 		return true
 	case s.safe && !d.needed:
 		return false
-	case d.silences > 0 && s.lost:
+	case d.missedResponses > 0 && s.lost:
 		return waited >= lostRetry
-	case d.silences > 0:
+	case d.missedResponses > 0:
 		// Retry without a limit, because the commands may never have arrived. The pauses are 0 s, 1 s, 2 s, 3 s, 3 s, and so on.
-		return waited >= min(time.Duration(d.silences-1)*retryDelay, maxRetryDelay)
+		return waited >= min(time.Duration(d.missedResponses-1)*retryDelay, maxRetryDelay)
 	case d.exhausted():
 		return false
 	case d.refused():
-		return waited >= rewriteDelay(d.answers)
-	case d.answers == 0:
+		return waited >= rewriteDelay(d.responses)
+	case d.responses == 0:
 		// The device has not had the commands yet. If they are only a fallback, send them once the equipment is known to be unsafe.
 		return d.needed || s.unsafe
 	default:
@@ -81,38 +81,38 @@ func (d *delivery) due(s situation) bool {
 }
 
 // resetRepetitions allows all repetitions again. It keeps one answer, because 0 would mean that the device has never had the commands.
-func (d *delivery) resetRepetitions() { d.answers = min(d.answers, 1) }
+func (d *delivery) resetRepetitions() { d.responses = min(d.responses, 1) }
 
 // exhausted reports whether the device has answered the last repetition.
-func (d *delivery) exhausted() bool { return d.answers > maxRewrites }
+func (d *delivery) exhausted() bool { return d.responses > maxRewrites }
 
 // refused reports whether the device has answered the last attempt with an error.
-func (d *delivery) refused() bool { return d.failure != outputProblem{} && d.silences == 0 }
+func (d *delivery) refused() bool { return d.failure != outputProblem{} && d.missedResponses == 0 }
 
 // undeliverable reports whether the device refuses the commands, or repeatedly does not answer them. If the device is known to be
 // disconnected (lost), one unanswered attempt is enough.
 func (d *delivery) undeliverable(lost bool) bool {
-	if lost && d.silences > 0 {
+	if lost && d.missedResponses > 0 {
 		return true
 	}
-	return d.refused() || d.silences >= failureThreshold
+	return d.refused() || d.missedResponses >= failureThreshold
 }
 
 // record records the end of an attempt. An attempt can have several commands: result belongs to the failed command, or else to the last.
 func (d *delivery) record(at time.Time, result writeResult) {
-	d.owed = false
+	d.pending = false
 	d.triedAt = at
 	d.wasSafe = false
 	d.failure = result.problem()
 	if result.response == accepted {
 		d.needed = false
 	}
-	if result.response == notSent || result.response == unanswered {
-		d.silences++
+	if result.response == notSent || result.response == noResponse {
+		d.missedResponses++
 		return
 	}
-	d.silences = 0
-	d.answers++
+	d.missedResponses = 0
+	d.responses++
 }
 
 // recordSafe records that the equipment has been safe for the given duration. After quietPeriod, a new movement counts as a new incident,
@@ -123,7 +123,7 @@ func (d *delivery) recordSafe(duration time.Duration) {
 		return
 	}
 	d.wasSafe = true
-	d.silences = 0
+	d.missedResponses = 0
 	d.failure = outputProblem{}
 	if duration >= quietPeriod {
 		d.resetRepetitions()

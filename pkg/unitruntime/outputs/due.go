@@ -25,22 +25,23 @@ type goal uint8
 const (
 	// noGoal: nothing writes the tag again.
 	noGoal goal = iota
-	// keepLevel: the level is refreshed while the device has it. A changed value is never corrected, because that could start equipment.
-	keepLevel
+	// keepCommanded: the level is refreshed while the device has it. A changed value is never corrected, because that could start
+	// equipment.
+	keepCommanded
 	// reachSafeValue: the safe value. It is written until the device has it.
 	reachSafeValue
 )
 
 // goalOfTag returns the one goal that a tag has now.
-func goalOfTag(p *point, c circumstances) goal {
+func goalOfTag(p *point, c writeInputs) goal {
 	switch {
 	case c.enforces(p) && c.service != released:
 		return reachSafeValue
-	case p.level == nil || c.authority == standby:
+	case p.commanded == nil || c.authority == standby:
 		return noGoal
 	case !p.isOutput():
 		// A Setpoint keeps its value in every state of the Unit.
-		return keepLevel
+		return keepCommanded
 	case c.phase == phaseIdle:
 		// In Idle, people may operate the equipment at its panel.
 		return noGoal
@@ -48,10 +49,10 @@ func goalOfTag(p *point, c circumstances) goal {
 		// The run has not written this Output, so leave it to the people at the device.
 		return noGoal
 	case c.phase == phaseRun:
-		return keepLevel
+		return keepCommanded
 	case p.atSafeValue() || c.runOn.running[p.tag.TagKey]:
 		// A stop sequence runs. The Output is already safe, or must run on until a later step, like a cooling fan.
-		return keepLevel
+		return keepCommanded
 	default:
 		// The Output is about to get its safe value.
 		return noGoal
@@ -66,7 +67,7 @@ const (
 	serveRequest
 	endPulse
 	feedWatchdog
-	refreshLevel
+	refreshCommanded
 )
 
 // task is a write to a device, and the time at which it is due. serveRequest uses request, and the other actions use point. The zero value
@@ -79,7 +80,7 @@ type task struct {
 }
 
 // due returns the write that is due first, which may be in the future. The end of a pulse precedes all others when its time has come.
-func due(points []*point, requests []*request, c circumstances) task {
+func due(points []*point, requests []*request, c writeInputs) task {
 	var first task
 	if len(requests) > 0 {
 		first = task{action: serveRequest, at: requests[0].at, request: requests[0]}
@@ -110,7 +111,7 @@ func (t task) precedes(other task) bool {
 }
 
 // dueAt returns the next write of one tag.
-func dueAt(p *point, c circumstances) task {
+func dueAt(p *point, c writeInputs) task {
 	switch {
 	case p.pulse != nil:
 		return endOfPulse(p, c)
@@ -121,8 +122,8 @@ func dueAt(p *point, c circumstances) task {
 	case mayRefresh(p, c):
 		// Delay the refresh after a Command. The Command may have switched the Output off, which a PLC shows only after its next scan. An
 		// earlier refresh would switch it on again.
-		at := times.Later(p.level.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(settleDelay))
-		return task{action: refreshLevel, point: p, at: times.Later(at, p.level.retryAt)}
+		at := times.Later(p.commanded.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(settleDelay))
+		return task{action: refreshCommanded, point: p, at: times.Later(at, p.commanded.retryAt)}
 	default:
 		return task{}
 	}
@@ -130,14 +131,14 @@ func dueAt(p *point, c circumstances) task {
 
 // endOfPulse returns the next attempt to release a push button. A pulse is cut short if the activity (epoch) that pressed a start button
 // has ended, for example by a hold, or if another runtime has taken over.
-func endOfPulse(p *point, c circumstances) task {
+func endOfPulse(p *point, c writeInputs) task {
 	epochEnded := p.pulse.startedIn != nil && p.pulse.startedIn != c.epoch
 	interrupted := epochEnded || c.authority == standby
 	switch {
-	case p.pulse.owed && !interrupted:
+	case p.pulse.pending && !interrupted:
 		// This is the first attempt, at the regular end of the pulse.
 		return task{action: endPulse, point: p, at: p.pulse.endAt}
-	case p.pulse.due(situation{now: c.now, lost: c.link == linkDown}):
+	case p.pulse.due(retryInputs{now: c.now, lost: c.link == linkDown}):
 		// The pulse is cut short, or a failed attempt is due for a retry.
 		return task{action: endPulse, point: p, at: c.now}
 	default:
@@ -146,14 +147,14 @@ func endOfPulse(p *point, c circumstances) task {
 }
 
 // mayRefresh reports whether the level of a tag is written again in each refresh period.
-func mayRefresh(p *point, c circumstances) bool {
+func mayRefresh(p *point, c writeInputs) bool {
 	switch {
-	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepLevel:
+	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepCommanded:
 		return false
 	case p.isLost() || c.link == linkDown:
 		// The device has dropped the value, or may have while it is disconnected. A refresh could restart the equipment.
 		return false
-	case !p.compared() && p.level.uncertain:
+	case !p.compared() && p.commanded.uncertain:
 		// The write may never have arrived, and no reading can show that. A refresh could start the equipment late.
 		return false
 	case c.service != inService:
@@ -183,7 +184,7 @@ func (w holdWork) hasWrites() bool { return len(w.writes)+len(w.lastWrites) > 0 
 func (w holdWork) sends() bool { return w.hasWrites() || len(w.refreshes)+len(w.lastRefreshes) > 0 }
 
 // dueHoldWork returns what is due for the safe values of a device.
-func dueHoldWork(points []*point, c circumstances) holdWork {
+func dueHoldWork(points []*point, c writeInputs) holdWork {
 	var work holdWork
 	var refreshes []*point
 	for p, result := range compareAll(points, c) {
@@ -196,7 +197,7 @@ func dueHoldWork(points []*point, c circumstances) holdWork {
 		if result.refresh {
 			refreshes = append(refreshes, p)
 		}
-		if p.hold.readback != nothing && p.hold.readFailures == 0 {
+		if p.hold.readback != noReading && p.hold.readFailures == 0 {
 			work.observed = append(work.observed, p)
 		}
 		if result.read {
@@ -220,7 +221,7 @@ func dueHoldWork(points []*point, c circumstances) holdWork {
 }
 
 // compareAll yields the comparison of each Output whose safe value is enforced, in the declared order.
-func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] {
+func compareAll(points []*point, c writeInputs) iter.Seq2[*point, comparison] {
 	return func(yield func(*point, comparison) bool) {
 		if !c.enforcesAny() {
 			return
@@ -234,7 +235,7 @@ func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] 
 }
 
 // compareOutput calls compare for one Output, and applies the exceptions for unusable tags and for devices that are out of service.
-func compareOutput(p *point, c circumstances) comparison {
+func compareOutput(p *point, c writeInputs) comparison {
 	inputs := c.holdInputs
 	inputs.readable = p.tag.Readable()
 	// A user's CLEAR resumes paused watchdogs. Then retry a refused safe value even for an Output that is normally written only once,
@@ -251,7 +252,7 @@ func compareOutput(p *point, c circumstances) comparison {
 		}
 	case p.tag.Problem != "":
 		return comparison{state: unreachable, outputProblem: outputProblem{reasonNotWritable, p.tag.Problem}}
-	case c.service == stopOwed:
+	case c.service == awaitingStop:
 		// The device was taken out of service before it had stopped. It still gets its safe values, but the Unit does not wait for it.
 		return withoutSupervision(result)
 	case c.service == released:

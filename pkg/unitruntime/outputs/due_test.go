@@ -30,18 +30,18 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	columns := []struct {
 		name   string
-		change func(*circumstances)
+		change func(*writeInputs)
 	}{
-		{"running", func(*circumstances) {}},
-		{"no lease", func(c *circumstances) { c.authority = fenced }},
-		{"stop sequence", func(c *circumstances) { c.phase = phaseStopSteps }},
-		{"held", func(c *circumstances) { c.phase = phaseSafeValues }},
-		{"held, out of service", func(c *circumstances) { c.phase, c.service = phaseSafeValues, released }},
-		{"held, values missing", func(c *circumstances) { c.phase, c.stop = phaseSafeValues, stopOverdue }},
-		{"held, stop failed", func(c *circumstances) { c.phase, c.stop = phaseSafeValues, stopFailed }},
-		{"device lost", func(c *circumstances) { c.link = linkDown }},
-		{"standby", func(c *circumstances) { c.authority = standby }},
-		{"standby, held", func(c *circumstances) { c.authority, c.phase = standby, phaseSafeValues }},
+		{"running", func(*writeInputs) {}},
+		{"no lease", func(c *writeInputs) { c.authority = fenced }},
+		{"stop sequence", func(c *writeInputs) { c.phase = phaseStopSteps }},
+		{"held", func(c *writeInputs) { c.phase = phaseSafeValues }},
+		{"held, out of service", func(c *writeInputs) { c.phase, c.service = phaseSafeValues, released }},
+		{"held, values missing", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopOverdue }},
+		{"held, stop failed", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopFailed }},
+		{"device lost", func(c *writeInputs) { c.link = linkDown }},
+		{"standby", func(c *writeInputs) { c.authority = standby }},
+		{"standby, held", func(c *writeInputs) { c.authority, c.phase = standby, phaseSafeValues }},
 	}
 	// A cell has the goal (K: keep the level, H: reach the safe value), and what is due an hour after the last write (r: refresh,
 	// p: end of a pulse, w: watchdog, h: safe value).
@@ -62,11 +62,11 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		cells := strings.Fields(row.want)
 		require.Len(t, cells, len(columns), row.name)
 		for i, column := range columns {
-			c := circumstances{holdInputs: holdInputs{now: now.Add(time.Hour)}, authority: leased}
+			c := writeInputs{holdInputs: holdInputs{now: now.Add(time.Hour)}, authority: leased}
 			column.change(&c)
 			points := []*point{pointOf(t, row.members, row.value, now)}
-			have := map[goal]string{noGoal: "-", keepLevel: "K", reachSafeValue: "H"}[goalOfTag(points[0], c)]
-			have += map[action]string{refreshLevel: "r", endPulse: "p", feedWatchdog: "w"}[due(points, nil, c).action]
+			have := map[goal]string{noGoal: "-", keepCommanded: "K", reachSafeValue: "H"}[goalOfTag(points[0], c)]
+			have += map[action]string{refreshCommanded: "r", endPulse: "p", feedWatchdog: "w"}[due(points, nil, c).action]
 			if dueHoldWork(points, c).hasWrites() {
 				have += "h"
 			}
@@ -80,7 +80,7 @@ func TestEndOfPulseGoesFirst(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	points := []*point{pointOf(t, `"role":"Watchdog"`, "", now), pointOf(t, `"role":"Command","pulse":"1s"`, "1", now)}
 	requests := []*request{{at: now}}
-	c := circumstances{holdInputs: holdInputs{now: now}, authority: fenced}
+	c := writeInputs{holdInputs: holdInputs{now: now}, authority: fenced}
 	assert.Equal(t, feedWatchdog, due(points, requests, c).action, "the oldest")
 	points[0].watchdog.due = now.Add(time.Millisecond)
 	assert.Equal(t, serveRequest, due(points, requests, c).action, "the oldest")

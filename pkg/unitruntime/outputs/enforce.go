@@ -27,13 +27,13 @@ func withPriority(ctx context.Context) context.Context {
 // maxDelay is how long other writes wait for the safe values of their device.
 const maxDelay = 500 * time.Millisecond
 
-// attempt is one try to do the due work on one path.
-type attempt struct {
+// pathAttempt is one try to do the due work on one path.
+type pathAttempt struct {
 	*writer
 	mode *mode
-	// round is the writer's round when the attempt began. A new hold or a repeated command begins a new round, in which all safe values are
-	// due again. Results from an earlier round are dropped.
-	round int
+	// generation is the writer's round when the attempt began. A new hold or a repeated command begins a new round, in which all safe
+	// values are due again. Results from an earlier round are dropped.
+	generation int
 	// route is whether path is the device's usual connection or the fallback.
 	route route
 	path  driver.Device
@@ -42,10 +42,10 @@ type attempt struct {
 // enforce does the work for safe values on the first path that reaches the device.
 func (w *writer) enforce(ctx context.Context, m *mode) {
 	started := w.now()
-	a := attempt{writer: w, mode: m}
+	a := pathAttempt{writer: w, mode: m}
 	var routes []route
 	w.locked(func() {
-		a.round = w.hold.round
+		a.generation = w.hold.generation
 		routes = w.hold.paths.routes(w.device)
 	})
 	// Writes and urgent reads can change the reported state, so announce their end. Routine reads and refreshes need no announcement.
@@ -65,7 +65,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if ctx.Err() != nil || w.hold.round != a.round {
+	if ctx.Err() != nil || w.hold.generation != a.generation {
 		return
 	}
 	// a.route is the last route that was tried. If it has failed, all have.
@@ -81,7 +81,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 }
 
 // work applies recent events of the device, such as a reconnect, to its points (catchUp), and returns what is due then.
-func (a attempt) work() holdWork {
+func (a pathAttempt) work() holdWork {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return dueHoldWork(a.points, a.catchUp())
@@ -89,7 +89,7 @@ func (a attempt) work() holdWork {
 
 // run writes, refreshes and then reads. If nothing is due, it only checks that the device answers. It calls work again after each stage,
 // because each write or reading changes what is due.
-func (a attempt) run(ctx context.Context) error {
+func (a pathAttempt) run(ctx context.Context) error {
 	d := a.device
 	work := a.work()
 	// Check the identity first, because the same addresses may mean something else at an exchanged device.
@@ -120,7 +120,7 @@ func (a attempt) run(ctx context.Context) error {
 }
 
 // readDue makes the reads that are due after the writes.
-func (a attempt) readDue(ctx context.Context) error {
+func (a pathAttempt) readDue(ctx context.Context) error {
 	work := a.work()
 	if work.urgent || a.device.State().Failing {
 		ctx = withPriority(ctx)
@@ -134,7 +134,7 @@ func (a attempt) readDue(ctx context.Context) error {
 }
 
 // writeAll writes safe values, and then refreshes others. It leaves refreshes to the next attempt when a write or an urgent read is due.
-func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error {
+func (a pathAttempt) writeAll(ctx context.Context, writes, refreshes []*point) error {
 	for _, p := range writes {
 		if err := a.write(ctx, kindHold, p); err != nil {
 			return err
@@ -161,7 +161,7 @@ func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error
 }
 
 // write writes or refreshes one safe value.
-func (a attempt) write(ctx context.Context, kind string, p *point) error {
+func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
 	a.beforeWrite(ctx, p)
 	ctx = withPriority(ctx)
 	// Check before each write, because the reader may have found meanwhile that the device was exchanged.
@@ -173,7 +173,7 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	if t.SafeValue == nil {
 		return nil
 	}
-	answering := !a.device.State().Failing
+	responding := !a.device.State().Failing
 	result := a.send(ctx, a.path, &request{kind: kind, tag: t, value: *t.SafeValue, epoch: a.mode.epoch})
 	// The state of the Unit or the tag has changed meanwhile. That is no failure of the path, so go on unless ctx has ended.
 	if result.superseded() {
@@ -183,8 +183,8 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	if result.response == notSent {
 		return result.err
 	}
-	if result.response == unanswered {
-		if err := a.checkAfterSilence(ctx, t, answering, result.err); err != nil {
+	if result.response == noResponse {
+		if err := a.diagnoseNoResponse(ctx, t, responding, result.err); err != nil {
 			return err
 		}
 	}
@@ -194,7 +194,7 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 			return
 		}
 		// Log only the first of several unanswered writes in a row.
-		if o.silences == 0 || result.response != unanswered {
+		if o.missedResponses == 0 || result.response != noResponse {
 			a.options.Log.Info("Safe value written", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.outcome())
 		}
 		o.recordWrite(ended, result.response, result.problem())
@@ -204,12 +204,12 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 
 // beforeWrite does what cannot wait until a safe value is written. Many safe values can take long on a slow line, so it sends one other
 // write, such as a stop command, that has waited for maxDelay.
-func (a attempt) beforeWrite(ctx context.Context, p *point) {
+func (a pathAttempt) beforeWrite(ctx context.Context, p *point) {
 	var next task
 	a.locked(func() {
 		if !p.evidence.leftAt.IsZero() {
-			// The Output had its safe value and has left it, which may mean that the stop has failed. Evaluate that now, because this write is
-			// about to correct the Output and so erase the evidence.
+			// The Output had its safe value and has left it, which may mean that the stop has failed. Evaluate that now, because this write
+			// is about to correct the Output and so erase the evidence.
 			a.assessStop(a.now())
 		}
 		next = due(a.points, a.requests, a.catchUp())
@@ -221,13 +221,13 @@ func (a attempt) beforeWrite(ctx context.Context, p *point) {
 	}
 }
 
-// checkAfterSilence finds out why a write got no response. It returns writeErr if the whole device is silent, and nil if the device
+// diagnoseNoResponse finds out why a write got no response. It returns writeErr if the whole device is silent, and nil if the device
 // ignores only this Output and was not exchanged.
-func (a attempt) checkAfterSilence(ctx context.Context, t *config.Tag, answeredBefore bool, writeErr error) error {
+func (a pathAttempt) diagnoseNoResponse(ctx context.Context, t *config.Tag, respondedBefore bool, writeErr error) error {
 	if a.device.CheckNow(ctx, a.path) == nil {
 		return a.device.Verify(ctx, a.path)
 	}
-	if answeredBefore {
+	if respondedBefore {
 		// The write may have disconnected the device. If that repeats, this Output is written after the others.
 		a.record(t, func(o *heldOutput) { o.disconnects++ })
 	}
@@ -236,7 +236,7 @@ func (a attempt) checkAfterSilence(ctx context.Context, t *config.Tag, answeredB
 
 // read reads Outputs back. The values do not return here: the store passes them to writer.observe, which records them. So this function
 // records only the reads that have brought no value.
-func (a attempt) read(ctx context.Context, points []*point) error {
+func (a pathAttempt) read(ctx context.Context, points []*point) error {
 	if len(points) == 0 {
 		return nil
 	}
@@ -257,7 +257,7 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 				// The store has already delivered the result of this read.
 			case driver.OptionsOf(ctx).Hold && !postponed:
 				// Even a read with priority has brought no value. Count it as a failed read.
-				o.recordReading(started, nothing, "" /* difference */)
+				o.recordReading(started, noReading, "" /* difference */)
 			default:
 				// Count no failure, because the line may only be busy. The read is repeated with priority before the last reading
 				// expires.
@@ -269,7 +269,7 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 }
 
 // tagsOf returns the current tags of points. It takes the lock, because an edit of the config replaces them.
-func (a attempt) tagsOf(points ...*point) []*config.Tag {
+func (a pathAttempt) tagsOf(points ...*point) []*config.Tag {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	tags := make([]*config.Tag, len(points))
@@ -280,10 +280,10 @@ func (a attempt) tagsOf(points ...*point) []*config.Tag {
 }
 
 // record changes the history of an Output, unless the round or the tag has changed meanwhile.
-func (a attempt) record(t *config.Tag, change func(*heldOutput)) {
+func (a pathAttempt) record(t *config.Tag, change func(*heldOutput)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p := a.pointOf(t); p != nil && a.hold.round == a.round {
+	if p := a.pointOf(t); p != nil && a.hold.generation == a.generation {
 		change(&p.hold)
 	}
 }

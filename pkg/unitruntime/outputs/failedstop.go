@@ -45,9 +45,9 @@ func (s *stop) adopt(stored *v1alpha1.FailedStop) {
 
 func (s *stop) isLatched(id string) bool { return s.failed != nil && s.failed.ID == id }
 
-// standsStill reports whether the equipment is known to stand still. It also uses the last readings, because the phase of a failed stop
+// atStandstill reports whether the equipment is known to stand still. It also uses the last readings, because the phase of a failed stop
 // does not change when the movement ends.
-func (s *stop) standsStill() bool {
+func (s *stop) atStandstill() bool {
 	return s.state.phase == stopConfirmed || s.inputs.motion == motionEnded
 }
 
@@ -100,11 +100,11 @@ func (o *Outputs) clear(now time.Time) {
 	s.failed = nil
 	s.inputs.now = now
 	s.state.clear(s.inputs)
-	s.round.restartTime(now)
-	if s.round != nil && !s.state.clearing {
+	s.attempt.restartTime(now)
+	if s.attempt != nil && !s.state.clearing {
 		// s.state.clear has left clearing false, which means that the equipment moved or could not be observed at CLEAR. Keep reporting it
 		// as not safe, although safeWithin has just begun again.
-		s.round.notSafe = true
+		s.attempt.notSafe = true
 	}
 }
 
@@ -114,7 +114,7 @@ func (o *Outputs) advanceStop(in stopInputs) {
 	s := &o.stop
 	s.inputs = in
 	if restartsTime := s.state.observe(in); restartsTime {
-		s.round.restartTime(in.now)
+		s.attempt.restartTime(in.now)
 	}
 	if s.state.phase == stopFailed {
 		o.failStop(in.contradiction)
@@ -149,17 +149,17 @@ func (o *Outputs) failStop(cause contradiction) {
 func (o *Outputs) scopeGrew(bypassed []string) bool {
 	m := &o.current
 	s := &o.stop
-	// excused are the sensors and devices that need not confirm the stop now.
-	excused := slices.Clone(bypassed)
+	// exempt are the sensors and devices that need not confirm the stop now.
+	exempt := slices.Clone(bypassed)
 	for module := range m.devices {
 		if m.outOfService(module) {
-			excused = append(excused, module)
+			exempt = append(exempt, module)
 		}
 	}
 	edited := s.holdPlan != "" && s.holdPlan != m.config.HoldPlan
-	returned := slices.ContainsFunc(s.excused, func(name string) bool { return !slices.Contains(excused, name) })
+	returned := slices.ContainsFunc(s.exempt, func(name string) bool { return !slices.Contains(exempt, name) })
 	s.holdPlan = m.config.HoldPlan
-	s.excused = excused
+	s.exempt = exempt
 	return edited || returned
 }
 

@@ -66,7 +66,7 @@ func (o *Outputs) followFeedback(ctx context.Context) {
 			})
 		}
 		wait := idleWait
-		if len(m.config.Logic.SafeWhen) > 0 && (m.holds() || o.owesStop()) {
+		if len(m.config.Logic.SafeWhen) > 0 && (m.holds() || o.hasPendingStop()) {
 			wait = tick
 		}
 		notify.Wait(ctx, o.options.Clock, wait, changed)
@@ -82,10 +82,10 @@ func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[
 	switch {
 	case !m.isActive():
 		return m, nil
-	case o.stop.round != nil:
+	case o.stop.attempt != nil:
 		// The Unit has finished its stop sequence, and its standstill is being supervised.
-		readAfter = o.stop.round.readAfter()
-	case !m.canDeliverOwedStop():
+		readAfter = o.stop.attempt.readAfter()
+	case !m.canDeliverPendingStop():
 		// Neither the Unit nor a single reachable device is being stopped.
 		return m, nil
 	}

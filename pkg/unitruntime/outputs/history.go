@@ -10,7 +10,7 @@ type response uint8
 
 const (
 	notSent response = iota
-	unanswered
+	noResponse
 	refused
 	accepted
 )
@@ -19,7 +19,7 @@ const (
 type observation uint8
 
 const (
-	nothing observation = iota
+	noReading observation = iota
 	safeValue
 	otherValue
 )
@@ -39,8 +39,8 @@ type history struct {
 	failure  outputProblem
 	wroteAt  time.Time
 	// writes counts the writes that the device has accepted or refused.
-	// silences counts the writes in a row that got no response.
-	writes, silences int
+	// missedResponses counts the writes in a row that got no response.
+	writes, missedResponses int
 	// interrupted is true if the value is unknown after a reconnect: the device may have restarted, and the output can neither be read nor
 	// be written a second time.
 	interrupted bool
@@ -80,8 +80,8 @@ func (h *history) dependsOnRequest() bool {
 // restoreBudget allows all rewrites again, by counting only the first write.
 func (h *history) restoreBudget() { h.writes = 1 }
 
-// answered reports whether the device has accepted or refused the last write.
-func (h *history) answered() bool { return h.response == accepted || h.response == refused }
+// responded reports whether the device has accepted or refused the last write.
+func (h *history) responded() bool { return h.response == accepted || h.response == refused }
 
 // recordWrite records the first write or a rewrite. at is its end.
 func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
@@ -90,16 +90,16 @@ func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.wroteAt = at
 	h.firstWriteAt = cmp.Or(h.firstWriteAt, at)
 	h.interrupted = false
-	h.readback = nothing
+	h.readback = noReading
 	h.askedAt = time.Time{}
 	if r == accepted || h.renewedAt.IsZero() {
 		h.renewedAt = at
 	}
-	if r == unanswered {
-		h.silences++
+	if r == noResponse {
+		h.missedResponses++
 		return
 	}
-	h.silences = 0
+	h.missedResponses = 0
 	h.writes++
 }
 
@@ -115,7 +115,7 @@ func (h *history) recordRefresh(at time.Time, r response) {
 	h.response = accepted
 	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has answered no other.
 	h.writes = max(h.writes, 1)
-	h.silences = 0
+	h.missedResponses = 0
 	h.interrupted = false
 }
 
@@ -126,14 +126,14 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 		return
 	}
 	h.askedAt = at
-	if readback == nothing {
+	if readback == noReading {
 		h.readFailures++
 		return
 	}
 	h.readFailures = 0
 	h.wasRead = true
 	// Ignore another value just after the write, because a PLC shows the new one only after its next scan.
-	settling := h.readback == nothing && at.Sub(h.wroteAt) < settleDelay
+	settling := h.readback == noReading && at.Sub(h.wroteAt) < settleDelay
 	if readback == otherValue && settling {
 		return
 	}
@@ -144,7 +144,7 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 		return
 	}
 	// Blame the device for the difference only if the write is known to have reached it.
-	if h.response != unanswered {
+	if h.response != noResponse {
 		h.difference = cmp.Or(h.difference, difference)
 		h.differedAt = at
 	}
@@ -152,10 +152,10 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 
 // confirm records that the output shows its safe value.
 func (h *history) confirm(at time.Time) {
-	if h.response == unanswered {
+	if h.response == noResponse {
 		// The write has arrived, and only its response was lost.
 		h.response = accepted
-		h.silences = 0
+		h.missedResponses = 0
 		h.writes++
 	}
 	// A difference before the first confirmation was only a slow reaction, so drop it at once. Keep a later one for showDifferenceFor, so

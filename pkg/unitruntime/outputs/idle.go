@@ -11,7 +11,7 @@ import (
 // differs reports whether an Output that no run has written has left its safe value, in at least the given number of readings in a row. It
 // returns false if the tag cannot be read now, because the count is then outdated. The caller holds the lock.
 func (o *Outputs) differs(p *point, readings int) bool {
-	if !p.unwritten() || p.level.differences < readings {
+	if !p.unwritten() || p.commanded.differences < readings {
 		return false
 	}
 	// compared is false for a write-only tag, and for one that is configured to accept any value from the device.

@@ -90,10 +90,10 @@ type mode struct {
 	pod string
 	// desired is the current desired state, or nil.
 	desired *runtimeapi.DesiredState
-	// fresh is true if desired came from the server. It is false if desired was only loaded from the state file after a restart.
-	fresh bool
-	// latch is the runtime's own decision to hold or complete the run, for example after an interlock has tripped, or nil.
-	latch *runtimeapi.LocalDecision
+	// fromServer is true if desired came from the server. It is false if desired was only loaded from the state file after a restart.
+	fromServer bool
+	// decision is the runtime's own decision to hold or complete the run, for example after an interlock has tripped, or nil.
+	decision *runtimeapi.LocalDecision
 	// skipped has the tags that must not be written, because another tag writes the same output (DesiredState.Skipped).
 	skipped map[runtimeapi.TagKey]bool
 	// stored is false while the desired state and the latch are in force but are still being saved to the state file.
@@ -110,8 +110,8 @@ type mode struct {
 	lastContact, leaseEnd time.Time
 	// endRequested is when the program was asked to end, or zero.
 	endRequested time.Time
-	// judged is the config with which verdict was computed. After an edit, it briefly differs from the current config.
-	judged *config.Config
+	// evaluatedConfig is the config with which verdict was computed. After an edit, it briefly differs from the current config.
+	evaluatedConfig *config.Config
 	// verdict is the last evaluation of the interlocks and of the condition that completes the run.
 	verdict conditions.Verdict
 	// failedInRun has the devices that had already failed before the run ended, which a user's override can allow. They do not count as a
@@ -125,7 +125,7 @@ func (m *mode) holds() bool { return m.activity == holding }
 func (m *mode) isNamed() bool { return m.desired != nil && m.desired.ActiveRuntime == m.pod }
 
 // namedByServer reports whether a desired state since the start of the program names this pod.
-func (m *mode) namedByServer() bool { return m.fresh && m.isNamed() }
+func (m *mode) namedByServer() bool { return m.fromServer && m.isNamed() }
 
 // isActive reports whether this pod has the active runtime, as far as it knows.
 func (m *mode) isActive() bool { return m.isNamed() && !m.steppedDown }
@@ -136,7 +136,7 @@ func (m *mode) configured() bool { return m.config.Hash != "" }
 func (m *mode) inCharge() bool { return m.isActive() && m.configured() }
 
 // operates reports whether this pod is active, and the server has confirmed that since the start of the program.
-func (m *mode) operates() bool { return m.fresh && m.isActive() }
+func (m *mode) operates() bool { return m.fromServer && m.isActive() }
 
 // leaseLeft returns how long the runtime may still send writes that can start something.
 func (m *mode) leaseLeft(now time.Time) time.Duration {
@@ -180,9 +180,9 @@ func (m *mode) observedState() isa88.State {
 	case isa88.Holds(m.desired.State):
 		// The server has already ended or interrupted the run, so a latch adds nothing.
 		return m.desired.State
-	case m.latch.Holds():
+	case m.decision.Holds():
 		return isa88.Holding
-	case m.latch != nil:
+	case m.decision != nil:
 		return isa88.Completing
 	case m.beginsRun() && !m.unfinished():
 		// The start or restart sequence has finished, although the server may not know that yet.

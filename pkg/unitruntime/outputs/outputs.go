@@ -15,10 +15,10 @@
 //   - A latch is the runtime's own decision to hold or complete a run.
 //
 // Read the files in this order:
-//   - What may be written: desired.go, latch.go, mode.go, transition.go, sequence.go.
-//   - What each tag must have: point.go, levels.go, runon.go, circumstances.go, due.go, compare.go.
+//   - What may be written: desired.go, localdecision.go, mode.go, transition.go, sequence.go.
+//   - What each tag must have: point.go, commanded.go, runon.go, writeinputs.go, due.go, compare.go.
 //   - How it is written: writer.go, tasks.go, write.go, enforce.go, steps.go, repeatstop.go.
-//   - Whether the equipment has stopped: round.go, survey.go, stop.go, stopstate.go.
+//   - Whether the equipment has stopped: stopattempt.go, evaluation.go, stop.go, stopstate.go.
 package outputs
 
 import (
@@ -88,8 +88,8 @@ type Outputs struct {
 	modes notify.Broadcaster
 	// commandsDue wakes the goroutine that repeats stop commands.
 	commandsDue chan struct{}
-	// owedStops wakes the goroutine that sends stop commands to devices that were taken out of service before they had stopped.
-	owedStops notify.Broadcaster
+	// pendingStops wakes the goroutine that sends stop commands to devices that were taken out of service before they had stopped.
+	pendingStops notify.Broadcaster
 	// waits is cancelled at shutdown, when no time is left for the waits of a sequence.
 	waits    context.Context
 	endWaits context.CancelFunc
@@ -137,7 +137,7 @@ func New(options Options) *Outputs {
 	o.stop.adopt(state.FailedStop)
 	o.update(func(m *mode) {
 		m.desired = state.Desired
-		m.latch = state.LocalDecision
+		m.decision = state.LocalDecision
 	})
 	o.loadProgress()
 	options.Store.AddObserver(o.observe)
@@ -182,9 +182,9 @@ func (o *Outputs) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { o.runSequences(ctx) })
-	running.Go(func() { o.sendOwedStops(ctx) })
+	running.Go(func() { o.sendPendingStops(ctx) })
 	running.Go(func() { o.followFeedback(ctx) })
-	running.Go(func() { o.answerChecks(ctx) })
+	running.Go(func() { o.serveChecks(ctx) })
 	running.Go(func() { o.recordResults(ctx) })
 	running.Go(func() { o.saveProgress(ctx) })
 	o.supervise(ctx)
@@ -205,26 +205,26 @@ func (o *Outputs) Stop() {
 
 // AwaitPulses waits until the runtime has tried to end each open pulse. Call it before a new config, which may remove the pulse's tag.
 func (o *Outputs) AwaitPulses() {
-	noneLeft := func() bool { return !slices.ContainsFunc(o.current.sortedWriters, (*writer).owesEndOfPulse) }
+	noneLeft := func() bool { return !slices.ContainsFunc(o.current.sortedWriters, (*writer).hasPendingPulseEnd) }
 	o.await(context.Background(), pulseLimit, noneLeft)
 }
 
-// owesEndOfPulse reports whether the writer is beginning a pulse, or has not yet tried to end one.
-func (w *writer) owesEndOfPulse() bool {
+// hasPendingPulseEnd reports whether the writer is beginning a pulse, or has not yet tried to end one.
+func (w *writer) hasPendingPulseEnd() bool {
 	if w.device == nil {
 		return false
 	}
 	if w.sending != nil && w.sending.tag.Pulse > 0 {
 		return true
 	}
-	return slices.ContainsFunc(w.points, func(p *point) bool { return p.pulse != nil && p.pulse.owed })
+	return slices.ContainsFunc(w.points, func(p *point) bool { return p.pulse != nil && p.pulse.pending })
 }
 
 // AwaitEnd is called when the pod is asked to terminate. It returns when the program may exit, at the latest after runtimeapi.EndLimit.
 // Equipment must not keep running without a runtime, so it waits until another runtime has taken over, or the equipment has stopped.
 //
 // Normally the server arranges one of the two. If it has not within runtimeapi.SwitchoverLimit, or is not in contact, the runtime holds the
-// Unit itself (see causeOfLatch).
+// Unit itself (see decide).
 func (o *Outputs) AwaitEnd(ctx context.Context) {
 	o.locked(func() { o.current.endRequested = o.now() })
 	if done := o.await(ctx, stepsGrace, o.mayEnd); done || ctx.Err() != nil {

@@ -48,8 +48,8 @@ func (p *permissive) resultFor(m *mode) *runtimeapi.Permissive {
 	return &p.Permissive
 }
 
-// answerChecks checks the permissive while the desired state asks for that, until ctx ends.
-func (o *Outputs) answerChecks(ctx context.Context) {
+// serveChecks checks the permissive while the desired state asks for that, until ctx ends.
+func (o *Outputs) serveChecks(ctx context.Context) {
 	modeChanged, cancel := o.modes.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
@@ -58,7 +58,7 @@ func (o *Outputs) answerChecks(ctx context.Context) {
 		if m := o.mode(); m.operates() && m.desired.Check != nil {
 			result = &permissive{o.checkPermissive(ctx, m, *m.desired.Check), m.config}
 			// Evaluate the interlocks with the new readings too, so that the reported interlocks are not older than the permissive.
-			o.latchIfDue()
+			o.decideIfDue()
 			wait = recheckPeriod
 		}
 		o.locked(func() { o.permissive = result })
@@ -76,7 +76,7 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 	keys := o.tagsToCheck(m, start)
 	m.readAll(ctx, keys)
 	// Read again for a while if a device does not yet show a value that was written a moment ago.
-	for o.now().Sub(start.Since) < maxReadbackWait && len(o.awaitedLevels(check)) > 0 {
+	for o.now().Sub(start.Since) < maxReadbackWait && len(o.readbackBlockers(check)) > 0 {
 		if !notify.Wait(ctx, o.options.Clock, settleDelay, nil) {
 			break
 		}
@@ -86,7 +86,7 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 	result := o.options.Conditions.Permissive(start)
 	// Do not wait for a second reading of a wrong Setpoint, because the device may have restarted and forgotten it a moment ago.
 	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, oneReading)...) })
-	result.Blockers = append(result.Blockers, o.awaitedLevels(check)...)
+	result.Blockers = append(result.Blockers, o.readbackBlockers(check)...)
 	return result
 }
 
@@ -104,19 +104,19 @@ func (o *Outputs) tagsToCheck(m *mode, start conditions.Start) []runtimeapi.TagK
 		}
 	}
 	o.locked(func() {
-		for _, p := range o.neededLevels(start.Check) {
+		for _, p := range o.requiredPoints(start.Check) {
 			keys = append(keys, p.tag.TagKey)
 		}
 	})
 	return keys
 }
 
-// awaitedLevels returns a blocker for the first value that a command needs, and that its device does not show yet.
-func (o *Outputs) awaitedLevels(check runtimeapi.Check) []v1alpha1.UnitBlocker {
+// readbackBlockers returns a blocker for the first value that a command needs, and that its device does not show yet.
+func (o *Outputs) readbackBlockers(check runtimeapi.Check) []v1alpha1.UnitBlocker {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, p := range o.neededLevels(check) {
-		if p.level.awaitsReadback() {
+	for _, p := range o.requiredPoints(check) {
+		if p.commanded.awaitsReadback() {
 			message := p.tag.Path() + " does not show its new value yet. Wait, and send the command again"
 			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.tag.Path(), Message: message}}
 		}
@@ -149,29 +149,29 @@ func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 	reads.Wait()
 }
 
-// neededLevels returns the Setpoints and Outputs that must have their expected values for a command. The caller holds the lock.
-func (o *Outputs) neededLevels(check runtimeapi.Check) []*point {
+// requiredPoints returns the Setpoints and Outputs that must have their expected values for a command. The caller holds the lock.
+func (o *Outputs) requiredPoints(check runtimeapi.Check) []*point {
 	// In a manual run, the operator takes the equipment over as it is.
 	if check.Manual {
 		return nil
 	}
 	var needed []*point
 	for w, p := range o.current.points() {
-		if !w.outOfService() && w.needsLevel(p, check.Command) {
+		if !w.outOfService() && w.requiresValue(p, check.Command) {
 			needed = append(needed, p)
 		}
 	}
 	return needed
 }
 
-// needsLevel reports whether an automatic START or RESTART needs the expected value of a tag.
-func (w *writer) needsLevel(p *point, command v1alpha1.UnitCommandName) bool {
+// requiresValue reports whether an automatic START or RESTART needs the expected value of a tag.
+func (w *writer) requiresValue(p *point, command v1alpha1.UnitCommandName) bool {
 	m := &w.current
 	stepWrites := func(name v1alpha1.SequenceName) bool {
 		return plantconfig.WritesTag(m.config.Logic.Sequences.Steps(name), p.tag.Path())
 	}
 	switch {
-	case p.level == nil || p.writeOnce():
+	case p.commanded == nil || p.writeOnce():
 		// No value is expected, or the tag's onDifference tolerates other values.
 		return false
 	case command == v1alpha1.CommandRestart:
@@ -192,8 +192,8 @@ func (w *writer) needsLevel(p *point, command v1alpha1.UnitCommandName) bool {
 // reading of another value, and a Setpoint after setpointReadings of them in a row. The caller holds the lock.
 func (o *Outputs) startBlockers(check runtimeapi.Check, setpointReadings int) []v1alpha1.UnitBlocker {
 	var blockers []v1alpha1.UnitBlocker
-	for _, p := range o.neededLevels(check) {
-		switch l := p.level; {
+	for _, p := range o.requiredPoints(check) {
+		switch v := p.commanded; {
 		case len(blockers) >= v1alpha1.MaxBlockers:
 			// The list is full.
 		case p.isOutput():
@@ -202,10 +202,10 @@ func (o *Outputs) startBlockers(check runtimeapi.Check, setpointReadings int) []
 					Reason: v1alpha1.ReasonOutputDiffers, Object: p.tag.Path(), Message: describeMissingSafeValue(p.tag),
 				})
 			}
-		case p.isLost() || l.differences >= setpointReadings:
+		case p.isLost() || v.differences >= setpointReadings:
 			blockers = append(blockers, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonValueLost, Object: p.tag.Path(),
-				Message: p.tag.Path() + " has lost its value: " + cmp.Or(l.lost, l.difference),
+				Message: p.tag.Path() + " has lost its value: " + cmp.Or(v.lost, v.difference),
 			})
 		}
 	}

@@ -38,8 +38,8 @@ type point struct {
 	hold heldOutput
 	// evidence is what the readings of an Output have shown during the whole hold.
 	evidence evidence
-	// level is the expected value of an Output or a Setpoint. It is nil if no particular value is expected.
-	level *level
+	// commanded is the expected value of an Output or a Setpoint. It is nil if no particular value is expected.
+	commanded *commandedValue
 	// written is true once this runtime has written the tag, or has begun to enforce its safe value. From then on, the value that the
 	// server remembers from a previous runtime is outdated.
 	written bool
@@ -67,14 +67,14 @@ type evidence struct {
 	contradiction *contradiction
 }
 
-// level is the value that a device is expected to have at one tag. Its lifecycle is:
+// commandedValue is the value that a device is expected to have at one tag. Its lifecycle is:
 //  1. Each write creates a new level (recordWrite). The runtime also creates levels without a write (expect): for the value that a previous
 //     runtime has written, and for the safe value of an Output that the run has not touched.
 //  2. The device gets some time to show the new value. Until then, a reading of another value is no fault.
 //  3. After that time, each reading of another value counts as a difference.
 //  4. After lostReadings differences in a row, the level is lost, and is no longer refreshed.
 //  5. A reading that shows the value clears the differences and the loss, at any stage.
-type level struct {
+type commandedValue struct {
 	// value is the expected value, in engineering units.
 	value string
 	// writtenAt is when the level was created. Earlier readings are ignored.
@@ -87,7 +87,7 @@ type level struct {
 	// an unwritten Output was allowed to begin the run with another value, as in a manual run. A reading of the value clears the flag.
 	uncertain bool
 	// previous is the last certain level before a write without a response, or nil. It applies again if that write has not arrived.
-	previous *level
+	previous *commandedValue
 	// readAt is the time of the last Good reading. shownAt is the time of the last Good reading that showed the expected value.
 	readAt, shownAt time.Time
 	// differences counts the readings in a row that showed another value, although the device has had enough time.
@@ -103,16 +103,18 @@ type level struct {
 	renewedAt, retryAt time.Time
 }
 
-// reliable reports whether the device has accepted the level, and has not lost it. l may be nil.
-func (l *level) reliable() bool {
-	if l == nil {
+// reliable reports whether the device has accepted the level, and has not lost it. v may be nil.
+func (v *commandedValue) reliable() bool {
+	if v == nil {
 		return false
 	}
-	return !l.uncertain && l.lost == ""
+	return !v.uncertain && v.lost == ""
 }
 
 // awaitsReadback reports whether the last reading showed another value, while the device still had time to show the expected value.
-func (l *level) awaitsReadback() bool { return l.readAt.After(l.shownAt) && l.differences == 0 }
+func (v *commandedValue) awaitsReadback() bool {
+	return v.readAt.After(v.shownAt) && v.differences == 0
+}
 
 // pulse is a write of a Command tag that works like a push button: the runtime must release it by writing 0.
 type pulse struct {
@@ -127,9 +129,9 @@ type pulse struct {
 
 func (p *point) isOutput() bool { return p.tag.Role == v1alpha1.TagRoleOutput }
 
-func (p *point) unwritten() bool { return p.level != nil && p.level.unwritten }
+func (p *point) unwritten() bool { return p.commanded != nil && p.commanded.unwritten }
 
-func (p *point) isLost() bool { return p.level != nil && p.level.lost != "" }
+func (p *point) isLost() bool { return p.commanded != nil && p.commanded.lost != "" }
 
 // writeOnce reports whether the tag's onDifference (Report or Accept) tolerates other values at the device. The runtime then writes the
 // safe value once without correcting it later, and a lost level does not hold the Unit.
@@ -146,19 +148,19 @@ func (p *point) compared() bool {
 
 // atSafeValue reports whether the level is the safe value of an Output.
 func (p *point) atSafeValue() bool {
-	if p.level == nil || p.tag.SafeValue == nil {
+	if p.commanded == nil || p.tag.SafeValue == nil {
 		return false
 	}
-	return plantconfig.SameValue(p.level.value, *p.tag.SafeValue)
+	return plantconfig.SameValue(p.commanded.value, *p.tag.SafeValue)
 }
 
-// refreshedUnseen reports whether the tag is refreshed, and no reading would show that the device has lost its value.
-func (p *point) refreshedUnseen() bool { return p.tag.RefreshPeriod > 0 && !p.compared() }
+// refreshedWithoutReadback reports whether the tag is refreshed, and no reading would show that the device has lost its value.
+func (p *point) refreshedWithoutReadback() bool { return p.tag.RefreshPeriod > 0 && !p.compared() }
 
-// blind reports whether the runtime refreshes a value other than the safe value without reading it back. That needs care: if the equipment
-// has stopped unnoticed, the next refresh starts it again.
-func (p *point) blind() bool {
-	if p.level == nil || !p.refreshedUnseen() {
+// openLoop reports whether the runtime refreshes a value other than the safe value without reading it back. That needs care: if the
+// equipment has stopped unnoticed, the next refresh starts it again.
+func (p *point) openLoop() bool {
+	if p.commanded == nil || !p.refreshedWithoutReadback() {
 		return false
 	}
 	return !p.atSafeValue()
@@ -166,9 +168,9 @@ func (p *point) blind() bool {
 
 // lose records that the device no longer has the level. The first cause is kept.
 func (p *point) lose(cause string, now time.Time) {
-	if p.level.lost == "" {
-		p.level.lost = cause
-		p.level.lostAt = now
+	if p.commanded.lost == "" {
+		p.commanded.lost = cause
+		p.commanded.lostAt = now
 	}
 }
 
@@ -180,23 +182,23 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 	}
 	switch {
 	case p.tag.RetainsValue():
-		next := &level{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
+		next := &commandedValue{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
 		// Keep counting the differences of the previous level. Otherwise each write would reset the count, and a tag that is written often
 		// would never be found lost.
-		if p.compared() && p.level.reliable() {
-			next.changes = p.level.changes
-			next.differences = p.level.differences
-			next.difference = p.level.difference
+		if p.compared() && p.commanded.reliable() {
+			next.changes = p.commanded.changes
+			next.differences = p.commanded.differences
+			next.difference = p.commanded.difference
 		}
 		next.changes = next.changes.with(r.value, now.Add(faultTime))
-		if next.uncertain && p.level != nil {
-			next.keepFallback(p.level)
+		if next.uncertain && p.commanded != nil {
+			next.keepFallback(p.commanded)
 		}
-		p.level = next
+		p.commanded = next
 		p.written = true
 	case p.tag.Pulse > 0 && !plantconfig.SameValue(r.value, "0"):
 		// The button is now pressed. The flags of the delivery mean that the write of 0 has been neither tried nor accepted yet.
-		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), delivery: delivery{owed: true, needed: true}}
+		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), delivery: delivery{pending: true, needed: true}}
 		// needsLease marks the writes that can start equipment, because only those need the server's permission (the lease).
 		if r.needsLease {
 			p.pulse.startedIn = r.epoch
@@ -206,18 +208,18 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 
 // keepFallback prepares the level of a write without a response for the case that the write has not arrived. It remembers the last certain
 // level, to which observe returns if the readings differ. Such a write does not end an earlier loss either.
-func (l *level) keepFallback(replaced *level) {
-	l.previous = replaced
+func (v *commandedValue) keepFallback(replaced *commandedValue) {
+	v.previous = replaced
 	if replaced.uncertain {
-		l.previous = replaced.previous
+		v.previous = replaced.previous
 	}
-	l.lost = replaced.lost
-	l.lostAt = replaced.lostAt
+	v.lost = replaced.lost
+	v.lostAt = replaced.lostAt
 }
 
 // expect sets a level without a write. The time of the last refresh is unknown, so renewedAt is backdated to make a refresh due at once.
 func (p *point) expect(value string, now time.Time) {
-	p.level = &level{value: value, changes: changes{{value: value}}, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod)}
+	p.commanded = &commandedValue{value: value, changes: changes{{value: value}}, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod)}
 }
 
 // checksum identifies a tag with its address, scaling and device. A runtime that takes over continues a refresh without readback only if
@@ -233,65 +235,65 @@ func (p *point) checksum(d *values.Device) uint32 {
 // observe compares a Good reading with the level (stages 2 to 5 of its lifecycle). supervised is true for a Setpoint, and for an Output
 // during a run. If it is false, as for an Output in Idle, differences are counted but the level is not marked as lost.
 func (p *point) observe(r values.Reading, supervised bool) {
-	l := p.level
-	if l == nil || !p.compared() {
+	v := p.commanded
+	if v == nil || !p.compared() {
 		return
 	}
 	// Ignore a reading from before the write, and a reading that is not newer than the last one.
-	if r.At.Before(l.writtenAt) || !r.At.After(l.readAt) {
+	if r.At.Before(v.writtenAt) || !r.At.After(v.readAt) {
 		return
 	}
-	l.readAt = r.At
+	v.readAt = r.At
 	shows := func(value string) bool { return p.tag.Shows(r.Raw, value) }
 	// explained is true if the device may only be slow to show the recent writes.
-	explained := l.changes.explain(r.At, shows)
+	explained := v.changes.explain(r.At, shows)
 	switch {
-	case shows(l.value):
-		l.recordShown(r.At)
+	case shows(v.value):
+		v.recordShown(r.At)
 	case explained:
-		l.differences = 0
+		v.differences = 0
 	default:
 		p.recordDifference(r, supervised)
 	}
 }
 
 // recordShown records a reading of the expected value, which ends the uncertainty, the differences and the loss.
-func (l *level) recordShown(at time.Time) {
-	l.shownAt = at
-	l.uncertain = false
-	l.previous = nil
-	l.differences = 0
-	l.difference = ""
-	l.lost = ""
-	l.lostAt = time.Time{}
+func (v *commandedValue) recordShown(at time.Time) {
+	v.shownAt = at
+	v.uncertain = false
+	v.previous = nil
+	v.differences = 0
+	v.difference = ""
+	v.lost = ""
+	v.lostAt = time.Time{}
 }
 
 // recordDifference counts a reading of another value, and acts after lostReadings of them in a row.
 func (p *point) recordDifference(r values.Reading, supervised bool) {
-	l := p.level
-	l.differences++
-	if l.differences == 1 {
-		l.difference = l.describeDifference(p.tag, r.Raw)
+	v := p.commanded
+	v.differences++
+	if v.differences == 1 {
+		v.difference = v.describeDifference(p.tag, r.Raw)
 	}
 	switch {
-	case l.differences < lostReadings:
+	case v.differences < lostReadings:
 		// Wait for another reading, because a single one may be wrong.
-	case l.uncertain && l.unwritten:
+	case v.uncertain && v.unwritten:
 		// The Output was allowed to begin the run with another value. It is supervised only after it has shown its safe value once.
-	case l.uncertain:
+	case v.uncertain:
 		// The readings show that the write without a response has not arrived. Expect the value from before that write again.
-		p.level = l.previous
+		p.commanded = v.previous
 	case supervised:
-		p.lose(l.difference, r.At)
+		p.lose(v.difference, r.At)
 	}
 }
 
-func (l *level) describeDifference(t *config.Tag, raw any) string {
-	if l.unwritten {
+func (v *commandedValue) describeDifference(t *config.Tag, raw any) string {
+	if v.unwritten {
 		return fmt.Sprintf("expected the safe value %s, but the device reported %s",
-			physicalrules.Cut(l.value), describeReported(t, l.value, raw))
+			physicalrules.Cut(v.value), describeReported(t, v.value, raw))
 	}
-	return describeDifference(t, l.value, raw)
+	return describeDifference(t, v.value, raw)
 }
 
 func describeDifference(t *config.Tag, wanted string, raw any) string {

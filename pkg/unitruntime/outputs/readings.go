@@ -25,7 +25,7 @@ func (w *writer) observe(readings []values.Reading) {
 			p.observe(r, inRun || !p.isOutput())
 		}
 		// If this very reading has shown the value to be lost, wake the supervision, which may have to hold the Unit.
-		if p.level != nil && p.level.lostAt.Equal(r.At) {
+		if p.commanded != nil && p.commanded.lostAt.Equal(r.At) {
 			w.options.Conditions.Changes.Notify()
 			w.options.Changes.Notify()
 		}
@@ -45,7 +45,7 @@ func (w *writer) isWriting(p *point) bool {
 func (w *writer) observeSafeValue(p *point, r values.Reading) {
 	switch {
 	case r.Raw == nil:
-		p.hold.recordReading(r.At, nothing, "")
+		p.hold.recordReading(r.At, noReading, "")
 	case p.tag.IsSafeValue(r.Raw):
 		p.hold.recordReading(r.At, safeValue, "")
 		p.evidence = evidence{wasSafe: true}
@@ -59,7 +59,7 @@ func (w *writer) observeSafeValue(p *point, r values.Reading) {
 // recordContradiction records a reading that differs from the safe value as evidence that the equipment has not stopped.
 func (w *writer) recordContradiction(p *point, r values.Reading, difference string) {
 	first := p.evidence.contradiction == nil
-	afterWrite := p.hold.answered() && !r.At.Before(p.hold.wroteAt)
+	afterWrite := p.hold.responded() && !r.At.Before(p.hold.wroteAt)
 	switch {
 	case !r.Good || p.writeOnce():
 		// The reading is unreliable, or the tag's onDifference setting allows another value.

@@ -15,29 +15,29 @@ import (
 
 // repeatStopCommands runs the stop sequence for the devices whose commands are due. It returns false if no commands were due.
 func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode) bool {
-	r, attempt := o.beginStopAttempt(m)
-	if r == nil {
+	a, next := o.beginRepetition(m)
+	if a == nil {
 		return false
 	}
-	o.sendStopCommands(ctx, m, attempt)
-	o.locked(func() { r.endRepetition(m.config.Logic.Sequences.StopSteps(m.goal), o.now()) })
+	o.sendStopCommands(ctx, m, next)
+	o.locked(func() { a.endRepetition(m.config.Logic.Sequences.StopSteps(m.goal), o.now()) })
 	return true
 }
 
-// beginStopAttempt begins a repetition in the present round, and returns that round and what to send. It returns a nil round if no
+// beginRepetition begins a repetition in the present round, and returns that round and what to send. It returns a nil round if no
 // commands are due, or if m is outdated.
-func (o *Outputs) beginStopAttempt(m *mode) (*round, stopAttempt) {
+func (o *Outputs) beginRepetition(m *mode) (*stopAttempt, repetition) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.assessStop(o.now())
 	if len(o.stop.due) == 0 || o.current.epoch != m.epoch {
-		return nil, stopAttempt{}
+		return nil, repetition{}
 	}
-	r := o.stop.round
-	// If this runtime took over a finished stop (arrivedLate), the first run was the previous runtime's.
-	firstRun := !r.sequenceRan && !r.arrivedLate
-	resumeAt := r.beginRepetition(m.config.Logic.TimeToStop(), o.now())
-	return r, stopAttempt{steps: m.stepsToRepeat(resumeAt, o.stop.due), modules: o.stop.due, firstRun: firstRun, record: r.record}
+	a := o.stop.attempt
+	// If this runtime took over a finished stop (lateTakeover), the first run was the previous runtime's.
+	firstRun := !a.sequenceRan && !a.lateTakeover
+	resumeAt := a.beginRepetition(m.config.Logic.TimeToStop(), o.now())
+	return a, repetition{steps: m.stepsToRepeat(resumeAt, o.stop.due), modules: o.stop.due, firstRun: firstRun, record: a.record}
 }
 
 // stepsToRepeat returns the stop steps from the index resumeAt, where the last attempt has failed. It returns all stop steps if a due
@@ -52,8 +52,8 @@ func (m *mode) stepsToRepeat(resumeAt int, due map[string]bool) []v1alpha1.Step 
 	return steps[min(resumeAt, len(steps)):]
 }
 
-// stopAttempt is one run of a stop sequence for some devices.
-type stopAttempt struct {
+// repetition is one run of a stop sequence for some devices.
+type repetition struct {
 	steps   []v1alpha1.Step
 	modules map[string]bool
 	// firstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
@@ -62,16 +62,16 @@ type stopAttempt struct {
 	record func(module string, result writeResult, now time.Time)
 }
 
-// sendStopCommands runs the waits of a.steps, and the Commands for the devices in a.modules. It skips the steps that write Outputs,
+// sendStopCommands runs the waits of r.steps, and the Commands for the devices in r.modules. It skips the steps that write Outputs,
 // because the safe values are enforced separately. It goes on after a wait has timed out.
 //
 // After a failed command, the same device gets no further command in this attempt. The commands may depend on each other: if "command code
 // = stop" has failed, "execute" would execute the previous code.
-func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, a stopAttempt) {
-	waits, cancel := o.limitWaits(ctx, m, a.firstRun)
+func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
+	waits, cancel := o.limitWaits(ctx, m, r.firstRun)
 	defer cancel()
-	steps := a.steps
-	due := maps.Clone(a.modules)
+	steps := r.steps
+	due := maps.Clone(r.modules)
 	for i := range steps {
 		if len(due) == 0 || ctx.Err() != nil {
 			break
@@ -89,7 +89,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, a stopAttempt) 
 		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.outcome())
 		// The attempt for a device ends with its first failure or its last command.
 		if result.response != accepted || m.lastCommand(steps, t.IOModule) == i {
-			o.locked(func() { a.record(t.IOModule, result, o.now()) })
+			o.locked(func() { r.record(t.IOModule, result, o.now()) })
 			delete(due, t.IOModule)
 		}
 	}

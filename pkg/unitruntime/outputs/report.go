@@ -31,7 +31,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	drained := o.drained()
 	reported := *o.reportSafeState()
 	reported.Desired = m.desired
-	reported.LocalDecision = m.latch
+	reported.LocalDecision = m.decision
 	reported.FailedStop = o.stop.failed
 	reported.HoldPlan = m.config.HoldPlan
 	// Report a handover only after the last write has ended, because the server then lets the next runtime start equipment.
@@ -53,7 +53,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	if m.execution != nil {
 		reported.Sequence = &m.execution.SequenceStatus
 	}
-	if m.judged != m.config {
+	if m.evaluatedConfig != m.config {
 		// The verdict is about a previous config. Report all interlocks as undecided, so that the server does not start the Unit.
 		reported.UndecidedInterlocks = nil
 		for _, interlock := range m.config.Logic.Interlocks {
@@ -66,7 +66,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 		for _, p := range w.points {
 			// List the tags that are rewritten periodically but not read back. After a planned move, the next runtime continues only the
 			// listed ones, because it cannot check whether the device still has the value.
-			if p.refreshedUnseen() && !p.isLost() {
+			if p.refreshedWithoutReadback() && !p.isLost() {
 				reported.Progress.Refreshed = append(reported.Progress.Refreshed, p.checksum(w.device))
 			}
 		}
@@ -93,7 +93,7 @@ func (o *Outputs) addBlockers(reported *runtimeapi.ReportedState) {
 
 // missingValues returns the missing values by the verdict. Until a new config has its verdict, all values of its conditions are awaited.
 func (m *mode) missingValues() runtimeapi.MissingValues {
-	if m.judged == m.config {
+	if m.evaluatedConfig == m.config {
 		return m.verdict.MissingValues
 	}
 	missing := runtimeapi.MissingValues{Overdue: m.verdict.MissingValues.Overdue}
@@ -109,7 +109,7 @@ func (m *mode) missingValues() runtimeapi.MissingValues {
 // Unit, for example from Holding to Held.
 func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 	switch {
-	case !m.fresh || !m.stored:
+	case !m.fromServer || !m.stored:
 		// The desired state is only the one from before a restart of the program, or is still being saved.
 		return false
 	case m.steppedDown || m.unfinished():
@@ -184,7 +184,7 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 		if p.tag.SafeValue != nil {
 			check(p.tag, *p.tag.SafeValue, reasonOutOfRange)
 		}
-		if p.watchdog.failure.reason != "" && feeds(w.points, w.circumstances()) {
+		if p.watchdog.failure.reason != "" && feeds(w.points, w.writeInputs()) {
 			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.tag, p.watchdog.failure))
 		}
 	}
@@ -230,7 +230,7 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 			// A Setpoint must keep its value in every state. An Output must do so only during a run, and while its device is in service.
 			watched := !p.isOutput() || supervised
 			if watched && p.isLost() {
-				add(p.tag, p.level.lostAt, p.level.lost, "Find out what changed the value. Write it again if you still want it.")
+				add(p.tag, p.commanded.lostAt, p.commanded.lost, "Find out what changed the value. Write it again if you still want it.")
 			}
 		}
 	}

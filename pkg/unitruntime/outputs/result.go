@@ -74,8 +74,8 @@ func (r *runResult) setOutcome(m *mode) {
 		r.why = "ABORT command"
 	case v1alpha1.SequenceComplete:
 		r.outcome = isa88.Complete
-		if m.latch != nil {
-			r.why = "completeWhen: " + m.latch.Completion
+		if m.decision != nil {
+			r.why = "completeWhen: " + m.decision.Completion
 		}
 	default:
 		r.outcome = ""
@@ -100,7 +100,7 @@ func (o *Outputs) stopIsLate() bool {
 		// After the time to stop, count any further flow as a leak, even if no sensor of safeWhen shows it.
 		return true
 	}
-	notSafe := o.stop.round != nil && o.stop.round.notSafe
+	notSafe := o.stop.attempt != nil && o.stop.attempt.notSafe
 	// The watchdogs pause if the stop is overdue or has failed.
 	stopFails := notSafe || o.stop.state.pausesWatchdogs()
 	return stopFails || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
@@ -112,8 +112,8 @@ func (w *writer) missesStop() bool {
 	if w.device == nil || w.service.state == released {
 		return false
 	}
-	unreachable := w.device.State().Failing || haltedOrExchanged(w.device)
-	lacksStop := func(p *point) bool { return p.hold.silences > 0 || p.resistsStop() }
+	unreachable := w.device.State().Failing || haltedOrReplaced(w.device)
+	lacksStop := func(p *point) bool { return p.hold.missedResponses > 0 || p.resistsStop() }
 	return unreachable || slices.ContainsFunc(w.points, lacksStop)
 }
 

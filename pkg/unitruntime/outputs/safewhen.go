@@ -58,8 +58,8 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 // summary is the state of several conditions of safeWhen.
 type summary struct {
 	// met is true if all conditions are met, or if there are none.
-	// doubted is true if any condition is false or blind. Both fields are false while a condition only waits.
-	met, doubted bool
+	// uncertain is true if any condition is false or blind. Both fields are false while a condition only waits.
+	met, uncertain bool
 	// contradiction is the false condition with the latest reading, or nil.
 	contradiction *conditions.Feedback
 	// messages describes each condition that is not met.
@@ -75,7 +75,7 @@ func summarize(feedback []conditions.Feedback) summary {
 		s.met = false
 		s.messages = append(s.messages, f.Message)
 		if f.False || f.BadQuality {
-			s.doubted = true
+			s.uncertain = true
 		}
 		newest := s.contradiction == nil || f.ReadAt.After(s.contradiction.ReadAt)
 		if f.False && newest {

@@ -103,9 +103,9 @@ func (s sequencing) unfinished() bool {
 	return inProgress || s.startOrResetFailed()
 }
 
-// goalOf returns the required sequence. byLatch is true if it comes from the latch, and not from the server. Both arguments may be nil.
+// goalOf returns the required sequence. byDecision is true if it comes from the latch, and not from the server. Both arguments may be nil.
 // The order of priority is abort, stop, hold, complete, and then the rest.
-func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision) (goal v1alpha1.SequenceName, byLatch bool) {
+func goalOf(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision) (goal v1alpha1.SequenceName, byDecision bool) {
 	if desired == nil {
 		return "", false
 	}
@@ -117,11 +117,11 @@ func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision) (
 		return v1alpha1.SequenceStop, false
 	case final == isa88.Held:
 		return v1alpha1.SequenceHold, false
-	case latch.Holds():
+	case decision.Holds():
 		return v1alpha1.SequenceHold, true
 	case final == isa88.Complete:
 		return v1alpha1.SequenceComplete, false
-	case latch != nil:
+	case decision != nil:
 		// A latch that does not hold the run completes it.
 		return v1alpha1.SequenceComplete, true
 	default:
@@ -131,16 +131,16 @@ func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.LocalDecision) (
 
 // schedule ends and begins sequences after a change of the mode.
 func (m *mode) schedule(before *mode, now time.Time) {
-	goal, byLatch := goalOf(m.desired, m.latch)
+	goal, byDecision := goalOf(m.desired, m.decision)
 	if goal != m.goal {
 		m.setGoal(goal)
-		m.refusal = m.refusalAfter(before, byLatch, now)
+		m.refusal = m.refusalAfter(before, byDecision, now)
 	} else if goal == v1alpha1.SequenceHold && isNewEpisode(before.desired, m.desired) {
 		// This is another hold, and the equipment may have run since the last one. A new number makes all its writes due again.
 		m.goalNumber++
 	}
 	if m.due && m.configured() {
-		m.beginIfReady(byLatch, now)
+		m.beginIfReady(byDecision, now)
 	}
 }
 
@@ -163,14 +163,14 @@ func isNewEpisode(before, after *runtimeapi.DesiredState) bool {
 }
 
 // beginIfReady begins the sequence that is due, lets it wait, or finds that it is not needed.
-func (m *mode) beginIfReady(byLatch bool, now time.Time) {
+func (m *mode) beginIfReady(byDecision bool, now time.Time) {
 	sequences := m.config.Logic.Sequences
 	byServer := isa88.Transient(m.desired.State) && m.desired.Steps != runtimeapi.StepsNone
 	hasSteps := len(sequences.Steps(m.goal)) > 0
 	// Even if STOP has no steps, the active runtime may still be finishing the steps of a hold.
 	finishesHold := m.goal == v1alpha1.SequenceStop && len(sequences.Steps(v1alpha1.SequenceHold)) > 0
 	switch {
-	case !byLatch && !byServer:
+	case !byDecision && !byServer:
 		// The Unit is already in a final state such as Held, or the server asks for no steps, as after STOP in Idle.
 		m.due = false
 	case !m.isNamed():
@@ -200,11 +200,11 @@ func (m *mode) begin(name v1alpha1.SequenceName, now time.Time) {
 }
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
-func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
+func (m *mode) refusalAfter(before *mode, byDecision bool, now time.Time) string {
 	switch {
 	case m.goal == "":
 		return ""
-	case !m.sawGoalBegin(before, byLatch):
+	case !m.sawGoalBegin(before, byDecision):
 		return refusalInherited
 	case m.goal.EndsWithSafeValues():
 		// A sequence that ends the run never expires. Only a late start would surprise people at the equipment.
@@ -218,8 +218,8 @@ func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
 }
 
 // sawGoalBegin reports whether the new goal arose under this runtime, so that no other runtime can have begun its sequence.
-func (m *mode) sawGoalBegin(before *mode, byLatch bool) bool {
-	if byLatch {
+func (m *mode) sawGoalBegin(before *mode, byDecision bool) bool {
+	if byDecision {
 		// PhaseUnwatched means that possibly no runtime has supervised the run, as after a power cut. The equipment may have stopped
 		// meanwhile, and a complete sequence could start it again.
 		return m.witness && m.desired.Phase != runtimeapi.PhaseUnwatched
@@ -235,7 +235,7 @@ func (m *mode) sawGoalBegin(before *mode, byLatch bool) bool {
 // inherited reports whether the Unit's present state began before this runtime was in charge.
 func (m *mode) inherited() bool { return m.refusal == refusalInherited }
 
-// arrivedLate reports whether this runtime has inherited a stop whose sequence is over: the Unit is Held, for example, not Holding.
-func (m *mode) arrivedLate() bool {
+// lateTakeover reports whether this runtime has inherited a stop whose sequence is over: the Unit is Held, for example, not Holding.
+func (m *mode) lateTakeover() bool {
 	return m.inherited() && isa88.HoldOf(m.desired.State) == m.desired.State
 }

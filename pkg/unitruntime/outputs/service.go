@@ -30,14 +30,14 @@ var errOutOfService = &driver.Error{
 // serviceState is who is in charge of the equipment at a device.
 //
 //	inService ── leaves service ──────────────────────────────────► released ── back in service ──► inService
-//	    └─────── leaves before it has its stop ──► stopOwed ── takes it ──┘
+//	    └─────── leaves before it has its stop ──► awaitingStop ── takes it ──┘
 type serviceState uint8
 
 const (
 	// inService: the device takes part in runs and stops.
 	inService serviceState = iota
-	// stopOwed: the device has left service before it had taken its stop. The runtime keeps sending the stop, in any state of the Unit.
-	stopOwed
+	// awaitingStop: the device has left service before it had taken its stop. The runtime keeps sending the stop, in any state of the Unit.
+	awaitingStop
 	// released: people may work on the device. The runtime only feeds its watchdogs, and refreshes safe values that the device still
 	// shows.
 	released
@@ -45,7 +45,7 @@ const (
 
 // service is the state of one device. The effect of an override depends on when it comes:
 //   - During a run that has started equipment at the device (started), it holds the Unit.
-//   - During a stop that the device has not taken yet (unstopped), it leads to stopOwed.
+//   - During a stop that the device has not taken yet (unstopped), it leads to awaitingStop.
 //   - Otherwise it normally releases the device at once. nextServiceState has the exceptions.
 type service struct {
 	state serviceState
@@ -53,8 +53,8 @@ type service struct {
 	started map[runtimeapi.TagKey]bool
 	// unstopped is true from the beginning of a stop until the device has taken it.
 	unstopped bool
-	// owed has the progress of the stop in the state stopOwed, and is nil in the other states.
-	owed *owedStop
+	// stop has the progress of the stop in the state awaitingStop, and is nil in the other states.
+	stop *pendingStop
 }
 
 // outOfService reports whether the device takes no part in the Unit's runs and stops.
@@ -79,9 +79,9 @@ func (w *writer) serviceForbids(r *request) bool {
 	switch {
 	case r.needsLease:
 		return w.hasOverride() || w.outOfService()
-	case r.kind == kindStep && w.service.state == stopOwed:
+	case r.kind == kindStep && w.service.state == awaitingStop:
 		// The steps of the owed stop are recognized by their own epoch.
-		return r.epoch != w.service.owed.epoch
+		return r.epoch != w.service.stop.epoch
 	case r.kind == kindStep, r.kind == kindHold:
 		return w.service.state == released
 	default:
@@ -117,7 +117,7 @@ func (w *writer) inheritService() {
 		w.setServiceState(released)
 	default:
 		// The progress of the owed stop is unknown, so make all its writes due (beginHold).
-		w.setServiceState(stopOwed)
+		w.setServiceState(awaitingStop)
 		w.beginHold()
 	}
 }
@@ -148,31 +148,31 @@ func (o *Outputs) followService(check safeWhenCheck, now time.Time) {
 			w.service.started = nil
 		}
 		previous := w.service.state
-		if stillOwed := w.followOwedStop(check, now); stillOwed {
+		if stillPending := w.followPendingStop(check, now); stillPending {
 			continue
 		}
 		switch next := w.nextServiceState(now); next {
 		case previous:
 			// The state stays.
 		case inService:
-			w.returnToService(previous == stopOwed, now)
+			w.returnToService(previous == awaitingStop, now)
 		default:
 			w.leaveService(next, now)
 		}
 	}
 }
 
-// followOwedStop advances the owed stop of the device, if it has one, and reports whether the stop is still owed.
-func (w *writer) followOwedStop(check safeWhenCheck, now time.Time) (stillOwed bool) {
+// followPendingStop advances the owed stop of the device, if it has one, and reports whether the stop is still owed.
+func (w *writer) followPendingStop(check safeWhenCheck, now time.Time) (stillPending bool) {
 	m := &w.current
-	if w.service.state != stopOwed || !m.inCharge() {
+	if w.service.state != awaitingStop || !m.inCharge() {
 		return false
 	}
 	if m.holds() && !w.hasOverride() {
 		// A user has put the device back in service during a hold, so the Unit's own stop covers it.
 		return false
 	}
-	taken := w.judgeOwedStop(check, now)
+	taken := w.evaluatePendingStop(check, now)
 	return !taken
 }
 
@@ -194,10 +194,10 @@ func (w *writer) nextServiceState(now time.Time) serviceState {
 		return released
 	case w.service.unstopped, w.hasOpenPulse():
 		// The equipment may still run, or a Command is still set, like a pressed button.
-		return stopOwed
+		return awaitingStop
 	case w.mayRestOnWatchdog(now):
 		// A released device gets watchdog values, which could start the equipment. The probation of an owed stop tests that first.
-		return stopOwed
+		return awaitingStop
 	default:
 		return released
 	}
@@ -235,43 +235,43 @@ func (w *writer) hasWatchdog() bool {
 
 // setServiceState enters a state. It cancels the writes of a previous owed stop, and resets the other fields of service.
 func (w *writer) setServiceState(state serviceState) {
-	if owed := w.service.owed; owed != nil {
-		owed.epoch.cancel()
+	if pending := w.service.stop; pending != nil {
+		pending.epoch.cancel()
 	}
 	w.service = service{state: state}
-	if state == stopOwed {
+	if state == awaitingStop {
 		// The epoch only serves to identify and cancel the writes of this stop.
 		const noGoal, noRevision = 0, 0
-		w.service.owed = &owedStop{epoch: newEpoch(holding, noGoal, noRevision)}
+		w.service.stop = &pendingStop{epoch: newEpoch(holding, noGoal, noRevision)}
 	}
 	w.modes.Notify()
 	w.options.Changes.Notify()
 }
 
-// leaveService enters stopOwed or released, and removes the device from the Unit's round.
+// leaveService enters awaitingStop or released, and removes the device from the Unit's round.
 func (w *writer) leaveService(next serviceState, now time.Time) {
-	w.options.Log.Info("A device is out of service", "ioModule", w.module, "stopOwed", next == stopOwed)
+	w.options.Log.Info("A device is out of service", "ioModule", w.module, "stopOwed", next == awaitingStop)
 	w.setServiceState(next)
-	r := w.stop.round
+	a := w.stop.attempt
 	switch {
-	case next != stopOwed:
+	case next != awaitingStop:
 		// A released device gets no stop.
-	case r == nil:
+	case a == nil:
 		// No stop of the Unit is in progress, so the owed stop begins with all its writes due.
 		w.beginHold()
-	case r.deliveries[w.module] != nil:
+	case a.deliveries[w.module] != nil:
 		// The owed stop continues from the attempts that the round has made.
-		w.service.owed.commands = *r.deliveries[w.module]
+		w.service.stop.commands = *a.deliveries[w.module]
 	}
-	if r != nil {
-		r.remove(w.module, now)
+	if a != nil {
+		a.remove(w.module, now)
 	}
 }
 
 // returnToService enters inService, and forgets what the Outputs showed while the device was out of service. If the Unit is stopped, the
 // device gets its safe values and joins the round. It gets its stop commands at once if its stop was still owed, and otherwise only if the
 // sensors do not show a standstill.
-func (w *writer) returnToService(stopWasOwed bool, now time.Time) {
+func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 	m := &w.current
 	w.setServiceState(inService)
 	w.forgetHold()
@@ -281,14 +281,14 @@ func (w *writer) returnToService(stopWasOwed bool, now time.Time) {
 	if m.enforced {
 		w.beginHold()
 	}
-	if r := w.stop.round; r != nil && m.commandedModules(m.goal)[w.module] {
-		r.deliveries[w.module] = &delivery{owed: stopWasOwed, needed: stopWasOwed, recovered: now}
+	if a := w.stop.attempt; a != nil && m.commandedModules(m.goal)[w.module] {
+		a.deliveries[w.module] = &delivery{pending: stopWasPending, needed: stopWasPending, recovered: now}
 	}
 }
 
 // recordStopsTaken clears unstopped for each device that has taken its stop. Such a device can be released at once.
 func (o *Outputs) recordStopsTaken() {
-	r := o.stop.round
+	a := o.stop.attempt
 	for _, w := range o.current.sortedWriters {
 		switch {
 		case !w.service.unstopped:
@@ -297,12 +297,12 @@ func (o *Outputs) recordStopsTaken() {
 			// A user has made the Unit go on although the device had not taken its stop. Keep unstopped only until the device can be
 			// reached.
 			w.service.unstopped = isLost(w.device)
-		case r == nil:
+		case a == nil:
 			// The stop sequence has not ended yet.
 		case o.stop.state.phase == stopConfirmed:
 			w.service.unstopped = false
 		default:
-			w.service.unstopped = !r.hasStopped(w.module) || !w.hasSafeValues()
+			w.service.unstopped = !a.hasStopped(w.module) || !w.hasSafeValues()
 		}
 	}
 }
@@ -328,7 +328,7 @@ func (m *mode) reportService() []v1alpha1.DeviceOutOfService {
 	var all []v1alpha1.DeviceOutOfService
 	for _, w := range m.sortedWriters {
 		if w.outOfService() {
-			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, OwedStop: w.service.owed.state()})
+			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, OwedStop: w.service.stop.state()})
 		}
 	}
 	return all

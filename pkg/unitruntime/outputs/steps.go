@@ -111,7 +111,7 @@ func (o *Outputs) recheckPermissive(ctx context.Context, m *mode) string {
 		problems = append(problems, blocker.Message)
 	}
 	// Evaluate the new readings before the first step, because they may complete or hold the run.
-	o.latchIfDue()
+	o.decideIfDue()
 	return strings.Join(problems, "; ")
 }
 

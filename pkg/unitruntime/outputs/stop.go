@@ -32,8 +32,8 @@ import (
 // equipment and report. If the equipment keeps moving, failed is set and stays until CLEAR. After CLEAR, provingSince and proven follow
 // whether the equipment stays safe.
 type stop struct {
-	// round tracks the stop commands and the time to stop. It is nil unless the run and its last sequence have ended.
-	round *round
+	// attempt tracks the stop commands and the time to stop. It is nil unless the run and its last sequence have ended.
+	attempt *stopAttempt
 	// equipment is the result for the Unit's status. It is nil if no stop is required, or if the safe state consists only of safe values.
 	equipment *runtimeapi.Equipment
 	// due has the names of the IOModules whose stop commands must be sent now.
@@ -48,9 +48,9 @@ type stop struct {
 	movedAt time.Time
 	// holdPlan is the digest of the stop's settings at the last assessment. An edit of these settings voids a confirmed stop.
 	holdPlan string
-	// excused has the devices that were out of service at the last assessment, and the tags that were bypassed. The return of one of them
+	// exempt has the devices that were out of service at the last assessment, and the tags that were bypassed. The return of one of them
 	// voids a confirmed stop, because the confirmation did not cover it.
-	excused []string
+	exempt []string
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
 	previousDeadline time.Time
 	// failed describes why the stop has failed. It is nil unless state is in the phase stopFailed.
@@ -59,14 +59,14 @@ type stop struct {
 	proven string
 	// provingSince is the beginning of that safe period, or zero.
 	provingSince time.Time
-	// suspicion detects after a failover that the previous runtime has stopped the equipment without informing the server.
-	suspicion suspicion
+	// failoverCheck detects after a failover that the previous runtime has stopped the equipment without informing the server.
+	failoverCheck failoverCheck
 }
 
 // stopDeadline returns the end of the time to stop, or zero if that time has not begun. After a takeover, the equipment keeps the time
 // that it had left under the previous runtime.
 func (o *Outputs) stopDeadline() time.Time {
-	deadline := o.stop.round.deadline(o.current.config.Logic.TimeToStop())
+	deadline := o.stop.attempt.deadline(o.current.config.Logic.TimeToStop())
 	if deadline.IsZero() {
 		return deadline
 	}
@@ -91,12 +91,12 @@ func (o *Outputs) assessStop(now time.Time) {
 	check := stopCheck{safeWhenCheck: m.checkSafeWhen(feedback, now)}
 	check.pulses, check.failures = o.openPulses()
 	// Do not judge if the monitor has the conditions of another config. That happens briefly during an edit, and at shutdown.
-	canJudge := m.inCharge() && len(feedback) == len(m.config.Logic.SafeWhen)
-	// Begin with the result for a stop that cannot be judged yet. assessRound and reportStop may replace it.
+	canEvaluate := m.inCharge() && len(feedback) == len(m.config.Logic.SafeWhen)
+	// Begin with the result for a stop that cannot be judged yet. assessStopAttempt and reportStop may replace it.
 	s.due = nil
 	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
-	if s.round != nil && canJudge {
-		o.assessRound(check, now)
+	if s.attempt != nil && canEvaluate {
+		o.assessStopAttempt(check, now)
 	} else {
 		// Inputs without observations mean motionPending, which neither confirms nor fails the stop.
 		o.advanceStop(stopInputs{now: now})
@@ -119,93 +119,93 @@ type stopCheck struct {
 	pulses []*pulse
 	// failures has a message for each stop command or end of a pulse that a device refuses or does not answer.
 	failures []string
-	// roundExpired is true once the round expects safeWhen to be true. It decides about the status and about repeating stop commands. The
+	// attemptExpired is true once the round expects safeWhen to be true. It decides about the status and about repeating stop commands. The
 	// watchdogs follow isOverdue instead, which also grants the time that was left under a previous runtime.
-	roundExpired bool
+	attemptExpired bool
 }
 
 // fails reports whether safeWhen is not true, or a device does not take a write.
 func (c stopCheck) fails() bool { return !c.met || len(c.failures) > 0 }
 
-// assessRound compares the present round with the readings, and decides which stop commands are due.
-func (o *Outputs) assessRound(check stopCheck, now time.Time) {
+// assessStopAttempt compares the present round with the readings, and decides which stop commands are due.
+func (o *Outputs) assessStopAttempt(check stopCheck, now time.Time) {
 	m := &o.current
 	s := &o.stop
-	r := s.round
-	check.failures = slices.Concat(r.judgeDeliveries(m.plan, check.met, check.trusted), check.failures)
-	// If the Unit was already in a final state such as Held when this runtime took over (arrivedLate), the equipment should be safe by
+	a := s.attempt
+	check.failures = slices.Concat(a.evaluateDeliveries(m.plan, check.met, check.trusted), check.failures)
+	// If the Unit was already in a final state such as Held when this runtime took over (lateTakeover), the equipment should be safe by
 	// now. So a doubted safeWhen gets no new time to become true.
-	foundUnsafe := r.arrivedLate && check.doubted
-	check.roundExpired = r.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
-	r.recordCheck(check, now)
+	foundUnsafe := a.lateTakeover && check.uncertain
+	check.attemptExpired = a.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
+	a.recordCheck(check, now)
 	o.advanceStop(o.stopInputs(check, now))
 	// A runtime that took over a finished hold reads safeWhen before it sends any command. A stop command can briefly make safeWhen false,
 	// so a later reading would not show whether the equipment was still running at the takeover.
-	wasRead := check.doubted || check.met
-	if wasRead || !r.arrivedLate {
-		s.due = r.dueCommands(m.plan, s.situation(check, now))
+	wasRead := check.uncertain || check.met
+	if wasRead || !a.lateTakeover {
+		s.due = a.dueCommands(m.plan, s.retryInputs(check, now))
 	}
 	s.equipment = o.describeEquipment(check)
 }
 
 // recordCheck moves the round between three states: still stopping, safe (safeSince is set) and not safe (notSafe is set).
-func (r *round) recordCheck(check stopCheck, now time.Time) {
-	r.lacksSensor = check.lacksSensor
+func (a *stopAttempt) recordCheck(check stopCheck, now time.Time) {
+	a.lacksSensor = check.lacksSensor
 	// After a reading of a movement, a safe reading is a real change, and cannot be left over from before the stop command. A missing value
 	// shows no such change: the equipment may have stopped by itself during a gap, and still have to react to the command.
-	r.moving = check.contradiction != nil
-	r.effectVisible = r.effectVisible || r.moving
+	a.moving = check.contradiction != nil
+	a.effectVisible = a.effectVisible || a.moving
 	// The equipment should be safe if it has been safe before, or if its time to stop is over.
-	shouldBeSafe := !r.safeSince.IsZero() || check.roundExpired
-	commandsPending := r.owes() || r.repeating
+	shouldBeSafe := !a.safeSince.IsZero() || check.attemptExpired
+	commandsPending := a.hasPendingCommands() || a.repeating
 	sending := commandsPending || len(check.pulses) > 0
 	missesSafeWhen := shouldBeSafe && !check.met
-	tooOld := func(f conditions.Feedback) bool { return predates(f, r.wroteAt, r.readAfter()) }
+	tooOld := func(f conditions.Feedback) bool { return predates(f, a.wroteAt, a.readAfter()) }
 	switch {
 	case missesSafeWhen, len(check.failures) > 0:
-		r.safeSince = time.Time{}
-		r.notSafe = true
+		a.safeSince = time.Time{}
+		a.notSafe = true
 	case !check.met, sending:
 		// The stop is still in progress.
 	case slices.ContainsFunc(check.supervised, tooOld):
 		// Wait for readings from after the last command.
-	case r.safeSince.IsZero():
+	case a.safeSince.IsZero():
 		// Recent readings show safeWhen, and nothing is left to send. The equipment has just become safe.
-		r.safeSince = now
-		r.notSafe = false
+		a.safeSince = now
+		a.notSafe = false
 	}
 }
 
 // stopInputs returns what safeWhen and the Outputs show during a round.
 func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 	m := &o.current
-	r := o.stop.round
+	a := o.stop.attempt
 	in := stopInputs{now: now, safeWithin: m.config.Logic.TimeToStop(), timeOver: o.isOverdue(now)}
 	// An earlier confirmation is void if a sensor's device is halted or exchanged, if a device refuses the end of a pulse, or if the stop
 	// now covers more than it did at the confirmation.
-	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrExchanged(f.Device) })
+	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrReplaced(f.Device) })
 	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*pulse).refused)
-	in.voided = o.scopeGrew(check.bypassed) || faulty
+	in.invalidated = o.scopeGrew(check.bypassed) || faulty
 	// If no case applies, in.motion stays motionPending: the stop is still in progress.
 	switch f := check.contradiction; {
 	case f != nil:
 		in.motion = motionSeen
-		in.contradiction = contradiction{tag: f.Tag, message: f.PastMessage, readAt: f.ReadAt, delivered: r.delivered()}
-	case r.notSafe && check.fails():
+		in.contradiction = contradiction{tag: f.Tag, message: f.PastMessage, readAt: f.ReadAt, delivered: a.delivered()}
+	case a.notSafe && check.fails():
 		// No reading shows a movement, but values are missing or a device does not take a write.
 		in.motion = motionUnknown
-	case r.showsStandstill():
+	case a.showsStandstill():
 		in.motion = motionEnded
 	}
-	in.addOutputs(o.surveyOutputs())
+	in.addOutputs(o.evaluateOutputs())
 	// delivered makes a movement count towards a failed stop. Clear it until the time to stop has begun, because the equipment may still
 	// move during the waits of the stop sequence.
-	in.contradiction.delivered = in.contradiction.delivered && r.timeHasBegun(now)
+	in.contradiction.delivered = in.contradiction.delivered && a.timeHasBegun(now)
 	return in
 }
 
-// haltedOrExchanged reports whether a device has shown that it is halted or exchanged. The device may be nil.
-func haltedOrExchanged(d *values.Device) bool {
+// haltedOrReplaced reports whether a device has shown that it is halted or exchanged. The device may be nil.
+func haltedOrReplaced(d *values.Device) bool {
 	if d == nil {
 		return false
 	}

@@ -13,31 +13,31 @@ import (
 // and has a delivery with the attempts for each device. The Unit's safeWhen conditions, such as "speed below 1", show whether the commands
 // have worked. safeWhen is doubted if a condition is false or has no usable value. All callers hold the lock.
 
-// situation returns what safeWhen means for the repetition of stop commands.
+// retryInputs returns what safeWhen means for the repetition of stop commands.
 // safe and unsafe are not opposites: both are false while the runtime waits for a reading, and safe wins if both are true.
-func (s *stop) situation(check stopCheck, now time.Time) situation {
+func (s *stop) retryInputs(check stopCheck, now time.Time) retryInputs {
 	// A false condition that was read before the last command could take effect is no reason to repeat that command.
-	stale := check.contradiction != nil && check.contradiction.ReadAt.Before(s.round.readAfter())
-	doubted := check.doubted && !stale
+	stale := check.contradiction != nil && check.contradiction.ReadAt.Before(s.attempt.readAfter())
+	uncertain := check.uncertain && !stale
 	// A confirmed stop still counts as safe while values are missing.
 	safe := check.met || s.state.phase == stopConfirmed
-	return situation{now: now, safe: safe, unsafe: doubted || check.roundExpired}
+	return retryInputs{now: now, safe: safe, unsafe: uncertain || check.attemptExpired}
 }
 
 // dueCommands returns the devices whose stop commands must be sent now. s describes the whole Unit, and is adapted to each device.
 // dueCommands first records reconnects and safe periods in each delivery, because both allow further repetitions.
-func (r *round) dueCommands(p *plan, s situation) map[string]bool {
+func (a *stopAttempt) dueCommands(p *plan, s retryInputs) map[string]bool {
 	due := map[string]bool{}
 	s.timeToStop = p.config.Logic.TimeToStop()
-	for module, d := range r.deliveries {
+	for module, d := range a.deliveries {
 		device := p.devices[module]
 		d.recordRecovery(device)
-		if !r.safeSince.IsZero() && !r.lacksSensor {
-			d.recordSafe(s.now.Sub(r.safeSince))
+		if !a.safeSince.IsZero() && !a.lacksSensor {
+			d.recordSafe(s.now.Sub(a.safeSince))
 		}
 		ofDevice := s
 		ofDevice.lost = isLost(device)
-		if r.lacksSensor && !d.wasSafe {
+		if a.lacksSensor && !d.wasSafe {
 			// Repeat the commands as for unsafe equipment, because no sensor has shown their effect.
 			ofDevice.safe = false
 			ofDevice.unsafe = true
@@ -49,19 +49,19 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 	return due
 }
 
-// judgeDeliveries returns a message for each device that refuses or does not answer its stop commands. A device is excused if safeWhen is
-// true, and it has either accepted the commands earlier or its own sensor shows the standstill. If an excused device has refused its
-// commands, judgeDeliveries marks them as no longer needed.
-func (r *round) judgeDeliveries(p *plan, safeWhenMet bool, feedback []conditions.Feedback) []string {
+// evaluateDeliveries returns a message for each device that refuses or does not answer its stop commands. A device is excused if safeWhen
+// is true, and it has either accepted the commands earlier or its own sensor shows the standstill. If an excused device has refused its
+// commands, evaluateDeliveries marks them as no longer needed.
+func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []conditions.Feedback) []string {
 	var failures []string
-	for _, module := range slices.Sorted(maps.Keys(r.deliveries)) {
-		d := r.deliveries[module]
+	for _, module := range slices.Sorted(maps.Keys(a.deliveries)) {
+		d := a.deliveries[module]
 		if !d.undeliverable(isLost(p.devices[module])) {
 			continue
 		}
 		// Only a sensor of the device itself can prove that it has stopped without its command.
 		hasOwnSensor := slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return moduleOf(f) == module })
-		proven := hasOwnSensor && !r.lacksSensor
+		proven := hasOwnSensor && !a.lacksSensor
 		mayStillRun := d.needed && !proven
 		switch {
 		case !safeWhenMet, mayStillRun:

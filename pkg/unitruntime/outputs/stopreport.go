@@ -21,11 +21,11 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	s := &o.stop
 	// Call followPauses before watchdogMayRestart, because followPauses records that a paused watchdog has resumed.
 	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
-	if s.inputs.motion == motionSeen && s.state.relapsed {
+	if s.inputs.motion == motionSeen && s.state.movedAgain {
 		s.movedAt = s.inputs.contradiction.readAt
 	}
 	// The movement may have lasted until the next reading.
-	s.report.RecentlyMoved = s.round != nil && now.Sub(s.movedAt) < readPeriod+conditions.OffDelay
+	s.report.RecentlyMoved = s.attempt != nil && now.Sub(s.movedAt) < readPeriod+conditions.OffDelay
 	switch {
 	case s.failed != nil:
 		// A failed stop is not safe until CLEAR, even if the equipment stands still by now.
@@ -59,7 +59,7 @@ func (m *mode) hasOnlySafeValues(check stopCheck) bool {
 func (m *mode) unverified(check stopCheck) []string {
 	var messages []string
 	for _, w := range m.sortedWriters {
-		if w.service.state == stopOwed {
+		if w.service.state == awaitingStop {
 			messages = append(messages, w.module+" has not taken its stop yet")
 		}
 	}
@@ -71,29 +71,29 @@ func (m *mode) unverified(check stopCheck) []string {
 
 // describeEquipment returns the state of the equipment for the Unit's status. The first case that applies decides.
 func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
-	r := o.stop.round
+	a := o.stop.attempt
 	// all also covers the sensors of devices that are out of service or belong to another Unit. If only these are false, the equipment is
 	// Pending while it may still stop, and Unsupervised afterwards.
 	all := summarize(check.trusted)
 	unverified := o.current.unverified(check)
-	hasTime := !check.roundExpired && !r.arrivedLate
+	hasTime := !check.attemptExpired && !a.lateTakeover
 	mayStillStop := hasTime && len(o.current.skipped) == 0
 	awaited := mayStillStop && !all.met
 	switch {
-	case r.notSafe && o.stop.state.phase == stopConfirmed:
+	case a.notSafe && o.stop.state.phase == stopConfirmed:
 		// A reading of a movement would have ended the confirmation. So values or responses are only missing.
 		return equipment(runtimeapi.EquipmentUnobserved, append(check.messages, check.failures...))
-	case r.notSafe && check.fails():
+	case a.notSafe && check.fails():
 		return equipment(runtimeapi.EquipmentNotSafe, append(check.messages, check.failures...))
-	case r.notSafe:
+	case a.notSafe:
 		// The fault has gone, but a command is still being sent, or the readings are older than the last command.
 		return equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
-	case !r.showsStandstill(), awaited:
+	case !a.showsStandstill(), awaited:
 		return equipment(runtimeapi.EquipmentPending, all.messages)
 	case !all.met, len(unverified) > 0:
 		// The supervised equipment stands still, but nothing proves that for the rest.
 		return equipment(runtimeapi.EquipmentUnsupervised, append(unverified, all.messages...))
-	case len(check.trusted) == 0 && len(r.deliveries) > 0:
+	case len(check.trusted) == 0 && len(a.deliveries) > 0:
 		return equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})
 	default:
 		return equipment(runtimeapi.EquipmentSafe, nil)

@@ -88,8 +88,8 @@ type stopInputs struct {
 	atSafeValues bool
 	// timeOver is true if safeWithin has run out. The caller keeps that deadline.
 	timeOver bool
-	// voided is true if an earlier confirmation no longer proves anything, for example because a device is halted.
-	voided bool
+	// invalidated is true if an earlier confirmation no longer proves anything, for example because a device is halted.
+	invalidated bool
 }
 
 // safe reports whether all supervised equipment shows its safe state.
@@ -109,8 +109,8 @@ type stopState struct {
 	moved movingTime
 	// stillSince is when the equipment last came to a standstill, or zero.
 	stillSince time.Time
-	// relapsed is true if the equipment has moved after a standstill. Movements then count even if a device has not received the stop.
-	relapsed bool
+	// movedAgain is true if the equipment has moved after a standstill. Movements then count even if a device has not received the stop.
+	movedAgain bool
 	// probationEnd is the end of the last probation, or zero.
 	probationEnd time.Time
 	// clearing is true from CLEAR until the trial begins, or until safeWithin runs out.
@@ -146,14 +146,14 @@ func (s *stopState) stored() v1alpha1.StopState {
 
 func (s *stopState) pausesWatchdogs() bool { return s.phase == stopOverdue || s.phase == stopFailed }
 
-func (s *stopState) standsStill() bool { return s.phase == stopReached || s.phase == stopConfirmed }
+func (s *stopState) atStandstill() bool { return s.phase == stopReached || s.phase == stopConfirmed }
 
 // observe advances the state with new observations. It returns true if the caller must give the equipment a new safeWithin.
 func (s *stopState) observe(in stopInputs) (renewDeadline bool) {
 	if s.phase == stopFailed {
 		return false
 	}
-	if s.standsStill() && in.now.Sub(s.stillSince) >= forgetMovementsAfter {
+	if s.atStandstill() && in.now.Sub(s.stillSince) >= forgetMovementsAfter {
 		s.moved = movingTime{}
 	}
 	if in.motion == motionSeen {
@@ -170,7 +170,7 @@ func (s *stopState) observe(in stopInputs) (renewDeadline bool) {
 		return true
 	}
 	switch {
-	case s.phase == stopConfirmed && in.voided:
+	case s.phase == stopConfirmed && in.invalidated:
 		// The equipment must prove its safe state again, and gets time for that.
 		s.phase = stopPending
 		return true
@@ -191,9 +191,9 @@ func (s *stopState) observeMovement(in stopInputs) (renewDeadline bool) {
 	// (neverSafe), which is part of the first movement.
 	wasSafe := s.phase == stopReached && !in.contradiction.neverSafe
 	movesAgain := wasSafe || s.phase == stopConfirmed
-	s.relapsed = s.relapsed || movesAgain
+	s.movedAgain = s.movedAgain || movesAgain
 	// Do not count the first movement until the devices have got the stop, because they cannot have ignored it before.
-	if in.contradiction.delivered || s.relapsed {
+	if in.contradiction.delivered || s.movedAgain {
 		s.moved.extend(in.contradiction.readAt, in.now)
 	} else {
 		s.moved.interrupt(in.now)
@@ -223,7 +223,7 @@ func (s *stopState) startedInProbation(in stopInputs, movesAgain bool) bool {
 
 // observeStandstill enters stopReached, or stopConfirmed if the Outputs also have their safe values.
 func (s *stopState) observeStandstill(in stopInputs) {
-	if !s.standsStill() {
+	if !s.atStandstill() {
 		s.stillSince = in.now
 		// Restart a running probation, so that it covers a whole safeWithin of standstill.
 		if in.now.Before(s.probationEnd) {
@@ -231,7 +231,7 @@ func (s *stopState) observeStandstill(in stopInputs) {
 		}
 	}
 	s.phase = stopReached
-	if in.atSafeValues && !in.voided {
+	if in.atSafeValues && !in.invalidated {
 		s.phase = stopConfirmed
 	}
 }
@@ -253,11 +253,11 @@ func (s *stopState) checkDeadline(in stopInputs) {
 // Equipment that stands still begins a new stop, because it may react to the command with a state that is not safe, such as Stopping.
 // Moving equipment keeps its total after a repeated command, so that users cannot postpone the failure.
 func (s *stopState) command(repeated bool) {
-	if s.standsStill() || !repeated {
+	if s.atStandstill() || !repeated {
 		s.moved = movingTime{}
-		s.relapsed = false
+		s.movedAgain = false
 	}
-	if s.standsStill() {
+	if s.atStandstill() {
 		s.phase = stopPending
 	}
 }

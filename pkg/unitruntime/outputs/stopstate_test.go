@@ -40,7 +40,7 @@ func playStop(from stopPhase, events string) stopPhase {
 			in.contradiction = contradiction{readAt: in.now, delivered: event != 'n'}
 			in.atSafeValues = event == 's'
 			in.timeOver = event == 'U' || event == 'M'
-			in.voided = event == 'h'
+			in.invalidated = event == 'h'
 			s.observe(in)
 		}
 	}

@@ -39,7 +39,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 		// A watchdog normally has the second highest priority on the line (Condition). Give it the highest (Hold) while stop steps run,
 		// because their reads have that priority and would crowd it out. They run before the stop has a round, and when the round repeats
 		// them.
-		stepsRun := w.stop.round == nil || w.stop.round.repeating
+		stepsRun := w.stop.attempt == nil || w.stop.attempt.repeating
 		if m.goal.EndsWithSafeValues() && stepsRun {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
 		}
@@ -73,11 +73,11 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 	switch {
 	case p.pulse.startedIn == nil:
 		// The pulse could not start equipment.
-	case w.service.state == stopOwed:
+	case w.service.state == awaitingStop:
 		// The device is out of service, and has a stop that is separate from the Unit's.
-		w.service.owed.commands.owed = true
-	case w.stop.round != nil:
-		w.stop.round.owe(w.module)
+		w.service.stop.commands.pending = true
+	case w.stop.attempt != nil:
+		w.stop.attempt.markPending(w.module)
 	}
 	p.pulse = nil
 }
@@ -86,10 +86,10 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 // value that the device still has. Otherwise it could start equipment that someone has switched off.
 func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	r := &request{kind: kindRefresh, epoch: m.epoch}
-	var expected *level
+	var expected *commandedValue
 	var compared bool
 	w.locked(func() {
-		if expected = p.level; expected != nil {
+		if expected = p.commanded; expected != nil {
 			r.tag = p.tag
 			r.value = expected.value
 			// Any value but the safe value can start equipment, and so needs the server's permission (the lease).
@@ -118,7 +118,7 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 
 // checkRefresh reports whether the request r may refresh the expected level. The value must be within its range. If the tag can be compared
 // with readings, a new reading from the right device must also show the level.
-func (w *writer) checkRefresh(ctx context.Context, r *request, p *point, expected *level, compared bool) bool {
+func (w *writer) checkRefresh(ctx context.Context, r *request, p *point, expected *commandedValue, compared bool) bool {
 	began := w.now()
 	limits, _ := w.device.KnownRange(r.tag)
 	if err := r.tag.CheckRange(r.value, slices.Concat(r.tag.Limits, limits)); err != nil {
@@ -139,8 +139,8 @@ func (w *writer) checkRefresh(ctx context.Context, r *request, p *point, expecte
 	return p.hasShown(expected, began)
 }
 
-// hasShown reports whether l is still the point's level, a reading at or after since has shown it, and no later reading has differed.
-func (p *point) hasShown(l *level, since time.Time) bool {
-	shown := l.differences == 0 && !l.shownAt.Before(since)
-	return shown && p.level == l
+// hasShown reports whether v is still the point's level, a reading at or after since has shown it, and no later reading has differed.
+func (p *point) hasShown(v *commandedValue, since time.Time) bool {
+	shown := v.differences == 0 && !v.shownAt.Before(since)
+	return shown && p.commanded == v
 }

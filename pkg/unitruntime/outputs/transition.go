@@ -32,7 +32,7 @@ func (t transition) becameActive() bool { return t.after.inCharge() && !t.before
 
 // tookOver is like becameActive, but the desired state must come from the server (fresh).
 func (t transition) tookOver() bool {
-	confirmed := func(m *mode) bool { return m.inCharge() && m.fresh }
+	confirmed := func(m *mode) bool { return m.inCharge() && m.fromServer }
 	return confirmed(t.after) && !confirmed(t.before)
 }
 
@@ -93,7 +93,7 @@ func (o *Outputs) update(change func(*mode)) {
 	m.schedule(&before, t.now)
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
 	// A latch ends Running at once, because the equipment stops even if the server has not changed the desired state.
-	o.options.SetRunning(desired.State == isa88.Running && m.latch == nil)
+	o.options.SetRunning(desired.State == isa88.Running && m.decision == nil)
 	o.options.Events.Observe(m.inCharge(), m.switchedOver, desired.OpenRun())
 	o.result.follow(m, t.now)
 	m.skipped = map[runtimeapi.TagKey]bool{}
@@ -109,9 +109,9 @@ func (o *Outputs) update(change func(*mode)) {
 		}
 	}
 	t.followRunOn()
-	o.followRound(t)
+	o.followStopAttempt(t)
 	o.followCommands(&before, t.now)
-	t.followLevels()
+	t.followCommandedValues()
 	if t.becameActive() {
 		m.inheritPulses(t.now)
 	}
@@ -143,8 +143,8 @@ func (t transition) followEpoch(revision int64) {
 	}
 }
 
-// followRound begins, adapts or ends the round. With each new round, all safe values are due again. The caller holds the lock.
-func (o *Outputs) followRound(t transition) {
+// followStopAttempt begins, adapts or ends the round. With each new round, all safe values are due again. The caller holds the lock.
+func (o *Outputs) followStopAttempt(t transition) {
 	m := t.after
 	if t.safeValuesBegan() {
 		// Forget what the Outputs have shown in an earlier hold.
@@ -152,21 +152,21 @@ func (o *Outputs) followRound(t transition) {
 			p.evidence = evidence{}
 		}
 	}
-	switch previous := o.stop.round; {
+	switch previous := o.stop.attempt; {
 	case !m.holds():
 		// There is no round during a run or a sequence. Safe values can still begin here, if a stop sequence directly follows a hold
 		// sequence.
-		o.stop.round = nil
+		o.stop.attempt = nil
 		if t.safeValuesBegan() {
 			m.beginHold()
 		}
 	case previous == nil || t.epochEnded():
 		// The mode has begun to hold, or holds for a new goal.
-		o.stop.round = newRound(m, t.now)
+		o.stop.attempt = newStopAttempt(m, t.now)
 		m.beginHold()
 	case m.desired.Command != "" && m.desired.Command != previous.command:
 		// A user has sent another command with the same goal, such as a second HOLD.
-		o.stop.round = previous.repeated(m, o.stop.standsStill(), t.now)
+		o.stop.attempt = previous.repeated(m, o.stop.atStandstill(), t.now)
 		m.beginHold()
 	case t.holdPlanChanged():
 		previous.follow(m, t.now)
@@ -194,7 +194,7 @@ func (m *mode) inheritPulses(now time.Time) {
 		default:
 			// Assume the worst case, a start button. The empty epoch is never the current one, so the pulse ends at once. If the Unit
 			// holds, the stop commands are then sent again.
-			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}
+			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{pending: true, needed: true}}
 		}
 	}
 }

@@ -98,12 +98,12 @@ func (m *mode) awaitsSetpoints() bool {
 // checkWriteRequest returns why users may not make these writes now, or nil. The caller holds the lock.
 func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time) *wire.Error {
 	switch {
-	case m.latch.Holds():
+	case m.decision.Holds():
 		// A latch is the runtime's own decision to hold or complete the run. The server may not know of it yet.
-		return conflict("the runtime holds the Unit: %s", m.latch.Causes[0].Message)
-	case !m.fresh:
+		return conflict("the runtime holds the Unit: %s", m.decision.Causes[0].Message)
+	case !m.fromServer:
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
-	case m.latch != nil || !acceptsWrites(m.desired.State):
+	case m.decision != nil || !acceptsWrites(m.desired.State):
 		return conflict("the Unit is %s: values can be written only while it is Running, Setpoints also in Idle and Held",
 			m.observedState())
 	case !m.isActive():

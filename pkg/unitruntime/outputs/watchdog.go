@@ -59,7 +59,7 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 
 // feeds reports whether the watchdogs of one device get new values. points are the written tags of the device. The first case that applies
 // decides. A lost server does not pause the watchdogs, because the runtime can still stop the equipment by itself.
-func feeds(points []*point, c circumstances) bool {
+func feeds(points []*point, c writeInputs) bool {
 	switch {
 	case c.authority < fenced:
 		// The authorities below fenced are standby and restored: the server has not confirmed this runtime as the active one. Watchdog
@@ -68,9 +68,9 @@ func feeds(points []*point, c circumstances) bool {
 	case c.link == linkDown, c.stop == stopFailed:
 		// The device is lost or exchanged. Or the equipment has failed to stop, and a user must first send the command CLEAR.
 		return false
-	case c.service == stopOwed:
+	case c.service == awaitingStop:
 		// The device was taken out of service before it had stopped. Feed it only while it shows that it has stopped.
-		return !c.awaitsOwedStop()
+		return !c.awaitsPendingStop()
 	case c.service == released, c.grace == graceAfterClear:
 		// A device that is out of service takes no part in the Unit's stop. After CLEAR, all devices are fed for a while, because some
 		// accept no other write until their watchdog runs.
@@ -89,7 +89,7 @@ func feeds(points []*point, c circumstances) bool {
 }
 
 // tolerates reports whether the watchdogs go on although an Output is not known to have its safe value.
-func tolerates(p *point, result comparison, c circumstances) bool {
+func tolerates(p *point, result comparison, c writeInputs) bool {
 	wasAccepted := p.hold.response == accepted
 	if p.writeOnce() && wasAccepted {
 		// The tag's onDifference setting allows another value after the one accepted write.

@@ -38,13 +38,13 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 func (w *writer) followPause(now time.Time) (needsClear bool) {
 	since := cmp.Or(w.pausedSince, now)
 	pausedLong := now.Sub(since) >= minPause
-	switch c := w.circumstances(); {
+	switch c := w.writeInputs(); {
 	case c.link == linkDown && c.stop == stopConfirmed:
 		// The device was disconnected after a confirmed stop, for example switched off. Count no pause, so that no probation follows.
 		// Otherwise its first readings after power-on could fail the stop.
 		w.pausedSince = time.Time{}
 		return false
-	case c.link == linkDown || c.awaitsOwedStop():
+	case c.link == linkDown || c.awaitsPendingStop():
 		// The device is disconnected, or is out of service and has not stopped yet. Its watchdog pauses, but CLEAR would not resume it.
 		w.pausedSince = since
 		return false

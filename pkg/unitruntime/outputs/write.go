@@ -179,7 +179,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	// After an edit during the write, the value went to the tag's previous address. If the tag is refreshed but never read back (blind),
 	// give up the value, because a refresh at the new address could start equipment.
 	edited := !d.SameSource(w.device) || !p.tag.SameHold(r.tag)
-	if edited && p.blind() {
+	if edited && p.openLoop() {
 		p.lose(causeEdit, w.now())
 	}
 	if r.tag.Role == v1alpha1.TagRoleCommand {

@@ -71,8 +71,8 @@ type deviceHold struct {
 	reconnected, resumed time.Time
 	// paths has the results of the attempts to reach the device, directly or through its probe.
 	paths paths
-	// round numbers the rounds, so that the late result of a write from an earlier round can be ignored.
-	round int
+	// generation numbers the rounds, so that the late result of a write from an earlier round can be ignored.
+	generation int
 }
 
 // start starts the goroutine, unless it runs or has no device.
@@ -184,7 +184,7 @@ func (w *writer) dueNow() (m *mode, next task, work *holdWork) {
 }
 
 // nextHoldWork returns the work for safe values that is due now, or nil. The caller holds the lock.
-func (w *writer) nextHoldWork(c circumstances) *holdWork {
+func (w *writer) nextHoldWork(c writeInputs) *holdWork {
 	if !c.enforcesAny() || w.outputs == 0 {
 		return nil
 	}
@@ -225,7 +225,7 @@ func (w *writer) sleepDuration() time.Duration {
 
 // catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, an exchange
 // of the hardware, or a gap in the refreshes. It returns the snapshot from which the next write is decided. The caller holds the lock.
-func (w *writer) catchUp() circumstances {
+func (w *writer) catchUp() writeInputs {
 	if d := w.device; d != nil {
 		// Write all safe values again, because a restarted program or exchanged hardware may not have them.
 		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Replaced() != nil {
@@ -234,7 +234,7 @@ func (w *writer) catchUp() circumstances {
 		}
 		w.recordReconnect(d.RecoveredFrom())
 	}
-	c := w.circumstances()
+	c := w.writeInputs()
 	for _, p := range w.points {
 		if p.pulse != nil {
 			p.pulse.recordRecovery(w.device)
@@ -244,7 +244,7 @@ func (w *writer) catchUp() circumstances {
 			// all readings before the first write, so record the safe value as written.
 			p.hold.recordWrite(c.now, accepted, outputProblem{})
 		}
-		if p.blind() && goalOfTag(p, c) == keepLevel {
+		if p.openLoop() && goalOfTag(p, c) == keepCommanded {
 			p.loseIfInterrupted(&c)
 		}
 	}
@@ -253,10 +253,10 @@ func (w *writer) catchUp() circumstances {
 
 // loseIfInterrupted gives up the value of a tag that is refreshed but not read back, if the device may have fallen back to its own value.
 // That ends the refreshes, which could otherwise restart equipment that has stopped unnoticed.
-func (p *point) loseIfInterrupted(c *circumstances) {
+func (p *point) loseIfInterrupted(c *writeInputs) {
 	if interruption := cmp.Or(c.lost, c.halted); c.link == linkDown || interruption != (outputProblem{}) {
 		p.lose(cmp.Or(interruption.message, "the device was lost"), c.now)
-	} else if c.now.Sub(p.level.renewedAt) > lapsePeriods*p.tag.RefreshPeriod {
+	} else if c.now.Sub(p.commanded.renewedAt) > lapsePeriods*p.tag.RefreshPeriod {
 		p.lose(lapseCause(p.tag.RefreshPeriod), c.now)
 	}
 }
@@ -271,16 +271,16 @@ func (w *writer) pointOf(t *config.Tag) *point {
 
 // beginHold begins a round: all safe values and the ends of all open pulses are due again. The caller holds the lock.
 func (w *writer) beginHold() {
-	w.hold = deviceHold{resumed: w.hold.resumed, round: w.hold.round + 1}
+	w.hold = deviceHold{resumed: w.hold.resumed, generation: w.hold.generation + 1}
 	w.forgetHold()
 	switch w.service.state {
 	case released:
 		// The device is out of service, and people may be working on it.
 		return
-	case stopOwed:
+	case awaitingStop:
 		// The device has left service before it had stopped. Its separate stop begins again too.
-		w.service.owed.commands = delivery{owed: true, needed: true}
-		w.service.owed.probation = probation{}
+		w.service.stop.commands = delivery{pending: true, needed: true}
+		w.service.stop.probation = probation{}
 	case inService:
 		// If the device leaves service from now on, it must first be stopped.
 		w.service = service{unstopped: true}
@@ -289,12 +289,12 @@ func (w *writer) beginHold() {
 		if p.isOutput() {
 			// Drop the value of the run. Mark the Output as written, because inheritWrites would otherwise restore that value from the
 			// server's list of the last written values.
-			p.level = nil
+			p.commanded = nil
 			p.written = true
 		}
 		// If attempts to end a pulse have failed, try again at once and allow all retries.
-		if p.pulse != nil && !p.pulse.owed {
-			p.pulse.delivery = delivery{owed: true, needed: true}
+		if p.pulse != nil && !p.pulse.pending {
+			p.pulse.delivery = delivery{pending: true, needed: true}
 		}
 	}
 }

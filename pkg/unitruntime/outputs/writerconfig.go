@@ -85,7 +85,7 @@ func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
 	p.tag = t
 	// Give up the level of a blind point unless exactly the same refresh continues. It is unknown whether the edited target has the value,
 	// so a refresh could start equipment.
-	if p.blind() && !refreshGoesOn {
+	if p.openLoop() && !refreshGoesOn {
 		p.lose(causeEdit, now)
 	}
 }

@@ -25,7 +25,7 @@ func mutants() []mutant {
 		name:    "an unanswered write stops the next",
 		file:    "pkg/unitruntime/outputs/enforce.go",
 		correct: `if result.response == notSent {`,
-		faulty:  `if result.response == notSent || result.response == unanswered {`,
+		faulty:  `if result.response == notSent || result.response == noResponse {`,
 		rule:    `Complete/written`,
 	}, {
 		name:    "a device without values holds nothing",
@@ -54,8 +54,8 @@ func mutants() []mutant {
 	}, {
 		name:    "an interlock without a good value never trips",
 		file:    "pkg/unitruntime/conditions/monitor.go",
-		correct: `case blindTooLong:`,
-		faulty:  `case blindTooLong: if i != m.completion { break };`,
+		correct: `case badTooLong:`,
+		faulty:  `case badTooLong: if i != m.completion { break };`,
 		rule:    `Awake/blind`,
 	}, {
 		name:    "a stop command is sent only once",
@@ -65,7 +65,7 @@ func mutants() []mutant {
 		rule:    `Complete/stopped`,
 	}, {
 		name:    "a run goes on after a power cut",
-		file:    "pkg/unitruntime/outputs/latch.go",
+		file:    "pkg/unitruntime/outputs/localdecision.go",
 		correct: `case m.desired.Phase == runtimeapi.PhaseUnwatched:`,
 		faulty:  `case false:`,
 		rule:    `Quiet/resumed`,
@@ -83,7 +83,7 @@ func mutants() []mutant {
 		rule:    `Guarded/written`,
 	}, {
 		name:    "only the server ends a bypass",
-		file:    "pkg/unitruntime/outputs/latch.go",
+		file:    "pkg/unitruntime/outputs/localdecision.go",
 		correct: `!m.desired.Bypassed(trip.Name, now)`,
 		faulty:  `!m.desired.Bypassed(trip.Name, now.AddDate(-1, 0, 0))`,
 		rule:    `Awake/autonomous`,
@@ -101,7 +101,7 @@ func mutants() []mutant {
 		rule:    `Quiet/(written|revived)`,
 	}, {
 		name:    "a lost Output holds nothing",
-		file:    "pkg/unitruntime/outputs/latch.go",
+		file:    "pkg/unitruntime/outputs/localdecision.go",
 		correct: `case len(found.lost) > 0:`,
 		faulty:  `case false:`,
 		rule:    `Awake/output`,

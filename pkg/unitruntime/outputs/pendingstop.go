@@ -17,21 +17,22 @@ import (
 //  1. The runtime keeps trying to send the device's stop commands and safe values (the safe values of its Outputs), and to end its open
 //     pulses (push buttons that are still pressed).
 //  2. When all of these have had their effect, a device with a watchdog must also pass a probation.
-//  3. The device has now "taken" its stop, and service.go drops the owedStop.
+//  3. The device has now "taken" its stop, and service.go drops the pendingStop.
 //
 // safeWhen is the Unit's list of conditions that show a standstill. safeWithin (TimeToStop) is the time that equipment has to reach it.
 
 // assumeConnected is the argument "lost" of delivery.undeliverable that asks only whether the device refuses or repeatedly ignores a write.
 const assumeConnected = false
 
-// owedStop is the progress of the stop that one device is owed.
-type owedStop struct {
+// pendingStop is the progress of the stop that one device is owed.
+type pendingStop struct {
 	// epoch is the lifetime of the writes of this stop. It is separate from the Unit's epoch, so a change of the Unit's state does not
 	// cancel them.
 	epoch *epoch
 	// commands has the attempts to send the stop commands.
 	commands delivery
-	// due is set by judgeOwedCommands to request an attempt. sendOwedStops clears it, and sets sending until the attempt has ended.
+	// due is set by evaluatePendingCommands to request an attempt. sendPendingStops clears it, and sets sending until the attempt has
+	// ended.
 	due, sending bool
 	// failingSince is since when the device has been reachable but has not obeyed the stop. Otherwise it is zero.
 	failingSince time.Time
@@ -51,7 +52,7 @@ type probation struct {
 }
 
 // state returns the state for the Unit's status. s may be nil.
-func (s *owedStop) state() v1alpha1.OwedStopState {
+func (s *pendingStop) state() v1alpha1.OwedStopState {
 	switch {
 	case s == nil:
 		return ""
@@ -62,24 +63,25 @@ func (s *owedStop) state() v1alpha1.OwedStopState {
 	}
 }
 
-// owedSteps returns the stop sequence up to the last step that writes a Command of a device. It is empty if there is no such step.
-func (m *mode) owedSteps(module string) []v1alpha1.Step {
+// pendingStopSteps returns the stop sequence up to the last step that writes a Command of a device. It is empty if there is no such step.
+func (m *mode) pendingStopSteps(module string) []v1alpha1.Step {
 	steps := m.config.Logic.Sequences.StopSteps(m.goal)
 	return steps[:m.lastCommand(steps, module)+1]
 }
 
-// judgeOwedStop decides whether the stop commands are due, and reports whether the device has taken its stop. The caller holds the lock.
-func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) {
-	s := w.service.owed
-	commandsTaken, commandsFail := w.judgeOwedCommands(check, now)
+// evaluatePendingStop decides whether the stop commands are due, and reports whether the device has taken its stop. The caller holds the
+// lock.
+func (w *writer) evaluatePendingStop(check safeWhenCheck, now time.Time) (taken bool) {
+	s := w.service.stop
+	commandsTaken, commandsFail := w.evaluatePendingCommands(check, now)
 	if s.due {
-		w.owedStops.Notify()
+		w.pendingStops.Notify()
 	}
 	// The responses of a halted program or of exchanged hardware prove nothing, so they do not count as answers.
-	answers := !isLost(w.device) && !haltedOrExchanged(w.device)
+	responds := !isLost(w.device) && !haltedOrReplaced(w.device)
 	fails := commandsFail || slices.ContainsFunc(w.points, (*point).resistsStop)
 	// Only a device that answers can become overdue. Silence is expected of a device that is out of service.
-	if answers && fails {
+	if responds && fails {
 		s.failingSince = cmp.Or(s.failingSince, now)
 		s.overdue = now.Sub(s.failingSince) >= w.current.config.Logic.TimeToStop()
 	} else {
@@ -87,18 +89,18 @@ func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) 
 		s.overdue = false
 	}
 	delivered := commandsTaken && !w.hasOpenPulse()
-	showsSafeValues := answers && w.hasSafeValues()
+	showsSafeValues := responds && w.hasSafeValues()
 	if !w.hasWatchdog() {
 		return delivered && showsSafeValues
 	}
 	s.probation.mayFeed = delivered && showsSafeValues
-	return w.judgeProbation(check, now)
+	return w.evaluateProbation(check, now)
 }
 
-// judgeProbation reports whether the equipment has stood still for safeWithin with a fed watchdog. If the equipment moves instead, the
+// evaluateProbation reports whether the equipment has stood still for safeWithin with a fed watchdog. If the equipment moves instead, the
 // stop fails, which pauses all watchdogs of the Unit until a user sends CLEAR.
-func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool) {
-	p := &w.service.owed.probation
+func (w *writer) evaluateProbation(check safeWhenCheck, now time.Time) (passed bool) {
+	p := &w.service.stop.probation
 	safeWithin := w.current.config.Logic.TimeToStop()
 	// A movement within safeWithin of the last watchdog value fails the stop, because the watchdog may have started the equipment.
 	if movement := w.movement(check); movement != nil && now.Sub(p.fedAt) < safeWithin {
@@ -106,7 +108,7 @@ func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool
 		w.failStop(*movement)
 	}
 	// A break in the feeding restarts the probation.
-	if !feeds(w.points, w.circumstances()) {
+	if !feeds(w.points, w.writeInputs()) {
 		p.fedSince = time.Time{}
 		return false
 	}
@@ -118,7 +120,7 @@ func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool
 // movement returns a reading that shows that the equipment has not stopped, or nil. That is a false condition of safeWhen if the device has
 // stop commands, or an Output that does not keep its safe value.
 func (w *writer) movement(check safeWhenCheck) *contradiction {
-	if f := w.contradictionOfCommands(check); f != nil && len(w.current.owedSteps(w.module)) > 0 {
+	if f := w.contradictionOfCommands(check); f != nil && len(w.current.pendingStopSteps(w.module)) > 0 {
 		return &contradiction{tag: f.Tag, message: f.PastMessage, readAt: f.ReadAt}
 	}
 	for _, p := range w.points {
@@ -129,11 +131,12 @@ func (w *writer) movement(check safeWhenCheck) *contradiction {
 	return nil
 }
 
-// judgeOwedCommands sets owedStop.due. It reports whether the device has taken its stop commands, and whether it refuses or ignores them.
-func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, failing bool) {
-	s := w.service.owed
+// evaluatePendingCommands sets pendingStop.due. It reports whether the device has taken its stop commands, and whether it refuses or
+// ignores them.
+func (w *writer) evaluatePendingCommands(check safeWhenCheck, now time.Time) (taken, failing bool) {
+	s := w.service.stop
 	s.due = false
-	if len(w.current.owedSteps(w.module)) == 0 {
+	if len(w.current.pendingStopSteps(w.module)) == 0 {
 		return true, false
 	}
 	d := &s.commands
@@ -146,11 +149,11 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 	if s.sending {
 		return false, failing
 	}
-	s.due = d.due(situation{
+	s.due = d.due(retryInputs{
 		now: now, safe: stopped, unsafe: !stopped, timeToStop: w.current.config.Logic.TimeToStop(), lost: isLost(w.device),
 	})
 	switch {
-	case d.owed:
+	case d.pending:
 		// In a delivery, owed means that the first attempt to send the commands has not ended yet.
 		return false, failing
 	case d.needed:
@@ -203,7 +206,7 @@ func (p *point) resistsStop() bool {
 	if p.pulse != nil {
 		return p.pulse.undeliverable(assumeConnected)
 	}
-	rejected := p.hold.response == refused || p.hold.silences >= failureThreshold
+	rejected := p.hold.response == refused || p.hold.missedResponses >= failureThreshold
 	return rejected || p.hold.difference != ""
 }
 
@@ -219,45 +222,45 @@ func (w *writer) hasSafeValues() bool {
 	return true
 }
 
-// owesStop reports whether any device is owed a stop.
-func (o *Outputs) owesStop() bool {
+// hasPendingStop reports whether any device is owed a stop.
+func (o *Outputs) hasPendingStop() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.ContainsFunc(o.current.sortedWriters, func(w *writer) bool { return w.service.owed != nil })
+	return slices.ContainsFunc(o.current.sortedWriters, func(w *writer) bool { return w.service.stop != nil })
 }
 
-// canDeliverOwedStop reports whether a device that is owed a stop can be reached. The caller holds the lock.
-func (m *mode) canDeliverOwedStop() bool {
-	return slices.ContainsFunc(m.sortedWriters, func(w *writer) bool { return w.service.owed != nil && !isLost(w.device) })
+// canDeliverPendingStop reports whether a device that is owed a stop can be reached. The caller holds the lock.
+func (m *mode) canDeliverPendingStop() bool {
+	return slices.ContainsFunc(m.sortedWriters, func(w *writer) bool { return w.service.stop != nil && !isLost(w.device) })
 }
 
-// sendOwedStops sends the stop commands that are due, until ctx ends. Each device has its own goroutine.
-func (o *Outputs) sendOwedStops(ctx context.Context) {
+// sendPendingStops sends the stop commands that are due, until ctx ends. Each device has its own goroutine.
+func (o *Outputs) sendPendingStops(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	due, cancel := o.owedStops.Subscribe()
+	due, cancel := o.pendingStops.Subscribe()
 	defer cancel()
 	for notify.Wait(ctx, o.options.Clock, idleWait, due) {
 		o.locked(func() {
 			for _, w := range o.current.sortedWriters {
-				if s := w.service.owed; s != nil && s.due {
+				if s := w.service.stop; s != nil && s.due {
 					s.due = false
 					s.sending = true
-					running.Go(func() { w.sendOwedCommands(ctx, s) })
+					running.Go(func() { w.sendPendingCommands(ctx, s) })
 				}
 			}
 		})
 	}
 }
 
-// sendOwedCommands makes one attempt to send the stop commands. It uses a copy of the mode with the epoch of the owed stop.
-func (w *writer) sendOwedCommands(ctx context.Context, s *owedStop) {
+// sendPendingCommands makes one attempt to send the stop commands. It uses a copy of the mode with the epoch of the owed stop.
+func (w *writer) sendPendingCommands(ctx context.Context, s *pendingStop) {
 	ctx, cancel := s.epoch.bind(ctx)
 	defer cancel()
 	m := w.mode()
 	m.epoch = s.epoch
-	w.sendStopCommands(ctx, m, stopAttempt{
-		steps: m.owedSteps(w.module), modules: map[string]bool{w.module: true},
+	w.sendStopCommands(ctx, m, repetition{
+		steps: m.pendingStopSteps(w.module), modules: map[string]bool{w.module: true},
 		record: func(_ string, result writeResult, now time.Time) { s.commands.record(now, result) },
 	})
 	w.locked(func() { s.sending = false })

@@ -19,8 +19,8 @@ import (
 //
 // A refresh writes a level again periodically, for a device that would otherwise fall back to its own value. All callers hold the lock.
 
-// followLevels updates the levels after a change of the desired state, the config or the runtime's role.
-func (t transition) followLevels() {
+// followCommandedValues updates the levels after a change of the desired state, the config or the runtime's role.
+func (t transition) followCommandedValues() {
 	m := t.after
 	switch {
 	case !m.operates():
@@ -39,7 +39,7 @@ func (t transition) followLevels() {
 		switch {
 		case !p.isOutput() || !p.tag.Writable():
 			// Only writable Outputs are expected at their safe values.
-		case w.simulates() && p.level == nil:
+		case w.simulates() && p.commanded == nil:
 			// Expect no value, because a simulated tag follows a curve until it is written.
 		case m.phase() == phaseIdle:
 			p.endRun(t.now)
@@ -73,7 +73,7 @@ func (m *mode) forgetOwnWrites() {
 		return
 	}
 	for _, p := range m.points() {
-		p.level = nil
+		p.commanded = nil
 		p.written = false
 	}
 }
@@ -95,9 +95,9 @@ func (m *mode) inheritWrites(now time.Time) {
 		case !listed || unverifiable:
 			// The last written value is unknown, so expect none. An unwritten Output must still have its safe value.
 			if !p.unwritten() {
-				p.level = nil
+				p.commanded = nil
 			}
-		case p.level == nil || p.level.value != last.Value:
+		case p.commanded == nil || p.commanded.value != last.Value:
 			m.inheritWrite(w, p, last, now)
 		}
 	}
@@ -106,12 +106,12 @@ func (m *mode) inheritWrites(now time.Time) {
 // inheritWrite sets the level of a tag to the last value that a previous runtime has written.
 func (m *mode) inheritWrite(w *writer, p *point, last runtimeapi.WrittenValue, now time.Time) {
 	p.expect(last.Value, now)
-	p.level.uncertain = last.Uncertain
+	p.commanded.uncertain = last.Uncertain
 	// The write may be very recent, so give the device settleDelay to show the value.
-	p.level.changes = changes{{last.Value, now.Add(settleDelay)}}
+	p.commanded.changes = changes{{last.Value, now.Add(settleDelay)}}
 	// If a refreshed tag is not read back (blind), the device may have fallen back unnoticed while no runtime refreshed it. Mark
 	// the level as lost, which ends the refreshes, because the next one could restart the equipment.
-	if p.blind() && !m.continuesRefresh(w, p) {
+	if p.openLoop() && !m.continuesRefresh(w, p) {
 		p.lose("its refresh was interrupted by an edit or a new runtime", now)
 	}
 }
@@ -138,30 +138,30 @@ func (m *mode) continuesRefresh(w *writer, p *point) bool {
 // endRun makes an Output unwritten in Idle, so that its safe value is expected. If the safe value has already been written successfully,
 // the level is kept, because it records how much time the device still has to show that write.
 func (p *point) endRun(now time.Time) {
-	if !p.atSafeValue() || !p.level.reliable() {
+	if !p.atSafeValue() || !p.commanded.reliable() {
 		p.expect(*p.tag.SafeValue, now)
 	}
-	p.level.unwritten = true
+	p.commanded.unwritten = true
 }
 
 // superviseOutput expects the safe value at an Output that the run has not written.
 func (t transition) superviseOutput(p *point) {
-	if p.level != nil && !p.unwritten() {
+	if p.commanded != nil && !p.unwritten() {
 		return
 	}
 	newlyExpected := !p.atSafeValue()
 	if newlyExpected {
 		p.expect(*p.tag.SafeValue, t.now)
-		p.level.unwritten = true
+		p.commanded.unwritten = true
 	}
 	switch {
 	case !t.after.mayDiffer(p):
 		// From now on, another value is a fault.
-		p.level.uncertain = false
+		p.commanded.uncertain = false
 	case newlyExpected || t.leftIdle():
 		// An uncertain level tolerates other values until a reading shows the safe value. Set the flag only when the supervision begins, so
 		// that a later call does not undo the effect of such a reading.
-		p.level.uncertain = true
+		p.commanded.uncertain = true
 	}
 }
 

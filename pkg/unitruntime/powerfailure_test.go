@@ -61,7 +61,7 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 }
 
 // Req: S-12
-func TestBlindInterlockDoesNotHideAPowerCut(t *testing.T) {
+func TestBadQualityInterlockDoesNotHideAPowerFailure(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","above":90}]`, time.Second)
 		plc.with(func(f *fakeDevice) { f.refused["level"] = deviceFailure })

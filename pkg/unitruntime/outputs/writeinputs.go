@@ -71,9 +71,9 @@ const (
 	graceOnProbation
 )
 
-// circumstances is a snapshot of the runtime's mode and of the state of one device. It is the input of the pure functions that decide
+// writeInputs is a snapshot of the runtime's mode and of the state of one device. It is the input of the pure functions that decide
 // what to write to the device, such as due and feeds.
-type circumstances struct {
+type writeInputs struct {
 	// holdInputs has the time and the health of the device. compareOutput fills in the remaining fields for each tag.
 	holdInputs
 	// epoch identifies the runtime's present activity, such as one start sequence.
@@ -94,7 +94,7 @@ type circumstances struct {
 }
 
 // enforces reports whether a tag is an Output that must get its safe value now.
-func (c *circumstances) enforces(p *point) bool {
+func (c *writeInputs) enforces(p *point) bool {
 	if p.tag.SafeValue == nil {
 		return false
 	}
@@ -102,20 +102,20 @@ func (c *circumstances) enforces(p *point) bool {
 }
 
 // enforcesAny reports whether any Output must get its safe value now.
-func (c *circumstances) enforcesAny() bool {
+func (c *writeInputs) enforcesAny() bool {
 	return c.phase == phaseSafeValues || len(c.runOn.enforced) > 0
 }
 
-// awaitsOwedStop reports whether the device does not yet show the effect of a stop that it is owed.
-func (c *circumstances) awaitsOwedStop() bool {
-	return c.service == stopOwed && c.grace != graceOnProbation
+// awaitsPendingStop reports whether the device does not yet show the effect of a stop that it is owed.
+func (c *writeInputs) awaitsPendingStop() bool {
+	return c.service == awaitingStop && c.grace != graceOnProbation
 }
 
 func (m *mode) authority(now time.Time) authority {
 	switch {
 	case !m.isActive():
 		return standby
-	case !m.fresh: // The desired state is from the state file, and not from the server.
+	case !m.fromServer: // The desired state is from the state file, and not from the server.
 		return restored
 	case m.leaseLeft(now) == 0:
 		return fenced
@@ -139,16 +139,16 @@ func (m *mode) phase() phase {
 
 // goals returns circumstances in which only phase and runOn are set. That is enough for enforces and enforcesAny. The caller holds the
 // lock.
-func (w *writer) goals() circumstances {
+func (w *writer) goals() writeInputs {
 	// A device that is owed a stop gets its safe values in every state of the Unit.
-	if w.service.state == stopOwed {
-		return circumstances{phase: phaseSafeValues}
+	if w.service.state == awaitingStop {
+		return writeInputs{phase: phaseSafeValues}
 	}
-	return circumstances{phase: w.current.phase(), runOn: w.current.runOn}
+	return writeInputs{phase: w.current.phase(), runOn: w.current.runOn}
 }
 
-// circumstances returns the present circumstances. The caller holds the lock.
-func (w *writer) circumstances() circumstances {
+// writeInputs returns the present circumstances. The caller holds the lock.
+func (w *writer) writeInputs() writeInputs {
 	m := &w.current
 	c := w.goals()
 	c.holdInputs = w.holdInputs(c.enforcesAny())
@@ -199,7 +199,7 @@ func (w *writer) link() link {
 	switch {
 	case isLost(w.device):
 		return linkDown
-	case w.stop.round.unanswered(w.device.Module().Name):
+	case w.stop.attempt.noResponse(w.device.Module().Name):
 		return linkIgnoresStop
 	default:
 		return linkUp
@@ -209,7 +209,7 @@ func (w *writer) link() link {
 // grace returns the grace of the device. maxAge is how old a valid reading of the device can be.
 func (w *writer) grace(now time.Time, maxAge time.Duration) grace {
 	switch {
-	case w.service.state == stopOwed && w.service.owed.probation.mayFeed:
+	case w.service.state == awaitingStop && w.service.stop.probation.mayFeed:
 		return graceOnProbation
 	case now.Before(w.stop.state.trialEnd): // The trial is the time for which CLEAR resumes the watchdogs.
 		return graceAfterClear

@@ -12,12 +12,12 @@ import (
 // A contradiction is a reading of Good quality that differs from the safe state, such as a valve that is still open. It counts as a
 // movement of the equipment. It is "delivered" if the devices have answered the writes that should stop them.
 
-// outputSurvey sums up the supervised Outputs. These are all Outputs except those that are out of service or belong to another Unit.
-type outputSurvey struct {
+// outputEvaluation sums up the supervised Outputs. These are all Outputs except those that are out of service or belong to another Unit.
+type outputEvaluation struct {
 	// missing counts the Outputs that are not known to have their safe value. pending counts those whose first attempt has not ended.
 	missing, pending int
-	// unanswered counts the safe values that a device has neither accepted nor refused.
-	unanswered int
+	// noResponse counts the safe values that a device has neither accepted nor refused.
+	noResponse int
 	// unobserved counts the Outputs that last showed another value than their safe value, and have no usable reading now.
 	unobserved int
 	// unreliableDevices counts the devices whose readings prove nothing, because their program is halted or the hardware was exchanged.
@@ -28,9 +28,9 @@ type outputSurvey struct {
 	leftAt time.Time
 }
 
-// surveyOutputs compares each supervised Output with its safe value. The caller holds the lock.
-func (o *Outputs) surveyOutputs() outputSurvey {
-	var s outputSurvey
+// evaluateOutputs compares each supervised Output with its safe value. The caller holds the lock.
+func (o *Outputs) evaluateOutputs() outputEvaluation {
+	var s outputEvaluation
 	if !o.drained() {
 		// A driver still has a write from before the stop. Count it as a missing safe value, because it may yet change an Output.
 		s.missing++
@@ -40,7 +40,7 @@ func (o *Outputs) surveyOutputs() outputSurvey {
 		if w.outOfService() || w.outputs == 0 {
 			continue
 		}
-		trusted := !haltedOrExchanged(w.device)
+		trusted := !haltedOrReplaced(w.device)
 		if !trusted {
 			s.unreliableDevices++
 		}
@@ -54,20 +54,20 @@ func (o *Outputs) surveyOutputs() outputSurvey {
 	return s
 }
 
-func (s *outputSurvey) addState(p *point, state state) {
+func (s *outputEvaluation) addState(p *point, state state) {
 	if !state.hasSafeValue() {
 		s.missing++
 	}
 	if state == pending {
 		s.pending++
 	}
-	if !p.hold.answered() {
-		s.unanswered++
+	if !p.hold.responded() {
+		s.noResponse++
 	}
 }
 
 // addEvidence adds the last contradiction of an Output, if it has one. Readings from before since are too old to show a movement.
-func (s *outputSurvey) addEvidence(p *point, trusted bool, since time.Time) {
+func (s *outputEvaluation) addEvidence(p *point, trusted bool, since time.Time) {
 	s.leftAt = times.Later(s.leftAt, p.evidence.leftAt)
 	switch found := p.evidence.contradiction; {
 	case found == nil:
@@ -82,12 +82,12 @@ func (s *outputSurvey) addEvidence(p *point, trusted bool, since time.Time) {
 }
 
 // addOutputs merges the survey into inputs that so far describe only safeWhen. The Outputs can make the result worse, but never better.
-func (in *stopInputs) addOutputs(s outputSurvey) {
+func (in *stopInputs) addOutputs(s outputEvaluation) {
 	in.atSafeValues = s.missing == 0
 	in.leftAt = s.leftAt
-	in.voided = in.voided || s.unreliableDevices > 0
+	in.invalidated = in.invalidated || s.unreliableDevices > 0
 	// A false safeWhen counts against the stop only after the devices have also answered all safe values.
-	in.contradiction.delivered = in.contradiction.delivered && s.unanswered == 0
+	in.contradiction.delivered = in.contradiction.delivered && s.noResponse == 0
 	switch {
 	case in.contradiction.delivered:
 		// Keep the contradiction from safeWhen, which already counts as a movement.

@@ -7,9 +7,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 )
 
-// suspicion detects that a previous runtime has stopped the equipment without reaching the server. The Unit would then stay Running with
-// stopped equipment. The sign is that safeWhen, the conditions that show a standstill, is unexpectedly true at a failover.
-type suspicion struct {
+// failoverCheck detects that a previous runtime has stopped the equipment without reaching the server. The Unit would then stay Running
+// with stopped equipment. The sign is that safeWhen, the conditions that show a standstill, is unexpectedly true at a failover.
+type failoverCheck struct {
 	// pending is true while a standstill could be the work of the previous runtime. It is set during a failover, and cleared by the first
 	// conclusive reading of safeWhen after the failover.
 	pending bool
@@ -18,7 +18,7 @@ type suspicion struct {
 }
 
 // observe reports whether the equipment seems to have been stopped by another runtime.
-func (s *suspicion) observe(m *mode, feedback []conditions.Feedback) (stopped bool) {
+func (s *failoverCheck) observe(m *mode, feedback []conditions.Feedback) (stopped bool) {
 	failover := m.desired.Phase == runtimeapi.PhaseFailover
 	s.pending = s.pending || failover
 	shown := summarize(feedback)

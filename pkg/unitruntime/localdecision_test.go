@@ -13,7 +13,7 @@ import (
 )
 
 // Req: P-16b
-func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
+func TestLocalDecisionNeedsLostServerAndLostDevice(t *testing.T) {
 	for _, c := range []struct {
 		name                     string
 		state                    isa88.State
@@ -69,7 +69,7 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 }
 
 // Req: P-16b (runtimeapi.ContactTimeout after the last desired state, even if the device was lost long before)
-func TestLatchComesAfterContactTime(t *testing.T) {
+func TestLocalDecisionComesAfterContactTime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		stop := s.keepAlive()
 		_, drive := plant(s)
@@ -87,7 +87,7 @@ func TestLatchComesAfterContactTime(t *testing.T) {
 }
 
 // Req: P-16b (latched, acknowledged, released)
-func TestLatchStaysUntilAcknowledged(t *testing.T) {
+func TestLocalDecisionStaysUntilAcknowledged(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
 		s.putState(1, isa88.Running, "")
@@ -147,7 +147,7 @@ func TestLatchStaysUntilAcknowledged(t *testing.T) {
 }
 
 // Req: P-16b (killed after the latch is stored and before the devices are written)
-func TestLatchWritesSafeValuesAgainAfterRestart(t *testing.T) {
+func TestLocalDecisionWritesSafeValuesAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.stop()
 		require.NoError(t, outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
@@ -162,7 +162,7 @@ func TestLatchWritesSafeValuesAgainAfterRestart(t *testing.T) {
 }
 
 // Req: P-16b (the start counts as a contact, and the stored desired state as the state)
-func TestLatchAfterRestartWithoutServer(t *testing.T) {
+func TestLocalDecisionAfterRestartWithoutServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
 		s.putState(1, isa88.Running, "")

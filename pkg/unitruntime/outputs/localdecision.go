@@ -42,7 +42,7 @@ func (o *Outputs) supervise(ctx context.Context) {
 	changed, cancel := o.options.Conditions.Changes.Subscribe()
 	defer cancel()
 	for o.options.Conditions.Wait(ctx, wakeup.UntilTick(o.now(), tick), changed) {
-		o.latchIfDue()
+		o.decideIfDue()
 		o.superviseRunOn()
 		// o.waits ends stepsGrace after a request to terminate. Fail a sequence that still runs then, so that the safe values follow.
 		if m := o.mode(); m.executes() && o.waits.Err() != nil {
@@ -51,22 +51,22 @@ func (o *Outputs) supervise(ctx context.Context) {
 	}
 }
 
-// latchIfDue judges the run and the stop once. If there is a new latch, or the failed stop has changed, it saves and applies that.
-func (o *Outputs) latchIfDue() {
+// decideIfDue judges the run and the stop once. If there is a new latch, or the failed stop has changed, it saves and applies that.
+func (o *Outputs) decideIfDue() {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
 	m := o.mode()
-	latch := o.nextLatch(m)
+	decision := o.nextDecision(m)
 	o.locked(func() { o.assessStop(o.now()) })
-	if latch != m.latch || o.failedStop() != o.saved.FailedStop {
+	if decision != m.decision || o.failedStop() != o.saved.FailedStop {
 		// Keep the desired state and its origin (fresh). commit reads the failed stop itself.
-		o.commit(m.desired, latch, m.fresh)
+		o.commit(m.desired, decision, m.fromServer)
 	}
 }
 
-// nextLatch returns a new latch if the run must end, and otherwise m.latch, which may be nil. m is a snapshot of the current mode, or a
+// nextDecision returns a new latch if the run must end, and otherwise m.latch, which may be nil. m is a snapshot of the current mode, or a
 // mode that is about to apply. As a side effect, it stores what it has observed in o.current. The caller holds commitMu.
-func (o *Outputs) nextLatch(m *mode) *runtimeapi.LocalDecision {
+func (o *Outputs) nextDecision(m *mode) *runtimeapi.LocalDecision {
 	run := m.run()
 	o.locked(func() { run.StopLate = o.stopIsLate() })
 	found := findings{verdict: o.options.Conditions.Evaluate(run), failed: o.options.Failed()}
@@ -74,25 +74,25 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.LocalDecision {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	found.stopFailed = o.stop.failed != nil
-	var latch *runtimeapi.LocalDecision
+	var decision *runtimeapi.LocalDecision
 	// Only the active runtime has outputs to hold.
 	if m.isActive() {
-		found.stoppedByOther = o.stop.suspicion.observe(m, m.checkSafeWhen(o.options.Conditions.Feedback(), now).trusted)
+		found.stoppedByOther = o.stop.failoverCheck.observe(m, m.checkSafeWhen(o.options.Conditions.Feedback(), now).trusted)
 		found.lost = append(o.lostOutputs(m), m.abandonedEquipment()...)
-		latch = m.causeOfLatch(found, now)
-		m.addHiddenCauses(latch, found, now)
+		decision = m.decide(found, now)
+		m.addHiddenCauses(decision, found, now)
 	}
-	if latch == nil && m.seesQuietUnit(found.verdict) {
+	if decision == nil && m.seesQuietUnit(found.verdict) {
 		// No cause exists now, so this runtime will witness the beginning of the next one. Only a witness may execute the sequence of a
 		// latch, because it knows that no previous runtime has already executed some of the steps.
 		o.current.witness = true
 	}
 	o.storeFindings(m, found)
-	if latch == nil {
-		return m.latch
+	if decision == nil {
+		return m.decision
 	}
-	o.announceLatch(m, latch, now)
-	return latch
+	o.announceDecision(m, decision, now)
+	return decision
 }
 
 // storeFindings keeps the verdict and the failed devices in the current mode. The caller holds the lock.
@@ -101,36 +101,36 @@ func (o *Outputs) storeFindings(m *mode, found findings) {
 	if m.faultWouldHold() {
 		o.current.failedInRun = found.failed
 	}
-	if o.current.judged != m.config || !reflect.DeepEqual(found.verdict, o.current.verdict) {
+	if o.current.evaluatedConfig != m.config || !reflect.DeepEqual(found.verdict, o.current.verdict) {
 		// Set the fields directly, because Outputs.update would wake the writers of all devices.
 		o.current.verdict = found.verdict
-		o.current.judged = m.config
+		o.current.evaluatedConfig = m.config
 		o.options.Changes.Notify()
 	}
 }
 
-// announceLatch gives a new latch its ID and time, and reports it to the log, the metrics and the conditions. The caller holds the lock.
-func (o *Outputs) announceLatch(m *mode, latch *runtimeapi.LocalDecision, now time.Time) {
-	latch.ID = o.options.NewID()
-	latch.At = now
-	latch.InCompleting = m.goal == v1alpha1.SequenceComplete
-	o.options.Log.Info("The runtime ends the run", "latch", latch.ID, "causes", latch.Causes, "completion", latch.Completion)
+// announceDecision gives a new latch its ID and time, and reports it to the log, the metrics and the conditions. The caller holds the lock.
+func (o *Outputs) announceDecision(m *mode, decision *runtimeapi.LocalDecision, now time.Time) {
+	decision.ID = o.options.NewID()
+	decision.At = now
+	decision.InCompleting = m.goal == v1alpha1.SequenceComplete
+	o.options.Log.Info("The runtime ends the run", "latch", decision.ID, "causes", decision.Causes, "completion", decision.Completion)
 	// The metric counts only the holds that the runtime decides without the server's supervision.
-	if latch.Holds() && m.unsupervised(now) {
+	if decision.Holds() && m.unsupervised(now) {
 		o.options.Metrics.LocalDecisions.Inc()
 	}
 	// The monitor of the conditions discards its readings of safeWhen when it learns that the run has ended. So inform it now. By the time
 	// that the latch is saved, it could have readings that show stopped equipment, and would discard those.
-	latched := *m
-	latched.latch = latch
-	o.options.Conditions.Enter(latched.run())
+	decided := *m
+	decided.decision = decision
+	o.options.Conditions.Enter(decided.run())
 }
 
 // seesQuietUnit reports whether the runtime knows that the Unit has no cause to hold or complete now. During a run, it knows that once all
 // conditions are decided, or if the previous runtime has handed the run over in a planned move.
 func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
 	switch {
-	case !m.inCharge() || m.latch != nil:
+	case !m.inCharge() || m.decision != nil:
 		return false
 	case isa88.Holdable(m.desired.State):
 		// A run is in progress.
@@ -140,10 +140,10 @@ func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
 	}
 }
 
-// causeOfLatch returns a latch for the first reason to end the run, or nil if the run may go on. The caller adds the ID and the time.
+// decide returns a latch for the first reason to end the run, or nil if the run may go on. The caller adds the ID and the time.
 //
 // The order of the cases is their priority. For example, a tripped interlock holds the Unit even if completeWhen is true as well.
-func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.LocalDecision {
+func (m *mode) decide(found findings, now time.Time) *runtimeapi.LocalDecision {
 	hold := func(cause v1alpha1.HoldCause, object, message string) *runtimeapi.LocalDecision {
 		return &runtimeapi.LocalDecision{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
 	}
@@ -163,12 +163,12 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.LocalDeci
 		return hold(v1alpha1.HoldCauseSequence, string(m.execution.Name), m.execution.Describe())
 	case m.unsupervised(now) && len(found.failed) > 0:
 		// Normally the server decides whether a failed device holds the Unit. Without the server, the runtime must.
-		latch := &runtimeapi.LocalDecision{}
+		decision := &runtimeapi.LocalDecision{}
 		for _, name := range found.failed {
 			message := "the runtime held the Unit because " + name + " failed while the server was away"
-			latch.Causes = append(latch.Causes, runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: name, Message: message})
+			decision.Causes = append(decision.Causes, runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: name, Message: message})
 		}
-		return latch
+		return decision
 	case m.unsupervised(now) && !m.endRequested.IsZero():
 		// The pod is terminating, and no other runtime has taken over. Equipment must not keep running without a runtime.
 		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime,
@@ -210,17 +210,17 @@ func (m *mode) effectiveTrips(verdict conditions.Verdict, now time.Time) []runti
 
 // addHiddenCauses adds a cause of lower priority, such as a power cut, to a latch whose causes are all failed devices. Users can restart in
 // one step all Units that are held only because of devices. A Unit with a further cause must not be among them.
-func (m *mode) addHiddenCauses(latch *runtimeapi.LocalDecision, found findings, now time.Time) {
+func (m *mode) addHiddenCauses(decision *runtimeapi.LocalDecision, found findings, now time.Time) {
 	// An interlock with a BlindTag has tripped only because that tag cannot be read, so it also counts as caused by a device.
 	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
-	if !latch.Holds() || slices.ContainsFunc(latch.Causes, notByDevice) {
+	if !decision.Holds() || slices.ContainsFunc(decision.Causes, notByDevice) {
 		return
 	}
-	// causeOfLatch returns only the first kind of cause. Ask it again without the findings about devices.
+	// decide returns only the first kind of cause. Ask it again without the findings about devices.
 	found.verdict.Tripped = nil
 	found.failed = nil
-	if hidden := m.causeOfLatch(found, now); hidden != nil {
-		latch.Causes = append(latch.Causes, hidden.Causes...)
+	if hidden := m.decide(found, now); hidden != nil {
+		decision.Causes = append(decision.Causes, hidden.Causes...)
 	}
 }
 
@@ -239,7 +239,7 @@ func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 			// The tag's onDifference allows another value, or people may be working on the device.
 		case len(causes) < maxCauses:
 			causes = append(causes, runtimeapi.HoldCause{
-				Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.level.lost,
+				Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.commanded.lost,
 			})
 		}
 	}

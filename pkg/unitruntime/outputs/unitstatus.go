@@ -12,8 +12,8 @@ import (
 // This file describes the Unit to the rest of the runtime, such as its alarms. The desired state is what the server asks for. A latch is
 // the runtime's own decision to hold or complete a run.
 
-// Standing is what the runtime knows about its Unit and about its own role.
-type Standing struct {
+// UnitStatus is what the runtime knows about its Unit and about its own role.
+type UnitStatus struct {
 	// State is that of the desired state, or Holding or Completing after the runtime's own decision. It is empty without a desired state.
 	State isa88.State
 	// HeldLocally is true if the runtime has decided by itself to hold the Unit.
@@ -42,8 +42,8 @@ func (o *Outputs) HoldingDevices() []string {
 		return nil
 	}
 	causes := []runtimeapi.HoldCause{m.desired.Cause}
-	if m.latch.Holds() {
-		causes = slices.Clone(m.latch.Causes)
+	if m.decision.Holds() {
+		causes = slices.Clone(m.decision.Causes)
 	}
 	for _, trip := range m.verdict.Tripped {
 		if !m.desired.Bypassed(trip.Name, o.now()) {
@@ -52,12 +52,12 @@ func (o *Outputs) HoldingDevices() []string {
 	}
 	var devices []string
 	for _, cause := range causes {
-		switch blind := m.config.Tag(runtimeapi.ParseTagKey(cause.BlindTag)); {
+		switch badTag := m.config.Tag(runtimeapi.ParseTagKey(cause.BlindTag)); {
 		case cause.Cause == v1alpha1.HoldCauseDevice:
 			devices = append(devices, cause.Object)
-		case blind != nil:
+		case badTag != nil:
 			// An interlock has tripped only because its tag has no value. So the real cause is the device of that tag.
-			devices = append(devices, blind.IOModule)
+			devices = append(devices, badTag.IOModule)
 		default:
 			return nil
 		}
@@ -65,20 +65,20 @@ func (o *Outputs) HoldingDevices() []string {
 	return devices
 }
 
-// Standing returns what the runtime knows about its Unit now.
-func (o *Outputs) Standing() Standing {
+// UnitStatus returns what the runtime knows about its Unit now.
+func (o *Outputs) UnitStatus() UnitStatus {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m := &o.current
 	if m.desired == nil {
-		return Standing{}
+		return UnitStatus{}
 	}
 	now := o.now()
 	o.assessStop(now)
-	s := Standing{
+	s := UnitStatus{
 		State:           m.desired.State,
-		HeldLocally:     m.latch.Holds(),
-		InContact:       m.fresh && now.Sub(m.lastContact) <= runtimeapi.ContactTimeout,
+		HeldLocally:     m.decision.Holds(),
+		InContact:       m.fromServer && now.Sub(m.lastContact) <= runtimeapi.ContactTimeout,
 		IsActiveRuntime: m.isActive(),
 		Fencing:         !m.desired.Phase.GrantsLease(),
 		HasSafeWhen:     len(m.config.Logic.SafeWhen) > 0,
@@ -91,11 +91,11 @@ func (o *Outputs) Standing() Standing {
 		s.Manual = run.Manual != nil
 		s.Parameters = run.Parameters
 	}
-	if m.latch != nil {
+	if m.decision != nil {
 		s.State = m.observedState()
 	}
 	if s.HeldLocally && s.State == isa88.Holding {
-		s.Cause = cmp.Or(s.Cause, m.latch.Causes[0])
+		s.Cause = cmp.Or(s.Cause, m.decision.Causes[0])
 	}
 	if isa88.Holds(s.State) {
 		s.SafeState = string(o.reportSafeState().SafeState())

@@ -23,15 +23,15 @@ import (
 // A stop command can itself make safeWhen false for a while. For example, safeWhen asks for the PLC's state "Stopped", and the PLC reacts
 // to each stop command with "Stopping". So only readings from after the last command can confirm a stop.
 
-// round is the work to stop the equipment for one goal. A round begins when the goal's sequence has ended or failed. A new round replaces
-// it when a user repeats the command, as with a second HOLD.
+// stopAttempt is the work to stop the equipment for one goal. A round begins when the goal's sequence has ended or failed. A new round
+// replaces it when a user repeats the command, as with a second HOLD.
 //
 //	sequence | repetition, if commands are owed | time to stop ............ | overdue
 //	         ^ the round begins                 ^ clockStart                ^ deadline
 //
 // At first, the equipment is neither safe nor unsafe. Readings that show safeWhen set safeSince. If they do not come by the deadline, or
 // the equipment starts again, notSafe is set instead and further repetitions follow.
-type round struct {
+type stopAttempt struct {
 	// command is the ID of the user's last command when the round began. Another ID in the desired state begins a new round.
 	command string
 	// deliveries has the attempts for each device that gets stop commands, by the name of its IOModule.
@@ -43,9 +43,9 @@ type round struct {
 	// sequenceRan is true once the stop sequence has had its first run, or is in it. Later repetitions do not extend the time to stop.
 	// repeating is true while a repetition is in progress.
 	sequenceRan, repeating bool
-	// arrivedLate is true if the Unit was already in a final state, such as Held, when this runtime took over. The equipment has then had
+	// lateTakeover is true if the Unit was already in a final state, such as Held, when this runtime took over. The equipment has then had
 	// its time to stop under the previous runtime. The flag is cleared by a repetition, or when the time begins again.
-	arrivedLate bool
+	lateTakeover bool
 	// wroteAt is the time of the last stop command, or at first the beginning of the round. Earlier readings cannot confirm the stop.
 	wroteAt time.Time
 	// effectVisible is true if a safe reading counts directly after the last stop command. Normally it counts only settleDelay later,
@@ -93,20 +93,20 @@ func (m *mode) skipsCommands(module string) bool {
 	return false
 }
 
-// owingRound returns a round in which all stop commands are due.
-func owingRound(m *mode, now time.Time) *round {
-	r := &round{command: m.desired.Command, deliveries: map[string]*delivery{}, wroteAt: now}
+// pendingStopAttempt returns a round in which all stop commands are due.
+func pendingStopAttempt(m *mode, now time.Time) *stopAttempt {
+	a := &stopAttempt{command: m.desired.Command, deliveries: map[string]*delivery{}, wroteAt: now}
 	for module := range m.commandedModules(m.goal) {
 		// A device that reconnects gets further repetitions. Set recovered, so that only reconnects from now on have that effect.
-		r.deliveries[module] = &delivery{owed: true, needed: true, recovered: now}
+		a.deliveries[module] = &delivery{pending: true, needed: true, recovered: now}
 	}
-	return r
+	return a
 }
 
-// newRound returns the first round for the goal. It starts with all stop commands owed, and then takes off those that the goal's sequence
-// has already sent or made unnecessary.
-func newRound(m *mode, now time.Time) *round {
-	r := owingRound(m, now)
+// newStopAttempt returns the first round for the goal. It starts with all stop commands owed, and then takes off those that the goal's
+// sequence has already sent or made unnecessary.
+func newStopAttempt(m *mode, now time.Time) *stopAttempt {
+	a := pendingStopAttempt(m, now)
 	e := m.execution
 	if e == nil || e.goalNumber != m.goalNumber {
 		// No sequence has run for this goal. An empty execution has done no steps.
@@ -115,39 +115,39 @@ func newRound(m *mode, now time.Time) *round {
 	// The effect is visible if the sequence is done and its last command is at least settleDelay old. Being done is not enough, because an
 	// "until" step ends at once if the PLC's state from before the command satisfies it.
 	recent := func(w *writer) bool { return now.Sub(w.commandedAt) < settleDelay }
-	r.effectVisible = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
+	a.effectVisible = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
 	// completing is true if the Unit declares its own complete sequence, and this runtime was the one to execute it.
 	completing := !m.stopping() && !m.inherited()
 	switch {
-	case m.arrivedLate():
+	case m.lateTakeover():
 		// The commands stay owed, because this runtime does not know which of them the previous runtime has delivered.
-		r.arrivedLate = true
+		a.lateTakeover = true
 	case completing && e.Phase != v1alpha1.SequenceFailed:
 		// The complete sequence has run to its end, so the stop commands are neither owed nor needed. They are sent only if safeWhen fails.
-		for _, d := range r.deliveries {
+		for _, d := range a.deliveries {
 			*d = delivery{recovered: now}
 		}
 	case m.stopping() && e.Step > 0:
 		// This runtime has executed some or all steps of a hold, stop or abort sequence.
-		r.recordSentCommands(m, e, now)
+		a.recordSentCommands(m, e, now)
 	}
 	// Begin the time to stop, unless it must wait for a repetition that sends the owed commands.
-	if !r.owes() || r.arrivedLate {
-		r.clockStart = now
+	if !a.hasPendingCommands() || a.lateTakeover {
+		a.clockStart = now
 	}
-	return r
+	return a
 }
 
 // recordSentCommands records the stop commands that e, the execution of the goal's sequence, has sent. They are then no longer owed.
-func (r *round) recordSentCommands(m *mode, e *execution, now time.Time) {
+func (a *stopAttempt) recordSentCommands(m *mode, e *execution, now time.Time) {
 	// done is the number of steps that need no other attempt. e.Step counts from 1, and includes a failed step. A failed write or wait
 	// must run again. An "until" step that has timed out need not, because a repetition goes on after a timeout anyway.
 	done := int(e.Step)
 	if e.Phase == v1alpha1.SequenceFailed && e.steps[done-1].Until == nil {
 		done--
 	}
-	r.resumeAt = done
-	for module, d := range r.deliveries {
+	a.resumeAt = done
+	for module, d := range a.deliveries {
 		allCommandsDone := m.lastCommand(e.steps, module) < done
 		switch {
 		case allCommandsDone:
@@ -158,7 +158,7 @@ func (r *round) recordSentCommands(m *mode, e *execution, now time.Time) {
 		}
 	}
 	// If the sequence has failed before some device's turn, the first repetition counts as its first run.
-	r.sequenceRan = !r.owes()
+	a.sequenceRan = !a.hasPendingCommands()
 }
 
 // lastCommand returns the index of the last step that writes a Command of a device, or -1.
@@ -171,15 +171,15 @@ func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
 	return -1
 }
 
-// repeated returns the round that replaces r when a user repeats the command. All stop commands are owed again.
-func (r *round) repeated(m *mode, standsStill bool, now time.Time) *round {
-	next := owingRound(m, now)
+// repeated returns the round that replaces a when a user repeats the command. All stop commands are owed again.
+func (a *stopAttempt) repeated(m *mode, atStandstill bool, now time.Time) *stopAttempt {
+	next := pendingStopAttempt(m, now)
 	switch {
-	case !standsStill && !r.clockStart.IsZero():
+	case !atStandstill && !a.clockStart.IsZero():
 		// Moving equipment keeps its deadline, so that users cannot postpone the alarm by repeating HOLD.
-		next.clockStart = r.clockStart
+		next.clockStart = a.clockStart
 		next.sequenceRan = true
-	case !next.owes():
+	case !next.hasPendingCommands():
 		// There are no stop commands to wait for, so the new time to stop begins at once.
 		next.clockStart = now
 	}
@@ -188,62 +188,62 @@ func (r *round) repeated(m *mode, standsStill bool, now time.Time) *round {
 
 // follow adapts the round to an edit of the config, which may add or remove devices. An edit must not act like a user's command. So an
 // added device is not owed its stop commands, and gets them only if safeWhen is not true.
-func (r *round) follow(m *mode, now time.Time) {
+func (a *stopAttempt) follow(m *mode, now time.Time) {
 	modules := m.commandedModules(m.goal)
-	maps.DeleteFunc(r.deliveries, func(module string, _ *delivery) bool { return !modules[module] })
+	maps.DeleteFunc(a.deliveries, func(module string, _ *delivery) bool { return !modules[module] })
 	for module := range modules {
-		if r.deliveries[module] == nil {
-			r.deliveries[module] = &delivery{recovered: now}
+		if a.deliveries[module] == nil {
+			a.deliveries[module] = &delivery{recovered: now}
 		}
 		// Allow all repetitions again, because the edit may have corrected the commands.
-		r.deliveries[module].resetRepetitions()
+		a.deliveries[module].resetRepetitions()
 	}
 	// If the edit has removed all stop commands, the time to stop has nothing left to wait for.
-	if r.clockStart.IsZero() && len(modules) == 0 {
-		r.clockStart = now
+	if a.clockStart.IsZero() && len(modules) == 0 {
+		a.clockStart = now
 	}
 }
 
 // remove drops a device that has left service. If the time to stop was waiting only for this device's commands, the time begins now.
-func (r *round) remove(module string, now time.Time) {
-	delete(r.deliveries, module)
-	if !r.owes() && !r.repeating {
-		r.clockStart = cmp.Or(r.clockStart, now)
+func (a *stopAttempt) remove(module string, now time.Time) {
+	delete(a.deliveries, module)
+	if !a.hasPendingCommands() && !a.repeating {
+		a.clockStart = cmp.Or(a.clockStart, now)
 	}
 }
 
 // hasStopped reports whether a device needs no further stop commands: either it has none, or they are delivered and safeWhen is true.
-func (r *round) hasStopped(module string) bool {
-	d := r.deliveries[module]
+func (a *stopAttempt) hasStopped(module string) bool {
+	d := a.deliveries[module]
 	if d == nil {
 		return true
 	}
-	return !d.needed && !r.safeSince.IsZero()
+	return !d.needed && !a.safeSince.IsZero()
 }
 
-// owe makes the stop commands of a device due again. It ignores a device that has no stop commands.
-func (r *round) owe(module string) {
-	if d := r.deliveries[module]; d != nil {
-		d.owed = true
+// markPending makes the stop commands of a device due again. It ignores a device that has no stop commands.
+func (a *stopAttempt) markPending(module string) {
+	if d := a.deliveries[module]; d != nil {
+		d.pending = true
 	}
 }
 
-// unanswered reports whether a device has not yet responded to the stop commands that it needs. r may be nil.
-func (r *round) unanswered(module string) bool {
-	if r == nil || r.deliveries[module] == nil {
+// noResponse reports whether a device has not yet responded to the stop commands that it needs. a may be nil.
+func (a *stopAttempt) noResponse(module string) bool {
+	if a == nil || a.deliveries[module] == nil {
 		return false
 	}
-	return r.deliveries[module].needed && r.deliveries[module].silences > 0
+	return a.deliveries[module].needed && a.deliveries[module].missedResponses > 0
 }
 
-// owes reports whether any device still waits for the end of the first attempt to send its stop commands.
-func (r *round) owes() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(r.deliveries)), func(d *delivery) bool { return d.owed })
+// hasPendingCommands reports whether any device still waits for the end of the first attempt to send its stop commands.
+func (a *stopAttempt) hasPendingCommands() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(a.deliveries)), func(d *delivery) bool { return d.pending })
 }
 
 // delivered reports whether each device has accepted or refused the stop commands that it needs.
-func (r *round) delivered() bool {
-	for _, d := range r.deliveries {
+func (a *stopAttempt) delivered() bool {
+	for _, d := range a.deliveries {
 		if d.needed && !d.refused() {
 			return false
 		}
@@ -252,13 +252,13 @@ func (r *round) delivered() bool {
 }
 
 // showsStandstill reports whether the equipment is safe, and no stop command is about to change its state.
-func (r *round) showsStandstill() bool { return !r.safeSince.IsZero() && !r.awaitsRetry() }
+func (a *stopAttempt) showsStandstill() bool { return !a.safeSince.IsZero() && !a.awaitsRetry() }
 
 // awaitsRetry reports whether a device has left its stop commands unanswered, and has had no retry since the equipment became safe. That
 // retry may reach the device, and so make safeWhen false again.
-func (r *round) awaitsRetry() bool {
-	for module, d := range r.deliveries {
-		if r.unanswered(module) && !d.triedAt.After(r.safeSince) {
+func (a *stopAttempt) awaitsRetry() bool {
+	for module, d := range a.deliveries {
+		if a.noResponse(module) && !d.triedAt.After(a.safeSince) {
 			return true
 		}
 	}
@@ -266,30 +266,30 @@ func (r *round) awaitsRetry() bool {
 }
 
 // readAfter returns the time from which a reading can show the safe state. A PLC shows the effect of a command only after its next scan.
-func (r *round) readAfter() time.Time {
-	if r.effectVisible || len(r.deliveries) == 0 {
-		return r.wroteAt
+func (a *stopAttempt) readAfter() time.Time {
+	if a.effectVisible || len(a.deliveries) == 0 {
+		return a.wroteAt
 	}
-	return r.wroteAt.Add(settleDelay)
+	return a.wroteAt.Add(settleDelay)
 }
 
 // record records the result of an attempt to send the stop commands of one device.
-func (r *round) record(module string, result writeResult, now time.Time) {
-	d := r.deliveries[module]
+func (a *stopAttempt) record(module string, result writeResult, now time.Time) {
+	d := a.deliveries[module]
 	if d == nil {
 		return
 	}
 	// Require new readings after the first attempt and after accepted commands. A failed retry leaves the readings valid.
-	if d.owed || result.response == accepted {
-		r.wroteAt = now
+	if d.pending || result.response == accepted {
+		a.wroteAt = now
 		// If this only repeats accepted commands for equipment that is known to move, the next safe reading is a real change.
-		r.effectVisible = r.moving && !d.needed
+		a.effectVisible = a.moving && !d.needed
 	}
 	// An accepted command can change the state of the equipment, so new readings must prove the safe state again. The exception is a
 	// command that is repeated only as a precaution, because a sensor is missing.
-	precaution := r.lacksSensor && d.answers > 0
+	precaution := a.lacksSensor && d.responses > 0
 	if result.response == accepted && !precaution {
-		r.safeSince = time.Time{}
+		a.safeSince = time.Time{}
 	}
 	d.record(now, result)
 }

@@ -4,9 +4,8 @@
 ifeq ($(wildcard hack/preflight.sh),)
 $(error Run make in the checkout, or use make -C)
 endif
-# Personal settings must not change the targets: cd's search path, a go.work in a parent directory, and kubectl preferences.
-unexport CDPATH
-export GOWORK := off
+# Personal settings must not change the targets: cd's search path, another Go workspace, and kubectl preferences.
+unexport CDPATH GOWORK
 export KUBERC := off
 
 PREFLIGHT := sh hack/preflight.sh
@@ -14,6 +13,7 @@ PREFLIGHT := sh hack/preflight.sh
 absolute = "$(if $(filter-out /%,$(firstword $(1))),$$PWD/)$(1)"
 # Runs a command with the compiler settings of development builds.
 DEV := . hack/env.sh &&
+RELEASE := $(DEV) GOWORK=off go -C hack/release run .
 
 VERSION ?=
 PLATFORMS ?=
@@ -100,7 +100,7 @@ test-acceptance: ## ERASE four machines, and take them through the life of a clu
 	$(if $(MACHINES),$(if $(PATCH)$(findstring -registry,$(FLAGS)),,$(error The machines need your images: add FLAGS=-registry=HOST/PATH)))
 	@hack/prerequisites.sh acceptance
 	@$(DEV) test/build.sh
-	@$(DEV) go -C test test -tags extended -count=1 -timeout 8h -v -run TestClusterLivesThroughEveryStep ./talos/acceptance \
+	@$(DEV) go test -tags extended -count=1 -timeout 8h -v -run TestClusterLivesThroughEveryStep ./test/talos/acceptance \
 		$(if $(MACHINES),-machines=$(MACHINES)) $(if $(DISK),-install-disk=$(DISK)) $(if $(PATCH),-patch=$(call absolute,$(PATCH))) $(FLAGS)
 
 nightly: ## Run all long suites, which takes hours. Only some: SUITES="race fuzz". Needs root.
@@ -115,9 +115,9 @@ bench: ## Measure against the goals. Only some benchmarks: RUN=Watch. Other prog
 
 images: ## Build the container images into _local/images: PLATFORMS=linux/amd64. To push them: REGISTRY=registry.example.com/fieldplane
 	@$(PREFLIGHT) git
-	@$(DEV) go -C hack/release run . images -version "$(VERSION)" -platforms "$(PLATFORMS)"
-	@$(if $(REGISTRY),$(DEV) go -C hack/release run . push "$(REGISTRY)" "$$PWD/_local/images")
+	@$(RELEASE) images -version "$(VERSION)" -platforms "$(PLATFORMS)"
+	@$(if $(REGISTRY),$(RELEASE) push "$(REGISTRY)" "$$PWD/_local/images")
 
 release: ## Build a release into _local/release: VERSION=v0.1.0 PLATFORMS=linux/amd64 DEMO=false SIGN_KEY=key.pem
 	@$(PREFLIGHT) git
-	@$(DEV) go -C hack/release run . all -version "$(VERSION)" -platforms "$(PLATFORMS)" -demo=$(DEMO) -key $(call absolute,$(SIGN_KEY))
+	@$(RELEASE) all -version "$(VERSION)" -platforms "$(PLATFORMS)" -demo=$(DEMO) -key $(call absolute,$(SIGN_KEY))

@@ -16,22 +16,18 @@ GOTOOLCHAIN=$(awk '$1 == "toolchain" { print $2 }' go.mod)
 export GOTOOLCHAIN CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false'
 export KUBERNETES=source
 
-# plain runs the benchmarks of both modules whose names begin with a word.
+# plain runs the benchmarks whose names begin with a word.
 plain() { # WORD
-	local module packages
-	for module in . test; do
-		mapfile -t packages < <(git -C $module grep -l "^func Benchmark$1" -- '*_test.go' ':!test' |
-			xargs -r dirname | sort -u | sed 's|^|./|')
-		# vet would analyze all dependencies first.
-		[ ${#packages[@]} = 0 ] || go -C $module test -vet=off -tags extended -run '^$' -bench "^Benchmark$1" -benchtime 1x -p 1 -timeout 90m \
-			"${packages[@]}"
-	done
+	local packages
+	mapfile -t packages < <(git grep -l "^func Benchmark$1" -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')
+	# vet would analyze all dependencies first.
+	go test -vet=off -tags extended -run '^$' -bench "^Benchmark$1" -benchtime 1x -p 1 -timeout 90m "${packages[@]}"
 }
 
 # Only a complete run of this version writes bench.log, the source of docs/reference/performance.md.
 log=$PWD/_local/log/bench${previous:+-previous}${run:+-part}.log
 if [ "$run" = --page ]; then
-	exec go -C test run ./bench/cmd/bench -log "$PWD/_local/log/bench.log" -page ../docs/reference/performance.md
+	exec go run ./test/bench/cmd/bench -log "$PWD/_local/log/bench.log" -page docs/reference/performance.md
 elif [ -z "$previous" ]; then
 	test/build.sh
 elif [ -d "$previous" ]; then
@@ -42,7 +38,10 @@ else
 	rm -rf "$source"
 	mkdir -p "$source"
 	git archive "$previous" | tar -x -C "$source"
-	"$source/test/build.sh"
+	# A commit without a go.work must not use the one of this checkout.
+	workspace=$source/go.work
+	[ -e "$workspace" ] || workspace=off
+	GOWORK=$workspace "$source/test/build.sh"
 	export FIELDPLANE_PROGRAMS=$source/_local/bin
 fi
 
@@ -52,6 +51,7 @@ if [ "$run" = Long ] || [ "$run" = Cost ]; then
 	exit
 fi
 mkdir -p _local/log _local/bin
-go -C test/bench test -vet=off -tags extended -c -o ../../_local/bin/bench.test
+go test -vet=off -tags extended -c -o _local/bin/bench.test ./test/bench
+# The benchmarks open files relative to their package.
 go -C test/bench run ./cmd/bench -benchmarks ../../_local/bin/bench.test -run "$run" -log "$log"
 [ -n "$run$previous" ] || plain Cost

@@ -17,9 +17,9 @@ lint_tools() { golangci run --disable gocyclo,gosec "$@"; }
 status=0
 golangci run ./... || status=1
 # The omitted packages only start programs of Kubernetes. The linters would analyze all of it.
-packages=$(go -C test list -tags extended,robustness -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$')
+packages=$(go list -tags extended,robustness -f '{{.Dir}}' ./test/... | grep -vE '/(controlplane|kubectl|nodecomponents)$')
 mapfile -t directories <<<"$packages"
-(cd test && lint_tools "${directories[@]}") || status=1
-(cd hack/release && lint_tools ./...) || status=1
-(cd test/interop/gitops/argo && lint_tools ./...) || status=1
+lint_tools "${directories[@]}" || status=1
+(cd hack/release && GOWORK=off lint_tools ./...) || status=1
+(cd test/interop/gitops/argo && GOWORK=off lint_tools ./...) || status=1
 exit $status

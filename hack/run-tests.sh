@@ -6,7 +6,6 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 repo=$PWD
-module=github.com/fieldplane/fieldplane
 . hack/env.sh
 
 # With -short, testkit.Cases selects fewer cases, and testkit.Nightly skips its test. make nightly sets ALL_CASES.
@@ -24,16 +23,16 @@ unit_tests() {
 	for directory in $(unit_directories); do
 		# Go's cache does not see files outside the module, so tests that read them always run.
 		if [[ $directory = test/* ]] && grep -qF '"../..' "$directory"/*.go; then
-			uncached+=("$module/$directory")
+			uncached+=("./$directory")
 		else
-			cached+=("$module/$directory")
+			cached+=("./$directory")
 		fi
 	done
 	without_clusters -skip "$(marked_names)" "${cached[@]}" || failed=1
 	without_clusters -skip "$(marked_names)" -count=1 "${uncached[@]}"
 }
 
-# unit_directories lists the packages that have tests without a build tag. go list ./... would download 400 MB that they do not need.
+# unit_directories lists the packages that have tests without a build tag. go list would download 400 MB that they do not need.
 unit_directories() {
 	# hack/release is another module, and the others start clusters.
 	grep_tests -LE '^//go:build .*(extended|robustness)' | xargs dirname | sort -u | grep -vxE 'hack/release|test/(bench|integration|node)'
@@ -41,7 +40,7 @@ unit_directories() {
 
 suite_integration() {
 	test/build.sh
-	report with_clusters -timeout 10m "$short" -skip "$(marked_names)" ./integration
+	report with_clusters -timeout 10m "$short" -skip "$(marked_names)" ./test/integration
 }
 
 # The other suites of .ci/run.
@@ -50,28 +49,28 @@ suite_extended() {
 	hack/prerequisites.sh extended
 	build_with_newest_kubernetes
 	# Its test would compile it while other clusters run.
-	go -C test/interop/gitops/argo build -o "$repo/_local/bin/argo"
+	GOWORK=off go -C test/interop/gitops/argo build -o "$repo/_local/bin/argo"
 	build_release demo
 	report extended_tests
 }
 
 extended_tests() {
-	local packages
+	local packages product=(./apis ./artifacts ./cmd ./generated ./hack ./pkg)
 	mapfile -t packages < <(marked_packages | grep -v /integration$)
 	without_clusters -count=1 -run "$(marked_names)" "${packages[@]}" || failed=1
-	with_clusters -timeout 10m "$short" -run "$(marked_names)" ./integration || failed=1
+	with_clusters -timeout 10m "$short" -run "$(marked_names)" ./test/integration || failed=1
 
 	# Run three packages at a time. With four clusters on two cores, a server can be so slow that START expires.
 	local flags=(-timeout 45m -p 3 -parallel 4 -tags extended -exec "$repo/hack/unless-passed.sh")
 	# No request may end the server, so these tests run again with all their cases.
 	local hostile='^(FuzzRequests|TestLimitsHoldOnEveryRoute)$'
-	mapfile -t packages < <(extended_packages .)
-	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)|$hostile" "${packages[@]}" || failed=1
-	go -C hack/release test -json ./... || failed=1
-	mapfile -t packages < <(extended_packages test)
+	mapfile -t packages < <(extended_packages "${product[@]}")
+	uncached_test "${flags[@]}" -run "$(extended_names "${product[@]}")|$hostile" "${packages[@]}" || failed=1
+	GOWORK=off go -C hack/release test -json ./... || failed=1
+	mapfile -t packages < <(extended_packages ./test)
 	# The longest packages start first. Go ignores their second mention.
-	with_clusters "${flags[@]}" "$short" -run "$(extended_names test)" ./e2e/units ./demo/fieldplane-local ./talos/acceptance \
-		./e2e/{lifecycle,server,chain,console,outputs,controlroom} ./interop/opcua "${packages[@]}"
+	with_clusters "${flags[@]}" "$short" -run "$(extended_names ./test)" ./test/{e2e/units,demo/fieldplane-local,talos/acceptance} \
+		./test/e2e/{lifecycle,server,chain,console,outputs,controlroom} ./test/interop/opcua "${packages[@]}"
 }
 
 suite_node() {
@@ -79,7 +78,7 @@ suite_node() {
 	test/node/build.sh
 	build_release images
 	[ -z "${BUNDLE:-}" ] || export RERUN=1
-	report in_test -timeout 20m -exec "$repo/hack/unless-passed.sh $repo/test/node/isolate.sh" ./node
+	report uncached_test -timeout 20m -exec "$repo/hack/unless-passed.sh $repo/test/node/isolate.sh" ./test/node
 }
 
 # The other suites of make nightly.
@@ -99,34 +98,34 @@ suite_fuzz() {
 suite_losses() {
 	hack/prerequisites.sh extended
 	build_with_newest_kubernetes
-	FIELDPLANE_LOSSES=pairs report in_test -tags extended -timeout 60m -run TestOutputsAreHeldWhateverIsLost ./e2e/units
+	FIELDPLANE_LOSSES=pairs report uncached_test -tags extended -timeout 60m -run TestOutputsAreHeldWhateverIsLost ./test/e2e/units
 }
 
 # It also writes docs/reference/faults.md.
 suite_faults() {
 	build_with_newest_kubernetes
-	report with_clusters -tags extended,robustness -timeout 30m -run TestFaultsRaiseFewAlarms ./demo/fieldplane-local
+	report with_clusters -tags extended,robustness -timeout 30m -run TestFaultsRaiseFewAlarms ./test/demo/fieldplane-local
 }
 
 suite_robustness() {
 	build_with_newest_kubernetes
-	go -C test test -count=1 -run TestLostRuntimeStartsNothingTwice ./robustness/fast -all-losses
-	GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go -C test test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
+	go test -count=1 -run TestLostRuntimeStartsNothingTwice ./test/robustness/fast -all-losses
+	GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go test -tags robustness -count=1 -timeout 0 -v ./test/robustness/real \
 		-duration "${DURATION:-20m}" -seed "${SEED:-$(date +%s)}" -batch "${BATCH:-10}"
 }
 
 suite_mutants() {
-	go -C test test -tags robustness -count=1 -timeout 30m -v ./robustness/mutants
+	go test -tags robustness -count=1 -timeout 30m -v ./test/robustness/mutants
 }
 
 suite_outage() {
 	hack/prerequisites.sh extended
-	report in_test -tags extended -timeout 20m -parallel 4 -run TestSilentCut ./interop/mqtt -cut 10m
+	report uncached_test -tags extended -timeout 20m -parallel 4 -run TestSilentCut ./test/interop/mqtt -cut 10m
 }
 
 suite_soak() {
 	build_with_newest_kubernetes
-	go -C test test -tags robustness -count=1 -timeout 0 -v ./soak -duration "${DURATION:-2h}"
+	go test -tags robustness -count=1 -timeout 0 -v ./test/soak -duration "${DURATION:-2h}"
 }
 
 suite_talos() {
@@ -144,13 +143,13 @@ talos_tests() {
 	# A job in the background ignores Ctrl-C unless it resets that.
 	(
 		trap - INT
-		in_test -timeout 75m -tags extended -exec "$run programs 4" ./talos/acceptance -endpoint=https://10.5.0.1:6443 "$upgrade"
+		uncached_test -timeout 75m -tags extended -exec "$run programs 4" ./test/talos/acceptance -endpoint=https://10.5.0.1:6443 "$upgrade"
 	) &
-	in_test -timeout 40m -exec "$run programs 1" ./talos/quirks || failed=1
-	in_test -timeout 75m -tags extended -exec "$run programs 1" ./talos/acceptance -run ClusterLives "$upgrade" || failed=1
+	uncached_test -timeout 40m -exec "$run programs 1" ./test/talos/quirks || failed=1
+	uncached_test -timeout 75m -tags extended -exec "$run programs 1" ./test/talos/acceptance -run ClusterLives "$upgrade" || failed=1
 	# The previous Talos gets only the checks that need no Kubernetes, and a few changes.
-	in_test -timeout 10m -exec "$run programs-1.13 1" ./talos/quirks -run 'Quirks/(medium|configuration|1.13|refuse)' || failed=1
-	in_test -timeout 45m -tags extended -exec "$run programs-1.13 1" ./talos/acceptance -run ClusterLives || failed=1
+	uncached_test -timeout 10m -exec "$run programs-1.13 1" ./test/talos/quirks -run 'Quirks/(medium|configuration|1.13|refuse)' || failed=1
+	uncached_test -timeout 45m -tags extended -exec "$run programs-1.13 1" ./test/talos/acceptance -run ClusterLives || failed=1
 	wait $!
 }
 
@@ -162,41 +161,40 @@ suite_vulnerabilities() {
 	hack/vulnerabilities.sh
 }
 
-# in_test runs tests of the module test. Go must not cache them, because it does not know the programs that they start.
-in_test() { go -C test test -json -count=1 "$@"; }
+# uncached_test bypasses Go's test cache, which does not track the binaries that a test starts.
+uncached_test() { go test -json -count=1 "$@"; }
 
-# make run compiles the product in the module test. In the root module, Go would compile it again.
 without_clusters() {
 	# One more job keeps the processors busy while a test waits.
-	GOGC=400 go -C test test -json -p "$(build_jobs $(($(nproc) + 1)) '')" -parallel 8 -timeout 30m "$short" "$@"
+	GOGC=400 go test -json -p "$(build_jobs $(($(nproc) + 1)) '')" -parallel 8 -timeout 30m "$short" "$@"
 }
 
 # Both settings save processor time in the host clusters.
-with_clusters() { GOGC=300 ETCD_UNSAFE_NO_FSYNC=true in_test "$@"; }
+with_clusters() { GOGC=300 ETCD_UNSAFE_NO_FSYNC=true uncached_test "$@"; }
 
 build_with_newest_kubernetes() { KUBERNETES=source test/build.sh; }
 
-build_release() { go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"; }
+build_release() { GOWORK=off go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"; }
 
 grep_tests() { grep -r --include='*_test.go' --exclude-dir={_local,node_modules,testdata} "$@" -- */; }
 
-# These functions find the tests of a module that have the build tag "extended".
-extended_files() (cd "$1" && grep -rl --include='*_test.go' --exclude-dir={test,_local,node_modules} '^//go:build extended' . | sort)
-extended_packages() { extended_files "$1" | xargs dirname | sort -u; }
-extended_names() { echo "^($(extended_files "$1" | (cd "$1" && xargs grep -ohP '^func \KTest\w+') | sort -u | paste -sd'|'))\$"; }
+# These functions find the tests with the build tag "extended" in the given directories.
+extended_files() { grep -rl --include='*_test.go' --exclude-dir=node_modules '^//go:build extended' "$@"; }
+extended_packages() { extended_files "$@" | xargs dirname | sort -u; }
+extended_names() { echo "^($(extended_files "$@" | xargs grep -ohP '^func \KTest\w+' | sort -u | paste -sd'|'))\$"; }
 
 # These functions find the slow tests, which have the line //test:extended above them. make test-extended runs them instead of make test.
 # go test selects by name, so both targets treat all tests with such a name alike.
 marked() { grep_tests -hx -A1 //test:extended | grep -oP '^func \K\w+' | sort -u | paste -sd'|'; }
 marked_names() { echo "^($(marked))\$"; }
-marked_packages() { grep_tests -lE "^func ($(marked))\(" | xargs dirname | sort -u | sed "s|^|$module/|"; }
+marked_packages() { grep_tests -lE "^func ($(marked))\(" | xargs dirname | sort -u | sed 's|^|./|'; }
 
 # report runs a command that prints the JSON of go test. It prints a line for each package, then the skipped tests, the failures
 # and the counts, which it also saves for hack/test-total.sh. The command sets failed=1 to continue after a failure.
 report() {
 	local gotestsum=$repo/_local/bin/gotestsum failed=0
 	# go tool ignores the compiler settings, and would compile the standard library again.
-	go -C hack/tools build -o "$gotestsum" gotest.tools/gotestsum
+	GOWORK=off go -C hack/tools build -o "$gotestsum" gotest.tools/gotestsum
 	mkdir -p _local/log
 	local save_counts="sh -c 'echo \$TESTS_TOTAL \$TESTS_FAILED \$TESTS_SKIPPED >>_local/log/test-counts'"
 	{ "$@" && exit $failed; } | "$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$suite.json" \

@@ -15,6 +15,5 @@ trap 'remove; rm -rf "$programs"' EXIT
 remove
 git worktree add --detach "$source" "$previous"
 mkdir -p "$programs"
-(cd "$source" && hack/build.sh "$programs/" -ldflags "-s -w" ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime)
-cd test
-FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run TestUpgradeHoldsNoUnit -v ./e2e/units
+(cd "$source" && GOWORK=off hack/build.sh "$programs/" -ldflags "-s -w" ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime)
+FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run TestUpgradeHoldsNoUnit -v ./test/e2e/units

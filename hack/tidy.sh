@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# go mod tidy for all modules.
+# Runs go mod tidy for all modules, and updates go.work.sum.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+export GOWORK=off
 
 # k8s.io/kubernetes names its staging modules as v0.0.0, so each needs a requirement of its own. tidy drops those that nothing imports,
 # and `go list -m all` would fail without them.
@@ -21,3 +22,7 @@ go -C hack/tools mod tidy
 go -C hack/release mod tidy
 go -C test/talos/programs mod tidy
 go -C test/talos/programs-1.13 mod tidy
+
+# The workspace needs a few checksums that neither module needs. Loading its packages records them.
+rm -f go.work.sum
+GOWORK=auto go list -deps -test -tags extended,robustness work tool >/dev/null

@@ -8,6 +8,8 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 cd "$root"
 . hack/env.sh
+# The generators are outside the workspace, and read only the root module.
+export GOWORK=off
 module=github.com/fieldplane/fieldplane
 tools=$root/_local/tools
 boilerplate=$root/hack/boilerplate.go.txt

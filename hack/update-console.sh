@@ -23,7 +23,7 @@ update() {
 
 rm -rf "$output"
 mkdir -p "$tools"
-go -C hack/tools build -o "$tools/" github.com/evanw/esbuild/cmd/esbuild github.com/gzuidhof/tygo
+GOWORK=off go -C hack/tools build -o "$tools/" github.com/evanw/esbuild/cmd/esbuild github.com/gzuidhof/tygo
 hack/web-packages.sh
 
 "$tools/tygo" generate --config pkg/console/web/tygo.yaml

@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 vulncheck=golang.org/x/vuln/cmd/govulncheck@v1.11.0
-export GOTOOLCHAIN
+export GOTOOLCHAIN GOWORK=off
 GOTOOLCHAIN=$(awk '$1 == "toolchain" { print $2 }' go.mod)
 
 module=$(go mod download -json golang.org/x/vulndb@latest)

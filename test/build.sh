@@ -14,7 +14,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 bin=../_local/bin
 data=../_local/data/cluster
 version=${KUBERNETES:-$(<framework/localcluster/download.version)}
-packages=(github.com/fieldplane/fieldplane/cmd/{fieldplane-apiserver,fieldplane-console,io-probe,unit-runtime,kubectl-fieldplane})
+packages=(../cmd/{fieldplane-apiserver,fieldplane-console,io-probe,unit-runtime,kubectl-fieldplane})
 packages+=(./demo/fieldplane-local ./demo/plant/cmd/plant ./framework/localcluster/etcd "$@")
 
 fail() { echo "$1" >&2 && exit 1; }

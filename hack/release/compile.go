@@ -69,10 +69,13 @@ func compile(ctx context.Context, s source, module string, p platform, packages 
 	command.Dir = filepath.Join(s.root, module)
 	command.Stdout = os.Stdout
 	command.Stderr = os.Stderr
-	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOWORK=off")
-	if !s.development {
+	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch)
+	if s.development {
+		// Reuse the packages that make build has compiled in the workspace.
+		command.Env = append(command.Env, "GOWORK=auto")
+	} else {
 		// The linker drops debug information anyway. Leaving it out, and collecting less garbage, only makes the build faster.
-		command.Env = append(command.Env, "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=", "GOGC=400",
+		command.Env = append(command.Env, "GOWORK=off", "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=", "GOGC=400",
 			"GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false")
 	}
 	if s.toolchain != "" {

@@ -26,7 +26,7 @@ var (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if os.Getenv("ISOLATED_PID") == "" {
-		fmt.Fprintln(os.Stderr, "these tests need a network of their own: run make test-node")
+		fmt.Fprintln(os.Stderr, "these tests need their own network namespace: run make test-node")
 		os.Exit(1)
 	}
 	os.Exit(runTests(m))

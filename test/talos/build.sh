@@ -53,6 +53,8 @@ ln -s /run "$base/var/run"
 tar -C "$base" -cf "$out/base.tar" .
 rm -r "$base"
 
+# The Talos modules are outside the workspace.
+export GOWORK=off
 source_of() { go -C "$module" list -m -f '{{.Dir}}' "$1"; }
 for module; do
 	bin=$out/$module/bin

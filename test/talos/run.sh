@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a test program against new machines with real Talos, in a network of their own. It needs root, and build.sh must have run.
 #
-#   go test -exec "$PWD/talos/run.sh MODULE MACHINES" ./talos/PACKAGE
+#   go test -exec "$PWD/test/talos/run.sh MODULE MACHINES" ./test/talos/PACKAGE
 #
 # MODULE is an argument of build.sh, and MACHINES is their number. Their logs stay in _local/log/talos/MODULE/PACKAGE-MACHINES.
 set -euo pipefail

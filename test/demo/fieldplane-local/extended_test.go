@@ -50,7 +50,7 @@ func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {
 func TestQuickstartWorksInDemoArchive(t *testing.T) {
 	archive := filepath.Join(repo, "_local", "fieldplane-demo_linux_"+runtime.GOARCH+".tar.gz")
 	_, err := os.Stat(archive)
-	require.NoError(t, err)
+	require.NoError(t, err, "make test-extended builds the demo archive")
 	dir := shortTempDir(t)
 	mustRun(t, exec.Command("tar", "-xf", archive, "-C", dir))
 	paths := newPlace(filepath.Join(dir, "fieldplane-demo"))

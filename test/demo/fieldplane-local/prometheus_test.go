@@ -118,6 +118,7 @@ func startPrometheus(t *testing.T, r reader, demo localPaths, root, alertmanager
 		"\n  - role: pod\n", "\n  - role: pod\n    kubeconfig_file: "+demo.kubeconfig+"\n",
 		"  honor_labels: true\n", "  honor_labels: true\n  scrape_interval: 3s\n  file_sd_configs: [{files: ["+p.serverTargets+"]}]\n")
 	path := filepath.Join(root, "_local/prometheus/bin/prometheus")
+	require.FileExists(t, path, "run hack/prerequisites.sh extended")
 	p.address = startWebProgram(t, path, "--config.file="+file, "--storage.tsdb.path="+filepath.Join(r.dir, "tsdb"))
 	harness.Within(time.Minute).For(t, "Prometheus", func() bool { return p.get("query?query=up", nil) == nil })
 	return p

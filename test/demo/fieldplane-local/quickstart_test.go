@@ -101,6 +101,7 @@ func startLocal(t *testing.T, paths localPaths) (link string) {
 // copyCheckout copies the files that make run needs, so that the test does not change the user's cluster.
 func copyCheckout(t *testing.T) localPaths {
 	t.Helper()
+	require.FileExists(t, filepath.Join(repo, "_local/bin/fieldplane-local"), "run make build first")
 	paths := newPlace(shortTempDir(t))
 	command := exec.Command("cp", "-a", "--parents", "artifacts", "docs", "_local/bin", paths.repo)
 	command.Dir = repo

@@ -32,7 +32,9 @@ const (
 var env *harness.Env
 
 func TestMain(m *testing.M) {
-	if output, err := exec.Command("go", "-C", "argo", "build", "-o", "../"+argoProgram).CombinedOutput(); err != nil {
+	build := exec.Command("go", "-C", "argo", "build", "-o", "../"+argoProgram)
+	build.Env = append(os.Environ(), "GOWORK=off")
+	if output, err := build.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build argo: %v\n%s", err, output)
 		os.Exit(1)
 	}

@@ -25,7 +25,7 @@ func runBatch(t *testing.T, seed uint64) {
 	t.Run(fmt.Sprint(s.Events[0], ",", seed), func(t *testing.T) {
 		_, failures := run(t, s)
 		for _, failure := range failures {
-			t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -run Batches -seed %d -batches 1", failure, seed)
+			t.Errorf("%sRepeat it with: go test ./test/robustness/fast -run Batches -seed %d -batches 1", failure, seed)
 		}
 	})
 }

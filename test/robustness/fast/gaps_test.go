@@ -48,7 +48,7 @@ func TestTableOfGapsIsCurrent(t *testing.T) {
 		require.NoError(t, os.WriteFile(gapsPage, []byte(measured), 0o600))
 		return
 	}
-	assert.Equal(t, string(page), measured, "If the change is intended: go -C test test ./robustness/fast -run TableOfGaps -update")
+	assert.Equal(t, string(page), measured, "If the change is intended: go test ./test/robustness/fast -run TableOfGaps -update")
 }
 
 // measureGap returns a row of the table.

@@ -99,7 +99,7 @@ func TestPlantsWithRTUKeepThePromises(t *testing.T) {
 		remaining--
 		_, failures := run(t, s)
 		for _, failure := range failures {
-			t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d -seeds 1", failure, seed)
+			t.Errorf("%sRepeat it with: go test ./test/robustness/fast -seed %d -seeds 1", failure, seed)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func runSeed(t *testing.T, s scenario.Scenario, flags string) {
 			})
 		}
 		for _, failure := range failures {
-			t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d %s", failure, s.Seed, flags)
+			t.Errorf("%sRepeat it with: go test ./test/robustness/fast -seed %d %s", failure, s.Seed, flags)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package testkit_test
+package kubekit_test
 
 import (
 	"context"

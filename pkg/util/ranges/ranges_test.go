@@ -1,4 +1,4 @@
-package util_test
+package ranges_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package util_test
+package wildcard_test
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package util_test
+package digits_test
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package util_test
+package panics_test
 
 import (
 	"io"
@@ -26,7 +26,7 @@ func TestErrorNamesFunctionWithoutValue(t *testing.T) {
 		}
 		for _, err := range []error{panics.Try(call), panics.Try(inGroup)} {
 			require.True(t, panics.Is(err), "%s: %v", name, err)
-			assert.EqualError(t, err, "internal error in util_test."+name, name)
+			assert.EqualError(t, err, "internal error in panics_test."+name, name)
 			assert.NotContains(t, panics.Stack(err), "s3cret", name)
 		}
 	}

@@ -1,4 +1,4 @@
-package util_test
+package shortlist_test
 
 import (
 	"testing"

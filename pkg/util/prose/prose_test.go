@@ -1,4 +1,4 @@
-package util_test
+package prose_test
 
 import (
 	"testing"

@@ -21,7 +21,7 @@ func TestOnlyRequestAfterFaultTimeExceedsGap(t *testing.T) {
 		for sent := first; !gap.Exceeded; {
 			timedOut := sent.Add(tolerance.Timeout)
 			failures := []Failure{
-				{Started: sent.Add(-upTo(3 * time.Second)), Ended: timedOut, Err: silent},
+				{Started: sent.Add(-upTo(3 * time.Second)), Ended: timedOut, Err: unresponsive},
 			}
 			refused := &driver.Error{Reason: driver.ReasonRefused}
 			if !gap.timedOut {
@@ -30,7 +30,7 @@ func TestOnlyRequestAfterFaultTimeExceedsGap(t *testing.T) {
 				// The device still has the connection of the request that has timed out.
 				failures = append(failures, Failure{Started: timedOut, Ended: timedOut, Err: refused})
 				// This call joins the connection attempt of another one.
-				failures = append(failures, Failure{Started: sent.Add(upTo(tolerance.Timeout)), Ended: timedOut, Err: silent})
+				failures = append(failures, Failure{Started: sent.Add(upTo(tolerance.Timeout)), Ended: timedOut, Err: unresponsive})
 			}
 			failure := failures[random.IntN(len(failures))]
 			gap.Record(failure, tolerance)

@@ -39,19 +39,19 @@ type Program struct {
 const AwaitedHeartbeat = "its heartbeat has not changed yet"
 
 // Apply adds the state of the program to the answer of a check. If the device itself reports that it is halted, the answer stays as it is.
-func (p Program) Apply(answer driver.CheckResult) driver.CheckResult {
+func (p Program) Apply(result driver.CheckResult) driver.CheckResult {
 	switch {
-	case answer.Halted():
+	case result.Halted():
 	case p.Stopped != "":
-		answer.Mode = driver.ModeStop
-		answer.Health = driver.HealthFunctionCheck
-		answer.Reason = driver.ReasonProgramStopped
-		answer.Message = p.Stopped
+		result.Mode = driver.ModeStop
+		result.Health = driver.HealthFunctionCheck
+		result.Reason = driver.ReasonProgramStopped
+		result.Message = p.Stopped
 	case p.Unproven:
-		answer.Reason = driver.ReasonNotMeasured
-		answer.Message = "the device answers, but " + AwaitedHeartbeat
+		result.Reason = driver.ReasonNotMeasured
+		result.Message = "the device answers, but " + AwaitedHeartbeat
 	}
-	return answer
+	return result
 }
 
 // heartbeatSource is where a heartbeat is. Values from different sources cannot be compared.

@@ -16,15 +16,15 @@ import (
 
 const (
 	// The mean pause between two readings is usually a quarter of the timeout, up to maxPause.
-	// It is hurriedPause while a proof of life is wanted, for at most hurryFor.
-	minPause     = 10 * time.Millisecond
-	maxPause     = time.Second
-	hurriedPause = 150 * time.Millisecond
-	hurryFor     = 2 * time.Second
+	// It is fastPause while a proof of life is wanted, for at most maxFastPolling.
+	minPause       = 10 * time.Millisecond
+	maxPause       = time.Second
+	fastPause      = 150 * time.Millisecond
+	maxFastPolling = 2 * time.Second
 	// The pause is also at least the duration of the last reading times one of these factors, so that a slow connection has time left to
 	// read tags.
-	usualRest   = 4
-	hurriedRest = 2
+	usualRest = 4
+	fastRest  = 2
 )
 
 // due returns the time of the next reading. paced is the period of checks on an overloaded line, or 0.
@@ -33,7 +33,7 @@ const (
 //
 //	1 s     usually
 //	150 ms  while a proof of life is wanted (hurried)
-//	100 ms  once the bit has stood still for 4.5 s (inDoubt), so that 30 readings take 3 s
+//	100 ms  once the bit has stood still for 4.5 s (uncertain), so that 30 readings take 3 s
 func (h *heartbeat) due(paced time.Duration) time.Time {
 	if h.Stopped == "" && h.unreadable.Open() {
 		// Retry a failed reading after the usual pause. With a longer one, two short outages could look like one long outage.
@@ -41,10 +41,10 @@ func (h *heartbeat) due(paced time.Duration) time.Time {
 	}
 	took := h.ended.Sub(h.started)
 	pause := max(h.usualPause(), usualRest*took, paced)
-	if h.hurried() {
-		pause = min(pause, max(hurriedPause, hurriedRest*took))
+	if h.pollsFast() {
+		pause = min(pause, max(fastPause, fastRest*took))
 	}
-	if h.inDoubt() {
+	if h.uncertain() {
 		// Shorten the pause, so that the required readings take a third of the timeout.
 		perReading := h.timeout / 3 / time.Duration(h.requiredReadings())
 		pause = min(pause, max(perReading, minPause, took))
@@ -72,15 +72,15 @@ func (h *heartbeat) stillFor(d time.Duration) bool {
 	return h.readableAndNotHalted() && unchanged
 }
 
-// inDoubt reports whether the value has stood still for half of the timeout. The readings then become frequent.
-func (h *heartbeat) inDoubt() bool { return h.stillFor(h.timeout / 2) }
+// uncertain reports whether the value has stood still for half of the timeout. The readings then become frequent.
+func (h *heartbeat) uncertain() bool { return h.stillFor(h.timeout / 2) }
 
 // overdue reports whether the value has stood still for the whole timeout, although the device is not halted yet. The readings then get
 // priority over other requests, so that the decision is not delayed further.
 func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
 
-// hurried reports whether a proof of life was requested less than hurryFor before the last reading, and has not arrived yet.
-func (h *heartbeat) hurried() bool {
-	awaitsProof := h.aliveAt.Before(h.proofRequestedAt) && h.ended.Sub(h.proofRequestedAt) < hurryFor
+// pollsFast reports whether a proof of life was requested less than maxFastPolling before the last reading, and has not arrived yet.
+func (h *heartbeat) pollsFast() bool {
+	awaitsProof := h.aliveAt.Before(h.proofRequestedAt) && h.ended.Sub(h.proofRequestedAt) < maxFastPolling
 	return h.readableAndNotHalted() && awaitsProof
 }

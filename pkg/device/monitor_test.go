@@ -18,10 +18,10 @@ import (
 )
 
 var (
-	silent      = &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
-	notMeasured = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("busy line")}
-	connect     = []error{nil, nil}
-	lose        = []error{silent, silent, silent, silent, silent, silent, silent}
+	unresponsive = &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
+	notMeasured  = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("busy line")}
+	connect      = []error{nil, nil}
+	lose         = []error{unresponsive, unresponsive, unresponsive, unresponsive, unresponsive, unresponsive, unresponsive}
 )
 
 // newTestMonitor returns a Monitor in fake time, with probe settings in JSON.
@@ -67,25 +67,25 @@ func TestMonitorStateFollowsExchanges(t *testing.T) {
 			{err: notMeasured},
 			{err: nil, change: Change{Measured: true, Connectivity: true}, state: State{Known: true, Connected: true}},
 			{
-				err:    silent,
+				err:    unresponsive,
 				change: Change{Measured: true},
 				state:  State{Known: true, Connected: true, Failing: true, Reason: "Timeout", Message: "no answer"},
 			},
 			{err: notMeasured, state: State{Known: true, Connected: true, Failing: true, Reason: "Timeout", Message: "no answer"}},
 			{err: nil, change: Change{Measured: true, Returned: true}, state: State{Known: true, Connected: true}},
 			{
-				err:    silent,
+				err:    unresponsive,
 				change: Change{Measured: true},
 				state:  State{Known: true, Connected: true, Failing: true, Reason: "Timeout", Message: "no answer"},
 			},
 			{
-				err:    silent,
+				err:    unresponsive,
 				change: Change{Measured: true},
 				state:  State{Known: true, Connected: true, Failing: true, Reason: "Timeout", Message: "no answer"},
 			},
 			{err: notMeasured, state: State{Known: true, Connected: true, Failing: true, Reason: "Timeout", Message: "no answer"}},
 			{
-				err:    silent,
+				err:    unresponsive,
 				change: Change{Measured: true, Connectivity: true},
 				state:  State{Known: true, Failing: true, Reason: "Timeout", Message: "no answer"},
 			},
@@ -114,7 +114,7 @@ func TestMonitorIntervalsAndCallTimes(t *testing.T) {
 			{"first contact, long period", `"period":"10s"`, nil, time.Second},
 			{"first contact, short period", `"period":"100ms"`, nil, 100 * time.Millisecond},
 			{"connected", `"period":"10s"`, connect, 10 * time.Second},
-			{"connected, one failure", `"period":"10s"`, append(connect, silent), time.Second},
+			{"connected, one failure", `"period":"10s"`, append(connect, unresponsive), time.Second},
 			{"lost", `"period":"10s"`, lose, 20 * time.Second},
 			{"lost, answers again", `"period":"10s"`, append(lose, nil), 10 * time.Second},
 		} {
@@ -181,7 +181,7 @@ func TestMonitorInheritsStateButNotSettings(t *testing.T) {
 			want    State
 		}{
 			{"connected", connect, nil, State{Known: true, Connected: true}},
-			{"failing, with its own fault time", append(connect, silent, silent), silent,
+			{"failing, with its own fault time", append(connect, unresponsive, unresponsive), unresponsive,
 				State{Known: true, Failing: true, Reason: "Timeout", Message: "no answer"}},
 			{"lost, and not stable yet", lose, nil, State{Known: true, Reason: "Timeout", Message: "no answer"}},
 		} {
@@ -206,7 +206,7 @@ func TestCallReturnsTypedErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		waits := func(ctx context.Context) error {
 			<-ctx.Done()
-			return silent
+			return unresponsive
 		}
 		for _, c := range []struct {
 			name   string
@@ -215,7 +215,7 @@ func TestCallReturnsTypedErrors(t *testing.T) {
 			want   driver.Reason
 			took   time.Duration
 		}{
-			{"an error", 0, func(context.Context) error { return silent }, driver.ReasonTimeout, 0},
+			{"an error", 0, func(context.Context) error { return unresponsive }, driver.ReasonTimeout, 0},
 			{"a panic", 0, func(context.Context) error { panic("index out of range") }, driver.ReasonProtocolError, 0},
 			{"silence", 0, waits, driver.ReasonTimeout, 4 * time.Second},
 			{"silence, program paused half of the time", 500 * time.Millisecond, waits, driver.ReasonNotMeasured, 4 * time.Second},

@@ -23,7 +23,7 @@ func (m *Monitor) AliveAt() time.Time {
 }
 
 // HeartbeatUncertain reports whether the heartbeat has kept its value for half of its timeout, but the program does not count as stopped yet.
-func (m *Monitor) HeartbeatUncertain() bool { return m.currentHeartbeat().inDoubt() }
+func (m *Monitor) HeartbeatUncertain() bool { return m.currentHeartbeat().uncertain() }
 
 // currentHeartbeat returns a copy of the heartbeat, or the zero value.
 func (m *Monitor) currentHeartbeat() *heartbeat {
@@ -36,7 +36,7 @@ func (m *Monitor) currentHeartbeat() *heartbeat {
 }
 
 // WantProofOfLife asks for evidence that the program still runs: a change of the heartbeat after this call. The heartbeat is read more
-// often until it changes, but at most for hurryFor. The caller has its proof once AliveAt has reached the time of this call.
+// often until it changes, but at most for maxFastPolling. The caller has its proof once AliveAt has reached the time of this call.
 func (m *Monitor) WantProofOfLife() {
 	if m.heartbeat == nil {
 		return
@@ -74,7 +74,7 @@ func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
 	}
 	gotValue := m.readHeartbeat(ctx, read)
 	// The heartbeat is hurried as long as a proof of life is wanted and has not arrived.
-	if gotValue && m.currentHeartbeat().hurried() {
+	if gotValue && m.currentHeartbeat().pollsFast() {
 		m.sleep(ctx, m.untilHeartbeat(), nil)
 		m.readHeartbeat(ctx, read)
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// dialPatience is how long a dial keeps its slot. A reachable peer accepts within milliseconds. Slower dials continue without a slot, so
+// dialWaitLimit is how long a dial keeps its slot. A reachable peer accepts within milliseconds. Slower dials continue without a slot, so
 // that silent devices do not block the rest.
-const dialPatience = 50 * time.Millisecond
+const dialWaitLimit = 50 * time.Millisecond
 
 // ConnectLimit limits how many connections are established at once, so that a returning network is not overloaded.
 //
@@ -179,7 +179,7 @@ func (s *Slot) Dial(
 ) (net.Conn, error) {
 	s.setDialling(true)
 	defer s.setDialling(false)
-	timer := time.AfterFunc(dialPatience, func() {
+	timer := time.AfterFunc(dialWaitLimit, func() {
 		s.limit.mu.Lock()
 		defer s.limit.mu.Unlock()
 		// Keep the slot if the dial has ended just as the timer fired.

@@ -114,7 +114,7 @@ func TestSlowConnectReleasesSlot(t *testing.T) {
 		other, err := limit.Acquire(t.Context(), "peer", true, &QueuePosition{})
 		took := time.Since(began)
 		require.NoError(t, err, "want dialPatience and no error")
-		assert.Equal(t, dialPatience, took)
+		assert.Equal(t, dialWaitLimit, took)
 		assert.NoError(t, <-dialled, "slow connect")
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -7,7 +7,7 @@ import (
 )
 
 // Req: F-12
-func TestTextsLoseNoCharacter(t *testing.T) {
+func TestStringsLoseNoCharacter(t *testing.T) {
 	for raw, want := range map[string]string{"Größe": "Größe", "Gr\xf6\xdfe": "Größe", "\x80/kWh": "€/kWh", "a\x81": "a\uFFFD"} {
 		assert.Equal(t, want, Text([]byte(raw)))
 	}

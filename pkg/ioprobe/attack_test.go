@@ -36,7 +36,7 @@ func TestPausedProbeReportsNoFault(t *testing.T) {
 			s.apply(t, entry("a", "tcp://a", 1))
 			s.until(t, "a", "online", online)
 			stall.Store(int64(c.stall))
-			d.setCheck(silent)
+			d.setCheck(unresponsive)
 			if c.fault {
 				assert.LessOrEqual(t, s.until(t, "a", "fault", fault), 7*time.Second, "want at most 7 s")
 				return
@@ -145,7 +145,7 @@ func TestHangingDriverDoesNotDelayOtherEditedModules(t *testing.T) {
 		applied := make(chan struct{})
 		go func() { defer close(applied); s.apply(t, module("a", 999), module("b", 999)) }()
 		time.Sleep(100 * time.Millisecond)
-		s.device("tcp://b").setCheck(silent)
+		s.device("tcp://b").setCheck(unresponsive)
 		assert.LessOrEqual(t, s.until(t, "b", "fault", fault), 7*time.Second, "other device: want at most 7 s")
 		<-applied
 		close(hangs)
@@ -174,7 +174,7 @@ func TestFrequentEditsDoNotHideFault(t *testing.T) {
 				s := newSite(t)
 				s.apply(t, edit(1))
 				s.until(t, "a", "online", online)
-				s.device("tcp://a").setCheck(silent)
+				s.device("tcp://a").setCheck(unresponsive)
 				began := time.Now()
 				for i := 2; !fault(s.state(t, "a")); i++ {
 					require.LessOrEqual(t, time.Since(began), 30*time.Second, i)

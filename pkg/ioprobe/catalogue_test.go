@@ -130,7 +130,7 @@ func TestContinueTokenExpiresWithItsList(t *testing.T) {
 }
 
 // Req: P-06 (bounded)
-func TestChannelTextsAreShortAndPrintable(t *testing.T) {
+func TestChannelStringsAreShortAndPrintable(t *testing.T) {
 	c := newCatalogue("boot")
 	hostile := driver.ChannelList{Items: []driver.ChannelInfo{
 		{

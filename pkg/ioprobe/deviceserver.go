@@ -65,7 +65,7 @@ func (p *Probe) serveCheck(ctx context.Context, to probeapi.Target, r probeapi.C
 	defer cancel()
 	arrived := p.options.Clock.Now()
 	result, err := callAsReader(ctx, p, to, func(ctx context.Context, s *supervisor) (driver.CheckResult, error) {
-		return s.lastAnswer.getOrAsk(arrived, s.clock.Now, func() (driver.CheckResult, error) { return s.device.Check(ctx) })
+		return s.lastCheckResult.getOrAsk(arrived, s.clock.Now, func() (driver.CheckResult, error) { return s.device.Check(ctx) })
 	})
 	return probeapi.CheckResponse{
 		Reason: result.Reason, Message: result.Message, Health: result.Health, Readiness: result.Readiness, Mode: result.Mode,

@@ -74,46 +74,46 @@ func TestClientsReadAndWriteThroughProbe(t *testing.T) {
 			{Name: "a", Address: "holding:0", DataType: driver.Int16, WordOrder: "CDAB", Count: 1, Access: driver.AccessRead},
 			{Address: "holding:9"},
 		}
-		code, answer := post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: channels})
+		code, reply := post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: channels})
 		const want = `{"samples":[{"value":{"type":"int16","text":"-2"},"status":3145728},{"status":2156462080,` +
 			`"error":{"reason":"ConfigurationError","answered":true,"message":"no such register"}}]}`
 		assert.Equal(t, http.StatusOK, code, "read")
-		assert.Equal(t, want, answer, "read")
+		assert.Equal(t, want, reply, "read")
 		require.Len(t, asked, 2, "want the 2 requested channels")
 		assert.Equal(t, channels[0].Driver(), asked[0])
 		d.read = func(context.Context, []driver.Channel) ([]driver.Sample, error) {
 			return nil, &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
 		}
-		code, answer = post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: channels})
+		code, reply = post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: channels})
 		assert.Equal(t, http.StatusOK, code, "read over a link that is down")
-		assert.Equal(t, `{"error":{"reason":"Timeout","message":"no answer"}}`, answer, "read over a link that is down")
+		assert.Equal(t, `{"error":{"reason":"Timeout","message":"no answer"}}`, reply, "read over a link that is down")
 		d.read = func(context.Context, []driver.Channel) ([]driver.Sample, error) { panic("unexpected bytes") }
-		code, answer = post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: channels})
+		code, reply = post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: channels})
 		assert.Equal(t, http.StatusOK, code, "read by a driver that panics")
-		assert.Contains(t, answer, "ProtocolError", "read by a driver that panics")
+		assert.Contains(t, reply, "ProtocolError", "read by a driver that panics")
 
 		wrote := map[string]any{}
 		d.write = func(_ context.Context, channel driver.Channel, value any) error {
 			wrote[channel.Address] = value
 			return nil
 		}
-		code, answer = post(t, url+probeapi.WritePath("uid-a"), write(1, "open"))
+		code, reply = post(t, url+probeapi.WritePath("uid-a"), write(1, "open"))
 		assert.Equal(t, http.StatusOK, code, "write")
-		assert.Equal(t, "{}", answer, "write")
+		assert.Equal(t, "{}", reply, "write")
 		assert.Equal(t, "open", wrote["holding:0"], "write")
 		d.write = func(context.Context, driver.Channel, any) error {
 			return &driver.Error{Reason: driver.ReasonAccessDenied, Responded: true, Err: errors.New("not you")}
 		}
-		code, answer = post(t, url+probeapi.WritePath("uid-a"), write(2, "open"))
+		code, reply = post(t, url+probeapi.WritePath("uid-a"), write(2, "open"))
 		assert.Equal(t, http.StatusOK, code, "refused write")
-		assert.Equal(t, `{"error":{"reason":"AccessDenied","answered":true,"message":"not you"}}`, answer, "refused write")
-		code, answer = post(t, url+probeapi.CheckPath("uid-a"), probeapi.CheckRequest{})
+		assert.Equal(t, `{"error":{"reason":"AccessDenied","answered":true,"message":"not you"}}`, reply, "refused write")
+		code, reply = post(t, url+probeapi.CheckPath("uid-a"), probeapi.CheckRequest{})
 		assert.Equal(t, http.StatusOK, code, "check")
-		assert.Equal(t, "{}", answer, "check")
+		assert.Equal(t, "{}", reply, "check")
 		d.setCheck(refuses)
-		code, answer = post(t, url+probeapi.CheckPath("uid-a"), probeapi.CheckRequest{})
+		code, reply = post(t, url+probeapi.CheckPath("uid-a"), probeapi.CheckRequest{})
 		assert.Equal(t, http.StatusOK, code, "failed check")
-		assert.Contains(t, answer, `"reason":"Refused"`, "failed check")
+		assert.Contains(t, reply, `"reason":"Refused"`, "failed check")
 	})
 }
 
@@ -149,14 +149,14 @@ func TestWritesAreExecutedOnceAndInOrder(t *testing.T) {
 		assert.True(t, strings.HasPrefix(answers[1], notSent), "%q", answers)
 		assert.Equal(t, "{}", answers[2])
 		for _, again := range []uint64{1, 2, 3} {
-			code, answer := post(t, url+probeapi.WritePath("uid-a"), write(again, "again"))
+			code, reply := post(t, url+probeapi.WritePath("uid-a"), write(again, "again"))
 			assert.Equal(t, http.StatusOK, code, "write %d again", again)
-			assert.True(t, strings.HasPrefix(answer, notSent), "write %d again: %s", again, answer)
+			assert.True(t, strings.HasPrefix(reply, notSent), "write %d again: %s", again, reply)
 		}
 		other := write(1, "of another")
 		other.Client = "another runtime"
-		_, answer := post(t, url+probeapi.WritePath("uid-a"), other)
-		assert.Equal(t, "{}", answer, "another client's first write")
+		_, reply := post(t, url+probeapi.WritePath("uid-a"), other)
+		assert.Equal(t, "{}", reply, "another client's first write")
 		require.Len(t, wrote, 3)
 		assert.Equal(t, "first", wrote[0])
 		assert.Equal(t, "hold", wrote[1])
@@ -172,8 +172,8 @@ func TestOrderOfWritesSurvivesSpecificationChange(t *testing.T) {
 		d.write = func(context.Context, driver.Channel, any) error { writes++; return nil }
 		post(t, url+probeapi.WritePath("uid-a"), write(5, "new"))
 		s.apply(t, strings.Replace(entry("a", "tcp://a", 2), `"protocol"`, `"probe":{"period":"2s"},"protocol"`, 1))
-		_, answer := post(t, url+probeapi.WritePath("uid-a"), write(4, "old"))
-		assert.Contains(t, answer, "not sent", "an old write after the change")
+		_, reply := post(t, url+probeapi.WritePath("uid-a"), write(4, "old"))
+		assert.Contains(t, reply, "not sent", "an old write after the change")
 		assert.Equal(t, 1, writes, "an old write after the change")
 	})
 }
@@ -210,9 +210,9 @@ func TestDeviceRequestsNeedSupervisedModule(t *testing.T) {
 		{"another verb", probeapi.ModulesPath + "/uid-a/erase", "{}", http.StatusNotFound, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			code, answer := post(t, url+c.path, c.body)
+			code, reply := post(t, url+c.path, c.body)
 			assert.Equal(t, c.code, code)
-			assert.Contains(t, answer, c.message)
+			assert.Contains(t, reply, c.message)
 		})
 	}
 	response, _ := get(t, url+probeapi.WritePath("uid-a"))
@@ -221,11 +221,11 @@ func TestDeviceRequestsNeedSupervisedModule(t *testing.T) {
 	}
 	// The state of removed and corrected IOModules must not stay.
 	s.apply(t, entry("broken", "tcp://b", 2))
-	code, answer := post(t, url+probeapi.CheckPath("uid-broken"), probeapi.CheckRequest{})
+	code, reply := post(t, url+probeapi.CheckPath("uid-broken"), probeapi.CheckRequest{})
 	assert.Equal(t, http.StatusOK, code, "the corrected module")
-	assert.Equal(t, "{}", answer, "the corrected module")
-	code, answer = post(t, url+probeapi.CheckPath("uid-a"), probeapi.CheckRequest{})
-	assert.Equal(t, http.StatusNotFound, code, "the removed module: %s", answer)
+	assert.Equal(t, "{}", reply, "the corrected module")
+	code, reply = post(t, url+probeapi.CheckPath("uid-a"), probeapi.CheckRequest{})
+	assert.Equal(t, http.StatusNotFound, code, "the removed module: %s", reply)
 }
 
 // Req: P-11, P-13
@@ -242,16 +242,16 @@ func TestRemovedModuleEndsUsesBeforeClosingDevice(t *testing.T) {
 			closedWhileRead = d.closed > 0
 			return nil, ctx.Err()
 		}
-		var answer string
+		var reply string
 		var reading sync.WaitGroup
 		reading.Go(func() {
-			_, answer = post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: []probeapi.Channel{{Address: "x"}}})
+			_, reply = post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: []probeapi.Channel{{Address: "x"}}})
 		})
 		<-began
 		s.apply(t)
 		reading.Wait()
 		assert.False(t, closedWhileRead, "closed while it was read")
-		assert.Contains(t, answer, "NotMeasured", "closed while it was read")
+		assert.Contains(t, reply, "NotMeasured", "closed while it was read")
 	})
 }
 
@@ -263,10 +263,10 @@ func TestDeviceRequestEndsAtItsTimeout(t *testing.T) {
 			<-ctx.Done()
 			return nil, driver.LinkError(ctx.Err(), "a")
 		}
-		code, answer := post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{
+		code, reply := post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{
 			Channels: []probeapi.Channel{{Address: "x"}}, TimeoutMilliseconds: 50,
 		})
 		assert.Equal(t, http.StatusOK, code)
-		assert.Contains(t, answer, "Timeout")
+		assert.Contains(t, reply, "Timeout")
 	})
 }

@@ -183,13 +183,13 @@ func (p *precedence) cancelRead(ctx context.Context, r *readers, admitted chan e
 // endRead starts the next reader. If this one got no response, a check comes first.
 func (p *precedence) endRead(ctx context.Context, err error) {
 	r := p.readersOf(ctx)
-	silent := driver.IsNoResponse(err)
+	unresponsive := driver.IsNoResponse(err)
 	p.update(func() {
 		close(r.done)
 		r.done = nil
-		p.awaitsCheck = p.awaitsCheck || silent
+		p.awaitsCheck = p.awaitsCheck || unresponsive
 	})
-	if silent {
+	if unresponsive {
 		wakeup.Send(p.checkNow)
 	}
 }

@@ -19,8 +19,8 @@ import (
 
 // oneConnection is a device that handles one request at a time.
 type oneConnection struct {
-	line   chan struct{}
-	silent atomic.Bool
+	line         chan struct{}
+	unresponsive atomic.Bool
 	// used counts the requests on the line.
 	used atomic.Int32
 }
@@ -33,8 +33,8 @@ func (o *oneConnection) ask(ctx context.Context) error {
 		return driver.LinkError(ctx.Err(), "waiting")
 	}
 	o.used.Add(1)
-	if o.silent.Load() {
-		_, err := silent(ctx)
+	if o.unresponsive.Load() {
+		_, err := unresponsive(ctx)
 		return err
 	}
 	time.Sleep(10 * time.Millisecond)
@@ -81,7 +81,7 @@ func TestReadersDoNotDelayFault(t *testing.T) {
 				}
 				for phase := range 10 {
 					time.Sleep(time.Minute + time.Duration(phase)*100*time.Millisecond)
-					o.silent.Store(true)
+					o.unresponsive.Store(true)
 					timeouts.Store(0)
 					took := s.until(t, "a", "fault", fault)
 					assert.LessOrEqual(t, took, 8*time.Second)
@@ -92,7 +92,7 @@ func TestReadersDoNotDelayFault(t *testing.T) {
 					before := o.used.Load()
 					time.Sleep(time.Minute)
 					assert.LessOrEqual(t, o.used.Load()-before, int32(31), "want at most 31")
-					o.silent.Store(false)
+					o.unresponsive.Store(false)
 					good.Store(0)
 					took = s.until(t, "a", "online", online)
 					assert.LessOrEqual(t, took, 15*time.Second, "want 5 s to 15 s")
@@ -111,7 +111,7 @@ func TestUnansweredReadCausesNoFault(t *testing.T) {
 		d := s.device("tcp://a")
 		d.read = func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 			if channels[0].Address == "holding:666" {
-				_, err := silent(ctx)
+				_, err := unresponsive(ctx)
 				return nil, err
 			}
 			return make([]driver.Sample, len(channels)), nil

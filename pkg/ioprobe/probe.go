@@ -56,8 +56,8 @@ type Probe struct {
 	grid        device.Grid
 	// faultCount counts the faults of all devices, to give each fault an ID.
 	faultCount atomic.Int64
-	// examinedEndpoints has each host:port at which "device doctor" is examining a device.
-	examinedEndpoints sync.Map
+	// diagnosedEndpoints has each host:port at which "device doctor" is examining a device.
+	diagnosedEndpoints sync.Map
 
 	// applyMu serializes Apply and Stop, and guards the fields of this group. Its maps are keyed by the name of the IOModule.
 	applyMu     sync.Mutex

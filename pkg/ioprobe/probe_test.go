@@ -107,8 +107,8 @@ func (f *fakeDevice) setCheck(behave func(ctx context.Context) (driver.CheckResu
 
 func answers(context.Context) (driver.CheckResult, error) { return driver.CheckResult{}, nil }
 
-// silent takes a whole timeout.
-func silent(ctx context.Context) (driver.CheckResult, error) {
+// unresponsive takes a whole timeout.
+func unresponsive(ctx context.Context) (driver.CheckResult, error) {
 	select {
 	case <-time.After(time.Second):
 		return driver.CheckResult{}, &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
@@ -227,7 +227,7 @@ func TestTimesToFaultAndBack(t *testing.T) {
 		fault  func(context.Context) (driver.CheckResult, error)
 		reason driver.Reason
 	}{
-		{"silent device", silent, driver.ReasonTimeout},
+		{"silent device", unresponsive, driver.ReasonTimeout},
 		{"refused connection", refuses, driver.ReasonRefused},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -496,7 +496,7 @@ func TestEditsOfSameDeviceKeepItsState(t *testing.T) {
 		assert.Equal(t, before.Episode, m.Episode, "device in Fault after an edit of its channels")
 		assert.Equal(t, before.Reason, m.Reason, "device in Fault after an edit of its channels")
 		// Frequent edits must not make it stale.
-		s.device("tcp://a").setCheck(silent)
+		s.device("tcp://a").setCheck(unresponsive)
 		for i := range 200 {
 			s.apply(t, fmt.Sprintf(edit, "uid-1", 4+i, 1, i, 2))
 			for range 30 {

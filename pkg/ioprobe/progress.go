@@ -24,10 +24,10 @@ func (p *progress) awaited() bool {
 	return p.withoutGap(time.Now())
 }
 
-// withoutGap reports whether the last sign is recent enough. The client gives up after MaxSilence (2 s). The probe stops one
+// withoutGap reports whether the last sign is recent enough. The client gives up after ResponseTimeout (2 s). The probe stops one
 // ProgressPeriod earlier (at 1.75 s), as a margin for the time that a sign needs to reach the client.
 func (p *progress) withoutGap(now time.Time) bool {
-	return now.Sub(p.lastSign) < probeapi.MaxSilence-probeapi.ProgressPeriod
+	return now.Sub(p.lastSign) < probeapi.ResponseTimeout-probeapi.ProgressPeriod
 }
 
 // record notes a sign. It ignores a sign after a gap, because the client may already have given up.

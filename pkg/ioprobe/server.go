@@ -24,7 +24,7 @@ func (p *Probe) Handler() http.Handler {
 		wire.Respond(w, p.options.Log, page, refusal)
 	})
 	mux.HandleFunc("POST "+probeapi.ModulesPath+"/{uid}/examine", func(w http.ResponseWriter, r *http.Request) {
-		page, refusal := p.serveExamination(w, r)
+		page, refusal := p.serveDiagnosis(w, r)
 		wire.Respond(w, p.options.Log, page, refusal)
 	})
 	p.handleDevices(mux)

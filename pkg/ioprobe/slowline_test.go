@@ -30,16 +30,16 @@ type serialBus struct {
 	lock chan struct{}
 
 	mu sync.Mutex
-	// answer is the time for a response. missing is how long the gateway waits for a missing unit. warmUp is how long it ignores requests
+	// checked is the time for a response. missing is how long the gateway waits for a missing unit. warmUp is how long it ignores requests
 	// after a connect.
-	answer, missing, warmUp time.Duration
-	dead                    map[byte]bool
-	silent                  bool
-	conns                   []net.Conn
+	checked, missing, warmUp time.Duration
+	dead                     map[byte]bool
+	unresponsive             bool
+	conns                    []net.Conn
 }
 
-func newSerialBus(answer time.Duration) *serialBus {
-	return &serialBus{lock: make(chan struct{}, 1), answer: answer, dead: map[byte]bool{}}
+func newSerialBus(checked time.Duration) *serialBus {
+	return &serialBus{lock: make(chan struct{}, 1), checked: checked, dead: map[byte]bool{}}
 }
 
 func (b *serialBus) set(change func()) {
@@ -87,8 +87,8 @@ func (b *serialBus) serve(conn net.Conn, connected time.Time) {
 		b.lock <- struct{}{}
 		b.mu.Lock()
 		dead := b.dead[request[6]]
-		silent := b.silent
-		takes := b.answer
+		unresponsive := b.unresponsive
+		takes := b.checked
 		if dead {
 			takes = b.missing
 		}
@@ -97,7 +97,7 @@ func (b *serialBus) serve(conn net.Conn, connected time.Time) {
 		<-b.lock
 		reply := append([]byte{}, request[:8]...)
 		switch {
-		case silent:
+		case unresponsive:
 			continue
 		case dead:
 			reply[7] |= 0x80
@@ -230,7 +230,7 @@ func TestDeviceWithConnectDelayStaysOnline(t *testing.T) {
 }
 
 // Req: F-04
-func TestSilentDeviceIsFaultWithinFaultTime(t *testing.T) {
+func TestUnresponsiveDeviceIsFaultWithinFaultTime(t *testing.T) {
 	for _, settings := range []string{
 		"", `,"probe":{"timeout":"2s"}`, `,"probe":{"timeout":"30s"}`, `,"probe":{"timeout":"3s","period":"10s"},"faultTime":"1s"`,
 	} {
@@ -241,7 +241,7 @@ func TestSilentDeviceIsFaultWithinFaultTime(t *testing.T) {
 				defer bus.stop(p)
 				time.Sleep(time.Minute)
 				watch(t, p, time.Minute, every)
-				bus.set(func() { bus.silent = true })
+				bus.set(func() { bus.unresponsive = true })
 				limit := faultBound(p.supervisors["unit-1"])
 				time.Sleep(limit)
 				m, _ := p.states.find("uid-1")

@@ -168,7 +168,7 @@ func (g slowGateway) test(t *testing.T) {
 }
 
 // Req: F-12
-func TestEachUnitOfSilentLineIsAsked(t *testing.T) {
+func TestEachUnitOfUnresponsiveLineIsAsked(t *testing.T) {
 	for _, framing := range []string{"TCP", "RTU"} {
 		for back := range 8 {
 			synctest.Test(t, func(t *testing.T) {

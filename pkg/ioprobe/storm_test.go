@@ -22,8 +22,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// answerModbus answers every read of one register.
-func answerModbus(conn net.Conn) {
+// respondModbus answers every read of one register.
+func respondModbus(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	request := make([]byte, 12)
 	for {
@@ -49,9 +49,9 @@ func answerModbus(conn net.Conn) {
 // Req: P-16 (device back → Online ≤ 15 s, beside any number of silent devices)
 //
 //test:extended
-func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
+func TestStateChangesInTimeBesideManyUnresponsiveDevices(t *testing.T) {
 	const returning = 10
-	for _, silent := range testkit.Cases([]int{0, 200}, []int{0, 300, 1000 - returning}) {
+	for _, unresponsive := range testkit.Cases([]int{0, 200}, []int{0, 300, 1000 - returning}) {
 		synctest.Test(t, func(t *testing.T) {
 			var alive [returning]atomic.Bool
 			var conns [returning]atomic.Pointer[net.Conn]
@@ -60,7 +60,7 @@ func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
 					if alive[i].Load() && address == fmt.Sprintf("returns%d:502", i) {
 						ours, theirs := net.Pipe()
 						conns[i].Store(&theirs)
-						go answerModbus(theirs)
+						go respondModbus(theirs)
 						return ours, nil
 					}
 				}
@@ -74,7 +74,7 @@ func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
 			s := &site{Probe: p}
 			defer p.Stop()
 			var entries []string
-			for i := range silent + returning {
+			for i := range unresponsive + returning {
 				name := fmt.Sprint("silent", i)
 				if i < returning {
 					name = fmt.Sprint("returns", i)
@@ -93,8 +93,8 @@ func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
 				alive[i].Store(true)
 				worst = max(worst, s.until(t, fmt.Sprint("returns", i), "online", online))
 			}
-			t.Logf("%d silent: back after %s at most", silent, worst)
-			assert.LessOrEqual(t, worst, 15*time.Second, "%d silent devices: want at most 15 s", silent)
+			t.Logf("%d silent: back after %s at most", unresponsive, worst)
+			assert.LessOrEqual(t, worst, 15*time.Second, "%d silent devices: want at most 15 s", unresponsive)
 
 			time.Sleep(time.Minute)
 			worst = 0
@@ -104,8 +104,8 @@ func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
 				_ = (*conns[i].Load()).Close()
 				worst = max(worst, s.until(t, fmt.Sprint("returns", i), "lost", fault))
 			}
-			t.Logf("%d silent: lost after %s at most", silent, worst)
-			assert.LessOrEqual(t, worst, 8*time.Second, "%d silent devices: want at most 8 s", silent)
+			t.Logf("%d silent: lost after %s at most", unresponsive, worst)
+			assert.LessOrEqual(t, worst, 8*time.Second, "%d silent devices: want at most 8 s", unresponsive)
 		})
 	}
 }

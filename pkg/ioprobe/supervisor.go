@@ -44,9 +44,9 @@ type supervisor struct {
 	precedence *precedence
 	// writes keeps the writes of each client in order.
 	writes *writeOrder
-	// lastAnswer and lastIdentity let waiting clients share one response to Check or Identify.
-	lastAnswer   latest[driver.CheckResult]
-	lastIdentity latest[driver.Identity]
+	// lastCheckResult and lastIdentity let waiting clients share one response to Check or Identify.
+	lastCheckResult latest[driver.CheckResult]
+	lastIdentity    latest[driver.Identity]
 
 	// checkLock is the lock of the method exclusively. It makes checks alternate with the reads of "device doctor" on a lost device.
 	checkLock chan struct{}
@@ -145,14 +145,14 @@ const noChannels = 0
 
 // step runs one check and handles its result.
 func (s *supervisor) step(ctx context.Context, started time.Time) {
-	var answer driver.CheckResult
+	var checked driver.CheckResult
 	err := s.Call(ctx, noChannels, func(ctx context.Context) (err error) {
 		s.precedence.beginCheck(ctx, s.clock, s.module.Spec.Probe.Timeout.Duration)
-		answer, err = s.device.Check(ctx)
+		checked, err = s.device.Check(ctx)
 		return err
 	})
 	if err == nil {
-		s.lastAnswer.set(answer, s.clock.Now())
+		s.lastCheckResult.set(checked, s.clock.Now())
 	}
 	s.precedence.endCheck(err, s.State().Lost())
 	if ctx.Err() != nil {
@@ -161,7 +161,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 	now := s.clock.Now()
 	s.metrics.observe(err, now.Sub(started))
 	s.moduleMetrics.observe(err, now.Sub(started))
-	s.updateState(started, answer, err)
+	s.updateState(started, checked, err)
 
 	if err == nil && s.State().Connected {
 		s.identifyIfDue(ctx, now)
@@ -170,7 +170,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 }
 
 // updateState updates the state after a check.
-func (s *supervisor) updateState(started time.Time, answer driver.CheckResult, err error) {
+func (s *supervisor) updateState(started time.Time, checked driver.CheckResult, err error) {
 	change := s.Record(started, err)
 	current := s.State()
 	now := s.clock.Now()
@@ -182,7 +182,7 @@ func (s *supervisor) updateState(started time.Time, answer driver.CheckResult, e
 	if certificate := driver.CertificateOf(s.device); certificate != nil {
 		s.state.Certificate = certificate
 	}
-	s.updateReason(current, answer, err)
+	s.updateReason(current, checked, err)
 	// Handle the transitions: the device has become connected, has become lost, or answers again after a short interruption.
 	switch {
 	case change.Connectivity && current.Connected:
@@ -225,17 +225,17 @@ func (s *supervisor) enterFault(now time.Time) {
 
 // updateReason shows the result of a check to users, but only if the result agrees with the current state. One failure of a connected
 // device, or one answer of a lost device, changes nothing that users see.
-func (s *supervisor) updateReason(current device.State, answer driver.CheckResult, err error) {
+func (s *supervisor) updateReason(current device.State, checked driver.CheckResult, err error) {
 	switch {
 	case current.Connected && err == nil:
-		if answer.Mode == driver.ModeRun || answer.Mode == driver.ModeStop {
+		if checked.Mode == driver.ModeRun || checked.Mode == driver.ModeStop {
 			s.state.ReportsMode = true
 		}
 		// Add what the device's heartbeat shows about its program.
-		answer = s.Program().Apply(answer)
-		s.state.Reason = cmp.Or(string(answer.Reason), probeapi.ReasonConnected)
-		s.state.Message = printable(answer.Message)
-		s.state.Health = cmp.Or(answer.Health, driver.HealthNormal)
+		checked = s.Program().Apply(checked)
+		s.state.Reason = cmp.Or(string(checked.Reason), probeapi.ReasonConnected)
+		s.state.Message = printable(checked.Message)
+		s.state.Health = cmp.Or(checked.Health, driver.HealthNormal)
 	case current.Lost() && err != nil:
 		s.state.Reason = current.Reason
 		s.state.Message = printable(current.Message)

@@ -134,7 +134,7 @@ func TestReadingValuesKeepsSupervision(t *testing.T) {
 
 		go p.readValues(t.Context(), page)
 		time.Sleep(time.Second)
-		bus.set(func() { bus.silent = true })
+		bus.set(func() { bus.unresponsive = true })
 		time.Sleep(faultBound(p.supervisors["unit-2"]))
 		for _, uid := range []string{"uid-1", "uid-2"} {
 			m, _ := p.states.find(uid)
@@ -169,7 +169,7 @@ func TestProbeFindsPauseAndKeepsFaultTime(t *testing.T) {
 				time.Sleep(20 * time.Second)
 			}
 			quirks := func() string {
-				findings, err := p.examine(t.Context(), "uid-1", []quirk.Group{{Channels: holdings(0, 200, 400)}})
+				findings, err := p.diagnose(t.Context(), "uid-1", []quirk.Group{{Channels: holdings(0, 200, 400)}})
 				require.NoError(t, err)
 				return fmt.Sprint(findings)
 			}

@@ -145,16 +145,16 @@ func (t outputTable) conflictsOf(key types.NamespacedName) []Conflict {
 // conflictingWith returns the outputs of other tags that conflict with an output, oldest first.
 func (t outputTable) conflictingWith(own *output) iter.Seq[*output] {
 	return func(yield func(*output) bool) {
-		foreignWriters := 0
+		otherWriters := 0
 		for _, other := range t.writers[own.location] {
 			if own.sameTag(other) || !own.conflictsWith(other) {
 				continue
 			}
 			// Count only the tags of other ControlModules, so that conflicts within one ControlModule cannot use up the limit.
 			if other.controlModule != own.controlModule {
-				foreignWriters++
+				otherWriters++
 			}
-			if foreignWriters > maxWriters || !yield(other) {
+			if otherWriters > maxWriters || !yield(other) {
 				return
 			}
 		}

@@ -251,7 +251,7 @@ func randomObject(random *rand.Rand, namespace string, version int) metav1.Objec
 	}
 }
 
-func (s site) requireAnswers(t *testing.T, x *Index) {
+func (s site) requireResults(t *testing.T, x *Index) {
 	for _, unit := range s.keys("u") {
 		require.Equal(t, s.modulesOf(unit.Name), x.ModulesOf(unit), unit)
 		require.Equal(t, s.tagCount(unit.Name), x.TagCount(unit), unit)
@@ -319,7 +319,7 @@ func TestIndexMatchesSearchAfterGeneratedEvents(t *testing.T) {
 				var proposed []Conflict
 				if object != nil {
 					proposed = x.Conflicts(object)
-					s.requireAnswers(t, x)
+					s.requireResults(t, x)
 				}
 				change := x.Update(previous, object)
 				require.NoError(t, change.Err)
@@ -337,7 +337,7 @@ func TestIndexMatchesSearchAfterGeneratedEvents(t *testing.T) {
 					require.Same(t, measured, x.storedModule(keyOf(module)).object, "the previous version stays in memory")
 				}
 				for _, each := range sites {
-					each.requireAnswers(t, x)
+					each.requireResults(t, x)
 				}
 			}
 			for _, s := range sites {

@@ -15,11 +15,11 @@ const (
 // KeptWrites returns the writes that status.writes keeps: those in progress, and for each tag the last one that was not refused.
 // Above its limits, it drops the oldest finished ones. Both lists have the newest write first.
 func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
-	// room is how many finished writes still fit. Writes in progress are always kept, so they take their room first.
-	room := maxKeptWrites
+	// capacity is how many finished writes still fit. Writes in progress are always kept, so they take their room first.
+	capacity := maxKeptWrites
 	for _, write := range writes {
 		if write.Outcome == v1alpha1.WritePending {
-			room--
+			capacity--
 		}
 	}
 	var kept []v1alpha1.TagWriteRecord
@@ -32,8 +32,8 @@ func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
 			}
 			seen[write.Tag] = true
 			size += len(write.Value)
-			room--
-			if room < 0 || size > maxKeptValueBytes {
+			capacity--
+			if capacity < 0 || size > maxKeptValueBytes {
 				continue
 			}
 		}

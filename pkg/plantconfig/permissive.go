@@ -24,7 +24,7 @@ func RefusesStart(interlock *v1alpha1.Interlock, reading InterlockReading, manua
 
 // ExcusedInManual reports whether a manual run can begin although an interlock is true or blind. That is so if manual runs ignore the
 // interlock, or if it has good values and lists in "allows" the tags with which an operator can clear it.
-func ExcusedInManual(interlock *v1alpha1.Interlock, blind bool) bool {
-	tolerated := len(interlock.Allows) > 0 && !blind
+func ExcusedInManual(interlock *v1alpha1.Interlock, badQuality bool) bool {
+	tolerated := len(interlock.Allows) > 0 && !badQuality
 	return tolerated || interlock.Manual == v1alpha1.ManualIgnore
 }

@@ -68,7 +68,7 @@ func TestStatusKeepsLastWriteOfEachTag(t *testing.T) {
 	assert.Equal(t, []string{"pending", "last", "uncertain", "overtaken"}, kept)
 }
 
-func TestKeptWritesLeaveRoomForHold(t *testing.T) {
+func TestKeptWritesLeaveCapacityForHold(t *testing.T) {
 	for length, finished := range map[int]int{1: maxKeptWrites - 1, 4096: maxKeptValueBytes / 4096} {
 		var writes []v1alpha1.TagWriteRecord
 		for i := range 2 * maxKeptWrites {

@@ -53,9 +53,9 @@ func TestProbeKindsDifferOnlyInNodeAndOwner(t *testing.T) {
 			// A probe for one node tolerates all taints of the node. Other probes tolerate only a missing heartbeat.
 			toleratesAll := len(pod.Spec.Tolerations) == 1 &&
 				pod.Spec.Tolerations[0] == corev1.Toleration{Operator: corev1.TolerationOpExists}
-			staysSilentNodes := len(pod.Spec.Tolerations) == 2
+			toleratesUnreachable := len(pod.Spec.Tolerations) == 2
 			for _, toleration := range pod.Spec.Tolerations {
-				staysSilentNodes = staysSilentNodes && toleration.Effect == corev1.TaintEffectNoExecute &&
+				toleratesUnreachable = toleratesUnreachable && toleration.Effect == corev1.TaintEffectNoExecute &&
 					toleration.TolerationSeconds == nil &&
 					(toleration.Key == corev1.TaintNodeNotReady || toleration.Key == corev1.TaintNodeUnreachable)
 			}
@@ -63,7 +63,7 @@ func TestProbeKindsDifferOnlyInNodeAndOwner(t *testing.T) {
 				assert.True(t, toleratesAll, pod.Spec.Tolerations)
 			}
 			if tc.node == "" {
-				assert.True(t, staysSilentNodes)
+				assert.True(t, toleratesUnreachable)
 			}
 			assert.Len(t, pod.OwnerReferences, tc.owners)
 			rest := pod.Spec.DeepCopy()

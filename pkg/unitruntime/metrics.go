@@ -10,14 +10,14 @@ import (
 
 // metrics are the Prometheus metrics of the runtime. They contain no names of IOModules or tags, because everyone may read them.
 type metrics struct {
-	exchanges     *prometheus.CounterVec
-	duration      prometheus.Histogram
-	writes        *prometheus.CounterVec
-	desiredStates *prometheus.CounterVec
-	localDecisions       prometheus.Counter
-	configErrors  prometheus.Counter
-	stateErrors   prometheus.Counter
-	watches       prometheus.Gauge
+	exchanges      *prometheus.CounterVec
+	duration       prometheus.Histogram
+	writes         *prometheus.CounterVec
+	desiredStates  *prometheus.CounterVec
+	localDecisions prometheus.Counter
+	configErrors   prometheus.Counter
+	stateErrors    prometheus.Counter
+	watches        prometheus.Gauge
 }
 
 func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {

@@ -119,15 +119,15 @@ func New(o Options) *Runtime {
 	// The alarms and the outputs need each other. r.outputs is still nil here, so its methods are wrapped in closures.
 	r.alarms = alarms.New(alarms.Options{
 		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections, Failed: r.devices.Failed,
-		Restored:    r.events.RestoredAlarms(),
-		Standing:    func() outputs.UnitStatus { return r.outputs.UnitStatus() },
-		Holding:     func() []string { return r.outputs.HoldingDevices() },
-		Moved:       func() bool { return r.outputs.RecentlyMoved() },
-		SinceContact:     func() time.Duration { return r.outputs.SinceDesiredState() },
-		IsActive:    func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
-		LostValues:  func() []runtimeapi.Alarm { return r.outputs.LostValues() },
-		StopSensors: func() []runtimeapi.TagKey { return r.outputs.StopSensors() },
-		Record:      r.events.Add, Publish: r.publisher.RecordAlarms, Log: o.Log,
+		Restored:     r.events.RestoredAlarms(),
+		UnitStatus:   func() outputs.UnitStatus { return r.outputs.UnitStatus() },
+		Holding:      func() []string { return r.outputs.HoldingDevices() },
+		Moved:        func() bool { return r.outputs.RecentlyMoved() },
+		SinceContact: func() time.Duration { return r.outputs.SinceDesiredState() },
+		IsActive:     func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
+		LostValues:   func() []runtimeapi.Alarm { return r.outputs.LostValues() },
+		StopSensors:  func() []runtimeapi.TagKey { return r.outputs.StopSensors() },
+		Record:       r.events.Add, Publish: r.publisher.RecordAlarms, Log: o.Log,
 	})
 	r.trends = trends.New(r.store, o.Clock)
 	r.outputs = outputs.New(outputs.Options{

@@ -51,7 +51,7 @@ func TestEveryProtocolConforms(t *testing.T) {
 			{"invalid settings are refused", true, invalidSettingsAreRefused},
 			{"endpoint identifies the device", true, endpointIdentifiesTheDevice},
 			{"connection limit is reported", true, connectionLimitIsReported},
-			{"silent device times out", true, silentDeviceTimesOut},
+			{"silent device times out", true, unresponsiveTimesOut},
 			{"failed write is not sent later", true, failedWriteIsNotSentLater},
 			{"cancel ends a call at once", true, cancelEndsCallAtOnce},
 			{"reset connection is replaced", true, resetConnectionIsReplaced},
@@ -294,7 +294,7 @@ func connectionLimitIsReported(r *rig) {
 	assert.Equal(r, r.row.Network.Access(unlimited, hostPort), r.row.Network.Access(r.spec, hostPort), "a new limit must not hide a fault")
 }
 
-func silentDeviceTimesOut(r *rig) {
+func unresponsiveTimesOut(r *rig) {
 	require.NoError(r, r.check())
 	r.blackhole(true)
 	for range 3 {

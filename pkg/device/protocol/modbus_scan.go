@@ -97,10 +97,10 @@ func (s *unitSearch) run(ctx context.Context, unitIDs string) (found []v1alpha1.
 // checkWithRetry checks a unit, and checks it once more if the timeout may have been too short.
 func (s *unitSearch) checkWithRetry(ctx context.Context, id uint8) error {
 	err := s.check(ctx, id)
-	if !isSilence(err) {
+	if !isNoResponse(err) {
 		return err
 	}
-	timeoutRaised := s.adaptToSilence(ctx)
+	timeoutRaised := s.adaptToTimeouts(ctx)
 	if !timeoutRaised {
 		return err
 	}
@@ -112,7 +112,7 @@ func (s *unitSearch) describe(ctx context.Context, id uint8) v1alpha1.FoundDevic
 	device := v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolModbus, Endpoint: s.endpoint, UnitID: ptr.To(int32(id))}
 	device.Identity = s.identify(ctx)
 	if s.current == nil {
-		// The unit has ignored the request for its identity, and adaptToSilence has released it. A new check opens it again.
+		// The unit has ignored the request for its identity, and adaptToTimeouts has released it. A new check opens it again.
 		if err := s.check(ctx, id); err != nil {
 			return device
 		}
@@ -166,9 +166,9 @@ func (s *unitSearch) identify(ctx context.Context) *v1alpha1.DeviceIdentity {
 	if err == nil {
 		return identityOf(identity)
 	}
-	if isSilence(err) {
+	if isNoResponse(err) {
 		// Wait until the gateway is free. Otherwise the next unit would seem to be missing.
-		s.adaptToSilence(ctx)
+		s.adaptToTimeouts(ctx)
 	}
 	return nil
 }
@@ -183,8 +183,8 @@ func (s *unitSearch) listModels(ctx context.Context) []int32 {
 		samples, err := s.current.Read(limited, []driver.Channel{{Address: fmt.Sprintf("sunspec:%s:0", next), DataType: driver.Uint16}})
 		cancel()
 		if err != nil {
-			if isSilence(err) {
-				s.adaptToSilence(ctx)
+			if isNoResponse(err) {
+				s.adaptToTimeouts(ctx)
 			}
 			break
 		}
@@ -197,9 +197,9 @@ func (s *unitSearch) listModels(ctx context.Context) []int32 {
 	return ids
 }
 
-// adaptToSilence is called after a unit did not answer. It waits until the gateway is free again. If the timeout may have been too short,
+// adaptToTimeouts is called after a unit did not answer. It waits until the gateway is free again. If the timeout may have been too short,
 // it raises unitTimeout to gatewayWait and returns true, so that the caller can try again.
-func (s *unitSearch) adaptToSilence(ctx context.Context) bool {
+func (s *unitSearch) adaptToTimeouts(ctx context.Context) bool {
 	// There is nothing to adapt if the timeout is already the long one, or if the host has never accepted a connection.
 	if s.unitTimeout == gatewayWait || !s.connected.Load() {
 		return false
@@ -253,8 +253,8 @@ func (s *unitSearch) forgetKnown() {
 	s.known = nil
 }
 
-// isSilence reports whether an error means that no answer came in time.
-func isSilence(err error) bool {
+// isNoResponse reports whether an error means that no answer came in time.
+func isNoResponse(err error) bool {
 	if err == nil {
 		return false
 	}

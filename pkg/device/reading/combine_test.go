@@ -44,7 +44,7 @@ func scaledPoints(count int) (points []*Point) {
 }
 
 // Req: F-12
-func TestChangingFactorNeverSpoilsAValue(t *testing.T) {
+func TestChangingFactorNeverCorruptsAValue(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		meter := &scaledMeter{random: random, period: 2 + random.IntN(30)}

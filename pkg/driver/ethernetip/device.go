@@ -66,7 +66,7 @@ func (d *device) check(ctx context.Context, n int, trialTimeout time.Duration) (
 		if err != nil {
 			return driver.CheckResult{}, err
 		}
-		return answerOf(id.status, id.kind()), nil
+		return checkResultOf(id.status, id.kind()), nil
 	}
 	if len(d.declared) == 0 {
 		return d.checkStatus(ctx)
@@ -94,15 +94,15 @@ func (d *device) checkValueAndStatus(ctx context.Context, channel driver.Channel
 		return driver.CheckResult{}, err
 	}
 	// The device has responded, so the check succeeds also without its status.
-	answer, statusErr := d.checkStatus(ctx)
+	result, statusErr := d.checkStatus(ctx)
 	if statusErr != nil {
-		answer = driver.CheckResult{Health: driver.HealthNormal}
+		result = driver.CheckResult{Health: driver.HealthNormal}
 	}
-	if err != nil && answer.Reason == "" {
-		answer.Reason = refused.Reason
-		answer.Message = fmt.Sprintf("the device responds, but %s cannot be read: %v", channel.Address, refused.Err)
+	if err != nil && result.Reason == "" {
+		result.Reason = refused.Reason
+		result.Message = fmt.Sprintf("the device responds, but %s cannot be read: %v", channel.Address, refused.Err)
 	}
-	return answer, nil
+	return result, nil
 }
 
 // checkStatus reads the Identity object's status at the end of the route.
@@ -140,7 +140,7 @@ func (d *device) checkStatus(ctx context.Context) (driver.CheckResult, error) {
 		// Ignore the error, because the device has responded. The kind then stays unknown, and the answer has no mode.
 		k, _ = d.readKind(ctx, noTrial)
 	}
-	return answerOf(status, k), nil
+	return checkResultOf(status, k), nil
 }
 
 // readKind asks the device for its kind, which is unknown if the device has no identity. A temporary refusal is an error, because the

@@ -163,10 +163,10 @@ func TestCheckReportsRefusedChannel(t *testing.T) {
 				}
 				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{c.channel}})
 				for range 2 {
-					answer, err := check(t, d)
+					result, err := check(t, d)
 					require.NoError(t, err)
-					require.Equal(t, c.want, answer.Reason)
-					require.Equal(t, c.health, answer.Health)
+					require.Equal(t, c.want, result.Reason)
+					require.Equal(t, c.health, result.Health)
 				}
 				assert.Equal(t, 1, dev.Accepted())
 			})
@@ -524,7 +524,7 @@ func TestRoutesHaveSeparateConnections(t *testing.T) {
 }
 
 // Req: P-16 (device silent → Fault ≤ 5 s: three failures of one timeout each, for every IOModule on it)
-func TestSilentDeviceIsDetected(t *testing.T) {
+func TestUnresponsiveDeviceIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t)
 		drv := newDriver()
@@ -590,9 +590,9 @@ func TestIdentityOnly(t *testing.T) {
 		}
 		dev.Malform(ethernetiptest.WellFormed)
 		dev.SetIdentity(ethernetiptest.Identity{Vendor: 65000, Status: 0x0800})
-		answer, err := check(t, d)
+		result, err := check(t, d)
 		require.NoError(t, err, "want a device in failure")
-		assert.Equal(t, driver.HealthFailure, answer.Health)
+		assert.Equal(t, driver.HealthFailure, result.Health)
 		dev.Blackhole(true)
 		mustFail(t, d, driver.ReasonTimeout)
 		dev.Blackhole(false)

@@ -54,14 +54,14 @@ func TestElementsFollowDownloads(t *testing.T) {
 }
 
 // Req: F-12, S-06
-func TestOnlyStringLayoutsAreTexts(t *testing.T) {
+func TestOnlyStringLayoutsAreStrings(t *testing.T) {
 	length := ethernetiptest.Member{Name: "LEN", Type: ethernetiptest.DINT}
 	other := ethernetiptest.Member{Name: "Step", Type: ethernetiptest.DINT}
-	for room := 1; room <= 12; room++ {
+	for capacity := 1; capacity <= 12; capacity++ {
 		synctest.Test(t, func(t *testing.T) {
 			dev := plc(t)
 			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-			data := ethernetiptest.Member{Name: "DATA", Type: ethernetiptest.SINT, Count: room}
+			data := ethernetiptest.Member{Name: "DATA", Type: ethernetiptest.SINT, Count: capacity}
 			channel := driver.Channel{Address: "Name", DataType: driver.String}
 			for i, members := range [][]ethernetiptest.Member{
 				{length, data}, {other, data}, {other, length, data}, {length, data, other}, {length, other, data}, {data, length},
@@ -70,9 +70,9 @@ func TestOnlyStringLayoutsAreTexts(t *testing.T) {
 				dev.Add("Name", dev.Define(fmt.Sprint("Type", i), members...)).Set("Name", int32(1))
 				before := dev.Bytes("Name")
 				require.Equal(t, i == 0, mustRead(t, d, []driver.Channel{channel})[0].Status.Good(), members)
-				require.Error(t, d.Write(t.Context(), channel, "abcdefghijklm"[:room+1]), members)
+				require.Error(t, d.Write(t.Context(), channel, "abcdefghijklm"[:capacity+1]), members)
 				require.Equal(t, before, dev.Bytes("Name"), members)
-				require.Equal(t, i == 0, d.Write(t.Context(), channel, "abcdefghijklm"[:room]) == nil, members)
+				require.Equal(t, i == 0, d.Write(t.Context(), channel, "abcdefghijklm"[:capacity]) == nil, members)
 			}
 		})
 	}

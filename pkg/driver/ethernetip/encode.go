@@ -110,13 +110,13 @@ func (r reading) encodeText(text string) ([]byte, error) {
 		return append(length, text...), nil
 	}
 	// The value that was read shows the available size. A STRING ends with two bytes of padding.
-	room := len(r.data) - prefix
+	capacity := len(r.data) - prefix
 	if r.handle == handleString {
 		const stringCharacters = 82
-		room = min(room, stringCharacters)
+		capacity = min(capacity, stringCharacters)
 	}
-	if len(text) > room {
-		return nil, fmt.Errorf("the tag has room for %d characters, but the text has %d", max(0, room), len(text))
+	if len(text) > capacity {
+		return nil, fmt.Errorf("the tag has room for %d characters, but the text has %d", max(0, capacity), len(text))
 	}
 	data := make([]byte, len(r.data))
 	copy(data, length)

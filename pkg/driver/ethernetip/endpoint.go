@@ -56,8 +56,8 @@ type transport struct {
 	kind deviceKind
 	// acceptsPackets is true if the device has accepted a packet with several services.
 	acceptsPackets bool
-	// silentSince is when the first unanswered request since the last reply was sent.
-	silentSince time.Time
+	// unresponsiveSince is when the first unanswered request since the last reply was sent.
+	unresponsiveSince time.Time
 }
 
 // batching determines how many reads fit into one packet.
@@ -87,7 +87,7 @@ func newEndpoint(address, path string, route []byte, d *Driver) *endpoint {
 func (e *endpoint) Shutdown() {
 	_ = e.Line.Acquire(context.Background(), line.Request{Class: line.Healthy})
 	defer e.Line.Release()
-	if e.conn != nil && e.silentSince.IsZero() {
+	if e.conn != nil && e.unresponsiveSince.IsZero() {
 		e.closeSession()
 	}
 	e.drop()

@@ -100,7 +100,7 @@ func (e *endpoint) send(ctx context.Context, d *device, exch exchange) *driver.E
 		retry := closedWhileUnused && repeatable
 		// A *driver.Error normally leaves the connection usable. The exception is one that reports a lost connection and leads to a retry.
 		if !isDriverError || retry {
-			e.dropUnlessBriefSilence(timeout, sent, err)
+			e.dropUnlessBriefOutage(timeout, sent, err)
 		}
 		if retry && time.Now().Before(limit.deadline) {
 			e.drop()
@@ -175,16 +175,16 @@ type noReplyError struct{ error }
 // Unwrap returns the cause.
 func (s noReplyError) Unwrap() error { return s.error }
 
-// dropUnlessBriefSilence closes the connection, with one exception: it stays open after the first request that times out without any reply.
+// dropUnlessBriefOutage closes the connection, with one exception: it stays open after the first request that times out without any reply.
 // That is safe, because a late reply is recognized by its number. If the silence lasts for a second timeout, the device may have lost the
 // connection, so it is closed.
-func (e *endpoint) dropUnlessBriefSilence(timeout time.Duration, sent bool, err error) {
+func (e *endpoint) dropUnlessBriefOutage(timeout time.Duration, sent bool, err error) {
 	timedOut := driver.LinkReason(err) == driver.ReasonTimeout
 	_, noReply := errors.AsType[noReplyError](err)
 	unanswered := sent && noReply
 	if timedOut && unanswered {
-		patience := timeout * 19 / 10 // just under two timeouts
-		if e.silentSince.IsZero() || time.Since(e.silentSince) < patience {
+		waitLimit := timeout * 19 / 10 // just under two timeouts
+		if e.unresponsiveSince.IsZero() || time.Since(e.unresponsiveSince) < waitLimit {
 			return
 		}
 	}

@@ -127,24 +127,24 @@ func modeOf(status uint16, k deviceKind) driver.Mode {
 	}
 }
 
-// answerOf converts the status of a device to an NE 107 status with its reason.
-func answerOf(status uint16, k deviceKind) driver.CheckResult {
-	answer := driver.CheckResult{Health: driver.HealthNormal, Readiness: driver.Ready, Mode: modeOf(status, k)}
+// checkResultOf converts the status of a device to an NE 107 status with its reason.
+func checkResultOf(status uint16, k deviceKind) driver.CheckResult {
+	result := driver.CheckResult{Health: driver.HealthNormal, Readiness: driver.Ready, Mode: modeOf(status, k)}
 	logixFaulted := k == logixKind && status&modeMask == modeFaulted
 	switch {
 	case status&(majorRecoverable|majorUnrecoverable) != 0 || logixFaulted:
-		answer.Readiness = driver.NotReady
-		answer.Health = driver.HealthFailure
-		answer.Reason = driver.ReasonDeviceFailure
-		answer.Message = fmt.Sprintf("the device reports a major fault (identity status 0x%04x)", status)
-	case answer.Mode == driver.ModeStop:
-		answer.Health = driver.HealthFunctionCheck
-		answer.Reason = driver.ReasonProgramStopped
-		answer.Message = "the program is stopped (program mode)"
+		result.Readiness = driver.NotReady
+		result.Health = driver.HealthFailure
+		result.Reason = driver.ReasonDeviceFailure
+		result.Message = fmt.Sprintf("the device reports a major fault (identity status 0x%04x)", status)
+	case result.Mode == driver.ModeStop:
+		result.Health = driver.HealthFunctionCheck
+		result.Reason = driver.ReasonProgramStopped
+		result.Message = "the program is stopped (program mode)"
 	case status&(minorRecoverable|minorUnrecoverable) != 0:
-		answer.Health = driver.HealthMaintenanceRequired
-		answer.Reason = driver.ReasonDeviceFailure
-		answer.Message = fmt.Sprintf("the device responds, but reports a minor fault (identity status 0x%04x)", status)
+		result.Health = driver.HealthMaintenanceRequired
+		result.Reason = driver.ReasonDeviceFailure
+		result.Message = fmt.Sprintf("the device responds, but reports a minor fault (identity status 0x%04x)", status)
 	}
-	return answer
+	return result
 }

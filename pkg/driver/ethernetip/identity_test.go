@@ -19,9 +19,9 @@ func TestEachStatusWordHaltsOnlyForCause(t *testing.T) {
 		major := status>>10&3 != 0
 		stopped := status>>4&15 == 5 || status>>4&15 == 7
 		for k, want := range map[deviceKind]bool{logixKind: major || stopped, otherKind: major, unknownKind: major} {
-			answer := answerOf(uint16(status), k)
-			if answer.Halted() != want || (want && (answer.Message == "" || answer.Health == driver.HealthNormal)) {
-				t.Fatalf("status 0x%04x of kind %d: %+v", status, k, answer)
+			result := checkResultOf(uint16(status), k)
+			if result.Halted() != want || (want && (result.Message == "" || result.Health == driver.HealthNormal)) {
+				t.Fatalf("status 0x%04x of kind %d: %+v", status, k, result)
 			}
 		}
 	}
@@ -53,9 +53,9 @@ func TestOnlyLogixControllersHaveMode(t *testing.T) {
 					mustCheck(t, d)
 					// Together, the requests of a check take longer than the timeout.
 					dev.Delay(600 * time.Millisecond)
-					answer, err := d.Check(t.Context())
+					result, err := d.Check(t.Context())
 					require.NoError(t, err)
-					assert.Equal(t, c.want, answer.Mode, "%+v", config)
+					assert.Equal(t, c.want, result.Mode, "%+v", config)
 				}
 			})
 		})
@@ -72,8 +72,8 @@ func TestKindIsAskedOnceForEachConnection(t *testing.T) {
 		}
 		assert.Equal(t, []byte{0x0E, 0x01, 0x0E, 0x0E}, dev.Services())
 		dev.SetIdentity(ethernetiptest.Identity{Vendor: 1, DeviceType: 0x0C, Status: 0x0070}).Reset()
-		answer, err := check(t, d)
+		result, err := check(t, d)
 		require.NoError(t, err)
-		assert.False(t, answer.Halted())
+		assert.False(t, result.Halted())
 	})
 }

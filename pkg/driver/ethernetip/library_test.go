@@ -55,7 +55,7 @@ func TestLibraryConfusesWrongSlotAndBusyDevice(t *testing.T) {
 	assert.Equal(t, wrongSlot, connect(0x0113))
 }
 
-func TestLibraryWaitsTwiceForSilentDevice(t *testing.T) {
+func TestLibraryWaitsTwiceForUnresponsiveDevice(t *testing.T) {
 	client, controller := libraryClient(t)
 	require.NoError(t, client.Connect())
 	controller.Blackhole(true)

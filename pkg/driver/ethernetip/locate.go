@@ -117,7 +117,7 @@ func (d *device) locateElements(ctx context.Context, values []*locatedValue, tri
 	}
 	// Any error that is left is a refusal to report the kind.
 	refusal, _ := errors.AsType[*driver.Error](err)
-	var doubtful []*locatedValue
+	var uncertain []*locatedValue
 	for _, v := range values {
 		v.kind = cmp.Or(v.kind, k)
 		switch {
@@ -133,10 +133,10 @@ func (d *device) locateElements(ctx context.Context, values []*locatedValue, tri
 			// The first guess was right.
 		case v.readAsBit() || v.kind != otherKind:
 			// There is a second location to try: the plain element, or the packed bit if the device may be a Logix controller.
-			doubtful = append(doubtful, v)
+			uncertain = append(uncertain, v)
 		}
 	}
-	if err := d.tryOtherLocations(ctx, doubtful, trialTimeout); err != nil {
+	if err := d.tryOtherLocations(ctx, uncertain, trialTimeout); err != nil {
 		return err
 	}
 	refuseUndecidable(values)
@@ -152,15 +152,15 @@ func (l *locatedValue) atOtherLocation() *locatedValue {
 }
 
 // tryOtherLocations reads each value at its other location, and moves it there if the response confirms that location.
-func (d *device) tryOtherLocations(ctx context.Context, doubtful []*locatedValue, trialTimeout time.Duration) error {
+func (d *device) tryOtherLocations(ctx context.Context, uncertain []*locatedValue, trialTimeout time.Duration) error {
 	var others []*locatedValue
-	for _, v := range doubtful {
+	for _, v := range uncertain {
 		others = append(others, v.atOtherLocation())
 	}
 	if err := d.readTags(ctx, readsOf(others), trialTimeout); err != nil {
 		return err
 	}
-	for i, v := range doubtful {
+	for i, v := range uncertain {
 		d.relocate(v, others[i])
 	}
 	return nil

@@ -110,11 +110,11 @@ func TestTagsInPacketHaveOwnQuality(t *testing.T) {
 		dev := plc(t)
 		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
 		cases := []struct {
-			channel  driver.Channel
-			value    any
-			status   driver.StatusCode
-			reason   driver.Reason
-			answered bool
+			channel   driver.Channel
+			value     any
+			status    driver.StatusCode
+			reason    driver.Reason
+			responded bool
 		}{
 			{driver.Channel{Address: "Level"}, float32(12.5), 0, "", false},
 			{driver.Channel{Address: "Level", DataType: driver.Float64}, 12.5, 0, "", false},
@@ -138,15 +138,15 @@ func TestTagsInPacketHaveOwnQuality(t *testing.T) {
 		for i, s := range mustRead(t, d, channels) {
 			c := cases[i]
 			reason := driver.Reason("")
-			answered := false
+			responded := false
 			if s.Err != nil {
 				reason = s.Err.Reason
-				answered = s.Err.Responded
+				responded = s.Err.Responded
 			}
 			assert.Equal(t, c.value, s.Value, "%s as %q", c.channel.Address, c.channel.DataType)
 			assert.Equal(t, c.status, s.Status, "%s as %q", c.channel.Address, c.channel.DataType)
 			assert.Equal(t, c.reason, reason, "%s as %q", c.channel.Address, c.channel.DataType)
-			assert.Equal(t, c.answered, answered, "%s as %q", c.channel.Address, c.channel.DataType)
+			assert.Equal(t, c.responded, responded, "%s as %q", c.channel.Address, c.channel.DataType)
 		}
 		// In a Logix controller, Counts[99] could be one BOOL of an array, so it is also read at that location.
 		assert.Equal(t, []byte{multiple, getAttributesAll, single}, dev.Services())
@@ -234,9 +234,9 @@ func TestCheckReadsFirstElement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t)
 		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{{Name: "c", Address: "Counts", Count: 10}}})
-		answer, err := check(t, d)
+		result, err := check(t, d)
 		require.NoError(t, err)
-		assert.Empty(t, answer.Reason)
+		assert.Empty(t, result.Reason)
 		err = d.Write(t.Context(), driver.Channel{Address: "Counts", Count: 10}, int32(1))
 		assert.Equal(t, driver.ReasonNotSupported, driver.ReasonOf(err), "write of an array")
 	})

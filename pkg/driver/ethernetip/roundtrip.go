@@ -150,12 +150,12 @@ func (e *endpoint) receive(ctx context.Context, conn net.Conn) (frame, error) {
 		if n > 0 {
 			return frame{}, err
 		}
-		if e.silentSince.IsZero() && !errors.Is(ctx.Err(), context.Canceled) {
-			e.silentSince = e.sent
+		if e.unresponsiveSince.IsZero() && !errors.Is(ctx.Err(), context.Canceled) {
+			e.unresponsiveSince = e.sent
 		}
 		return frame{}, noReplyError{err}
 	}
-	e.silentSince = time.Time{}
+	e.unresponsiveSince = time.Time{}
 	return response, nil
 }
 

@@ -51,9 +51,9 @@ type cipStatus struct {
 // meaning is the meaning of a status for the IOModule.
 type meaning struct {
 	reason driver.Reason
-	// answered is true if the device itself responded, so that the status concerns the request and not the link.
-	answered bool
-	text     string
+	// responded is true if the device itself responded, so that the status concerns the request and not the link.
+	responded bool
+	text      string
 }
 
 // requestStatuses maps the status of a reply. All others are device failures.
@@ -132,7 +132,7 @@ func (s cipStatus) requestError() *driver.Error {
 	if !ok {
 		m = meaning{driver.ReasonDeviceFailure, true, "the device failed to do it"}
 	}
-	return &driver.Error{Reason: m.reason, Responded: m.answered, Err: fmt.Errorf("%s (%v)", m.text, s)}
+	return &driver.Error{Reason: m.reason, Responded: m.responded, Err: fmt.Errorf("%s (%v)", m.text, s)}
 }
 
 // openError returns the error of a refused Forward Open.

@@ -41,10 +41,10 @@ func TestForwardOpenStatus(t *testing.T) {
 // Req: P-13
 func TestRequestStatus(t *testing.T) {
 	for _, c := range []struct {
-		name     string
-		status   cipStatus
-		want     driver.Reason
-		answered bool
+		name      string
+		status    cipStatus
+		want      driver.Reason
+		responded bool
 	}{
 		{"no such tag", cipStatus{0x04, 0}, driver.ReasonConfigurationError, true},
 		{"no such member", cipStatus{0x05, 0x0001}, driver.ReasonConfigurationError, true},
@@ -61,7 +61,7 @@ func TestRequestStatus(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			err := c.status.requestError()
 			assert.Equal(t, c.want, err.Reason, c.status)
-			assert.Equal(t, c.answered, err.Responded, c.status)
+			assert.Equal(t, c.responded, err.Responded, c.status)
 		})
 	}
 }

@@ -213,7 +213,7 @@ func TestStructureIsNoText(t *testing.T) {
 }
 
 // Req: F-12, S-06
-func TestArrayWithoutIndexSpoilsNoNeighbour(t *testing.T) {
+func TestArrayWithoutIndexAffectsNoNeighbour(t *testing.T) {
 	withFamilies(t, otherFamilies, func(t *testing.T, dev *ethernetiptest.Device, d *device) {
 		dev.Add("Level", ethernetiptest.INT).Set("Level", int16(5))
 		for _, length := range []int{2, 9, 16, 17, 100} {

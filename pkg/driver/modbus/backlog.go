@@ -14,7 +14,7 @@ import (
 const maxBlocked = 5 * time.Second
 
 // backlog describes the requests that have timed out since the last reply. We have given them up, but a gateway may still work on them.
-// recordSilence begins a backlog, and the next frame ends it (endBacklog).
+// recordNoResponse begins a backlog, and the next frame ends it (endBacklog).
 type backlog struct {
 	// blocker is the unit of the first of these requests, or nil if there is no backlog.
 	blocker *unit
@@ -26,8 +26,8 @@ type backlog struct {
 	underestimated bool
 }
 
-// recordSilence adds a request that has timed out to the backlog, and estimates until when the gateway stays busy with it.
-func (e *endpoint) recordSilence(u *unit, sent time.Time) {
+// recordNoResponse adds a request that has timed out to the backlog, and estimates until when the gateway stays busy with it.
+func (e *endpoint) recordNoResponse(u *unit, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	// gatewayWait was measured from an exception of the gateway. Forget it if no such exception has come for a long time.
@@ -56,8 +56,8 @@ func (e *endpoint) recordSilence(u *unit, sent time.Time) {
 // backlog. The age of the backlog is stored as the blockedFor of that request's unit, which is the estimate for its next timeout.
 // gatewayWasBusy is true if the reply was late or slow, which suggests that the gateway has only just finished.
 func (e *endpoint) endBacklog(gatewayWasBusy bool) {
-	e.conn.silentSince = time.Time{}
-	e.conn.followsSilence = false
+	e.conn.unresponsiveSince = time.Time{}
+	e.conn.followsTimeout = false
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.backlog.blocker != nil {

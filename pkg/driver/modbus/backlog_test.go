@@ -19,7 +19,7 @@ func TestTimeoutOfWorkingUnitRaisesEstimateOfBacklog(t *testing.T) {
 		timeOut := func(u *unit) {
 			sent := time.Now()
 			time.Sleep(e.busyFor() + time.Second)
-			e.recordSilence(u, sent)
+			e.recordNoResponse(u, sent)
 		}
 		const gatewayWasBusy = false
 

@@ -17,8 +17,8 @@ const (
 	maxRegisters = 125
 	// maxWaits is how often a read of the verification is tried if the line stays busy.
 	maxWaits = 3
-	// maxSilences is how many reads in a row may time out. A device may ignore one unknown channel. After several, the link is the cause.
-	maxSilences = 3
+	// maxTimeouts is how many reads in a row may time out. A device may ignore one unknown channel. After several, the link is the cause.
+	maxTimeouts = 3
 	// verifyTimeout limits the verification, which also takes at most half of the time that the context has left. The remaining channels
 	// are listed without verification.
 	verifyTimeout = 30 * time.Second
@@ -88,7 +88,7 @@ func (d *device) verifyAll(ctx context.Context, declared []declaredChannel, info
 	var problems channelProblems
 	for i, c := range declared {
 		// After a timeout, read even a verified channel: its response shows that the link still works.
-		if verified[i] && problems.silences == 0 {
+		if verified[i] && problems.timeouts == 0 {
 			continue
 		}
 		// The time limit does not apply to the first channel, so that at least one is verified.
@@ -101,8 +101,8 @@ func (d *device) verifyAll(ctx context.Context, declared []declaredChannel, info
 			return err
 		}
 	}
-	if problems.silences > 0 && problems.silences == len(infos) {
-		// Every channel has timed out, so the link is the cause, although there are fewer channels than maxSilences.
+	if problems.timeouts > 0 && problems.timeouts == len(infos) {
+		// Every channel has timed out, so the link is the cause, although there are fewer channels than maxTimeouts.
 		return &driver.Error{
 			Reason: driver.ReasonTimeout,
 			Err:    fmt.Errorf("unit %d at %s does not respond for any of its channels", d.unit.id, d.endpoint.address),
@@ -121,27 +121,27 @@ func verificationDeadline(ctx context.Context) time.Time {
 
 // channelProblems distinguishes the problems of single channels from a failure of the whole link.
 type channelProblems struct {
-	// silences counts the channels in a row whose read has timed out.
-	silences int
+	// timeouts counts the channels in a row whose read has timed out.
+	timeouts int
 }
 
 // record takes the result of reading one channel. If err concerns only that channel, record describes the problem in info and returns nil.
 // If the link has failed, it returns err.
 func (p *channelProblems) record(ctx context.Context, info *driver.ChannelInfo, err error) error {
 	failure, ok := errors.AsType[*driver.Error](err)
-	silent := driver.ReasonOf(err) == driver.ReasonTimeout && ctx.Err() == nil
+	unresponsive := driver.ReasonOf(err) == driver.ReasonTimeout && ctx.Err() == nil
 	switch {
 	case err == nil:
-		p.silences = 0
+		p.timeouts = 0
 	case ok && failure.Responded:
-		p.silences = 0
+		p.timeouts = 0
 		info.Problem = failure.Reason
 		info.Message = fmt.Sprintf("the device refuses the read: %v", failure.Err)
 	case isMissingModel(err):
 		info.Problem = failure.Reason
 		info.Message = failure.Err.Error()
-	case silent && p.silences+1 < maxSilences:
-		p.silences++
+	case unresponsive && p.timeouts+1 < maxTimeouts:
+		p.timeouts++
 		info.Problem = failure.Reason
 		info.Message = "the device does not respond to the read"
 	default:
@@ -193,7 +193,7 @@ func (d *device) verifyNeighbours(ctx context.Context, channels []declaredChanne
 			continue
 		}
 		raw, err := d.fetchPaced(ctx, blockRequest(block))
-		if !answered(err) {
+		if !responded(err) {
 			// Give up on blocks, because the device may ignore all long reads, and each would cost a timeout.
 			return
 		}

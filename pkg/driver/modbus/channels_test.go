@@ -85,9 +85,9 @@ func TestDeclaredChannelsAreVerified(t *testing.T) {
 		}
 		assert.Equal(t, 6, dev.Requests())
 		// Check reads the first readable channel.
-		answer, err := check(t, d)
+		result, err := check(t, d)
 		require.NoError(t, err)
-		assert.Empty(t, answer.Reason)
+		assert.Empty(t, result.Reason)
 	})
 }
 
@@ -173,7 +173,7 @@ func TestIgnoredChannelsBetweenVerifiedNeighboursAreNoFaultOfTheLink(t *testing.
 			return execute()
 		})
 		c := Config{Endpoint: dev.Endpoint(), UnitID: 1, Verify: true}
-		for i := range maxSilences + 1 {
+		for i := range maxTimeouts + 1 {
 			c.Channels = append(c.Channels, holdings(100*i, 32, 1)...)
 			c.Channels = append(c.Channels, holdings(ignoredFrom+100*i, 1, 1)...)
 		}

@@ -57,7 +57,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 	if driver.ReasonOf(err) == driver.ReasonNotMeasured && d.endpoint.keepsMissing(d, err) {
 		// The check has no result, for example because it had to wait for late replies. But the unit has missed its last requests, so
 		// report it as silent. Otherwise such waits could hide its fault for ever.
-		err = d.endpoint.silenceOf(d.unit)
+		err = d.endpoint.noResponseError(d.unit)
 	}
 	if rangeOf(r) == rangeOf(d.probe) {
 		// Some devices ignore requests for a while after a connect, and "device doctor" reports for how long. Measure that time only with
@@ -81,15 +81,15 @@ func (d *device) checkResult(r request, err error) (driver.CheckResult, error) {
 		return d.describeLoad(driver.CheckResult{Health: driver.HealthNormal}), nil
 	}
 	// A refusal shows that the device is alive. So the check succeeds, and only its message reports the refused channel.
-	answer := driver.CheckResult{
+	result := driver.CheckResult{
 		Reason:  failure.Reason,
 		Message: fmt.Sprintf("the device responds, but refuses to read %s: %v", r, failure.Err),
 		Health:  driver.HealthNormal,
 	}
 	if isMissingModel(err) {
-		answer.Message = failure.Err.Error()
+		result.Message = failure.Err.Error()
 	}
-	return answer, nil
+	return result, nil
 }
 
 // keepsMissing reports whether a check without a result should count as a timeout, because the unit has missed its last three requests. err

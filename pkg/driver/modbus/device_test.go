@@ -144,14 +144,14 @@ func TestCheckReportsRefusedChannel(t *testing.T) {
 		declared := open(t, drv, Config{
 			Endpoint: dev.Endpoint(), UnitID: 1, Channels: []driver.Channel{{Name: "a", Address: "holding:999"}},
 		})
-		answer, err := check(t, declared)
+		result, err := check(t, declared)
 		require.NoError(t, err, "declared channel")
-		assert.Equal(t, driver.ReasonConfigurationError, answer.Reason, "declared channel")
-		assert.Contains(t, answer.Message, "holding:999", "declared channel")
+		assert.Equal(t, driver.ReasonConfigurationError, result.Reason, "declared channel")
+		assert.Contains(t, result.Message, "holding:999", "declared channel")
 		dev.Unit(1).FailFunction(3, 2)
-		answer, err = check(t, open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1}))
+		result, err = check(t, open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1}))
 		require.NoError(t, err, "holding register 0")
-		assert.Empty(t, answer.Reason, "holding register 0")
+		assert.Empty(t, result.Reason, "holding register 0")
 	})
 }
 
@@ -296,7 +296,7 @@ func poll(t *testing.T, devices []driver.Device, period, during time.Duration) [
 }
 
 // Req: P-13, P-16 (ten silent units do not fault an eleventh on the same gateway)
-func TestSilentUnitsDoNotAffectOthers(t *testing.T) {
+func TestUnresponsiveUnitsDoNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}
 		dev := plc(t, ids...)
@@ -319,7 +319,7 @@ func TestSilentUnitsDoNotAffectOthers(t *testing.T) {
 }
 
 // Req: P-16 (device silent → Fault ≤ 5 s at a period and timeout of 1 s; the test uses half of that)
-func TestSilentGatewayIsDetected(t *testing.T) {
+func TestUnresponsiveGatewayIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []byte{1, 2, 3, 4, 5, 6, 7, 8}
 		dev := plc(t, ids...)
@@ -342,7 +342,7 @@ func TestSilentGatewayIsDetected(t *testing.T) {
 }
 
 // Req: P-16 (as above, for devices that share a unit id)
-func TestSilentUnitIsDetected(t *testing.T) {
+func TestUnresponsiveUnitIsDetected(t *testing.T) {
 	for _, modules := range []int{2, 3, 5} {
 		t.Run(fmt.Sprint(modules, " modules"), func(t *testing.T) {
 			t.Parallel()
@@ -505,7 +505,7 @@ func TestCancelledCheckIsNotMeasured(t *testing.T) {
 		_, err := d.Check(ctx)
 		assert.Error(t, err, "have a cancelled check without an error, want an error")
 		assert.False(t, d.unit.suspect)
-		assert.False(t, d.endpoint.liveness.inDoubt)
+		assert.False(t, d.endpoint.liveness.uncertain)
 		dev.Unit(1).Unresponsive(false)
 		mustCheck(t, d)
 	})

@@ -56,8 +56,8 @@ type unit struct {
 	responsive, responsiveToHolds bool
 	// misses is the number of unanswered requests since the last response.
 	misses int
-	// askedAt is when the last request to the unit ended.
-	askedAt time.Time
+	// requestedAt is when the last request to the unit ended.
+	requestedAt time.Time
 	// ambiguousSince is when keepsMissing first saw a check that could not be used because Modbus RTU replies were missing, or zero.
 	ambiguousSince time.Time
 	// gatewayCode is the exception (10 or 11) with which the gateway has last reported that it cannot reach the unit, or 0.
@@ -74,7 +74,7 @@ type unit struct {
 // whole endpoint is dead:
 //   - Holds go first and always get their full timeout.
 //   - Units that responded last time go next.
-//   - Suspect units divide one timeout among themselves. While the whole endpoint may be dead (liveness.inDoubt), all units do.
+//   - Suspect units divide one timeout among themselves. While the whole endpoint may be dead (liveness.uncertain), all units do.
 //   - A late reply is recognized by its transaction ID and ignored. Its unit then gets the full timeout. For RTU, see serialLine.
 //   - If a request does not get the line, that counts against its device only if no unit has responded meanwhile.
 //

@@ -9,8 +9,8 @@ import (
 // exceptions maps Modbus exceptions to reasons. All prove that something responded, so the connection stays open. The last two come from
 // gateways and mean that the unit does not respond.
 var exceptions = map[byte]struct {
-	reason   driver.Reason
-	answered bool
+	reason    driver.Reason
+	responded bool
 }{
 	modbus.ExceptionCodeIllegalFunction:                    {driver.ReasonNotSupported, true},
 	modbus.ExceptionCodeIllegalDataAddress:                 {driver.ReasonConfigurationError, true},
@@ -28,7 +28,7 @@ func exceptionError(e *modbus.ModbusError) *driver.Error {
 	x, ok := exceptions[e.ExceptionCode]
 	if !ok {
 		x.reason = driver.ReasonDeviceFailure
-		x.answered = true
+		x.responded = true
 	}
-	return &driver.Error{Reason: x.reason, Responded: x.answered, Err: e}
+	return &driver.Error{Reason: x.reason, Responded: x.responded, Err: e}
 }

@@ -70,7 +70,7 @@ func alwaysRefused(err error) bool {
 // identify adds the objects of one category to objects, and returns the conformity level of the device. It also records whether the device
 // has answered, because a request that was answered before is unlikely to block the shared connection next time.
 func (d *device) identify(ctx context.Context, category byte, objects map[byte]string) (conformity byte, err error) {
-	defer func() { d.identifies[category].Store(answered(err)) }()
+	defer func() { d.identifies[category].Store(responded(err)) }()
 	var next byte
 	for range maxFollows {
 		var reply identification

@@ -41,7 +41,7 @@ func TestPartialFailureNeverChangesIdentity(t *testing.T) {
 func TestOnlyUnansweredIdentificationWaitsForHolds(t *testing.T) {
 	const poll = 100 * time.Millisecond
 	named := func(u *modbustest.Unit) { u.SetIdentity(map[byte]string{0: "Acme", 4: "Island"}) }
-	silent := func(u *modbustest.Unit) { u.Unresponsive(true) }
+	unresponsive := func(u *modbustest.Unit) { u.Unresponsive(true) }
 	for name, c := range map[string]struct {
 		// earlier has the state of the unit at each earlier identification.
 		earlier []func(*modbustest.Unit)
@@ -50,7 +50,7 @@ func TestOnlyUnansweredIdentificationWaitsForHolds(t *testing.T) {
 		"never asked":       {nil, true},
 		"answered":          {[]func(*modbustest.Unit){named}, false},
 		"refused":           {[]func(*modbustest.Unit){func(*modbustest.Unit) {}}, false},
-		"answered, ignored": {[]func(*modbustest.Unit){named, silent}, true},
+		"answered, ignored": {[]func(*modbustest.Unit){named, unresponsive}, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			bus, devices := gateway(t, timeout, 1)
@@ -72,7 +72,7 @@ func TestOnlyUnansweredIdentificationWaitsForHolds(t *testing.T) {
 			synctest.Wait()
 			began := time.Now()
 			_, err := d.Identify(t.Context())
-			assert.True(t, answered(err), "%s: %v", name, err)
+			assert.True(t, responded(err), "%s: %v", name, err)
 			assert.Equal(t, c.waits, time.Since(began) > poll, name)
 		})
 	}

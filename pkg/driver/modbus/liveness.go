@@ -23,14 +23,14 @@ import (
 
 // liveness is what the replies and timeouts of all units show about their endpoint. endpoint.mu guards it.
 type liveness struct {
-	// inDoubt becomes true when a unit that was not suspect misses its full timeout. The next reply of any unit resets it.
-	inDoubt bool
+	// uncertain becomes true when a unit that was not suspect misses its full timeout. The next reply of any unit resets it.
+	uncertain bool
 	// lastReply is the time of the last reply of any unit, or zero if there was none yet.
 	lastReply time.Time
-	// firstSilent is the first unit with a timeout since lastReply, or nil.
-	firstSilent *unit
-	// severalSilent is true if a second unit has had a timeout since lastReply.
-	severalSilent bool
+	// firstUnresponsive is the first unit with a timeout since lastReply, or nil.
+	firstUnresponsive *unit
+	// severalUnresponsive is true if a second unit has had a timeout since lastReply.
+	severalUnresponsive bool
 	// repeatsID is true once a reply has shown that the endpoint copies the transaction ID of a request into its reply.
 	repeatsID bool
 	// echoes is positive if the line sends each request back to us before its reply. An echo sets it to echoMemory, and each reply without
@@ -61,9 +61,9 @@ func (e *endpoint) recordNoise() {
 func (e *endpoint) recordResponsiveness(ctx context.Context, d *device, q query, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	d.unit.askedAt = time.Now()
+	d.unit.requestedAt = time.Now()
 	switch {
-	case answered(err):
+	case responded(err):
 		d.unit.responsive = true
 		d.unit.misses = 0
 		// End the wait for missing replies (see keepsMissing), and forget the gateway's report that the unit is unreachable.
@@ -81,17 +81,17 @@ func (e *endpoint) recordResponsiveness(ctx context.Context, d *device, q query,
 	}
 }
 
-// nothingAnsweredSince reports whether the whole endpoint has been silent since t, although its connection was ready. The caller then
+// noResponseSince reports whether the whole endpoint has been silent since t, although its connection was ready. The caller then
 // reports the unit of a waiting request as silent, without asking that unit. If the waiting unit is not suspect, the evidence must be
 // stronger: at least two units must have timed out, because one dead unit shows nothing about the gateway.
-func (e *endpoint) nothingAnsweredSince(t time.Time, waiting *unit) bool {
+func (e *endpoint) noResponseSince(t time.Time, waiting *unit) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !waiting.suspect && !e.liveness.severalSilent {
+	if !waiting.suspect && !e.liveness.severalUnresponsive {
 		return false
 	}
-	silentThroughout := e.liveness.lastReply.Before(t) && e.liveness.readyAt.Before(t)
-	return e.liveness.inDoubt && silentThroughout
+	neverResponded := e.liveness.lastReply.Before(t) && e.liveness.readyAt.Before(t)
+	return e.liveness.uncertain && neverResponded
 }
 
 // recordSuspicion records whether the unit is suspect after a request. limit is the time that the request was allowed to take, and elapsed
@@ -119,22 +119,22 @@ func (e *endpoint) recordSuspicion(d *device, limit, elapsed time.Duration, fail
 // suspectAfterTimeout makes a unit suspect that has not replied within limit. limit is below d.timeout if the timeout was shortened. The
 // caller holds mu.
 func (e *endpoint) suspectAfterTimeout(d *device, limit time.Duration) {
-	if e.liveness.firstSilent == nil {
-		e.liveness.firstSilent = d.unit
-	} else if e.liveness.firstSilent != d.unit {
-		e.liveness.severalSilent = true
+	if e.liveness.firstUnresponsive == nil {
+		e.liveness.firstUnresponsive = d.unit
+	} else if e.liveness.firstUnresponsive != d.unit {
+		e.liveness.severalUnresponsive = true
 	}
 	if limit == d.timeout {
 		// If a unit that worked until now misses its full timeout, the whole gateway may have failed.
 		if !d.unit.suspect {
-			e.liveness.inDoubt = true
+			e.liveness.uncertain = true
 		}
 		// A slow unit is exempt from shortened timeouts. End that exemption, because the full timeout has not helped either.
 		d.unit.slow = false
 	}
 	// A unit that has missed only shortened timeouts is excusable: recordReply clears the suspicion if the gateway was just busy.
-	provenSilent := d.unit.suspect && !d.unit.excusable
-	d.unit.excusable = limit < d.timeout && !provenSilent
+	provenUnresponsive := d.unit.suspect && !d.unit.excusable
+	d.unit.excusable = limit < d.timeout && !provenUnresponsive
 	d.unit.suspect = true
 }
 
@@ -146,7 +146,7 @@ func (e *endpoint) recordReply(gatewayWasBusy, matchesRequest bool) {
 	e.endBacklog(gatewayWasBusy)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.liveness.inDoubt && gatewayWasBusy {
+	if e.liveness.uncertain && gatewayWasBusy {
 		for _, u := range e.units {
 			if u.excusable {
 				u.suspect = false
@@ -154,9 +154,9 @@ func (e *endpoint) recordReply(gatewayWasBusy, matchesRequest bool) {
 			}
 		}
 	}
-	e.liveness.inDoubt = false
-	e.liveness.firstSilent = nil
-	e.liveness.severalSilent = false
+	e.liveness.uncertain = false
+	e.liveness.firstUnresponsive = nil
+	e.liveness.severalUnresponsive = false
 	e.liveness.lastReply = time.Now()
 	e.liveness.repeatsID = e.liveness.repeatsID || matchesRequest
 }

@@ -16,8 +16,8 @@ import (
 const (
 	// maxLoad is the share of a line's time for checks. The rest is for tags.
 	maxLoad = 0.5
-	// relief is a hysteresis: checks become more frequent again only if the load then stays below relief * maxLoad.
-	relief = 0.8
+	// hysteresis is a hysteresis: checks become more frequent again only if the load then stays below hysteresis * maxLoad.
+	hysteresis = 0.8
 	// maxUnusedSlowdown is the factor by which unused devices are slowed down before used devices are slowed down too.
 	maxUnusedSlowdown = 8
 	// maxSlowdown limits the effect of wrong measurements.
@@ -79,7 +79,7 @@ func slowdownFor(demands []demand, current slowdown) slowdown {
 	for {
 		limit := maxLoad
 		if s.used < current.used || s.unused < current.unused {
-			limit *= relief
+			limit *= hysteresis
 		}
 		if loadOf(demands, s) <= limit || s.used == maxSlowdown {
 			return s
@@ -152,19 +152,19 @@ func (l *load) factor(used bool) int {
 }
 
 // describeLoad adds to the answer of a device that its line is overloaded.
-func (d *device) describeLoad(answer driver.CheckResult) driver.CheckResult {
+func (d *device) describeLoad(result driver.CheckResult) driver.CheckResult {
 	e := d.endpoint
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	factor := e.load.factor(time.Since(d.usedAt) < usedFor)
 	slowedDown := factor > 1 && len(e.devices) > 1
 	// An answer has only one reason, so do not overwrite another one.
-	if !slowedDown || answer.Reason != "" {
-		return answer
+	if !slowedDown || result.Reason != "" {
+		return result
 	}
-	answer.Reason = driver.ReasonLineOverloaded
-	answer.Message = fmt.Sprintf("line %s is overloaded: checks need %.0f%% of its time (limit %.0f%%). This device is checked every %s. "+
+	result.Reason = driver.ReasonLineOverloaded
+	result.Message = fmt.Sprintf("line %s is overloaded: checks need %.0f%% of its time (limit %.0f%%). This device is checked every %s. "+
 		"Set a longer spec.probe.period, or use fewer devices on the line",
 		e.address, e.load.reported*100, maxLoad*100, d.period*time.Duration(factor))
-	return answer
+	return result
 }

@@ -11,10 +11,10 @@ import (
 // suspect if it has not responded to its last request.
 
 const (
-	// silentShare limits the checks of silent units to 1/silentShare of a line's time. maxPeriod is the longest time between two
+	// unresponsiveShare limits the checks of silent units to 1/unresponsiveShare of a line's time. maxPeriod is the longest time between two
 	// checks.
-	silentShare = 4
-	maxPeriod   = time.Minute
+	unresponsiveShare = 4
+	maxPeriod         = time.Minute
 )
 
 // Pace implements driver.Paced. It records period, the desired time between two checks, and updates the load of the line. It returns a
@@ -36,7 +36,7 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 	switch factor := e.load.factor(now.Sub(d.usedAt) < usedFor); {
 	case dead && e.delaysWorkingUnits(d):
 		// For example, three silent devices that cost 1 s each are checked every 12 s, and so use a quarter of the time.
-		pace.Period = max(period, min(maxPeriod, silentShare*e.totalSilenceCost()))
+		pace.Period = max(period, min(maxPeriod, unresponsiveShare*e.totalTimeoutCost()))
 	case factor > 1:
 		pace.Period = period * time.Duration(factor)
 	}
@@ -50,7 +50,7 @@ func (e *endpoint) longestWait(d *device) time.Duration {
 	for other := range e.devices {
 		switch {
 		case other.unit.suspect && other.unit != d.unit:
-			wait = max(wait, other.silenceCost())
+			wait = max(wait, other.timeoutCost())
 		case !other.unit.suspect && other.cost > d.timeout/2:
 			// A device that responds counts only if it is slow compared with our timeout.
 			wait = max(wait, other.cost)
@@ -71,15 +71,15 @@ func (e *endpoint) demands(now time.Time) []demand {
 	return demands
 }
 
-// silenceCost returns how long an unanswered check blocks the line: for our timeout, or for as long as the gateway waits for the unit.
-func (d *device) silenceCost() time.Duration { return max(d.unit.blockedFor, d.timeout) }
+// timeoutCost returns how long an unanswered check blocks the line: for our timeout, or for as long as the gateway waits for the unit.
+func (d *device) timeoutCost() time.Duration { return max(d.unit.blockedFor, d.timeout) }
 
-// totalSilenceCost returns the time that it takes to check each silent device once. The caller holds mu.
-func (e *endpoint) totalSilenceCost() time.Duration {
+// totalTimeoutCost returns the time that it takes to check each silent device once. The caller holds mu.
+func (e *endpoint) totalTimeoutCost() time.Duration {
 	var total time.Duration
 	for d := range e.devices {
 		if d.unit.suspect {
-			total += d.silenceCost()
+			total += d.timeoutCost()
 		}
 	}
 	return total

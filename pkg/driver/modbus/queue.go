@@ -21,15 +21,15 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 	waitingSince := time.Now()
 	waitCtx, cancel := d.waitContext(ctx)
 	defer cancel()
-	hopeless := func() bool { return e.isWaitHopeless(ctx, d, waitingSince) }
-	err := e.waitInQueue(waitCtx, d, q, hopeless, interrupt)
+	futile := func() bool { return e.isWaitFutile(ctx, d, waitingSince) }
+	err := e.waitInQueue(waitCtx, d, q, futile, interrupt)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.Canceled):
 		return driver.LinkError(ctx.Err(), "unit %d at %s", d.unit.id, e.address)
-	case hopeless():
-		return e.silenceOf(d.unit)
+	case futile():
+		return e.noResponseError(d.unit)
 	}
 	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("the line to %s stayed busy", e.address)}
 }
@@ -45,11 +45,11 @@ func (d *device) waitContext(ctx context.Context) (context.Context, context.Canc
 	return context.WithDeadline(ctx, deadline.Add(-timeForRequest))
 }
 
-// waitInQueue returns nil once the request has the line. It gives up when ctx ends or hopeless returns true.
-func (e *endpoint) waitInQueue(ctx context.Context, d *device, q query, hopeless func() bool, interrupt context.CancelCauseFunc) error {
+// waitInQueue returns nil once the request has the line. It gives up when ctx ends or futile returns true.
+func (e *endpoint) waitInQueue(ctx context.Context, d *device, q query, futile func() bool, interrupt context.CancelCauseFunc) error {
 	newRequest := func() line.Request {
 		request := e.lineRequest(ctx, d, q)
-		request.Hopeless = hopeless
+		request.Futile = futile
 		request.Interrupt = interrupt
 		return request
 	}
@@ -58,9 +58,9 @@ func (e *endpoint) waitInQueue(ctx context.Context, d *device, q query, hopeless
 	}
 	for {
 		// Before asking a silent unit, let the gateway finish the requests that have timed out. Otherwise they would pile up there.
-		ready := e.awaitGateway(ctx, d.unit, hopeless)
+		ready := e.awaitGateway(ctx, d.unit, futile)
 		if !ready {
-			return line.ErrHopeless
+			return line.ErrFutile
 		}
 		request := newRequest()
 		if err := e.line.Acquire(ctx, request); err != nil {
@@ -76,10 +76,10 @@ func (e *endpoint) waitInQueue(ctx context.Context, d *device, q query, hopeless
 	}
 }
 
-// isWaitHopeless reports whether the whole endpoint has been silent for one and a half timeouts while a request of d was waiting. The unit
+// isWaitFutile reports whether the whole endpoint has been silent for one and a half timeouts while a request of d was waiting. The unit
 // of d then counts as silent without being asked. Otherwise the last of many units behind a dead gateway would be reported only after the
 // timeouts of all the others. A hold never gives up in this way.
-func (e *endpoint) isWaitHopeless(ctx context.Context, d *device, waitingSince time.Time) bool {
+func (e *endpoint) isWaitFutile(ctx context.Context, d *device, waitingSince time.Time) bool {
 	if driver.OptionsOf(ctx).Hold {
 		return false
 	}
@@ -89,16 +89,16 @@ func (e *endpoint) isWaitHopeless(ctx context.Context, d *device, waitingSince t
 		return false
 	}
 	waitedLongEnough := time.Since(e.listeningSince(waitingSince)) >= d.timeout*3/2
-	return waitedLongEnough && e.nothingAnsweredSince(waitingSince, d.unit)
+	return waitedLongEnough && e.noResponseSince(waitingSince, d.unit)
 }
 
 // mustAwaitGateway reports whether u is suspect and the gateway probably still works on requests that have timed out.
 func (e *endpoint) mustAwaitGateway(u *unit) bool { return e.busyFor() > 0 && e.isSuspect(u) }
 
-// awaitGateway waits while mustAwaitGateway is true. It returns false if ctx ends or waiting is hopeless.
-func (e *endpoint) awaitGateway(ctx context.Context, u *unit, hopeless func() bool) bool {
+// awaitGateway waits while mustAwaitGateway is true. It returns false if ctx ends or waiting is futile.
+func (e *endpoint) awaitGateway(ctx context.Context, u *unit, futile func() bool) bool {
 	for e.mustAwaitGateway(u) {
-		if hopeless() || !sleepUntil(ctx, time.Now().Add(min(e.busyFor(), line.PollPeriod))) {
+		if futile() || !sleepUntil(ctx, time.Now().Add(min(e.busyFor(), line.PollPeriod))) {
 			return false
 		}
 	}
@@ -126,12 +126,12 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	// d.cost is the measured time of one request, including the pause between requests.
 	respondsSlowly := d.cost-e.pause() > d.timeout/4
 	return line.Request{
-		Class:   line.ClassOf(ctx, q.writes, suspect),
-		Timeout: driver.RequestTimeout(ctx, d.timeout) + e.pause(),
-		Usual:   d.cost,
-		Misses:  d.unit.misses,
-		AskedAt: d.unit.askedAt,
-		Risky:   risky,
-		Slow:    risky || respondsSlowly,
+		Class:       line.ClassOf(ctx, q.writes, suspect),
+		Timeout:     driver.RequestTimeout(ctx, d.timeout) + e.pause(),
+		Usual:       d.cost,
+		Misses:      d.unit.misses,
+		RequestedAt: d.unit.requestedAt,
+		Risky:       risky,
+		Slow:        risky || respondsSlowly,
 	}
 }

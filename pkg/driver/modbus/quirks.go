@@ -19,7 +19,7 @@ type evidence struct {
 	// The next three fields detect a device that needs time after a connect (see recordCheck).
 	//
 	// answered becomes true with the first response to a check, which ends the detection.
-	answered bool
+	responded bool
 	// ignoredOn identifies the last connection whose first check was ignored, by the time at which that connection was opened.
 	ignoredOn time.Time
 	// warmUp is how old that connection was when the device first answered on it, or zero.
@@ -130,10 +130,10 @@ func (e *evidence) recordCheck(connectedAt, started time.Time, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case e.answered:
+	case e.responded:
 		// Only the checks up to the first response count.
-	case answered(err):
-		e.answered = true
+	case responded(err):
+		e.responded = true
 		if e.ignoredOn.Equal(connectedAt) {
 			e.warmUp = started.Sub(connectedAt)
 		}

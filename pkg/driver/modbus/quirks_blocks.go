@@ -18,8 +18,8 @@ type blockEvidence struct {
 	// failed and failedWithGap are the lengths of the shortest failed reads without and with a gap. A read counts only if the device
 	// returns all its values in smaller reads.
 	failed, failedWithGap int
-	// answersGaps is true if a read with a gap has worked.
-	answersGaps bool
+	// readsGaps is true if a read with a gap has worked.
+	readsGaps bool
 }
 
 // blockResult is how a device has returned a block.
@@ -48,7 +48,7 @@ func (e *evidence) recordBlock(block []span, result blockResult) {
 	switch {
 	case result == returnedWhole:
 		b.longest = max(b.longest, length)
-		b.answersGaps = b.answersGaps || gap
+		b.readsGaps = b.readsGaps || gap
 	case gap:
 		b.failedWithGap = min(cmp.Or(b.failedWithGap, length), length)
 	default:
@@ -59,7 +59,7 @@ func (e *evidence) recordBlock(block []span, result blockResult) {
 // findings proposes settings that prevent the failed reads. limit is the name of the setting for their length.
 func (b blockEvidence) findings(limit string) []quirk.Finding {
 	var findings []quirk.Finding
-	if b.answersGaps && b.failedWithGap > b.longest {
+	if b.readsGaps && b.failedWithGap > b.longest {
 		// Shorter reads with gaps work, so the length is the cause, and not the gap.
 		b.failed = cmp.Or(b.failed, b.failedWithGap)
 	} else if b.failedWithGap > 0 {

@@ -198,7 +198,7 @@ func TestPauseFollowsTheReplyToACanceledRequest(t *testing.T) {
 }
 
 // Req: F-09
-func TestReadLimitSplitsLongTexts(t *testing.T) {
+func TestReadLimitSplitsLongStrings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t)
 		dev.Unit(1).SetHolding(0, 0x6162, 0x6364, 0x6566, 0x6768, 0x6900).AtMost(2, false)

@@ -239,7 +239,7 @@ func refuse(block []span, samples []driver.Sample, err *driver.Error) {
 	}
 }
 
-// answered reports whether the device responded to a request, even with a refusal.
-func answered(err error) bool {
+// responded reports whether the device responded to a request, even with a refusal.
+func responded(err error) bool {
 	return err == nil || driver.RefusalOf(err) != nil
 }

@@ -67,8 +67,8 @@ type serialLine struct {
 type serialUnit struct {
 	// unanswered has the groups of requests whose replies are missing, oldest first.
 	unanswered []*lookalikes
-	// silent is true if the unit has sent nothing since our last ordinary (not optional) request. The unit may be dead.
-	silent bool
+	// unresponsive is true if the unit has sent nothing since our last ordinary (not optional) request. The unit may be dead.
+	unresponsive bool
 	// ignored has the requests that have become overdue, and have had no reply since. The key is the bytes of the request.
 	ignored map[string]bool
 	// rightSize has an entry for each read that has returned data. The value is true if the last reply had the requested size.
@@ -172,8 +172,8 @@ func (u *serialUnit) recentDelay(now time.Time) time.Duration {
 // has had the right size. Such a short prefix makes all reads with that function wait. A read that the unit has always ignored is unlikely
 // to get any reply, so it keeps the full prefix.
 func (u *serialUnit) prefixOf(request []byte) []byte {
-	rightSize, answered := u.rightSize[string(request)]
-	alwaysIgnored := !answered && u.ignored[string(request)]
+	rightSize, responded := u.rightSize[string(request)]
+	alwaysIgnored := !responded && u.ignored[string(request)]
 	mayHaveAnySize := !rightSize && !alwaysIgnored
 	if isRead(request[1]) && mayHaveAnySize {
 		return request[:rtuHead]
@@ -195,7 +195,7 @@ func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 	if u == nil {
 		return false
 	}
-	if u.silent && !q.writes {
+	if u.unresponsive && !q.writes {
 		return false
 	}
 	var delay time.Duration
@@ -223,7 +223,7 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 	}
 	// The unit counts as silent from now until attribute sees its next frame.
 	if !q.optional {
-		u.silent = true
+		u.unresponsive = true
 	}
 	u.forgetOld(now)
 
@@ -304,7 +304,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 	if u == nil {
 		return otherReply
 	}
-	u.silent = false
+	u.unresponsive = false
 	expected, overdue := u.possibleCauses(frame, current, now)
 	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.retriesIgnored })
 	fitsCurrent := slices.Contains(expected, current)

@@ -30,13 +30,13 @@ func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) tim
 		return cmp.Or(trial, driver.RequestTimeout(ctx, d.timeout))
 	}
 	timeout := e.tolerableTimeout(d)
-	if !d.unit.suspect && !e.liveness.inDoubt {
+	if !d.unit.suspect && !e.liveness.uncertain {
 		return cmp.Or(trial, timeout)
 	}
 	// All devices that may be silent share one timeout. For example, four such devices with a timeout of 1 s get 250 ms each.
 	sharers := 0
 	for _, u := range e.units {
-		if u.suspect || e.liveness.inDoubt {
+		if u.suspect || e.liveness.uncertain {
 			sharers += u.devices
 		}
 	}

@@ -71,7 +71,7 @@ func TestMissingUnitIsCheckedLessOften(t *testing.T) {
 		bus.Bus(0, timeout*2)
 		bus.Unit(1).Unresponsive(true)
 		_, _ = check(t, devices[0])
-		assert.GreaterOrEqual(t, driver.PaceOf(devices[0], timeout, true).Period, silentShare*timeout, "want a longer period")
+		assert.GreaterOrEqual(t, driver.PaceOf(devices[0], timeout, true).Period, unresponsiveShare*timeout, "want a longer period")
 		assert.Equal(t, timeout, driver.PaceOf(devices[0], timeout, false).Period, "before the Fault of the missing unit")
 		pace := driver.PaceOf(devices[1], timeout, false)
 		assert.Equal(t, timeout, pace.Period, "want an unchanged period and a wait for the missing unit")
@@ -125,11 +125,11 @@ func TestOverloadedLineIsReported(t *testing.T) {
 		})
 		used := driver.PaceOf(devices[0], period, false).Period
 		assert.LessOrEqual(t, used, driver.PaceOf(devices[1], period, false).Period, "want no longer period than for the others")
-		answer, err := check(t, devices[1])
+		result, err := check(t, devices[1])
 		require.NoError(t, err)
-		assert.Equal(t, driver.ReasonLineOverloaded, answer.Reason)
-		assert.Contains(t, answer.Message, bus.Addr())
-		assert.Contains(t, answer.Message, "spec.probe.period")
+		assert.Equal(t, driver.ReasonLineOverloaded, result.Reason)
+		assert.Contains(t, result.Message, bus.Addr())
+		assert.Contains(t, result.Message, "spec.probe.period")
 	})
 }
 

@@ -47,7 +47,7 @@ func (d *device) locate(ctx context.Context, r request, trial time.Duration) (re
 			return readInModel(r, found)
 		}
 		data, err := d.fetch(ctx, readOfHead(next), purpose{more: true, trial: trial})
-		if !answered(err) {
+		if !responded(err) {
 			return r, err
 		}
 		d.unit.models.record(next, data, time.Now())
@@ -113,7 +113,7 @@ func (d *device) confirmModels(ctx context.Context, all []span, samples []driver
 		if driver.ReasonOf(err) != driver.ReasonNotMeasured {
 			d.unit.models.forget()
 		}
-		if !answered(err) {
+		if !responded(err) {
 			return err
 		}
 		return d.modelsMoved()
@@ -177,7 +177,7 @@ func (d *device) checkModel(ctx context.Context) error {
 	// The model is known to be absent, so the read may have sent nothing. Send a request now: any response shows that the device is
 	// connected.
 	_, err = d.fetch(ctx, readOfHead(sunSpecStarts[0]), purpose{})
-	if !answered(err) {
+	if !responded(err) {
 		return err
 	}
 	return &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: samples[0].Err.Err}

@@ -58,9 +58,9 @@ func TestSunSpecModelsAreFound(t *testing.T) {
 					assert.Equal(t, 1, n)
 				}
 			}
-			answer, err := check(t, d)
+			result, err := check(t, d)
 			require.NoError(t, err)
-			assert.Empty(t, answer.Reason)
+			assert.Empty(t, result.Reason)
 		}
 	})
 }
@@ -91,10 +91,10 @@ func TestMissingSunSpecModel(t *testing.T) {
 			}
 			assert.Equal(t, uint16(22), samples[2].Value)
 			assert.Equal(t, uint16(7), samples[3].Value)
-			answer, err := check(t, d)
+			result, err := check(t, d)
 			require.NoError(t, err)
-			assert.Equal(t, driver.ReasonConfigurationError, answer.Reason)
-			assert.Contains(t, answer.Message, missing)
+			assert.Equal(t, driver.ReasonConfigurationError, result.Reason)
+			assert.Contains(t, result.Message, missing)
 		}
 		list, err := d.Channels(t.Context(), 0)
 		require.NoError(t, err)
@@ -102,8 +102,8 @@ func TestMissingSunSpecModel(t *testing.T) {
 		assert.Empty(t, list.Items[1].Problem)
 		assert.Equal(t, driver.AccessRead, list.Items[1].Access)
 		dev.Blackhole(true)
-		answer, err := check(t, d)
-		assert.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err), answer)
+		result, err := check(t, d)
+		assert.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err), result)
 	})
 }
 
@@ -136,9 +136,9 @@ func TestRepeatedSunSpecModels(t *testing.T) {
 			e := samples[5].Err
 			require.NotNil(t, e)
 			assert.Contains(t, e.Error(), "no SunSpec model 203[2]. It has the models 1, 103, 1, 203, 1, 203, 1, 201")
-			answer, err := check(t, d)
+			result, err := check(t, d)
 			require.NoError(t, err)
-			assert.Empty(t, answer.Reason)
+			assert.Empty(t, result.Reason)
 		}
 	})
 }

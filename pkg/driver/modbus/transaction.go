@@ -269,9 +269,9 @@ func (t *transaction) hasPartialFrame() bool {
 // recordTimeout records that no reply came, and remembers the request, so that recordLateReply can recognize its reply later.
 func (t *transaction) recordTimeout() {
 	e := t.endpoint
-	e.recordSilence(t.device.unit, t.sent)
-	if e.conn.silentSince.IsZero() {
-		e.conn.silentSince = t.sent
+	e.recordNoResponse(t.device.unit, t.sent)
+	if e.conn.unresponsiveSince.IsZero() {
+		e.conn.unresponsiveSince = t.sent
 	}
 	request := unansweredRequest{id: transactionID(t.frames.request), unit: t.device.unit, sent: t.sent}
 	e.conn.unanswered[e.conn.nextUnanswered%maxRemembered] = request

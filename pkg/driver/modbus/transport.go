@@ -34,10 +34,10 @@ type connection struct {
 	listenedAt time.Time
 	// readyAt is the end of the delay between the connect and the first request. It is zero if no delay is needed.
 	readyAt time.Time
-	// silentSince is when the first request that has timed out since the last reply was sent. Each reply resets it to zero.
-	silentSince time.Time
-	// followsSilence is true until the first reply, if the peer was unreachable before this connection.
-	followsSilence bool
+	// unresponsiveSince is when the first request that has timed out since the last reply was sent. Each reply resets it to zero.
+	unresponsiveSince time.Time
+	// followsTimeout is true until the first reply, if the peer was unreachable before this connection.
+	followsTimeout bool
 	// unanswered is a ring buffer of the last requests that have timed out. It shows to which unit a late reply belongs.
 	unanswered     [maxRemembered]unansweredRequest
 	nextUnanswered int
@@ -69,8 +69,8 @@ func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSinc
 	if driver.OptionsOf(ctx).Hold {
 		// A hold (which writes safe values) must not fail because of a dial with a shorter timeout. It reuses only the
 		// failure of another hold with at least its timeout, and only if that happened while it waited.
-		equallyPatient := f.hold && f.device.timeout >= d.timeout
-		if !equallyPatient || f.at.Before(waitingSince) {
+		waitsAsLong := f.hold && f.device.timeout >= d.timeout
+		if !waitsAsLong || f.at.Before(waitingSince) {
 			return nil
 		}
 	}
@@ -206,7 +206,7 @@ func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot t
 		e.recordSuspicion(d, slot, result.elapsed, failure)
 	}
 	if driver.IsNoResponse(failure) {
-		return e.silenceOf(d.unit)
+		return e.noResponseError(d.unit)
 	}
 	return failure
 }
@@ -231,18 +231,18 @@ func (e *endpoint) awaitReady(ctx context.Context) bool {
 //   - If no unit has replied for twice the timeout, it is closed, because the peer may have lost the connection.
 //   - After any other failure, it is closed at once, because the connection is broken or is in the middle of a frame.
 func (e *endpoint) dropIfUnusable(timeout time.Duration, result outcome) {
-	silent := result.unansweredBecause(driver.ReasonTimeout)
-	patience := timeout * 19 / 10 // just under two timeouts
-	if e.conn.followsSilence {
+	unresponsive := result.unansweredBecause(driver.ReasonTimeout)
+	waitLimit := timeout * 19 / 10 // just under two timeouts
+	if e.conn.followsTimeout {
 		// Reconnecting has not helped, so keep this connection longer. A slow gateway can never reply if we close each connection early.
-		patience = max(patience, maxBlocked)
+		waitLimit = max(waitLimit, maxBlocked)
 	}
 	// Subtract the time that the gateway still needs for older requests, because it cannot reply before then.
-	if silent && time.Since(e.conn.silentSince)-e.busyFor() < patience {
+	if unresponsive && time.Since(e.conn.unresponsiveSince)-e.busyFor() < waitLimit {
 		return
 	}
 	e.drop()
-	if silent {
+	if unresponsive {
 		e.dialer.Unreachable = true
 	}
 }
@@ -260,7 +260,7 @@ func (e *endpoint) connect(ctx context.Context, d *device) (time.Time, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.conn = connection{socket: socket, reader: bufio.NewReaderSize(socket, 2*maxRTU), readyAt: e.readyTime(time.Now())}
-	e.conn.followsSilence = e.dialer.Unreachable
+	e.conn.followsTimeout = e.dialer.Unreachable
 	e.dialer.Unreachable = false
 	e.liveness.connectedAt = time.Now()
 	e.liveness.readyAt = e.conn.readyAt

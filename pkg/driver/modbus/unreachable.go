@@ -31,9 +31,9 @@ func (e *endpoint) recordException(body []byte) {
 	}
 }
 
-// silenceOf returns the error for a unit that does not respond: UnitNotResponding if the gateway has recently reported that it cannot reach
+// noResponseError returns the error for a unit that does not respond: UnitNotResponding if the gateway has recently reported that it cannot reach
 // the unit, and otherwise a timeout. So the reason does not depend on whether the gateway's report comes before or after our timeout.
-func (e *endpoint) silenceOf(u *unit) *driver.Error {
+func (e *endpoint) noResponseError(u *unit) *driver.Error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	missesSinceException := u.misses - u.gatewayMisses

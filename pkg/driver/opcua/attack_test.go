@@ -85,8 +85,8 @@ func requestForNone() *ua.OpenSecureChannelRequest {
 	}
 }
 
-// answerWithRequest opens the channel, and answers the first request with a request. It is encrypted, so no filter can see it.
-func answerWithRequest(a attacker, opening []byte) {
+// respondWithRequest opens the channel, and answers the first request with a request. It is encrypted, so no filter can see it.
+func respondWithRequest(a attacker, opening []byte) {
 	plain, err := a.unsealOPN(opening)
 	assert.NoError(a.t, err)
 	_, request, err := ua.DecodeService(plain[sequenceSize:])
@@ -126,7 +126,7 @@ func askEncrypted(t *testing.T, hostPort string) error {
 
 // Req: P-13 (a hostile device)
 func TestRequestFromServerIsProtocolError(t *testing.T) {
-	err := askEncrypted(t, startAttacker(t, answerWithRequest))
+	err := askEncrypted(t, startAttacker(t, respondWithRequest))
 	assert.Equal(t, driver.ReasonProtocolError, driver.ReasonOf(err))
 }
 

@@ -42,7 +42,7 @@ func TestCredentialsReachOnlyBoundEndpoints(t *testing.T) {
 				f := newFixture(t)
 				var stolen atomic.Bool
 				f.advertise = "opc.tcp://192.0.2.1:4840"
-				f.answer = func(request any) any {
+				f.override = func(request any) any {
 					if r, ok := request.(*ua.ActivateSessionRequest); ok {
 						stolen.Store(string(r.UserIdentityToken.Value.(*ua.UserNameIdentityToken).Password) == password)
 					}

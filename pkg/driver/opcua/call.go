@@ -139,12 +139,12 @@ func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Dur
 	// Also allow the time of one handshake: a slow server may be busy with that of another client, and reconnecting would add one more.
 	busyLimit := max(limit, timeout+min(s.handshake, slowHandshake))
 	if !driver.OptionsOf(ctx).Hold {
-		return s.silentFor() >= busyLimit && !s.renewalBlocks()
+		return s.unresponsiveFor() >= busyLimit && !s.renewalBlocks()
 	}
 	// A hold is urgent, so it allows that extra time only while the server is known to compute a new security token.
 	if s.renewalBlocks() {
 		limit = busyLimit
 	}
 	// A hold also gives up a connection that is stuck in the middle of a reply, because its next request would fail there too.
-	return s.silentFor() >= limit || s.withinChunk.Load()
+	return s.unresponsiveFor() >= limit || s.withinChunk.Load()
 }

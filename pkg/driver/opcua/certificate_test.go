@@ -217,10 +217,10 @@ func TestPinnedCertificateWorksWithEveryFlaw(t *testing.T) {
 	for name, flaw := range flaws {
 		certificate := flawed(t, own.Certificate(), flaw)
 		for way, server := range pinnedServers {
-			answer, err := server.check(t, certificate, own.Certificate())
+			response, err := server.check(t, certificate, own.Certificate())
 			assert.NoError(t, err, "%s, %s", name, way)
 			expiring := name == "expired" && server.policy != PolicyNone
-			assert.Equal(t, expiring, answer.Reason != "", "%s, %s: %+v", name, way, answer)
+			assert.Equal(t, expiring, response.Reason != "", "%s, %s: %+v", name, way, response)
 		}
 	}
 }

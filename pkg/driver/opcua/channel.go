@@ -140,10 +140,10 @@ type channel struct {
 	received   int // bytes in all replies
 	// err is the first failure, which has closed the channel. It is nil while the channel works.
 	err error
-	// silentSince is when the first request since the server's last response was sent. Each response resets it to zero.
-	silentSince time.Time
+	// unresponsiveSince is when the first request since the server's last response was sent. Each response resets it to zero.
+	unresponsiveSince time.Time
 	// publishID is the ID of the last Publish request, which fetches the notifications of a subscription. Such requests do not affect
-	// silentSince: the server delays them on purpose, and their responses do not show that it handles other requests.
+	// unresponsiveSince: the server delays them on purpose, and their responses do not show that it handles other requests.
 	publishID uint32
 
 	done chan struct{} // closed when the reader has ended
@@ -325,7 +325,7 @@ func (c *channel) assemble(id uint32, final byte, data []byte) error {
 	defer c.mu.Unlock()
 	// Even a late reply shows that the server responds.
 	if id != c.publishID {
-		c.silentSince = time.Time{}
+		c.unresponsiveSince = time.Time{}
 	}
 	if c.pending[id] == nil {
 		// The reply is late or was never requested.
@@ -402,14 +402,14 @@ func (c *channel) receivedBytes() int {
 	return c.received
 }
 
-// silentFor returns how long the server has not responded to requests.
-func (c *channel) silentFor() time.Duration {
+// unresponsiveFor returns how long the server has not responded to requests.
+func (c *channel) unresponsiveFor() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.silentSince.IsZero() {
+	if c.unresponsiveSince.IsZero() {
 		return 0
 	}
-	return time.Since(c.silentSince)
+	return time.Since(c.unresponsiveSince)
 }
 
 // abort closes the connection and waits for its goroutines.
@@ -496,8 +496,8 @@ func (c *channel) addPending(id uint32, request any, waiting chan reply) error {
 	c.pending[id] = waiting
 	if _, isPublish := request.(*ua.PublishRequest); isPublish {
 		c.publishID = id
-	} else if c.silentSince.IsZero() {
-		c.silentSince = time.Now()
+	} else if c.unresponsiveSince.IsZero() {
+		c.unresponsiveSince = time.Now()
 	}
 	return nil
 }

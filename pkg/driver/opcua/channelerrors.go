@@ -17,7 +17,7 @@ func (s serverStatus) Error() string { return "the server reports " + statusText
 // statusError returns the error for the status of one node. It does not concern the link.
 func statusError(status ua.StatusCode) *driver.Error {
 	m := meaningOf(status)
-	if !m.answered {
+	if !m.responded {
 		// For example BadTimeout from a device behind the server. The server itself responds.
 		m.reason = driver.ReasonDeviceFailure
 	}

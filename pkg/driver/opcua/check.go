@@ -17,7 +17,7 @@ const expiringWithin = 30 * 24 * time.Hour
 
 // Check implements driver.Device. It reads the server's state, and the mode of a Siemens CPU.
 func (d *device) Check(ctx context.Context) (driver.CheckResult, error) {
-	var answer driver.CheckResult
+	var response driver.CheckResult
 	err := d.connection.do(ctx, d.timeout, repeatable, func(ctx context.Context, s *session) error {
 		samples, err := s.readState(ctx, d.timeout)
 		if err != nil {
@@ -27,14 +27,14 @@ func (d *device) Check(ctx context.Context) (driver.CheckResult, error) {
 		d.bindNewNamespaces(s)
 		serverState := samples[0]
 		cpuMode := samples[1:] // empty unless the server is a Siemens CPU
-		answer, err = d.evaluateServer(s, serverState)
-		answer = withMode(answer, cpuMode)
+		response, err = d.evaluateServer(s, serverState)
+		response = withMode(response, cpuMode)
 		// Add the faults that earlier reads have revealed: the server refreshes only subscribed values, or its subscription misses changes.
 		evidence := d.connection.monitor.currentEvidence()
-		answer.NeedsSubscription = evidence.needsSubscription()
+		response.NeedsSubscription = evidence.needsSubscription()
 		if evidence.missed != "" && !d.polls {
 			found := evidence.missedChange()
-			answer.SubscriptionProblem = found.Evidence + ". " + found.Remedy
+			response.SubscriptionProblem = found.Evidence + ". " + found.Remedy
 		}
 		return err
 	})
@@ -49,44 +49,44 @@ func (d *device) Check(ctx context.Context) (driver.CheckResult, error) {
 	if err != nil {
 		return driver.CheckResult{}, err
 	}
-	return answer, nil
+	return response, nil
 }
 
 // evaluateServer reports the first problem that it finds, in this order: the server's state, a certificate that expires soon, and an
 // advertised address that differs from the configured one.
 func (d *device) evaluateServer(s *session, state sample) (driver.CheckResult, error) {
-	answer := driver.CheckResult{Health: driver.HealthNormal}
+	response := driver.CheckResult{Health: driver.HealthNormal}
 	// Some servers report the state with another integer type.
 	value, _ := valueOf(state.variant, driver.Int32)
 	n, ok := value.(int32)
 	inRange := n >= 0 && int(n) < len(states)
 	switch {
 	case state.bad():
-		answer.Reason = meaningOf(state.status).reason
-		answer.Message = "the server responds, but refuses to report its state: " + statusText(state.status)
-		return answer, nil
+		response.Reason = meaningOf(state.status).reason
+		response.Message = "the server responds, but refuses to report its state: " + statusText(state.status)
+		return response, nil
 	case !ok || !inRange:
-		return answer, s.malformed("unknown server state")
+		return response, s.malformed("unknown server state")
 	case states[n].fault:
-		return answer, &driver.Error{Reason: driver.ReasonServerNotRunning, Err: fmt.Errorf("the server's state is %s", states[n].name)}
+		return response, &driver.Error{Reason: driver.ReasonServerNotRunning, Err: fmt.Errorf("the server's state is %s", states[n].name)}
 	}
-	answer.Readiness = states[n].readiness
+	response.Readiness = states[n].readiness
 	if ua.ServerState(n) != ua.ServerStateRunning {
-		answer.Reason = driver.ReasonServerNotRunning
-		answer.Message = "the server's state is " + states[n].name
-		answer.Health = states[n].health
-		return answer, nil
+		response.Reason = driver.ReasonServerNotRunning
+		response.Message = "the server's state is " + states[n].name
+		response.Health = states[n].health
+		return response, nil
 	}
 	if warning := expiryWarning(s.security); warning != "" {
-		answer.Reason = driver.ReasonCertificateExpiring
-		answer.Health = driver.HealthMaintenanceRequired
-		answer.Message = warning
-		return answer, nil
+		response.Reason = driver.ReasonCertificateExpiring
+		response.Health = driver.HealthMaintenanceRequired
+		response.Message = warning
+		return response, nil
 	}
 	if s.offer != nil {
-		answer.Message = advertisedElsewhere(s.offer.EndpointURL, d.connection.opener.hostPort)
+		response.Message = advertisedElsewhere(s.offer.EndpointURL, d.connection.opener.hostPort)
 	}
-	return answer, nil
+	return response, nil
 }
 
 // expiryWarning returns a message if the server's certificate or our own expires soon, and "" otherwise.

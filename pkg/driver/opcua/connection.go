@@ -92,9 +92,9 @@ type connection struct {
 	unreachable bool
 	// tried becomes true when the first attempt that has got a slot ends.
 	tried bool
-	// patience is how long the server may compute for each step of the next attempt. It starts as slowHandshake. After a login, it is at
+	// waitLimit is how long the server may compute for each step of the next attempt. It starts as slowHandshake. After a login, it is at
 	// most twice the measured time: if a quick server is silent for longer, the network has probably failed, and a new attempt is better.
-	patience time.Duration
+	waitLimit time.Duration
 	// refusal is the error with which the server has last refused a login. A successful login clears it.
 	refusal error
 	// refusedDigest is the digest of the credentials that were refused.
@@ -119,7 +119,7 @@ type attempt struct {
 	// acknowledged becomes true when the server answers the Hello, which is the first message of a connection.
 	acknowledged atomic.Bool
 	started      time.Time
-	patience     time.Duration
+	waitLimit    time.Duration
 	// timeout is the request timeout for this attempt.
 	timeout time.Duration
 	// forHold is true if timeout comes from a hold instead of the IOModule.
@@ -133,7 +133,7 @@ func (a *attempt) timedOut() bool {
 }
 
 func (d *Driver) newConnection(config Config, hostPort string) *connection {
-	c := &connection{browsing: make(chan struct{}, 1), monitor: newMonitor(config.Timeout), patience: slowHandshake}
+	c := &connection{browsing: make(chan struct{}, 1), monitor: newMonitor(config.Timeout), waitLimit: slowHandshake}
 	c.opener = opener{driver: d, config: config, hostPort: hostPort, presented: c.recordCertificate}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
@@ -230,7 +230,7 @@ func (c *connection) startAttempt() *attempt {
 		unreachable: c.unreachable,
 		first:       !c.tried,
 		started:     time.Now(),
-		patience:    c.patience,
+		waitLimit:   c.waitLimit,
 		timeout:     cmp.Or(holdTimeout, c.opener.config.Timeout),
 		forHold:     holdTimeout > 0,
 		cancel:      cancel,
@@ -277,7 +277,7 @@ func (c *connection) checkCredentials() {
 
 // open opens a session for all calls that wait for a. lost is the session to resume, or nil.
 func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
-	ctx, cancel := context.WithTimeout(ctx, openTimeouts*a.timeout+slowSteps*a.patience)
+	ctx, cancel := context.WithTimeout(ctx, openTimeouts*a.timeout+slowSteps*a.waitLimit)
 	defer cancel()
 	secrets, err := readSecrets(c.opener.config, c.opener.hostPort, c.opener.driver.options)
 	var s *session
@@ -309,12 +309,12 @@ func (c *connection) finishAttempt(a *attempt, s *session, secrets secrets, err 
 		c.recordFailure(err, secrets)
 		// The server has answered the Hello, so it may only be slow. Give the next attempt the longest time for its handshake.
 		if a.timedOut() && a.acknowledged.Load() {
-			c.patience = slowHandshake
+			c.waitLimit = slowHandshake
 		}
 	} else {
 		a.session = s
 		c.current = s
-		c.patience = min(2*s.handshake, slowHandshake)
+		c.waitLimit = min(2*s.handshake, slowHandshake)
 		c.lost = nil
 		c.unreachable = false
 		c.refusal = nil
@@ -336,7 +336,7 @@ func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, l
 	a.connecting.Store(true)
 	opener := c.opener
 	opener.config.Timeout = a.timeout
-	opener.patience = a.patience
+	opener.waitLimit = a.waitLimit
 	opener.acknowledged = func() { a.acknowledged.Store(true) }
 	opener.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := slot.Dial(ctx, c.opener.driver.dial, network, address)

@@ -61,14 +61,14 @@ func TestServerState(t *testing.T) {
 			-1: {true, driver.ReasonProtocolError, ""},
 		} {
 			f.state.Store(state)
-			answer, err := dev.Check(t.Context())
+			response, err := dev.Check(t.Context())
 			switch {
 			case want.failure != (err != nil):
-				t.Errorf("state %d: %+v, %v", state, answer, err)
+				t.Errorf("state %d: %+v, %v", state, response, err)
 			case err != nil && driver.ReasonOf(err) != want.reason:
 				t.Errorf("state %d: %v", state, err)
-			case err == nil && (answer.Reason != want.reason || answer.Health != want.health):
-				t.Errorf("state %d: %+v", state, answer)
+			case err == nil && (response.Reason != want.reason || response.Health != want.health):
+				t.Errorf("state %d: %+v", state, response)
 			}
 		}
 	})
@@ -79,7 +79,7 @@ func TestReadIdentifyAndWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		var wrote any
-		f.answer = func(request any) any {
+		f.override = func(request any) any {
 			if w, ok := request.(*ua.WriteRequest); ok {
 				wrote = w.NodesToWrite[0].Value.Value.Value()
 			}
@@ -138,7 +138,7 @@ func TestLostConnectionResumesSession(t *testing.T) {
 func TestForgottenSessionIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		f.answer = func(request any) any {
+		f.override = func(request any) any {
 			if _, ok := request.(*ua.ActivateSessionRequest); ok && f.sessions.Load() == 2 && f.created.Load() == 1 {
 				return fault(ua.StatusBadSessionIDInvalid)
 			}
@@ -185,7 +185,7 @@ func TestRefusedSessions(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFixture(t)
-				f.answer = func(request any) any {
+				f.override = func(request any) any {
 					if sameType(request, c.stage) {
 						return fault(c.status)
 					}
@@ -227,7 +227,7 @@ func TestChangedCredentialReplacesSession(t *testing.T) {
 		f := newFixture(t)
 		var got string
 		password := "first"
-		f.answer = func(request any) any {
+		f.override = func(request any) any {
 			if r, ok := request.(*ua.ActivateSessionRequest); ok {
 				token := r.UserIdentityToken.Value.(*ua.UserNameIdentityToken)
 				got = string(token.Password)
@@ -292,7 +292,7 @@ func TestCallsEndInTime(t *testing.T) {
 		t.Run("silent after "+stage, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFixture(t)
-				f.spoil = func(at string, reply []byte) []byte {
+				f.corrupt = func(at string, reply []byte) []byte {
 					if at == stage {
 						return nil
 					}
@@ -328,12 +328,12 @@ func TestCallsEndInTime(t *testing.T) {
 }
 
 // Req: P-16; gopcua#828 (state Connected after a cable cut)
-func TestSilentServerRecovers(t *testing.T) {
+func TestUnresponsiveServerRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		silent := make(chan struct{}, 1)
-		f.spoil = func(_ string, reply []byte) []byte {
-			if len(silent) > 0 {
+		unresponsive := make(chan struct{}, 1)
+		f.corrupt = func(_ string, reply []byte) []byte {
+			if len(unresponsive) > 0 {
 				return nil
 			}
 			return reply
@@ -341,11 +341,11 @@ func TestSilentServerRecovers(t *testing.T) {
 		f.serve()
 		dev := opened(t, testDriver(Options{}), shortTimeout(f.plain()))
 		require.Empty(t, reasonOf(dev))
-		silent <- struct{}{}
+		unresponsive <- struct{}{}
 		for range 3 {
 			assert.Equal(t, driver.ReasonTimeout, reasonOf(dev), "silent server")
 		}
-		<-silent
+		<-unresponsive
 		back := time.Now()
 		for reasonOf(dev) != "" {
 			require.LessOrEqual(t, time.Since(back), time.Minute)
@@ -357,7 +357,7 @@ func TestSilentServerRecovers(t *testing.T) {
 func TestCancelledCallDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		f.spoil = func(at string, reply []byte) []byte {
+		f.corrupt = func(at string, reply []byte) []byte {
 			if at == "Write" {
 				return nil
 			}
@@ -397,12 +397,12 @@ func TestServerAdvertisesAnotherHost(t *testing.T) {
 				f := newFixture(t)
 				f.advertise = strings.ReplaceAll(c.advertised, "HOST", f.listener.Addr().String())
 				f.serve()
-				answer, err := opened(t, testDriver(Options{}), f.plain()).Check(t.Context())
+				response, err := opened(t, testDriver(Options{}), f.plain()).Check(t.Context())
 				require.NoError(t, err)
-				require.Empty(t, answer.Reason)
-				require.Equal(t, driver.HealthNormal, answer.Health)
-				assert.Contains(t, answer.Message, c.says)
-				assert.Equal(t, c.says == "", answer.Message == "")
+				require.Empty(t, response.Reason)
+				require.Equal(t, driver.HealthNormal, response.Health)
+				assert.Contains(t, response.Message, c.says)
+				assert.Equal(t, c.says == "", response.Message == "")
 			})
 		})
 	}

@@ -125,7 +125,7 @@ func TestDownloadWithUnreadableDefinitionIsBad(t *testing.T) {
 		sample := p.pollFor(1)
 		assert.True(t, sample.Status.Bad(), "%+v", sample)
 		assert.Nil(t, sample.Changes)
-		p.spoil.Store(nil)
+		p.corrupt.Store(nil)
 		assert.Equal(t, int32(95), p.pollFor(4).Value)
 	})
 }
@@ -192,7 +192,7 @@ func TestWriteFollowsNamespaceThatMovesInSession(t *testing.T) {
 }
 
 // Req: F-12
-func TestTextsInLatin1KeepTheirCharacters(t *testing.T) {
+func TestStringsInLatin1KeepTheirCharacters(t *testing.T) {
 	const sent, want = "Gr\xf6\xdfe", "Größe"
 	variables := []opcuatest.Variable{{Path: "Text", Value: "", Unit: sent}, {Path: sent, Value: ""}}
 	inPlant(t, 0, opcuatest.Options{Name: sent, Variables: variables}, func(t *testing.T, p *plant) {

@@ -29,10 +29,10 @@ type fixture struct {
 	listener net.Listener
 	serving  sync.WaitGroup
 
-	// spoil changes a reply. If it returns nil, nothing is sent. stage is the type of the request, or "HEL".
-	spoil func(stage string, reply []byte) []byte
-	// answer optionally handles requests instead of the fixture.
-	answer func(request any) any
+	// corrupt changes a reply. If it returns nil, nothing is sent. stage is the type of the request, or "HEL".
+	corrupt func(stage string, reply []byte) []byte
+	// override optionally handles requests instead of the fixture.
+	override func(request any) any
 	// advertise is the URL that the server returns as its own.
 	advertise      string
 	applicationURI string
@@ -96,8 +96,8 @@ func (f *fixture) hangUp() {
 func (f *fixture) endpoint() string { return "opc.tcp://" + f.listener.Addr().String() }
 
 func (f *fixture) send(conn net.Conn, stage string, reply []byte) bool {
-	if f.spoil != nil {
-		reply = f.spoil(stage, reply)
+	if f.corrupt != nil {
+		reply = f.corrupt(stage, reply)
 	}
 	if reply == nil {
 		return true
@@ -201,8 +201,8 @@ func (f *fixture) talk(conn net.Conn) {
 			stage = "Write"
 			reply = &ua.WriteResponse{ResponseHeader: ok(), Results: make([]ua.StatusCode, len(r.NodesToWrite))}
 		}
-		if f.answer != nil {
-			if other := f.answer(request); other != nil {
+		if f.override != nil {
+			if other := f.override(request); other != nil {
 				reply = other
 			}
 		}
@@ -296,9 +296,9 @@ func opened(t testing.TB, d *Driver, c Config) *device {
 
 // reasonOf returns the reason of a check's error or answer.
 func reasonOf(dev *device) driver.Reason {
-	answer, err := dev.Check(context.Background())
+	response, err := dev.Check(context.Background())
 	if err != nil {
 		return driver.ReasonOf(err)
 	}
-	return answer.Reason
+	return response.Reason
 }

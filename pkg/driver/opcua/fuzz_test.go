@@ -96,7 +96,7 @@ func FuzzSession(f *testing.F) {
 		synctest.Test(t, func(t *testing.T) {
 			var replies atomic.Int32
 			server := newFixture(t)
-			server.spoil = func(_ string, reply []byte) []byte {
+			server.corrupt = func(_ string, reply []byte) []byte {
 				if replies.Add(1)-1 == int32(target%24) {
 					copy(reply[int(offset)%len(reply):], patch)
 				}

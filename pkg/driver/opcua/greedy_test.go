@@ -154,7 +154,7 @@ func greedyServers() []greedyServer {
 func (c greedyServer) discover(t testing.TB, proceed func(reply []byte) bool) []driver.ChannelInfo {
 	f := newFixture(t)
 	nexts := 0
-	f.answer = func(request any) any {
+	f.override = func(request any) any {
 		switch r := request.(type) {
 		case *ua.BrowseRequest:
 			reply := &ua.BrowseResponse{ResponseHeader: ok()}
@@ -193,7 +193,7 @@ func (c greedyServer) discover(t testing.TB, proceed func(reply []byte) bool) []
 		}
 		return nil
 	}
-	f.spoil = func(_ string, reply []byte) []byte {
+	f.corrupt = func(_ string, reply []byte) []byte {
 		if !proceed(reply) {
 			return nil
 		}
@@ -255,13 +255,13 @@ func BenchmarkCostGreedyDiscovery(b *testing.B) {
 
 // inChunks splits a message that is too long for one chunk.
 func inChunks(chunk []byte) []byte {
-	const room = 60_000
-	if len(chunk) <= 24+room || string(chunk[:3]) != "MSG" {
+	const capacity = 60_000
+	if len(chunk) <= 24+capacity || string(chunk[:3]) != "MSG" {
 		return chunk
 	}
-	all := make([]byte, 0, len(chunk)+24*(len(chunk)/room))
+	all := make([]byte, 0, len(chunk)+24*(len(chunk)/capacity))
 	for body := chunk[24:]; len(body) > 0; {
-		part := body[:min(room, len(body))]
+		part := body[:min(capacity, len(body))]
 		body = body[len(part):]
 		c := rebody(chunk, part)
 		if len(body) > 0 {
@@ -287,7 +287,7 @@ func TestLargeArrayAsStateIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, array := range largeArrays() {
 			f := newFixture(t)
-			f.spoil = func(stage string, reply []byte) []byte {
+			f.corrupt = func(stage string, reply []byte) []byte {
 				if stage != "Read" {
 					return reply
 				}
@@ -323,7 +323,7 @@ func TestUnexpectedMessagesCloseConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		var flooded atomic.Int64
-		f.spoil = func(stage string, reply []byte) []byte {
+		f.corrupt = func(stage string, reply []byte) []byte {
 			if stage != "Read" {
 				return reply
 			}

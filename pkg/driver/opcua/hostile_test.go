@@ -61,9 +61,9 @@ func TestHostileServers(t *testing.T) {
 		return append(b, 1, 1)
 	}
 	for _, c := range []struct {
-		name  string
-		spoil func(stage string, reply []byte) []byte
-		want  driver.Reason
+		name    string
+		corrupt func(stage string, reply []byte) []byte
+		want    driver.Reason
 	}{
 		{"HTTP", func(string, []byte) []byte { return []byte("HTTP/1.1 400 Bad Request\r\n\r\n") }, driver.ReasonProtocolError},
 		{"a chunk of 4 GiB", func(string, []byte) []byte { return append([]byte("ACKF"), 255, 255, 255, 255) }, driver.ReasonProtocolError},
@@ -153,7 +153,7 @@ func TestHostileServers(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFixture(t)
-				f.spoil = c.spoil
+				f.corrupt = c.corrupt
 				f.serve()
 				config := f.plain()
 				config.Timeout = 3 * time.Second
@@ -195,7 +195,7 @@ func TestMutatedRepliesDoNotPanic(t *testing.T) {
 		var mu sync.Mutex
 		random := rand.New(rand.NewPCG(1, 2))
 		f := newFixture(t)
-		f.spoil = func(_ string, reply []byte) []byte {
+		f.corrupt = func(_ string, reply []byte) []byte {
 			mu.Lock()
 			defer mu.Unlock()
 			switch random.IntN(6) {
@@ -282,7 +282,7 @@ func TestFailuresDoNotLeak(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		var current atomic.Int32
-		f.spoil = func(at string, reply []byte) []byte {
+		f.corrupt = func(at string, reply []byte) []byte {
 			mode := int(current.Load())
 			stages := []string{"HEL", "OPN", "CreateSession", "ActivateSession", "Read"}
 			if at != stages[mode%len(stages)] {

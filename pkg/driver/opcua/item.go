@@ -47,7 +47,7 @@ const (
 	itemRequested                  // the server is creating it
 	itemCreated                    // its first notification is awaited
 	itemNotified                   // it has notified a value
-	itemDoubted                    // a read has contradicted the last notification: the value is read until a new one comes
+	itemUncertain                  // a read has contradicted the last notification: the value is read until a new one comes
 )
 
 // item is an attribute that is read, and its monitored item in the server. The monitor's lock guards it.
@@ -57,10 +57,10 @@ type item struct {
 	state   itemState
 	// deadline depends on the state:
 	//   - itemAbsent: the earliest time to ask the server for the item again after a refusal. Zero means at once.
-	//   - itemDoubted: the time by which the server must have sent the missing notification. Zero means that the last read agreed again.
+	//   - itemUncertain: the time by which the server must have sent the missing notification. Zero means that the last read agreed again.
 	deadline time.Time
-	// doubt is the read that has made the item doubted.
-	doubt *sample
+	// conflictingRead is the read that has made the item doubted.
+	conflictingRead *sample
 	// handle is our number for the item, which the server repeats in notifications. serverID is the server's number, needed to delete it.
 	handle, serverID uint32
 	// wanted is the sampling interval that the readers need now. asked is the interval that we have requested for the current item, and
@@ -134,14 +134,14 @@ func (it *item) checkAgainstRead(read sample, requestedAt, completeAt time.Time)
 		it.deadline = time.Time{}
 		return false
 	}
-	awaitsNotification := it.state == itemDoubted && !it.deadline.IsZero()
+	awaitsNotification := it.state == itemUncertain && !it.deadline.IsZero()
 	// Set the deadline at the first difference. Each Bad read moves the deadline, because a gateway may take any time to notify that it has
 	// lost a device.
 	if !awaitsNotification || read.bad() {
 		it.deadline = time.Now().Add(it.sampling + maxNotifyDelay)
-		it.doubt = new(read)
+		it.conflictingRead = new(read)
 	}
-	it.state = itemDoubted
+	it.state = itemUncertain
 	return completeAt.After(it.deadline)
 }
 
@@ -163,10 +163,10 @@ func sameText(a, b sample) bool {
 
 // lagsBehindRead reports whether a notification is older than the read that has made the item doubted, and has another value.
 func (it *item) lagsBehindRead(notified sample) bool {
-	if it.state != itemDoubted || notified.source.IsZero() {
+	if it.state != itemUncertain || notified.source.IsZero() {
 		return false
 	}
-	return notified.source.Before(it.doubt.source) && !sameValue(notified, *it.doubt)
+	return notified.source.Before(it.conflictingRead.source) && !sameValue(notified, *it.conflictingRead)
 }
 
 // store keeps the value of a notification. A doubted item stays doubted if the notification repeats its value, or lags behind a read.
@@ -203,7 +203,7 @@ type entry struct {
 
 // needsComparison reports whether this read must ask the server, to check the notified value. Each value has its turn once in rounds reads.
 func (e *entry) needsComparison(rounds uint32) bool {
-	if e.item.state == itemDoubted {
+	if e.item.state == itemUncertain {
 		return true
 	}
 	// Adding the handle gives the items different turns, so that they are not all compared in the same read.

@@ -15,9 +15,9 @@ import (
 )
 
 func (p *plant) subscriptionProblem() string {
-	answer, err := p.device.Check(p.t.Context())
+	response, err := p.device.Check(p.t.Context())
 	require.NoError(p.t, err)
-	return answer.SubscriptionProblem
+	return response.SubscriptionProblem
 }
 
 // sampleAs replaces what the monitored items see. Reads still get the true values.
@@ -37,7 +37,7 @@ func dataValue(value any) *ua.DataValue {
 }
 
 // Req: F-12
-func TestSilentItemOfAlternatingValueIsRead(t *testing.T) {
+func TestStaleItemOfAlternatingValueIsRead(t *testing.T) {
 	for offset := range minRounds {
 		inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
 			p.follow(5 + offset)
@@ -53,22 +53,22 @@ func TestSilentItemOfAlternatingValueIsRead(t *testing.T) {
 }
 
 // Req: F-12
-func TestSilentItemEndsTheTrust(t *testing.T) {
+func TestStaleItemEndsTheTrust(t *testing.T) {
 	random := rand.New(rand.NewPCG(56, 4))
 	for range 8 {
 		inPlant(t, 1+random.IntN(20), opcuatest.Options{}, func(t *testing.T, p *plant) {
-			silent := random.IntN(len(p.channels))
-			name := p.channels[silent].Name
+			unresponsive := random.IntN(len(p.channels))
+			name := p.channels[unresponsive].Name
 			p.follow(3 + random.IntN(10))
 			p.SilenceItems(func(path string) bool { return path == name })
 			p.Set(name, int32(95))
 			p.follow(minRounds - 1)
 			for range 5 {
-				require.Equal(t, driver.Sample{Value: int32(95)}, p.follow(1)[silent])
+				require.Equal(t, driver.Sample{Value: int32(95)}, p.follow(1)[unresponsive])
 			}
 			const remedy = "Set spec.opcua.subscriptions: Disabled"
 			assert.Contains(t, p.subscriptionProblem(), remedy)
-			assert.Contains(t, p.device.Quirks()[0].Evidence, p.channels[silent].Address)
+			assert.Contains(t, p.device.Quirks()[0].Evidence, p.channels[unresponsive].Address)
 			assert.Equal(t, remedy, p.device.Quirks()[0].Remedy)
 			p.Reset()
 			p.follow(10)
@@ -146,7 +146,7 @@ func TestLateNotificationIsNoMiss(t *testing.T) {
 				return response
 			})
 			p.pollFor(5)
-			p.spoil.Store(nil)
+			p.corrupt.Store(nil)
 			time.AfterFunc(990*time.Millisecond, func() { p.Set("V0", value) })
 		},
 	} {

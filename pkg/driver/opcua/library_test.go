@@ -73,7 +73,7 @@ func socketFixture(t *testing.T) *fixture {
 
 func TestLibraryChannelCrashesOnEncryptedReply(t *testing.T) {
 	output := crashOutput(t, func() {
-		_, _ = encryptingClient(t, startAttacker(t, answerWithRequest)).GetEndpoints(t.Context())
+		_, _ = encryptingClient(t, startAttacker(t, respondWithRequest)).GetEndpoints(t.Context())
 		// The call can return while another goroutine panics.
 		time.Sleep(30 * time.Second)
 	})
@@ -90,7 +90,7 @@ func TestLibraryChannelLetsImpostorEndEncryption(t *testing.T) {
 func TestLibraryChannelBlocksWritesDuringRenewal(t *testing.T) {
 	server := socketFixture(t)
 	renewal := make(chan struct{})
-	server.spoil = func(stage string, reply []byte) []byte {
+	server.corrupt = func(stage string, reply []byte) []byte {
 		if stage == "OPN" && server.tokens.Load() == 2 {
 			close(renewal)
 			return nil
@@ -163,7 +163,7 @@ func TestLibraryValueAllocatesClaimedLengths(t *testing.T) {
 	assert.Greater(t, after.TotalAlloc-before.TotalAlloc, uint64(len(nested))*500_000)
 }
 
-func TestLibraryValueSpoilsWholeResponse(t *testing.T) {
+func TestLibraryValueAffectsWholeResponse(t *testing.T) {
 	for name, value := range map[string][]byte{
 		"long array":   append(arrayHeader(ua.TypeIDByte, 1<<16), make([]byte, 1<<16)...),
 		"empty matrix": slices.Concat(arrayHeader(ua.TypeIDByte|ua.VariantArrayDimensions, 0), []byte{2, 0, 0, 0}, make([]byte, 8)),

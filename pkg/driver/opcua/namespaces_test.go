@@ -27,7 +27,7 @@ type machines struct {
 
 func newMachines(t *testing.T, uris ...string) *machines {
 	m := &machines{fixture: newFixture(t)}
-	m.answer = m.respond
+	m.override = m.respond
 	m.set(uris...)
 	m.serve()
 	return m

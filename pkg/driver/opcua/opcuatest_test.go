@@ -110,11 +110,11 @@ func TestEncryptedServers(t *testing.T) {
 }
 
 func reasonOf(device driver.Device) driver.Reason {
-	answer, err := device.Check(context.Background())
+	response, err := device.Check(context.Background())
 	if err != nil {
 		return driver.ReasonOf(err)
 	}
-	return answer.Reason
+	return response.Reason
 }
 
 // Req: P-13

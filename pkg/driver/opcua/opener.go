@@ -26,12 +26,12 @@ type opener struct {
 	presented func(certificate []byte)
 	// acknowledged is called when the server has answered the Hello, which is the first message of a connection. It may be nil.
 	acknowledged func()
-	// patience is how long the server may compute for one step of the handshake.
-	patience time.Duration
+	// waitLimit is how long the server may compute for one step of the handshake.
+	waitLimit time.Duration
 }
 
 // stepTimeout returns the timeout of each request of the handshake after the Hello.
-func (o opener) stepTimeout() time.Duration { return max(3*o.config.Timeout, o.patience) }
+func (o opener) stepTimeout() time.Duration { return max(3*o.config.Timeout, o.waitLimit) }
 
 // open opens a session. If the server still has a session whose connection was lost, open resumes it. Otherwise an unstable link would fill
 // the server with old sessions. No secret is sent before the server has proved that it owns the trusted certificate.

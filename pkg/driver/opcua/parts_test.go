@@ -24,7 +24,7 @@ type arrays struct {
 	asked         int
 }
 
-func (a *arrays) answer(request any) any {
+func (a *arrays) respond(request any) any {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch r := request.(type) {
@@ -95,7 +95,7 @@ func TestElementsAndBits(t *testing.T) {
 					"ns=2;i=9":          []int8{-1, -2},
 				}}
 				f := newFixture(t)
-				f.answer = server.answer
+				f.override = server.respond
 				dev := opened(t, testDriver(Options{}), f.serve().plain())
 				cases := []struct {
 					address string
@@ -164,7 +164,7 @@ func TestWriteElementKeepsOthers(t *testing.T) {
 					},
 				}
 				f := newFixture(t)
-				f.answer = server.answer
+				f.override = server.respond
 				dev := opened(t, testDriver(Options{}), f.serve().plain())
 				for address, value := range map[string]any{"ns=2;i=5[2]": 30.5, "ns=2;s=Temps[0]": int16(9)} {
 					err := dev.Write(t.Context(), driver.Channel{Name: "c", Address: address}, value)

@@ -28,7 +28,7 @@ type reader struct {
 	requests []int
 }
 
-func (r *reader) answer(request any) any {
+func (r *reader) respond(request any) any {
 	read, ok2 := request.(*ua.ReadRequest)
 	if !ok2 || read.NodesToRead[0].NodeID.Namespace() == 0 {
 		if ok2 && r.told && read.NodesToRead[0].NodeID.String() == "i=11705" {
@@ -96,7 +96,7 @@ func TestReadUsesFewRequests(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				r := &reader{limit: c.limit, told: c.told}
-				f.answer = r.answer
+				f.override = r.respond
 				f.serve()
 				dev := opened(t, testDriver(Options{}), f.plain())
 				var channels []driver.Channel
@@ -143,7 +143,7 @@ func TestServerQuality(t *testing.T) {
 			"waiting": value(0x80320000, nil), "reserved": value(0xC0000000, nil), "text": value(0, "x"), "array": value(0, []int32{1, 2}),
 		}}
 		f := newFixture(t)
-		f.answer = r.answer
+		f.override = r.respond
 		f.serve()
 		dev := opened(t, testDriver(Options{}), f.plain())
 		cases := []struct {
@@ -232,7 +232,7 @@ func TestServerRefusesRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		var refuse atomic.Bool
-		f.answer = func(request any) any {
+		f.override = func(request any) any {
 			if _, ok2 := request.(*ua.ReadRequest); ok2 && refuse.Load() {
 				return &ua.ServiceFault{
 					ResponseHeader: &ua.ResponseHeader{
@@ -265,8 +265,8 @@ func TestReadsShrinkAfterServerClosesConnection(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t)
 			r := &reader{}
-			f.answer = r.answer
-			f.spoil = func(_ string, reply []byte) []byte {
+			f.override = r.respond
+			f.corrupt = func(_ string, reply []byte) []byte {
 				if sizes := r.taken(); len(sizes) == 0 || sizes[0] <= limit {
 					return reply
 				}

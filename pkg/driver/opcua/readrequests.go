@@ -38,11 +38,11 @@ func timedOut(err error) bool { return linkError(err, noHost, noStep).Reason == 
 type nodeReader struct {
 	*connection
 	session *session
-	// A request fails after timeout. It is overdue after patience, which is usually shorter: the search for stalled nodes then begins.
-	timeout, patience time.Duration
-	began             time.Time
-	// examining is true for a read of "device doctor". It also asks for stalled nodes, and does not make any node stall.
-	examining bool
+	// A request fails after timeout. It is overdue after waitLimit, which is usually shorter: the search for stalled nodes then begins.
+	timeout, waitLimit time.Duration
+	began              time.Time
+	// diagnosing is true for a read of "device doctor". It also asks for stalled nodes, and does not make any node stall.
+	diagnosing bool
 }
 
 // flight is a Read request that runs in the background. When it ends, it sets samples, err and took, then sets ended, and closes done.
@@ -145,7 +145,7 @@ func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*
 // The samples of a stalled node are pending until badAt, and Bad after that.
 func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, indexes []int, samples []sample, badAt time.Time) {
 	singles := r.readSingly(ctx, attributes)
-	end := time.Now().Add(r.patience)
+	end := time.Now().Add(r.waitLimit)
 	for i, f := range singles {
 		if f != nil && f.awaitSuccess(time.Until(end)) {
 			r.store(f, attributes[i:], indexes[i:], samples)
@@ -164,8 +164,8 @@ func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, inde
 func (d *device) readAttributes(ctx context.Context, s *session, all []attribute) (samples []sample, ordered bool, err error) {
 	options := driver.ReadOptionsOf(ctx)
 	r := &nodeReader{connection: d.connection, session: s, timeout: driver.RequestTimeout(ctx, d.timeout), began: time.Now()}
-	r.examining = options.Purpose == driver.ForDiagnosis
-	r.patience = r.patienceFor(options.Schedule.Period)
+	r.diagnosing = options.Purpose == driver.ForDiagnosis
+	r.waitLimit = r.waitLimitFor(options.Schedule.Period)
 	samples = make([]sample, len(all))
 	attributes, indexes := r.leaveOut(all, samples)
 	for len(attributes) > 0 {
@@ -175,7 +175,7 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 		if err != nil {
 			return nil, false, err
 		}
-		respondedBefore := s.silentFor() == 0
+		respondedBefore := s.unresponsiveFor() == 0
 		// If nodes stall, their samples become Bad when this request would time out.
 		badAt := time.Now().Add(r.timeout)
 		whole := r.start(ctx, attributes[:n])
@@ -203,7 +203,7 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 			// A request counts as lost if a server that responded until now has not even returned an error status for it.
 			var repeated bool
 			lost := respondedBefore && !isStatus(whole.err)
-			if lost && !r.examining {
+			if lost && !r.diagnosing {
 				repeated = d.recordLostRead(whole)
 			}
 			r.avoidNextLoss(attributes[:n], repeated, errors.Is(whole.err, ua.StatusBadTCPMessageTooLarge))
@@ -218,9 +218,9 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 	return samples, true, nil
 }
 
-// patienceFor returns the time after which a request is overdue. period is 0 for a read that is not repeated.
+// waitLimitFor returns the time after which a request is overdue. period is 0 for a read that is not repeated.
 // For example, with a period of 1 s and a timeout of 5 s it is 0.5 s, or 1.6 s if a recent response took 0.8 s.
-func (r *nodeReader) patienceFor(period time.Duration) time.Duration {
+func (r *nodeReader) waitLimitFor(period time.Duration) time.Duration {
 	// Wait only half of the period or the timeout, whichever is shorter. The reads of single nodes that follow need time too, and must
 	// deliver new values before the previous values are three periods old.
 	usual := r.timeout / 2
@@ -259,7 +259,7 @@ func (r *nodeReader) avoidNextLoss(attributes []attribute, repeated, oversized b
 // detectStuck waits for the request f, which has n attributes. It reports whether f is overdue or has failed although the server answers a
 // request for its state. deadline is when f times out.
 func (r *nodeReader) detectStuck(ctx context.Context, f *flight, n int, deadline time.Time) bool {
-	if f.awaitSuccess(r.patience) {
+	if f.awaitSuccess(r.waitLimit) {
 		return false
 	}
 	serverResponds := r.responds(ctx, max(time.Until(deadline), r.timeout/4))
@@ -285,7 +285,7 @@ func (r *nodeReader) store(f *flight, attributes []attribute, indexes []int, sam
 		samples[indexes[i]] = f.samples[i]
 		samples[indexes[i]].request = responseNumber
 		samples[indexes[i]].delay = f.started.Sub(r.began)
-		if f.took > r.patience && r.lateAndBad(f, i) {
+		if f.took > r.waitLimit && r.lateAndBad(f, i) {
 			// r.began is in the past, so later samples of the node are Bad at once, not pending.
 			r.stall(attributes[i], r.began)
 			noneStalled = false

@@ -74,7 +74,7 @@ func staysConnected(t *testing.T, f *fixture) {
 func TestRepliesMayUsePreviousToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		f.spoil = func(stage string, reply []byte) []byte {
+		f.corrupt = func(stage string, reply []byte) []byte {
 			if stage == "Read" {
 				reply[headerSize] = max(1, reply[headerSize]-1)
 			}
@@ -91,7 +91,7 @@ func TestRenewalIgnoresServerClock(t *testing.T) {
 	for _, offset := range []time.Duration{-time.Hour, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t)
-			f.answer = func(request any) any {
+			f.override = func(request any) any {
 				r, opens := request.(*ua.OpenSecureChannelRequest)
 				if !opens {
 					return nil

@@ -81,7 +81,7 @@ func (r *nodeReader) leaveOut(all []attribute, samples []sample) ([]attribute, [
 	others := make([]attribute, 0, len(all))
 	indexes := make([]int, 0, len(all))
 	for i, a := range all {
-		if stalled := r.stalls.nodes[a.node]; stalled != nil && !r.examining {
+		if stalled := r.stalls.nodes[a.node]; stalled != nil && !r.diagnosing {
 			stalled.wantedAt = time.Now()
 			samples[i] = unanswered(stalled.badAt)
 		} else {
@@ -154,7 +154,7 @@ func (s *stalls) beginTrial() (attributes []attribute, next int) {
 
 // stall leaves a node out of later reads. Nodes in namespace 0 never stall, because they belong to the server, not to a PLC behind it.
 func (r *nodeReader) stall(a attribute, badAt time.Time) {
-	if a.node.Namespace == 0 || r.examining {
+	if a.node.Namespace == 0 || r.diagnosing {
 		return
 	}
 	s := &r.stalls
@@ -183,7 +183,7 @@ func (c *connection) retryStalled(timeout time.Duration) {
 		}
 		// Ignore errors of the link here, because the device's regular checks report them.
 		_ = c.do(c.ctx, timeout, onlyOnce, func(_ context.Context, s *session) error {
-			r := &nodeReader{connection: c, session: s, timeout: timeout, patience: timeout}
+			r := &nodeReader{connection: c, session: s, timeout: timeout, waitLimit: timeout}
 			if r.retry(all[next : next+1]) {
 				r.retryOthers(all, next)
 			}
@@ -194,15 +194,15 @@ func (c *connection) retryStalled(timeout time.Duration) {
 
 // retryOthers tries more nodes after the node all[answered] has responded, because its whole PLC has probably returned. It tries all nodes
 // together, unless that has filled the server's queue before.
-func (r *nodeReader) retryOthers(all []attribute, answered int) {
+func (r *nodeReader) retryOthers(all []attribute, responded int) {
 	if !r.stalls.queueFilled.Load() {
-		r.retry(slices.Delete(all, answered, answered+1))
+		r.retry(slices.Delete(all, responded, responded+1))
 		return
 	}
 	// The nodes of one PLC usually have similar names, so they are neighbours in the sorted list. Walk through the list in both directions,
 	// each time up to the first node without a response.
 	for _, step := range []int{1, -1} {
-		for i := answered + step; i >= 0 && i < len(all); i += step {
+		for i := responded + step; i >= 0 && i < len(all); i += step {
 			if !r.retry(all[i : i+1]) {
 				break
 			}
@@ -218,7 +218,7 @@ func (r *nodeReader) retry(attributes []attribute) bool {
 // endStalls waits for requests that run in the background: singles[i] reads only attributes[i]. It ends the stall of each node as soon as
 // its usable response arrives, and reports whether any stall has ended.
 func (r *nodeReader) endStalls(singles []*flight, attributes []attribute) bool {
-	var answered atomic.Bool
+	var responded atomic.Bool
 	var waiting sync.WaitGroup
 	for i, f := range singles {
 		if f == nil {
@@ -230,10 +230,10 @@ func (r *nodeReader) endStalls(singles []*flight, attributes []attribute) bool {
 			if f.err == nil && !r.lateAndBad(f, 0) {
 				r.stalls.recordDuration(f.took)
 				r.stalls.end(attributes[i].node)
-				answered.Store(true)
+				responded.Store(true)
 			}
 		})
 	}
 	waiting.Wait()
-	return answered.Load()
+	return responded.Load()
 }

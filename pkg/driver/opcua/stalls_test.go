@@ -55,7 +55,7 @@ func (g gateway) respond(isDead func(*ua.NodeID) bool) opcuatest.Interceptor {
 // Req: F-12
 //
 //test:extended
-func TestDeadPLCSpoilsOnlyItsOwnTags(t *testing.T) {
+func TestDeadPLCAffectsOnlyItsOwnTags(t *testing.T) {
 	for _, g := range []gateway{
 		{name: "never answers", maxDead: 300},
 		{name: "answers late", workers: 1000, wait: 5 * time.Second, maxDead: 300},
@@ -185,7 +185,7 @@ func TestLateNodeDoesNotWaitBehindDeadOnes(t *testing.T) {
 }
 
 // Req: F-12
-func TestDeadNodeDoesNotSpoilLaterOnes(t *testing.T) {
+func TestDeadNodeDoesNotAffectLaterOnes(t *testing.T) {
 	for _, wait := range []time.Duration{0, 700 * time.Millisecond} {
 		inPlant(t, 5, opcuatest.Options{Workers: 100}, func(t *testing.T, p *plant) {
 			p.pollFor(3)

@@ -63,26 +63,26 @@ func (s *session) readState(ctx context.Context, timeout time.Duration) ([]sampl
 }
 
 // withMode adds the mode of a Siemens CPU to an answer. samples has its value, or is empty for other servers.
-func withMode(answer driver.CheckResult, samples []sample) driver.CheckResult {
+func withMode(response driver.CheckResult, samples []sample) driver.CheckResult {
 	if len(samples) == 0 || isUnknownNode(samples[0].status) {
-		answer.Mode = driver.ModeOther
-		return answer
+		response.Mode = driver.ModeOther
+		return response
 	}
 	if !driver.StatusCode(samples[0].status).Good() {
-		return answer
+		return response
 	}
 	value, _ := valueOf(samples[0].variant, driver.Int32)
 	code, _ := value.(int32)
 	switch mode, known := simaticModes[code]; {
 	case !known:
-		answer.Mode = driver.ModeOther
+		response.Mode = driver.ModeOther
 	case mode.health == "":
-		answer.Mode = driver.ModeRun
+		response.Mode = driver.ModeRun
 	default:
-		answer.Mode = driver.ModeStop
-		answer.Health = mode.health
-		answer.Reason = driver.ReasonProgramStopped
-		answer.Message = fmt.Sprintf("the program is stopped (the CPU's mode is %s)", mode.name)
+		response.Mode = driver.ModeStop
+		response.Health = mode.health
+		response.Reason = driver.ReasonProgramStopped
+		response.Message = fmt.Sprintf("the program is stopped (the CPU's mode is %s)", mode.name)
 	}
-	return answer
+	return response
 }

@@ -23,21 +23,21 @@ func TestOnlyKnownStatesAndModesHalt(t *testing.T) {
 		d := opened(t, testDriver(Options{}), Config{Endpoint: server.Endpoint(), SecurityPolicy: PolicyNone})
 		for mode := int32(-1); mode < 40; mode++ {
 			server.SetMode(mode)
-			answer, err := d.Check(t.Context())
+			response, err := d.Check(t.Context())
 			require.NoError(t, err)
 			stopped := slices.Contains([]int32{1, 3, 4, 6, 10, 13, 15, 17}, mode)
-			assert.Equal(t, stopped, answer.Halted(), "mode %d", mode)
-			assert.Equal(t, stopped, answer.Reason == driver.ReasonProgramStopped, "mode %d", mode)
-			assert.Equal(t, mode == 8 || mode == 9, answer.Mode == driver.ModeRun, "mode %d", mode)
+			assert.Equal(t, stopped, response.Halted(), "mode %d", mode)
+			assert.Equal(t, stopped, response.Reason == driver.ReasonProgramStopped, "mode %d", mode)
+			assert.Equal(t, mode == 8 || mode == 9, response.Mode == driver.ModeRun, "mode %d", mode)
 		}
 		for state, halted := range map[ua.ServerState]bool{
 			ua.ServerStateRunning: false, ua.ServerStateUnknown: false, ua.ServerStateNoConfiguration: true,
 			ua.ServerStateSuspended: true, ua.ServerStateTest: true, ua.ServerStateCommunicationFault: true,
 		} {
 			server.SetState(state)
-			answer, err := d.Check(t.Context())
+			response, err := d.Check(t.Context())
 			require.NoError(t, err)
-			assert.Equal(t, halted, answer.Halted(), state)
+			assert.Equal(t, halted, response.Halted(), state)
 		}
 	})
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// meaning is the meaning of a status. answered is true if it concerns the request, and false if it ends or prevents the session.
+// meaning is the meaning of a status. responded is true if it concerns the request, and false if it ends or prevents the session.
 type meaning struct {
-	reason   driver.Reason
-	answered bool
+	reason    driver.Reason
+	responded bool
 }
 
 // meanings maps status codes to reasons. All other bad codes are device failures.
@@ -124,7 +124,7 @@ func linkError(err error, hostPort, step string) *driver.Error {
 	if status, ok := errors.AsType[ua.StatusCode](err); ok {
 		m := meaningOf(status)
 		return &driver.Error{
-			Reason: m.reason, Responded: m.answered, Err: fmt.Errorf("%s: the server reports %s", where, statusText(status)),
+			Reason: m.reason, Responded: m.responded, Err: fmt.Errorf("%s: the server reports %s", where, statusText(status)),
 		}
 	}
 	if reason := driver.LinkReason(err); reason == driver.ReasonTimeout {

@@ -241,13 +241,13 @@ func (w *worker) causedBySubscription(ctx context.Context, fromServer, worked bo
 func (w *worker) receive(ctx context.Context, id uint32) error {
 	var numbers sequence
 	var acknowledgements []*ua.SubscriptionAcknowledgement
-	for heardAt := time.Now(); ctx.Err() == nil; {
+	for lastReceivedAt := time.Now(); ctx.Err() == nil; {
 		w.mu.Lock()
 		// A working server sends at least a keep-alive within keepAlive + timeout. Give up after twice that time without a message.
 		limit := 2 * (w.timing.keepAlive + w.timeout)
 		w.mu.Unlock()
 		requestedAt := time.Now()
-		m, err := w.session.publish(ctx, acknowledgements, time.Until(heardAt.Add(limit)))
+		m, err := w.session.publish(ctx, acknowledgements, time.Until(lastReceivedAt.Add(limit)))
 		acknowledgements = nil
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
@@ -265,7 +265,7 @@ func (w *worker) receive(ctx context.Context, id uint32) error {
 			// The sequence numbers show that changes may have been lost. A new subscription delivers all current values again.
 			return errMissingMessage
 		default:
-			heardAt = time.Now()
+			lastReceivedAt = time.Now()
 			if err := w.apply(m, requestedAt); err != nil {
 				return err
 			}

@@ -27,7 +27,7 @@ type plant struct {
 	channels []driver.Channel
 	// subscribes counts the CreateSubscription requests.
 	subscribes atomic.Int32
-	spoil      atomic.Pointer[opcuatest.Interceptor]
+	corrupt    atomic.Pointer[opcuatest.Interceptor]
 }
 
 func inPlant(t *testing.T, variables int, options opcuatest.Options, test func(*testing.T, *plant)) {
@@ -56,8 +56,8 @@ func (p *plant) respond(request ua.Request, execute func() ua.Response) ua.Respo
 	if _, subscribes := request.(*ua.CreateSubscriptionRequest); subscribes {
 		p.subscribes.Add(1)
 	}
-	if spoil := p.spoil.Load(); spoil != nil {
-		return (*spoil)(request, execute)
+	if corrupt := p.corrupt.Load(); corrupt != nil {
+		return (*corrupt)(request, execute)
 	}
 	return execute()
 }
@@ -68,7 +68,7 @@ func (p *plant) Set(path string, value any) {
 	p.Server.Set(path, value)
 }
 
-func (p *plant) intercept(spoil opcuatest.Interceptor) { p.spoil.Store(&spoil) }
+func (p *plant) intercept(corrupt opcuatest.Interceptor) { p.corrupt.Store(&corrupt) }
 
 // onMessage passes each message to change. Only if that returns true, the message is sent.
 func (p *plant) onMessage(change func(*ua.PublishResponse) bool) {
@@ -218,9 +218,9 @@ func TestLazyServerNeverGivesOldValueAsGood(t *testing.T) {
 				}
 				assert.True(t, expect(2500).Status.Good())
 				assert.Contains(t, p.device.Quirks()[0].Evidence, "only for subscribers: ns=1;s=V0 went from 0 to 2500")
-				answer, err := p.device.Check(ctx)
+				response, err := p.device.Check(ctx)
 				require.NoError(t, err)
-				assert.True(t, answer.NeedsSubscription)
+				assert.True(t, response.NeedsSubscription)
 				assert.True(t, expect(2600).Status.Good())
 
 				p.SetLimits(opcuatest.Limits{Unsupported: true})
@@ -307,7 +307,7 @@ func TestMissingKeepAliveLeadsToReads(t *testing.T) {
 
 // Req: F-12
 func TestBrokenSubscriptionIsReplaced(t *testing.T) {
-	for name, spoil := range map[string]func(*ua.PublishResponse){
+	for name, corrupt := range map[string]func(*ua.PublishResponse){
 		"gap": func(r *ua.PublishResponse) {
 			r.NotificationMessage.SequenceNumber++
 			r.NotificationMessage.NotificationData = nil
@@ -328,7 +328,7 @@ func TestBrokenSubscriptionIsReplaced(t *testing.T) {
 				var spoiled atomic.Bool
 				p.onMessage(func(r *ua.PublishResponse) bool {
 					if len(r.NotificationMessage.NotificationData) > 0 && !spoiled.Swap(true) {
-						spoil(r)
+						corrupt(r)
 					}
 					return true
 				})

@@ -75,7 +75,7 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 	started := time.Now()
 	results, err := w.session.createItems(ctx, id, requests, createTimeouts*w.timeout)
 	requestStatus, fromServer := errors.AsType[ua.StatusCode](err)
-	concernsItems := meaningOf(requestStatus).answered && requestStatus != ua.StatusBadSubscriptionIDInvalid
+	concernsItems := meaningOf(requestStatus).responded && requestStatus != ua.StatusBadSubscriptionIDInvalid
 	refused := fromServer && concernsItems
 	if err != nil && !refused {
 		return err

@@ -110,7 +110,7 @@ func (c *channel) renew(timeout time.Duration) {
 // The renewal explains the silence only if the silence has not begun earlier.
 func (c *channel) renewalBlocks() bool {
 	r := c.renewal.Load()
-	return r != nil && c.silentFor() <= time.Since(r.started)
+	return r != nil && c.unresponsiveFor() <= time.Since(r.started)
 }
 
 func (c *channel) currentToken() *token {

@@ -182,7 +182,7 @@ func TestRefusedRenewalResumesSessionOnNewChannel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var refusals atomic.Int32
 		f := newFixture(t)
-		f.answer = func(request any) any {
+		f.override = func(request any) any {
 			if r, ok := request.(*ua.OpenSecureChannelRequest); ok && r.RequestType == ua.SecurityTokenRequestTypeRenew {
 				refusals.Add(1)
 				return fault(ua.StatusBadOutOfMemory)

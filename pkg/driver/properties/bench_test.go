@@ -129,7 +129,7 @@ func (d breakingDevice) test(t *testing.T, configured bool) {
 		d.build(b)
 		b.execute()
 		for _, m := range b.modules {
-			b.judge(m)
+			b.evaluate(m)
 		}
 	})
 }
@@ -227,7 +227,7 @@ func (b *bench) use(ctx context.Context, m *module, hostPort string) {
 
 // keepChecking records the states that users see.
 func (b *bench) keepChecking(ctx context.Context, m *module, opened driver.Device, monitor *device.Monitor) {
-	var answer driver.CheckResult
+	var response driver.CheckResult
 	measured := time.Now()
 	repeatCall(ctx, benchTime, func(ctx context.Context) time.Duration {
 		started := time.Now()
@@ -235,7 +235,7 @@ func (b *bench) keepChecking(ctx context.Context, m *module, opened driver.Devic
 		err := monitor.Call(ctx, 0, func(ctx context.Context) error {
 			got, err := opened.Check(ctx)
 			if err == nil {
-				answer = got
+				response = got
 			}
 			return err
 		})
@@ -251,8 +251,8 @@ func (b *bench) keepChecking(ctx context.Context, m *module, opened driver.Devic
 			seen.text = fmt.Sprintf("Fault, %s: %s", state.Reason, state.Message)
 		case state.Failing:
 			seen.text = fmt.Sprintf("failed check, %s: %s", state.Reason, state.Message)
-		case answer.Reason != "":
-			seen.text = fmt.Sprintf("Online, %s: %s", answer.Reason, answer.Message)
+		case response.Reason != "":
+			seen.text = fmt.Sprintf("Online, %s: %s", response.Reason, response.Message)
 		default:
 			seen.good = true
 		}
@@ -309,8 +309,8 @@ func (b *bench) keepWriting(ctx context.Context, t *tag, opened driver.Device, m
 	})
 }
 
-// judge checks the promises for one IOModule.
-func (b *bench) judge(m *module) {
+// evaluate checks the promises for one IOModule.
+func (b *bench) evaluate(m *module) {
 	expected := ""
 	if m.warning != "" {
 		expected = m.warning
@@ -320,15 +320,15 @@ func (b *bench) judge(m *module) {
 		expected = m.fault
 		b.expectState(m, "Fault, ")
 	}
-	b.judgePhases("the IOModule", m.states, expected, true)
+	b.evaluatePhases("the IOModule", m.states, expected, true)
 	for i := range m.tags {
 		t := &m.tags[i]
-		b.judgeValues(m, t)
+		b.evaluateValues(m, t)
 		if m.fault != "" && t.spoiled == "" {
 			// Users see the message of the IOModule, which is checked above.
-			b.judgePhases(t.Channel.Address, t.results, ":", false)
+			b.evaluatePhases(t.Channel.Address, t.results, ":", false)
 		} else {
-			b.judgePhases(t.Channel.Address, t.results, t.spoiled, true)
+			b.evaluatePhases(t.Channel.Address, t.results, t.spoiled, true)
 		}
 	}
 }
@@ -351,9 +351,9 @@ func (b *bench) expectState(m *module, state string) {
 	}
 }
 
-// judgePhases checks that a subject works before the change and after the repair. During the fault it must have a message that contains
+// evaluatePhases checks that a subject works before the change and after the repair. During the fault it must have a message that contains
 // expected, or work if that is empty.
-func (b *bench) judgePhases(subject string, all []observation, expected string, oneMessage bool) {
+func (b *bench) evaluatePhases(subject string, all []observation, expected string, oneMessage bool) {
 	const startTime = 10 * time.Second
 	if b.configured {
 		expected = ""
@@ -390,8 +390,8 @@ func (b *bench) expectSteady(subject string, all []observation, expected string,
 	}
 }
 
-// judgeValues checks that each Good value was in the device during its read, and each acknowledged one after its write.
-func (b *bench) judgeValues(m *module, t *tag) {
+// evaluateValues checks that each Good value was in the device during its read, and each acknowledged one after its write.
+func (b *bench) evaluateValues(m *module, t *tag) {
 	var wrong []observation
 	for _, seen := range t.results {
 		from := seen.from

@@ -28,7 +28,7 @@ type registers struct {
 }
 
 // serve answers reads from the registers that layout returns. Others are missing, or ignored if silent is true.
-func (r *registers) serve(unit *modbustest.Unit, silent bool, layout func(request int, value uint16) map[int]uint16) {
+func (r *registers) serve(unit *modbustest.Unit, unresponsive bool, layout func(request int, value uint16) map[int]uint16) {
 	unit.Intercept(func(request []byte, _ func() []byte) []byte {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -40,7 +40,7 @@ func (r *registers) serve(unit *modbustest.Unit, silent bool, layout func(reques
 		for i := range count {
 			value, exists := all[r.first+i]
 			switch {
-			case !exists && silent:
+			case !exists && unresponsive:
 				return nil
 			case !exists:
 				return []byte{request[0] | 0x80, 2}
@@ -164,7 +164,7 @@ func sunSpec(models ...[]uint16) map[int]uint16 {
 type moving struct {
 	config           modbus.Config
 	address, spoiled string
-	silent           bool
+	unresponsive     bool
 	// trigger delays the move until a request begins at this register, unless it is 0.
 	trigger int
 	// models returns the models before or after the move.
@@ -176,7 +176,7 @@ func (d moving) build(b *bench) {
 	var r registers
 	var changed atomic.Bool
 	var moved bool
-	r.serve(unit, d.silent, func(_ int, value uint16) map[int]uint16 {
+	r.serve(unit, d.unresponsive, func(_ int, value uint16) map[int]uint16 {
 		if changed.Load() && (d.trigger == 0 || d.trigger == r.first) {
 			moved = true
 		}
@@ -218,7 +218,7 @@ func movingModels() []breakingDevice {
 			return all
 		}}.build},
 		{name: "silent old place", build: moving{
-			address: "sunspec:103:14", silent: true, models: func(moved bool, value uint16) [][]uint16 { return inserted(!moved, value) },
+			address: "sunspec:103:14", unresponsive: true, models: func(moved bool, value uint16) [][]uint16 { return inserted(!moved, value) },
 		}.build},
 	}
 }

@@ -73,7 +73,7 @@ func modbusRegisterDevices() []breakingDevice {
 		{name: "ignored search for SunSpec models", build: func(b *bench) {
 			_, unit, m := modbusBench(b, modbus.Config{})
 			m.tags = []tag{holdingTag(unit, 10), {Point: uint16At("sunspec:103:14")}, {Point: uint16At("sunspec:1-2:2")}}
-			spoil(m.tags[1:], ignoredRequest)
+			expectBad(m.tags[1:], ignoredRequest)
 			onRegisterReads(unit, func(first, _ uint16, reply []byte) []byte {
 				if first != 10 {
 					return nil
@@ -88,13 +88,13 @@ func modbusRegisterDevices() []breakingDevice {
 		{name: "ignored long reads", setting: "maxReadRegisters", build: func(b *bench) {
 			_, unit, m := modbusBench(b, ifConfigured(b, modbus.Config{MaxReadRegisters: 2}))
 			m.tags = holdingTags(unit.AtMost(2, true), 1, 10, 11, 12)
-			spoil(m.tags[1:], ignoredRequest)
+			expectBad(m.tags[1:], ignoredRequest)
 		}},
 		{name: "busy device", build: func(b *bench) {
 			_, unit, m := modbusBench(b, modbus.Config{})
 			m.tags = holdingTags(unit, 10)
 			m.warning = "DeviceBusy"
-			spoil(m.tags, "busy")
+			expectBad(m.tags, "busy")
 			b.change = func() { unit.Fail(6) }
 			b.repair = func() { unit.Fail(0) }
 		}},
@@ -384,7 +384,7 @@ func outputTag(unit *modbustest.Unit, register uint16) tag {
 	return tag{Point: uint16At(fmt.Sprint("holding:", register)), get: func() uint16 { return unit.Holding(register) }}
 }
 
-func spoil(tags []tag, message string) {
+func expectBad(tags []tag, message string) {
 	for i := range tags {
 		tags[i].spoiled = message
 	}

@@ -65,7 +65,7 @@ func startModbus(r *run, framing modbus.Framing, serialBus bool) peer {
 			unit.SetHolding(register(p), 0)
 		}
 		unit.Intercept(func(request []byte, execute func() []byte) []byte {
-			return r.answerModbus(unit, device, request, execute)
+			return r.respondModbus(unit, device, request, execute)
 		})
 	}
 	client := modbus.New(r.network.Dial, driver.NewConnectLimit(4))
@@ -82,7 +82,7 @@ func startModbus(r *run, framing modbus.Framing, serialBus bool) peer {
 	}
 }
 
-func (r *run) answerModbus(unit *modbustest.Unit, device int, request []byte, execute func() []byte) []byte {
+func (r *run) respondModbus(unit *modbustest.Unit, device int, request []byte, execute func() []byte) []byte {
 	const readRegisters = 3
 	first := binary.BigEndian.Uint16(request[1:])
 	if request[0] != readRegisters {

@@ -23,8 +23,8 @@ func subscriptionDevices() []breakingDevice {
 		{name: "one silent item", build: silentItems(func(path string) bool { return path == "V1" })},
 		{name: "repeated notifications", build: repeatedNotifications},
 		{name: "lagging notifications", build: laggingNotifications},
-		{name: "no keep-alive", build: spoiledMessages(func(*ua.PublishResponse) ua.Response { return nil })},
-		{name: "skipped messages", build: spoiledMessages(func(r *ua.PublishResponse) ua.Response {
+		{name: "no keep-alive", build: corruptedMessages(func(*ua.PublishResponse) ua.Response { return nil })},
+		{name: "skipped messages", build: corruptedMessages(func(r *ua.PublishResponse) ua.Response {
 			r.NotificationMessage.SequenceNumber *= 2
 			r.NotificationMessage.NotificationData = nil
 			return r
@@ -75,23 +75,23 @@ func limitedServer(limits opcuatest.Limits) func(*bench) {
 	return func(b *bench) { subscribedServer(b, opcuatest.Options{}).SetLimits(limits) }
 }
 
-func silentItems(silent func(path string) bool) func(*bench) {
+func silentItems(unresponsive func(path string) bool) func(*bench) {
 	return func(b *bench) {
 		plc := subscribedServer(b, opcuatest.Options{})
-		b.change = func() { plc.SilenceItems(silent) }
+		b.change = func() { plc.SilenceItems(unresponsive) }
 		b.repair = func() { plc.SilenceItems(nil) }
 		b.frozenFor = 3 * time.Second
 	}
 }
 
-// spoiledMessages returns a server that passes each message through spoil during the fault.
-func spoiledMessages(spoil func(*ua.PublishResponse) ua.Response) func(*bench) {
+// corruptedMessages returns a server that passes each message through spoil during the fault.
+func corruptedMessages(corrupt func(*ua.PublishResponse) ua.Response) func(*bench) {
 	return func(b *bench) {
 		var faulty atomic.Bool
 		subscribedServer(b, opcuatest.Options{}).Intercept(func(_ ua.Request, execute func() ua.Response) ua.Response {
 			response := execute()
 			if message, ok := response.(*ua.PublishResponse); ok && faulty.Load() {
-				return spoil(message)
+				return corrupt(message)
 			}
 			return response
 		})
@@ -104,7 +104,7 @@ func spoiledMessages(spoil func(*ua.PublishResponse) ua.Response) func(*bench) {
 func repeatedNotifications(b *bench) {
 	var mu sync.Mutex
 	first := map[uint32]*ua.DataValue{}
-	spoiledMessages(func(r *ua.PublishResponse) ua.Response {
+	corruptedMessages(func(r *ua.PublishResponse) ua.Response {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, data := range r.NotificationMessage.NotificationData {

@@ -41,8 +41,8 @@ func readDevices() []breakingDevice {
 			b.change = plc.MoveNamespace
 		}},
 		{name: "dead PLC, no response", build: faultyNode(0, func(*ua.ReadResponse) ua.Response { return nil })},
-		{name: "dead PLC, late response", build: faultyNode(8, answersAfter(3*time.Second))},
-		{name: "dead PLC, one request at a time", build: faultyNode(0, answersAfter(700*time.Millisecond))},
+		{name: "dead PLC, late response", build: faultyNode(8, respondsAfter(3*time.Second))},
+		{name: "dead PLC, one request at a time", build: faultyNode(0, respondsAfter(700*time.Millisecond))},
 		{name: "dead PLC, refused request", build: faultyNode(0, func(r *ua.ReadResponse) ua.Response {
 			r.ResponseHeader.ServiceResult = ua.StatusBadTimeout
 			return r
@@ -109,7 +109,7 @@ func downloaded(edit func([]opcuatest.Member) []opcuatest.Member) func(*bench) {
 }
 
 // faultyNode builds a gateway whose node V1 has a Bad value during the fault. Each response with that node then passes through spoil.
-func faultyNode(workers int, spoil func(*ua.ReadResponse) ua.Response) func(*bench) {
+func faultyNode(workers int, corrupt func(*ua.ReadResponse) ua.Response) func(*bench) {
 	return func(b *bench) {
 		plc := subscribedServer(b, opcuatest.Options{Workers: workers})
 		var dead atomic.Bool
@@ -127,7 +127,7 @@ func faultyNode(workers int, spoil func(*ua.ReadResponse) ua.Response) func(*ben
 			if i < 0 || opcuatest.IsSampling(request) {
 				return response
 			}
-			return spoil(read)
+			return corrupt(read)
 		})
 		b.modules[0].tags[1].spoiled = "the server responds, but not for this node"
 		b.change = func() { dead.Store(true) }
@@ -135,7 +135,7 @@ func faultyNode(workers int, spoil func(*ua.ReadResponse) ua.Response) func(*ben
 	}
 }
 
-func answersAfter(wait time.Duration) func(*ua.ReadResponse) ua.Response {
+func respondsAfter(wait time.Duration) func(*ua.ReadResponse) ua.Response {
 	return func(response *ua.ReadResponse) ua.Response {
 		time.Sleep(wait)
 		return response

@@ -36,7 +36,7 @@ func TestGoodMeansRightWithGeneratedFaults(t *testing.T) {
 					random := rand.New(rand.NewPCG(uint64(seed), 0))
 					r := &run{T: t, link: l, scenario: generate(l, seed, random), random: random, history: newHistory()}
 					r.execute()
-					r.judge()
+					r.evaluate()
 				})
 			})
 		}
@@ -226,7 +226,7 @@ func (r *run) isExcused(c call) bool {
 	return isWrite && r.history.disconnectedDuring(c)
 }
 
-func (r *run) judge() {
+func (r *run) evaluate() {
 	recovered := stormTime + recoveryTime
 	if r.harmless() {
 		recovered = 0

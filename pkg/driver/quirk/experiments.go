@@ -11,8 +11,8 @@ import (
 // This file has the experiments of an examination. Each one varies how the channels are read, and adds a finding if the device reacts to
 // that. Between them, a witness (a call that is known to work) shows whether the device is still alive.
 
-// examineResponse finds the cause of a request without a usable response: an address, a gap, or its length.
-func (e *examination) examineResponse(ctx context.Context, r request) (changed bool) {
+// diagnoseResponse finds the cause of a request without a usable response: an address, a gap, or its length.
+func (e *diagnosis) diagnoseResponse(ctx context.Context, r request) (changed bool) {
 	err := e.confirmFailure(ctx, e.readOf(r.values, nil /* discard samples */))
 	if err == nil {
 		return false
@@ -49,12 +49,12 @@ func (e *examination) examineResponse(ctx context.Context, r request) (changed b
 
 // shorten adds a finding, and applies the setting that prevents the faulty request: no gaps, or else a maximum size. It returns false if no
 // setting helps.
-func (e *examination) shorten(r request, size int, evidence string) (changed bool) {
+func (e *diagnosis) shorten(r request, size int, evidence string) (changed bool) {
 	limit := r.values[0].Limit
 	switch {
 	case r.hasGap:
 		e.Blocks.Gap.Value = 0
-		// Keep examineLoad from proposing a gap again.
+		// Keep diagnoseLoad from proposing a gap again.
 		e.Blocks.MaxGap = 0
 		e.findings = append(e.findings, Set(evidence, e.Blocks.Gap.Field, 0))
 	case limit.Field == "" || size >= min(r.size, limit.Value):
@@ -78,8 +78,8 @@ func (e *examination) shorten(r request, size int, evidence string) (changed boo
 	return true
 }
 
-// examineLoad finds out whether the requests fit into their periods. On a shared line, the duration of a read includes its wait.
-func (e *examination) examineLoad() {
+// diagnoseLoad finds out whether the requests fit into their periods. On a shared line, the duration of a read includes its wait.
+func (e *diagnosis) diagnoseLoad() {
 	if len(e.durations) == 0 {
 		return
 	}

@@ -18,9 +18,9 @@ import (
 // comparisons is the number of reads that confirm a wrong value. A value that is random in each read passes once in a million times.
 const comparisons = 24
 
-// examineValues compares the values of a request with single reads, from the last value down to the index downTo. At the first wrong value,
+// diagnoseValues compares the values of a request with single reads, from the last value down to the index downTo. At the first wrong value,
 // it adds a finding, and reports whether it has changed a setting to prevent such requests.
-func (e *examination) examineValues(ctx context.Context, r request, downTo int) (changed bool) {
+func (e *diagnosis) diagnoseValues(ctx context.Context, r request, downTo int) (changed bool) {
 	// A request that is no longer than its first value is already a single read, so there is nothing to compare.
 	if r.size == r.values[0].Count {
 		return false

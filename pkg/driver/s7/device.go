@@ -99,7 +99,7 @@ func (d *device) checkedPosition(alternative int) address.Position {
 // trial is noTrial, or the timeout of a request that the CPU may ignore.
 func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.CheckResult, error) {
 	alternative := n % checkCount
-	if alternative == checkOnlyMode && !d.endpoint.lists.inDoubt(listMode) {
+	if alternative == checkOnlyMode && !d.endpoint.lists.uncertain(listMode) {
 		return d.checkMode(ctx, trial)
 	}
 	return d.checkByteAndMode(ctx, d.checkedPosition(alternative), trial)
@@ -111,7 +111,7 @@ func (d *device) checkMode(ctx context.Context, trial time.Duration) (driver.Che
 	if err != nil && driver.RefusalOf(err) == nil {
 		return driver.CheckResult{}, err
 	}
-	return answerOf(records), nil
+	return checkResultOf(records), nil
 }
 
 // checkByteAndMode reads one byte, and then the operating mode. If the CPU refuses the read, the check succeeds with a message.
@@ -127,12 +127,12 @@ func (d *device) checkByteAndMode(ctx context.Context, position address.Position
 	}
 	// The CPU has responded, so the check succeeds also without the mode.
 	records, _ := d.readOptionalList(ctx, listMode)
-	answer := answerOf(records)
-	if refused != nil && answer.Reason == "" {
-		answer.Reason = refused.Reason
-		answer.Message = fmt.Sprintf("%s cannot be read: %v", position, refused.Err)
+	result := checkResultOf(records)
+	if refused != nil && result.Reason == "" {
+		result.Reason = refused.Reason
+		result.Message = fmt.Sprintf("%s cannot be read: %v", position, refused.Err)
 	}
-	return answer, nil
+	return result, nil
 }
 
 // Write implements driver.Device. It changes only the bytes of the value, or its bit, with one request.

@@ -142,11 +142,11 @@ func TestOnlyKnownModesHalt(t *testing.T) {
 	withCPU(t, s7test.S7400, func(r *rig) {
 		for mode := range s7test.Mode(16) {
 			r.plc.SetMode(mode | s7test.Stop<<4)
-			answer := r.check()
+			result := r.check()
 			stopped := mode >= s7test.StopUpdate && mode < s7test.Run
-			assert.Equal(r, stopped || mode == s7test.Hold || mode == s7test.Defect, answer.Halted(), mode)
-			assert.Equal(r, answer.Halted(), answer.Message != "", mode)
-			assert.NotEmpty(r, answer.Mode, "only a mode ends a halt")
+			assert.Equal(r, stopped || mode == s7test.Hold || mode == s7test.Defect, result.Halted(), mode)
+			assert.Equal(r, result.Halted(), result.Message != "", mode)
+			assert.NotEmpty(r, result.Mode, "only a mode ends a halt")
 		}
 		r.plc.SetMode(s7test.Stop).ForbidPutGet(true)
 		assert.Equal(r, driver.ReasonProgramStopped, r.check().Reason)
@@ -172,12 +172,12 @@ func TestIdentityHasOrderAndSerialNumbers(t *testing.T) {
 }
 
 // checkFor checks the device once a second, and returns the last answer.
-func (r *rig) checkFor(d time.Duration) (answer driver.CheckResult) {
+func (r *rig) checkFor(d time.Duration) (result driver.CheckResult) {
 	for range d / time.Second {
-		answer = r.check()
+		result = r.check()
 		time.Sleep(time.Second)
 	}
-	return answer
+	return result
 }
 
 // Req: F-15
@@ -306,12 +306,12 @@ func TestMessagesNameTheUsualCauses(t *testing.T) {
 			r.config.Channels = words(1, 2)
 			c.change(r)
 			r.open()
-			answer, err := r.Check(r.Context())
+			result, err := r.Check(r.Context())
 			if err != nil {
-				answer = driver.CheckResult{Reason: driver.ReasonOf(err), Message: driver.CauseOf(err)}
+				result = driver.CheckResult{Reason: driver.ReasonOf(err), Message: driver.CauseOf(err)}
 			}
-			assert.Equal(r, c.reason, answer.Reason, c.want)
-			assert.Contains(r, answer.Message, c.want)
+			assert.Equal(r, c.reason, result.Reason, c.want)
+			assert.Contains(r, result.Message, c.want)
 		})
 	}
 }

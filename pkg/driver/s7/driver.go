@@ -51,7 +51,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 	timeout := cmp.Or(max(c.Timeout, 0), defaultTimeout)
 	dev := &device{driver: d, module: line.Module{Timeout: timeout}, maxGap: max(c.MaxReadGap, 0), declared: c.Channels, checked: checked}
 	dev.reads = backoff.Tracker{Timeout: timeout, Ask: dev.check}
-	dev.lists = backoff.Tracker{Timeout: timeout, Ask: justAnswered}
+	dev.lists = backoff.Tracker{Timeout: timeout, Ask: justResponded}
 	k := key{hostPort, local, remote}
 	dev.endpoint, dev.release = d.endpoints.Acquire(k, func() *endpoint {
 		e := &endpoint{key: k, cpu: c.CPU()}

@@ -51,8 +51,8 @@ type exchange struct {
 	writes bool
 	// trial is the timeout of a request that the CPU may ignore, or 0.
 	trial time.Duration
-	// doubtful is true if the CPU may not support the request at all. As with a trial, a failure then does not count for other IOModules.
-	doubtful bool
+	// mayBeUnsupported is true if the CPU may not support the request at all. As with a trial, a failure then does not count for other IOModules.
+	mayBeUnsupported bool
 	// do sends requests with ask, and parses the responses. All errors except a *driver.Error close the connection.
 	do func(ask func(request pdu) (pdu, error)) error
 }
@@ -73,7 +73,7 @@ func (e *endpoint) drop() {
 
 // run waits for the line and runs an exchange.
 func (e *endpoint) run(ctx context.Context, m *line.Module, q exchange) error {
-	trial := q.trial != 0 || q.doubtful
+	trial := q.trial != 0 || q.mayBeUnsupported
 	return e.Run(ctx, m, line.Exchange{Writes: q.writes, Trial: trial, Send: func(ctx context.Context) *driver.Error {
 		if q.writes {
 			return e.sendWrite(ctx, m.Timeout, q)

@@ -69,9 +69,9 @@ func (r *rig) read(channels ...driver.Channel) []driver.Sample {
 }
 
 func (r *rig) check() driver.CheckResult {
-	answer, err := r.Check(r.Context())
+	result, err := r.Check(r.Context())
 	require.NoError(r, err)
-	return answer
+	return result
 }
 
 // requests returns the requests with a function since the last call.

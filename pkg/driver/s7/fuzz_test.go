@@ -41,7 +41,7 @@ func FuzzResponses(f *testing.F) {
 		response, _ = parseResponse(writeBitRequest(address.Position{}, 0, true), raw)
 		_ = parseWrite(response, address.Position{})
 		records, _ := fetchList(listMode, func(request pdu) (pdu, error) { return parseResponse(request, raw) })
-		answerOf(records)
+		checkResultOf(records)
 		identityOf(records, records)
 	})
 }

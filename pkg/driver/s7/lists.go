@@ -142,7 +142,7 @@ func (d *device) readList(ctx context.Context, id uint16, trial time.Duration) (
 		d.recordListResult(ctx, id, trial, err)
 		return err
 	}
-	err = d.endpoint.run(ctx, &d.module, exchange{trial: trial, doubtful: support.inDoubt(id), do: fetch})
+	err = d.endpoint.run(ctx, &d.module, exchange{trial: trial, mayBeUnsupported: support.uncertain(id), do: fetch})
 	return records, err
 }
 
@@ -162,7 +162,7 @@ func (d *device) recordListResult(ctx context.Context, id uint16, trial time.Dur
 		return
 	}
 	support.recordFailure(id)
-	if support.inDoubt(id) && driver.LinkReason(err) == driver.ReasonConnectionLost {
+	if support.uncertain(id) && driver.LinkReason(err) == driver.ReasonConnectionLost {
 		// Our request has probably made the CPU hang up. Note the time, so that the next connect waits until the CPU is ready.
 		d.endpoint.hungUpAt = time.Now()
 	}
@@ -188,8 +188,8 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 	return records, err
 }
 
-// justAnswered is the check of the tracker for optional lists. It sends nothing, because the CPU has just answered another request.
-func justAnswered(context.Context, int, time.Duration) (driver.CheckResult, error) {
+// justResponded is the check of the tracker for optional lists. It sends nothing, because the CPU has just answered another request.
+func justResponded(context.Context, int, time.Duration) (driver.CheckResult, error) {
 	return driver.CheckResult{}, nil
 }
 

@@ -19,11 +19,11 @@ const (
 // A list that the CPU has answered once is always requested. For all other lists, the number of failures decides:
 //
 //	0          the list is requested as usual
-//	1 to 3     inDoubt: it is requested, but a failure does not count for other IOModules
+//	1 to 3     uncertain: it is requested, but a failure does not count for other IOModules
 //	4 or more  lacks: it is not requested until listPause after the last failure
 type listSupport struct {
-	mu       sync.Mutex
-	answered []uint16
+	mu        sync.Mutex
+	responded []uint16
 	// failures counts the failed requests for all other lists. failedAt is the time of the last one.
 	failures int
 	failedAt time.Time
@@ -32,8 +32,8 @@ type listSupport struct {
 func (s *listSupport) recordResponse(id uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.Contains(s.answered, id) {
-		s.answered = append(s.answered, id)
+	if !slices.Contains(s.responded, id) {
+		s.responded = append(s.responded, id)
 		s.failures = 0
 	}
 }
@@ -41,7 +41,7 @@ func (s *listSupport) recordResponse(id uint16) {
 func (s *listSupport) recordFailure(id uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.Contains(s.answered, id) {
+	if !slices.Contains(s.responded, id) {
 		s.failures++
 		s.failedAt = time.Now()
 	}
@@ -51,15 +51,15 @@ func (s *listSupport) recordFailure(id uint16) {
 func (s *listSupport) recordOutage() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// One failure is too few for lacks, but enough for inDoubt.
+	// One failure is too few for lacks, but enough for uncertain.
 	s.failures = min(s.failures, 1)
 }
 
-// inDoubt reports whether a request for a list may fail although the CPU works.
-func (s *listSupport) inDoubt(id uint16) bool {
+// uncertain reports whether a request for a list may fail although the CPU works.
+func (s *listSupport) uncertain(id uint16) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.failures > 0 && !slices.Contains(s.answered, id)
+	return s.failures > 0 && !slices.Contains(s.responded, id)
 }
 
 // lacks reports whether the CPU must not be asked for a list now.
@@ -67,5 +67,5 @@ func (s *listSupport) lacks(id uint16) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	paused := s.failures >= maxListFailures && time.Since(s.failedAt) < listPause
-	return paused && !slices.Contains(s.answered, id)
+	return paused && !slices.Contains(s.responded, id)
 }

@@ -16,27 +16,27 @@ var stoppedModes = map[byte]string{
 	0x1: "STOP", 0x2: "STOP", 0x3: "STOP", 0x4: "STOP", 0x5: "STARTUP", 0x6: "STARTUP", 0x7: "STARTUP", 0xA: "HOLD",
 }
 
-// answerOf converts the records of listMode. An unknown mode, such as the link-up of a redundant CPU, is no halt.
-func answerOf(records [][]byte) driver.CheckResult {
-	answer := driver.CheckResult{Health: driver.HealthNormal}
+// checkResultOf converts the records of listMode. An unknown mode, such as the link-up of a redundant CPU, is no halt.
+func checkResultOf(records [][]byte) driver.CheckResult {
+	result := driver.CheckResult{Health: driver.HealthNormal}
 	if len(records) == 0 || len(records[0]) < 4 {
-		return answer
+		return result
 	}
-	answer.Readiness = driver.Ready
-	answer.Mode = driver.ModeOther
+	result.Readiness = driver.Ready
+	result.Mode = driver.ModeOther
 	switch mode := records[0][3] & 0x0F; {
 	case mode == modeRun || mode == modeRunRedundant:
-		answer.Mode = driver.ModeRun
+		result.Mode = driver.ModeRun
 	case mode == modeDefect:
-		answer.Readiness = driver.NotReady
-		answer.Health = driver.HealthFailure
-		answer.Reason = driver.ReasonDeviceFailure
-		answer.Message = "the CPU is in mode DEFECT"
+		result.Readiness = driver.NotReady
+		result.Health = driver.HealthFailure
+		result.Reason = driver.ReasonDeviceFailure
+		result.Message = "the CPU is in mode DEFECT"
 	case stoppedModes[mode] != "":
-		answer.Mode = driver.ModeStop
-		answer.Health = driver.HealthFunctionCheck
-		answer.Reason = driver.ReasonProgramStopped
-		answer.Message = "the program is stopped: the CPU is in mode " + stoppedModes[mode]
+		result.Mode = driver.ModeStop
+		result.Health = driver.HealthFunctionCheck
+		result.Reason = driver.ReasonProgramStopped
+		result.Message = "the program is stopped: the CPU is in mode " + stoppedModes[mode]
 	}
-	return answer
+	return result
 }

@@ -138,9 +138,9 @@ func TestChannelsAndClose(t *testing.T) {
 	assert.False(t, list.Truncated)
 	require.Len(t, list.Items, 5)
 	assert.Equal(t, driver.AccessRead, list.Items[2].Access)
-	answer, err := d.Check(t.Context())
+	result, err := d.Check(t.Context())
 	require.NoError(t, err)
-	assert.Equal(t, driver.HealthNormal, answer.Health)
+	assert.Equal(t, driver.HealthNormal, result.Health)
 	id, err := d.Identify(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, "7", id.Serial)
@@ -169,12 +169,12 @@ func TestReadIsConsistent(t *testing.T) {
 		assert.True(t, s.SourceTime.Equal(now), s)
 		assert.Nil(t, s.Err)
 	}
-	for i, answered := range map[int]bool{1: true, 2: false} {
+	for i, responded := range map[int]bool{1: true, 2: false} {
 		s := samples[i]
 		require.Nil(t, s.Value)
 		assert.Equal(t, driver.StatusBadConfigurationError, s.Status)
 		require.NotNil(t, s.Err)
-		assert.Equal(t, answered, s.Err.Responded)
+		assert.Equal(t, responded, s.Err.Responded)
 	}
 	err = d.Write(t.Context(), driver.Channel{Address: "count", Count: 3}, 1)
 	assert.Equal(t, driver.ReasonNotSupported, driver.ReasonOf(err), "write of an array")

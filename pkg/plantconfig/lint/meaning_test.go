@@ -84,7 +84,7 @@ func TestWordOrderMayComeFromTheProfile(t *testing.T) {
 }
 
 // Req: F-14
-func TestEachProtocolLimitsItsOwnTexts(t *testing.T) {
+func TestEachProtocolLimitsItsOwnStrings(t *testing.T) {
 	for device, address := range map[string]string{s7Device: "DB1.DBB0", modbusDevice: "input:0"} {
 		module, tank := deviceWithTag(t, device, fmt.Sprintf("address: %q, dataType: string, count: 254", address))
 		errs := v1alpha1.Validate_ControlModule(t.Context(), operation.Operation{Type: operation.Create}, nil, tank, nil)

@@ -70,9 +70,9 @@ func (c *check) checkMembership(unit *v1alpha1.Unit, references []plantconfig.Re
 	return named, allAreMembers
 }
 
-// maxBlindDuration is the longest fault time that causes no warning. The fault time is how long a device may be silent before it counts as
+// maxBadQualityTime is the longest fault time that causes no warning. The fault time is how long a device may be silent before it counts as
 // faulty. In that time an interlock or counter is blind: it has no current values.
-const maxBlindDuration = 30 * time.Second
+const maxBadQualityTime = 30 * time.Second
 
 // faultTimes warns once about each device whose fault time lets the Unit run for long without current values.
 func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
@@ -89,9 +89,9 @@ func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plan
 			continue
 		}
 		checked.Insert(tag.IOModule)
-		if spec := c.specOf(tag.IOModule); spec != nil && plantconfig.FaultTime(spec) > maxBlindDuration {
+		if spec := c.specOf(tag.IOModule); spec != nil && plantconfig.FaultTime(spec) > maxBadQualityTime {
 			c.warn(r.Path, tag.Path(), "can be blind for %s while the Unit runs: set spec.faultTime of IOModule %s to at most %s",
-				plantconfig.FaultTime(spec), tag.IOModule, maxBlindDuration)
+				plantconfig.FaultTime(spec), tag.IOModule, maxBadQualityTime)
 		}
 	}
 }

@@ -147,7 +147,7 @@ func TestServeReturnsWhenListenerFails(t *testing.T) {
 }
 
 // Req: P-11 (clients cannot block the health checks of the pod)
-func TestSilentClientsAreDisconnected(t *testing.T) {
+func TestIdleClientsAreDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := serve(t, program(t))
 		var all sync.WaitGroup

@@ -14,10 +14,10 @@ const MaxDeviceChannels = driver.MaxChannels
 // connect and 30 s for its response. The client may ask for a shorter time.
 const MaxDeviceTime = 45 * time.Second
 
-// While a probe works on a POST, it sends "102 Processing" every ProgressPeriod. A client gives up after MaxSilence without any response.
+// While a probe works on a POST, it sends "102 Processing" every ProgressPeriod. A client gives up after ResponseTimeout without any response.
 const (
-	ProgressPeriod = 250 * time.Millisecond
-	MaxSilence     = 2 * time.Second
+	ProgressPeriod  = 250 * time.Millisecond
+	ResponseTimeout = 2 * time.Second
 )
 
 // Headers of a POST. A probe can use them even if it does not understand the whole body.

@@ -79,15 +79,15 @@ func TestWatchEndsWithStreamOrContext(t *testing.T) {
 
 func TestInvalidResponsesAreErrors(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		answer http.HandlerFunc
+		name     string
+		response http.HandlerFunc
 	}{
 		{"a refusal", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "too many", http.StatusServiceUnavailable) }},
 		{"not JSON", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("hello\n")) }},
 		{"a redirect", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			client := serve(t, clock.RealClock{}, c.answer)
+			client := serve(t, clock.RealClock{}, c.response)
 			assert.Error(t, client.Watch(t.Context(), func(u Update) { t.Errorf("update %+v", u) }), "have no error of the watch, want one")
 			list, err := client.List(t.Context())
 			assert.Error(t, err, "list %+v", list)
@@ -175,12 +175,12 @@ func TestWatchLimitsSizeOfAllModules(t *testing.T) {
 // Req: P-06
 func TestChannelsReturnsPagesAndTypedErrors(t *testing.T) {
 	var asked string
-	answer := func(w http.ResponseWriter) {
+	respond := func(w http.ResponseWriter) {
 		_ = json.NewEncoder(w).Encode(probeapi.ChannelPage{Module: "a", Total: 7, Continue: "next"})
 	}
 	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, r *http.Request) {
 		asked = r.URL.String()
-		answer(w)
+		respond(w)
 	})
 	page, err := c.Channels(t.Context(), "a", probeapi.ChannelQuery{})
 	require.NoError(t, err)
@@ -191,7 +191,7 @@ func TestChannelsReturnsPagesAndTypedErrors(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "/v1/modules/a%2Fb%3F/channels?continue=x%26y&filter=P%2A&limit=5&values=true", asked)
 
-	answer = func(w http.ResponseWriter) {
+	respond = func(w http.ResponseWriter) {
 		w.WriteHeader(410)
 		_ = json.NewEncoder(w).Encode(wire.Error{Code: 410, Reason: wire.ErrorExpired, Message: "start again"})
 	}
@@ -200,7 +200,7 @@ func TestChannelsReturnsPagesAndTypedErrors(t *testing.T) {
 	require.True(t, ok, err)
 	assert.Equal(t, wire.ErrorExpired, failure.Reason)
 	assert.Equal(t, "start again", failure.Message)
-	answer = func(w http.ResponseWriter) {
+	respond = func(w http.ResponseWriter) {
 		w.WriteHeader(404)
 		_, _ = io.WriteString(w, "404 page not found"+strings.Repeat(" ", 10000))
 	}
@@ -209,7 +209,7 @@ func TestChannelsReturnsPagesAndTypedErrors(t *testing.T) {
 	require.True(t, ok, err)
 	assert.Equal(t, 404, status.Code)
 	assert.LessOrEqual(t, len(status.Body), 256)
-	answer = func(w http.ResponseWriter) { _, _ = io.WriteString(w, "{") }
+	respond = func(w http.ResponseWriter) { _, _ = io.WriteString(w, "{") }
 	_, err = c.Channels(t.Context(), "a", probeapi.ChannelQuery{})
 	assert.Error(t, err, "have no error for an incomplete page, want one")
 }

@@ -74,7 +74,7 @@ func (c *Client) Close() {
 // take. If the probe hangs, post returns a *UnresponsiveError, which shows whether a write may have reached the probe.
 func post[R any](ctx context.Context, c *Client, path, device string, newMessage func(milliseconds int64) any) (*R, error) {
 	// The probe is known to hang, so fail at once. Pings in the background notice when it responds again.
-	if c.liveness.silent.Load() {
+	if c.liveness.unresponsive.Load() {
 		c.liveness.startPings(c.ping)
 		return nil, &UnresponsiveError{}
 	}
@@ -116,7 +116,7 @@ func post[R any](ctx context.Context, c *Client, path, device string, newMessage
 		// Find out in the background whether the probe hangs. The deadline of this call may have been too short to show that.
 		c.liveness.startPings(c.ping)
 	}
-	if _, silent := errors.AsType[*UnresponsiveError](context.Cause(ctx)); silent {
+	if _, unresponsive := errors.AsType[*UnresponsiveError](context.Cause(ctx)); unresponsive {
 		return nil, &UnresponsiveError{MaybeWritten: writes && !withdrawn}
 	}
 	return nil, err

@@ -30,7 +30,7 @@ type UnresponsiveError struct {
 
 // Error implements error.
 func (*UnresponsiveError) Error() string {
-	return fmt.Sprintf("no response for %s", probeapi.MaxSilence)
+	return fmt.Sprintf("no response for %s", probeapi.ResponseTimeout)
 }
 
 // liveness distinguishes a probe that hangs from a device that is slow. A working probe sends signs of life while it waits for a device.
@@ -38,8 +38,8 @@ func (*UnresponsiveError) Error() string {
 type liveness struct {
 	// lastSign is the time of the last sign of life: an interim response (HTTP 1xx), or a part of a final response. All requests share it,
 	// so a probe that is busy with other requests does not count as silent.
-	lastSign atomic.Pointer[time.Time]
-	silent   atomic.Bool
+	lastSign     atomic.Pointer[time.Time]
+	unresponsive atomic.Bool
 
 	mu     sync.Mutex
 	closed bool
@@ -56,7 +56,7 @@ func (l *liveness) Write(data []byte) (int, error) {
 
 func (l *liveness) recordSign() {
 	l.lastSign.Store(new(time.Now()))
-	l.silent.Store(false)
+	l.unresponsive.Store(false)
 }
 
 // watch returns the context for a request. It ends with a *UnresponsiveError as its cause if nothing comes from the probe.
@@ -68,8 +68,8 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 	watching.Go(func() {
 		// Add up the periods instead of reading the clock. If this program itself is paused for some seconds, the pause then counts as
 		// only one period, and the probe is not blamed for it.
-		for quiet := time.Duration(0); quiet < probeapi.MaxSilence; {
-			wait := min(wakeup.UntilTick(time.Now(), checkPeriod), probeapi.MaxSilence-quiet)
+		for quiet := time.Duration(0); quiet < probeapi.ResponseTimeout; {
+			wait := min(wakeup.UntilTick(time.Now(), checkPeriod), probeapi.ResponseTimeout-quiet)
 			if !wire.Sleep(ctx, clock.RealClock{}, wait) {
 				return
 			}
@@ -80,7 +80,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 				}
 			}
 		}
-		l.silent.Store(true)
+		l.unresponsive.Store(true)
 		cancel(&UnresponsiveError{})
 	})
 	trace := &httptrace.ClientTrace{

@@ -192,12 +192,12 @@ func (d *remoteDevice) driverError(err error) *driver.Error {
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the IOModule's probe is not known yet")}
 	}
 	probe := "the probe at " + d.probe.address
-	if silent, ok := errors.AsType[*UnresponsiveError](err); ok {
+	if unresponsive, ok := errors.AsType[*UnresponsiveError](err); ok {
 		reason := driver.ReasonProbeUnavailable
-		if silent.MaybeWritten {
+		if unresponsive.MaybeWritten {
 			reason = driver.ReasonTimeout
 		}
-		return &driver.Error{Reason: reason, Err: fmt.Errorf("%s: %w", probe, silent)}
+		return &driver.Error{Reason: reason, Err: fmt.Errorf("%s: %w", probe, unresponsive)}
 	}
 	if _, ok := errors.AsType[*wire.ConnectError](err); ok {
 		return &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: driver.LinkError(err, "%s cannot be reached", probe).Err}

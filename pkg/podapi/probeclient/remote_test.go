@@ -96,10 +96,10 @@ func TestRemoteDeviceUsesConnectionOfProbe(t *testing.T) {
 		assert.Equal(t, uint16(7), samples[0].Value)
 		assert.Equal(t, float32(25.5), samples[1].Value)
 		assert.Nil(t, samples[0].Err)
-		for i, answered := range map[int]bool{2: true, 3: false} {
+		for i, responded := range map[int]bool{2: true, 3: false} {
 			s := samples[i]
 			require.NotNil(t, s.Err, "sample %d", i)
-			assert.Equal(t, answered, s.Err.Responded, "sample %d", i)
+			assert.Equal(t, responded, s.Err.Responded, "sample %d", i)
 			assert.Equal(t, driver.ReasonConfigurationError, s.Err.Reason, "sample %d", i)
 			assert.Equal(t, driver.StatusBadConfigurationError, s.Status, "sample %d", i)
 		}

@@ -66,7 +66,7 @@ type ReportedState struct {
 	// HoldPlan is a digest of the settings that decide what a hold does. It is empty if the Unit has no safe values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
 	// BeforeSafeValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
-	BeforeSafeValues bool `json:"beforeSafeValues,omitempty"`
+	BeforeSafeValues bool `json:"beforeHoldValues,omitempty"`
 	// Confirmed is the number of outputs that show their safe value now.
 	Confirmed int `json:"confirmed,omitempty"`
 	// Sent are the outputs that cannot be read, and whose devices have accepted their safe value.

@@ -123,13 +123,13 @@ func TestDesiredStatesShareOneConnection(t *testing.T) {
 
 // Req: P-16b
 func TestClientReturnsTypedErrors(t *testing.T) {
-	answer := func(http.ResponseWriter) {}
-	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { answer(w) })
+	respond := func(http.ResponseWriter) {}
+	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { respond(w) })
 	put := func() error {
 		_, err := c.Put(t.Context(), runtimeapi.DesiredState{})
 		return err
 	}
-	answer = func(w http.ResponseWriter) {
+	respond = func(w http.ResponseWriter) {
 		w.WriteHeader(http.StatusConflict)
 		send(t, w, wire.Error{Code: http.StatusConflict, Message: "revision 3 is older than 4"})
 	}
@@ -137,20 +137,20 @@ func TestClientReturnsTypedErrors(t *testing.T) {
 	require.True(t, ok)
 	assert.Equal(t, http.StatusConflict, refused.Code)
 	assert.Equal(t, "revision 3 is older than 4", refused.Message)
-	answer = func(w http.ResponseWriter) { http.Error(w, strings.Repeat("x", 5000), http.StatusServiceUnavailable) }
+	respond = func(w http.ResponseWriter) { http.Error(w, strings.Repeat("x", 5000), http.StatusServiceUnavailable) }
 	status, ok := errors.AsType[*wire.StatusError](put())
 	require.True(t, ok)
 	assert.Equal(t, http.StatusServiceUnavailable, status.Code)
 	assert.LessOrEqual(t, len(status.Body), 256)
-	answer = func(w http.ResponseWriter) {
+	respond = func(w http.ResponseWriter) {
 		http.Redirect(w, &http.Request{Method: http.MethodPut}, "https://elsewhere/", http.StatusFound)
 	}
 	status, ok = errors.AsType[*wire.StatusError](put())
 	require.True(t, ok, "want a StatusError 302")
 	assert.Equal(t, http.StatusFound, status.Code)
-	answer = func(w http.ResponseWriter) { _, _ = io.WriteString(w, `{"applied":`) }
+	respond = func(w http.ResponseWriter) { _, _ = io.WriteString(w, `{"applied":`) }
 	assert.Error(t, put(), "have no error for an incomplete response, want one")
-	answer = func(w http.ResponseWriter) {
+	respond = func(w http.ResponseWriter) {
 		_, _ = io.WriteString(w, `{"applied":true}`+strings.Repeat(" ", maxReportedState))
 	}
 	assert.ErrorContains(t, put(), "exceeds 4 MiB", "endless response")

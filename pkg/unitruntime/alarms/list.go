@@ -36,8 +36,8 @@ type Options struct {
 	Restored []runtimeapi.Alarm
 	// IsActive reports whether this is the Unit's active runtime, and not a standby that waits to take over.
 	IsActive func() bool
-	// Standing returns the state of the Unit, and Connections that of its devices.
-	Standing    func() outputs.UnitStatus
+	// UnitStatus returns the state of the Unit, and Connections that of its devices.
+	UnitStatus  func() outputs.UnitStatus
 	Connections func() []runtimeapi.ModuleConnection
 	// Failed returns the names of the failed devices.
 	Failed func() []string

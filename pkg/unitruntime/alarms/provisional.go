@@ -14,8 +14,8 @@ import (
 // serverDecisionWindow is the time in which a server that is in contact raises or suppresses an alarm, also after its start.
 const serverDecisionWindow = 20 * time.Second
 
-// maxServerSilence is the time without a request from the server after which the server counts as unreachable.
-const maxServerSilence = runtimeapi.Lease
+// serverTimeout is the time without a request from the server after which the server counts as unreachable.
+const serverTimeout = runtimeapi.Lease
 
 // provisionalDelay is how long a problem must last until the runtime publishes its alarm. The delay lets the server raise the alarm
 // first, and hides short interruptions.
@@ -35,21 +35,21 @@ type provisional struct {
 
 // contactDuration returns how long the server has been in contact to decide about the alarm. That time begins with the problem, and begins
 // again after each silence that has interrupted the decision. It is negative if the server was already silent then.
-func (p provisional) contactDuration(now time.Time, silence time.Duration) time.Duration {
+func (p provisional) contactDuration(now time.Time, sinceContact time.Duration) time.Duration {
 	decisionBegan := p.since
 	if !p.missedAt.IsZero() {
 		decisionBegan = p.missedAt
 	}
-	lastContact := now.Add(-silence)
+	lastContact := now.Add(-sinceContact)
 	return lastContact.Sub(decisionBegan)
 }
 
 // advanced returns the new state of a problem that exists now. p is zero for a new problem.
-func (p provisional) advanced(now time.Time, silence time.Duration) provisional {
+func (p provisional) advanced(now time.Time, sinceContact time.Duration) provisional {
 	p.since = cmp.Or(p.since, now)
 	// If the server had enough time before it fell silent, it has raised the alarm or suppressed it on purpose.
-	serverHasDecided := p.contactDuration(now, silence) >= serverDecisionWindow
-	if silence > maxServerSilence && !serverHasDecided {
+	serverHasDecided := p.contactDuration(now, sinceContact) >= serverDecisionWindow
+	if sinceContact > serverTimeout && !serverHasDecided {
 		p.missedAt = now
 	}
 	return p
@@ -71,11 +71,11 @@ func (p provisional) isDue(reason string, now time.Time) bool {
 // updateProvisional updates l.provisional, and returns the alarms of the Unit and its devices that the server may have missed, by name.
 func (l *List) updateProvisional(unit string) map[string]runtimeapi.Alarm {
 	now := l.options.Clock.Now()
-	silence := l.options.Silence()
+	sinceContact := l.options.SinceContact()
 	next := map[string]provisional{}
 	missed := map[string]runtimeapi.Alarm{}
 	for name, a := range l.problems(unit) {
-		p := l.provisional[name].advanced(now, silence)
+		p := l.provisional[name].advanced(now, sinceContact)
 		next[name] = p
 		if p.isDue(a.Reason, now) {
 			a.Since = p.since
@@ -106,8 +106,8 @@ func (l *List) deviceSuppresses(held string) bool {
 
 // problems returns what is wrong with the Unit and its devices now, by the names of their Alarms.
 func (l *List) problems(unit string) map[string]runtimeapi.Alarm {
-	standing := l.options.Standing()
-	if !standing.IsActiveRuntime {
+	status := l.options.UnitStatus()
+	if !status.IsActiveRuntime {
 		return nil
 	}
 	byName := map[string]runtimeapi.Alarm{}
@@ -120,11 +120,11 @@ func (l *List) problems(unit string) map[string]runtimeapi.Alarm {
 		_, inOffDelay = l.provisional[isa18.Name(v1alpha1.AlarmSpec{Name: unit, Reason: v1alpha1.ReasonNotSafe})]
 	}
 	// SafeState is the status of a condition. "Unknown" raises no alarm.
-	if standing.SafeState == "False" || standing.StopFailed || inOffDelay {
+	if status.SafeState == "False" || status.StopFailed || inOffDelay {
 		summary := sentence([]string{"NOT SAFE: " + unit, "NOT SAFE: the Unit"}, "may not have stopped")
 		add(unit, v1alpha1.ReasonNotSafe, v1alpha1.AlarmHigh, summary, plantconfig.MakeSafeLocally)
 	}
-	if cause := standing.Cause.Cause; cause != "" && cause != v1alpha1.HoldCauseOperator {
+	if cause := status.Cause.Cause; cause != "" && cause != v1alpha1.HoldCauseOperator {
 		add(unit, isa18.ReasonHeld, v1alpha1.AlarmMedium, sentence([]string{unit}, "is held"), "Remove the cause of the hold.")
 	}
 	devices := l.options.Failed()

@@ -66,7 +66,7 @@ func (m *Monitor) renewed(set *values.Set, name string, condition *v1alpha1.TagC
 			return previous
 		}
 		// Keep the timers of the edited condition. Otherwise frequent edits would hide that a tag has no value.
-		i.blindSince = previous.blindSince
+		i.badSince = previous.badSince
 		i.tolerated = previous.tolerated
 		i.clearsAt = previous.clearsAt
 	}

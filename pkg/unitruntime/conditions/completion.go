@@ -228,7 +228,7 @@ func (m *Monitor) AmountIsSteady(since time.Time) bool {
 	if m.counter == nil || m.counter.count.Phase != v1alpha1.CountCounting {
 		return true
 	}
-	return m.counterReadSince(since) && m.counter.standsStill()
+	return m.counterReadSince(since) && m.counter.isSteady()
 }
 
 // FinishCount makes the count of the run final, and returns it. It returns nil if the run has none.
@@ -243,8 +243,8 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 	switch c.count.Phase {
 	case v1alpha1.CountCounting:
 		meter := m.completion.inputs[0]
-		blind := meter.unusable || m.store.Current(runtimeapi.ParseTagKey(c.tag)).Status.Bad()
-		c.finishCounting(blind, m.run.StopLate)
+		badQuality := meter.unusable || m.store.Current(runtimeapi.ParseTagKey(c.tag)).Status.Bad()
+		c.finishCounting(badQuality, m.run.StopLate)
 	case v1alpha1.CountPaused:
 		c.set(inPhase(c.count, v1alpha1.CountFinal))
 	default:
@@ -253,15 +253,15 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 	return new(c.count.RunCount)
 }
 
-// finishCounting makes a running count final. blind is true if the meter has no value now.
+// finishCounting makes a running count final. badQuality is true if the meter has no value now.
 // stopLate is true if the equipment may have missed its stop.
-func (c *counter) finishCounting(blind, stopLate bool) {
-	flowsAfterLateStop := stopLate && !c.standsStill()
-	if blind || flowsAfterLateStop {
+func (c *counter) finishCounting(badQuality, stopLate bool) {
+	flowsAfterLateStop := stopLate && !c.isSteady()
+	if badQuality || flowsAfterLateStop {
 		// The real amount may be higher than the count.
 		c.count.Uncertain = true
 	}
 	c.set(inPhase(c.count, v1alpha1.CountFinal))
 	// Keep following a meter that is not known to be at rest, so that a later overrun is still reported.
-	c.mayStillFlow = blind || !c.standsStill()
+	c.mayStillFlow = badQuality || !c.isSteady()
 }

@@ -90,7 +90,7 @@ func (c *counter) nearZero(value float64) bool { return math.Abs(value) <= c.tol
 
 func (c *counter) reached() bool { return c.amount() >= c.limit }
 
-func (c *counter) standsStill() bool { return c.last.at.Sub(c.changedAt) >= c.pace.restTime() }
+func (c *counter) isSteady() bool { return c.last.at.Sub(c.changedAt) >= c.pace.restTime() }
 
 // hasOpenCount reports whether a run has a count that is not final.
 func (c *counter) hasOpenCount() bool {
@@ -161,7 +161,7 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 	case keepsAmount && !jumps:
 		// This is the normal case: the meter has risen plausibly, or stands still.
 		c.recordPace(period, run.State)
-		c.resting = run.State == isa88.Held && c.standsStill()
+		c.resting = run.State == isa88.Held && c.isSteady()
 		c.recordRise(amount, run.StopLate)
 		// Ask for the confirming reading at once if the rise ends the batch, or is large. If the meter fell before the next regular
 		// reading, the unconfirmed rise would be missing from the amount.
@@ -258,7 +258,7 @@ func (c *counter) recordAfterResult(state isa88.State) {
 		c.mayStillFlow = false
 		return
 	}
-	c.mayStillFlow = !c.standsStill()
+	c.mayStillFlow = !c.isSteady()
 	amount := difference(min(c.last.value, c.previous.value), c.count.Base)
 	step := c.tolerance()
 	if c.count.Exceeded && c.mayStillFlow {

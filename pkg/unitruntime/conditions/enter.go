@@ -51,7 +51,7 @@ func (m *Monitor) followState(previous Run, now time.Time) {
 		if i.armed(run) != i.armed(previous) {
 			// Begin without history. A condition such as "no flow" is normal at rest, and that time must not count towards its delay.
 			i.restart(now)
-			clear(i.blindSince)
+			clear(i.badSince)
 			i.trip = nil
 		}
 	}

@@ -14,8 +14,8 @@ import (
 type recordedTrip struct {
 	// tripped is true for the event Tripped, and false for Cleared.
 	tripped bool
-	// blind is true if the trip was for a missing value, and not for a value that met the condition. It matters only if tripped is true.
-	blind bool
+	// badQuality is true if the trip was for a missing value, and not for a value that met the condition. It matters only if tripped is true.
+	badQuality bool
 	// by is the version of the interlock that caused the event. An edit creates a new version. by is nil if a previous runtime has recorded
 	// the event.
 	by *interlock
@@ -57,7 +57,7 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 		return
 	}
 	if added := m.events.Add(m.eventOf(i, now)); added {
-		m.recorded[i.name] = recordedTrip{tripped: i.trip != nil, blind: !i.trippedByValue(), by: i}
+		m.recorded[i.name] = recordedTrip{tripped: i.trip != nil, badQuality: !i.trippedByValue(), by: i}
 	}
 }
 
@@ -69,7 +69,7 @@ func (m *Monitor) needsEvent(i *interlock) bool {
 	}
 	if i.trip != nil {
 		// Record a second trip only if the first was for a missing value, and a real value now meets the condition.
-		return last.blind && i.trippedByValue()
+		return last.badQuality && i.trippedByValue()
 	}
 	if last.by != i && i.armed(m.run) {
 		// After an edit or a change of the runtime, the interlock may only be waiting for its delay again. So require a false reading.

@@ -64,10 +64,10 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 	case d.Replaced() != nil:
 		return driver.CauseOf(d.Replaced())
 	}
-	doubtful := w.unusable() || m.store.Current(w.inputs[0].key).UncertainReason != ""
+	uncertain := w.unusable() || m.store.Current(w.inputs[0].key).UncertainReason != ""
 	// A failure of the usual path does not end a condition that is met, because the fallback path may still read the tag.
 	lostBeforeProof := !w.met() && d.State().Failing
-	if doubtful || lostBeforeProof {
+	if uncertain || lostBeforeProof {
 		_, problem := m.problem(w)
 		return problem
 	}

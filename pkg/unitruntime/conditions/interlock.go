@@ -36,8 +36,8 @@ type interlock struct {
 	tolerated bool
 	// clearsAt is OffDelay after the last time at which the condition was true.
 	clearsAt time.Time
-	// blindSince has the time at which each blind tag lost its usable value.
-	blindSince map[runtimeapi.TagKey]time.Time
+	// badSince has the time at which each blind tag lost its usable value.
+	badSince map[runtimeapi.TagKey]time.Time
 	// known is true once the tags were observed for long enough to show whether the interlock is tripped.
 	known bool
 	// trip is nil unless the interlock is tripped.
@@ -59,7 +59,7 @@ type onset struct {
 }
 
 func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
-	i := &interlock{watch: newWatch(condition, now), name: name, blindSince: map[runtimeapi.TagKey]time.Time{}}
+	i := &interlock{watch: newWatch(condition, now), name: name, badSince: map[runtimeapi.TagKey]time.Time{}}
 	// Time without readings counts towards the delay of an interlock, so that it does not trip late. It does not count for completeWhen,
 	// where it would shorten a soak time, for example.
 	i.delayRunsInGaps = name != v1alpha1.ObjectCompleteWhen
@@ -108,13 +108,13 @@ func (i *interlock) recentlyTrue(now time.Time) bool { return i.isTrue() || now.
 // trippedByValue reports whether the condition has tripped the interlock, and not a missing value.
 func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.BlindTag == "" }
 
-// setTripped trips the interlock. blindTag is the tag without a value, or "" if a value has met the condition. An existing trip stays, so
+// setTripped trips the interlock. badTag is the tag without a value, or "" if a value has met the condition. An existing trip stays, so
 // that its message keeps the first value. The exception is a trip for a blind tag, which a trip by a value replaces.
-func (i *interlock) setTripped(now time.Time, at onset, message, blindTag string) {
-	isFirstTripByValue := blindTag == "" && !i.trippedByValue()
+func (i *interlock) setTripped(now time.Time, at onset, message, badTag string) {
+	isFirstTripByValue := badTag == "" && !i.trippedByValue()
 	if i.trip == nil || isFirstTripByValue {
 		since := metav1.NewTime(now).Rfc3339Copy()
-		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since, BlindTag: blindTag}
+		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since, BlindTag: badTag}
 		i.tripAt = now
 		i.onset = at
 		i.reported = false

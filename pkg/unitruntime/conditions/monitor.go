@@ -22,8 +22,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// noBlindTag tells setTripped that a value has tripped the interlock, and not the lack of one.
-const noBlindTag = ""
+// noBadTag tells setTripped that a value has tripped the interlock, and not the lack of one.
+const noBadTag = ""
 
 // Run is what conditions need to know about the Unit. A run is one use of the equipment, such as a batch, and begins with START. In an
 // automatic run, sequences switch the equipment. In a manual run, an operator does.
@@ -114,8 +114,8 @@ type Monitor struct {
 	// steps are the steps of sequences that wait for a condition now. There can be several: if a device has missed its stop, the runtime
 	// repeats that device's stop steps later, while the Unit may be in another sequence.
 	steps []*Step
-	// nextBlindTripAt is the next time at which a condition will have been blind for too long, or zero. Evaluate must run again then.
-	nextBlindTripAt time.Time
+	// nextQualityTripAt is the next time at which a condition will have been blind for too long, or zero. Evaluate must run again then.
+	nextQualityTripAt time.Time
 	// missingSince has the time since which each tag in Verdict.MissingValues lacks its value.
 	missingSince map[string]time.Time
 	// beingRead has the devices with an extra reading on its way.
@@ -182,7 +182,7 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 				now := m.clock.Now()
 				message := m.describeValue(i.comparisons[0], change.Value, i.limit(i.comparisons[0]))
 				at := onset{since: change.At, earliest: change.At, latest: now}
-				i.setTripped(now, at, message, noBlindTag)
+				i.setTripped(now, at, message, noBadTag)
 				m.Changes.Notify()
 			}
 		}
@@ -199,7 +199,7 @@ func (m *Monitor) record(readings []values.Reading) {
 			delay := i.condition.Delay()
 			// The condition became true between its last false and its first true reading. It tripped one delay later.
 			at := onset{since: i.trueSince, earliest: i.falseAt.Add(delay), latest: i.trueSince.Add(delay)}
-			i.setTripped(m.clock.Now(), at, m.describe(&i.watch), noBlindTag)
+			i.setTripped(m.clock.Now(), at, m.describe(&i.watch), noBadTag)
 		}
 	}
 	if m.completion != nil {
@@ -211,7 +211,7 @@ func (m *Monitor) record(readings []values.Reading) {
 	}
 	m.recordSteps(readings)
 	for _, i := range m.holdConditions() {
-		i.endBlindTimes(readings)
+		i.resetQualityTimers(readings)
 	}
 }
 
@@ -227,7 +227,7 @@ func (m *Monitor) Evaluate(run Run) Verdict {
 		i.followOffDelay(now)
 	}
 	verdict := Verdict{StartBlockers: m.startBlockers(), MissingValues: m.followMissingValues(now)}
-	m.nextBlindTripAt = time.Time{}
+	m.nextQualityTripAt = time.Time{}
 	for _, i := range m.interlocks {
 		m.updateTrip(i, i.armed(run), now)
 		if !i.known {
@@ -272,14 +272,14 @@ func (m *Monitor) reportTrips(verdict *Verdict, now time.Time) {
 // updateTrip trips an interlock that has been blind for too long, and removes a trip that is over. Trips by a value happen in record. An
 // interlock that is not armed does not apply in the Unit's present state, and has no trip.
 func (m *Monitor) updateTrip(i *interlock, armed bool, now time.Time) {
-	blind := m.followBlindTags(i, now)
-	isBlind := blind.path != ""
-	blindTooLong := isBlind && !now.Before(blind.tripsAt)
+	badQuality := m.updateQualityTimers(i, now)
+	isBad := badQuality.path != ""
+	badTooLong := isBad && !now.Before(badQuality.tripsAt)
 	// A trip clears only if the tags have values. "Not blind now" would be too strict a test: on a slow link, each value is already
 	// outdated when it arrives, so the tag is always blind. But each Good reading resets blind.since. So if blind.since is after the trip,
 	// a value has arrived since the trip.
-	readSinceTrip := blind.since.After(i.tripAt) && !blindTooLong
-	hasValues := !isBlind || readSinceTrip
+	readSinceTrip := badQuality.since.After(i.tripAt) && !badTooLong
+	hasValues := !isBad || readSinceTrip
 	cleared := hasValues && !i.met()
 	switch {
 	case !armed:
@@ -287,20 +287,20 @@ func (m *Monitor) updateTrip(i *interlock, armed bool, now time.Time) {
 	case cleared && i.reported:
 		// An armed interlock clears only after a verdict has reported its trip, so that even a short trip holds the Unit.
 		i.trip = nil
-	case blindTooLong:
+	case badTooLong:
 		if i.tolerated {
 			// End the tolerance, because without a value the operator cannot see whether the condition gets better.
 			i.tolerated = false
 			// Remove the tolerated trip, because setTripped would keep it instead of reporting the missing value.
 			i.trip = nil
 		}
-		i.setTripped(now, onset{since: now, earliest: now, latest: now}, blind.message, blind.path)
+		i.setTripped(now, onset{since: now, earliest: now, latest: now}, badQuality.message, badQuality.path)
 	}
-	if isBlind && !blindTooLong {
-		m.nextBlindTripAt = earliest(m.nextBlindTripAt, blind.tripsAt)
+	if isBad && !badTooLong {
+		m.nextQualityTripAt = earliest(m.nextQualityTripAt, badQuality.tripsAt)
 	}
 	// Setting known takes the interlock out of Verdict.Undecided.
-	hasResult := blindTooLong || i.decided(now)
+	hasResult := badTooLong || i.decided(now)
 	// An interlock that is not armed cannot trip, so its first reading is enough to know its result.
 	readWhileUnarmed := !armed && !i.readAt.IsZero()
 	if hasResult || readWhileUnarmed {

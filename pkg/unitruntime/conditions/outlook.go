@@ -45,13 +45,13 @@ func readingFailed(status driver.StatusCode) bool {
 
 // tagsWithoutValue returns the tags of conditions and steps whose status is rejected, or whose last reading was unusable.
 func (m *Monitor) tagsWithoutValue(rejected func(driver.StatusCode) bool) []string {
-	blind := sets.New[string]()
+	badQuality := sets.New[string]()
 	for _, r := range m.set.Config.References {
 		if r.Condition == nil {
 			continue
 		}
 		if rejected(m.store.Current(r.Tag).Status) {
-			blind.Insert(r.Tag.Path())
+			badQuality.Insert(r.Tag.Path())
 		}
 	}
 	watches := slices.Clone(m.safeWhen)
@@ -61,9 +61,9 @@ func (m *Monitor) tagsWithoutValue(rejected func(driver.StatusCode) bool) []stri
 	for _, w := range watches {
 		for _, in := range w.inputs {
 			if in.unusable {
-				blind.Insert(in.key.Path())
+				badQuality.Insert(in.key.Path())
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(blind))
+	return slices.Sorted(maps.Keys(badQuality))
 }

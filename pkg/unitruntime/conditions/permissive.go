@@ -56,23 +56,23 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	}
 	for n, i := range m.interlocks {
 		declared := &m.logic.Interlocks[n]
-		unmeasured := m.unmeasured(&i.watch, start.Since)
-		reading := plantconfig.InterlockReading{BadQuality: unmeasured != "", True: i.isTrue()}
+		missingReading := m.missingReading(&i.watch, start.Since)
+		reading := plantconfig.InterlockReading{BadQuality: missingReading != "", True: i.isTrue()}
 		switch {
 		case !start.checks(i):
 			// A user has bypassed the interlock, or it does not apply to manual runs.
 		case plantconfig.RefusesStart(declared, reading, start.Manual):
-			block("interlock ", i.name, m.describeRefusal(i, unmeasured))
+			block("interlock ", i.name, m.describeRefusal(i, missingReading))
 		case len(declared.Allows) > 0 && tolerates(i):
 			// Allows names the tags with which the operator can clear the interlock, such as a drain valve.
 			result.Tolerated = append(result.Tolerated, i.name)
 		}
 	}
 	if c := m.completion; c != nil {
-		switch unmeasured := m.unmeasured(&c.watch, start.Since); {
-		case unmeasured != "" && !start.Manual:
+		switch missingReading := m.missingReading(&c.watch, start.Since); {
+		case missingReading != "" && !start.Manual:
 			// Without a value of completeWhen, an automatic run would miss its end.
-			block("", c.name, unmeasured)
+			block("", c.name, missingReading)
 		case tolerates(c):
 			result.Tolerated = append(result.Tolerated, c.name)
 		case start.Manual:
@@ -87,8 +87,8 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	}
 	// The sensors of safeWhen must work, because they will have to prove that the equipment has stopped.
 	for _, w := range m.safeWhenInEffect(start) {
-		if unmeasured := m.unmeasured(w, start.Since); unmeasured != "" {
-			block("", "safeWhen", unmeasured)
+		if missingReading := m.missingReading(w, start.Since); missingReading != "" {
+			block("", "safeWhen", missingReading)
 		}
 	}
 	return result
@@ -107,10 +107,10 @@ func (m *Monitor) stillTrue(start Start) map[string]string {
 }
 
 // describeRefusal returns why an interlock refuses a start. It names the delay only if that has passed.
-func (m *Monitor) describeRefusal(i *interlock, unmeasured string) string {
+func (m *Monitor) describeRefusal(i *interlock, missingReading string) string {
 	switch {
-	case unmeasured != "":
-		return unmeasured
+	case missingReading != "":
+		return missingReading
 	case i.met():
 		return m.describe(&i.watch)
 	default:
@@ -127,8 +127,8 @@ func (m *Monitor) safeWhenInEffect(start Start) []*watch {
 	})
 }
 
-// unmeasured returns why a watch lacks good values that were requested since a time, or "".
-func (m *Monitor) unmeasured(w *watch, since time.Time) string {
+// missingReading returns why a watch lacks good values that were requested since a time, or "".
+func (m *Monitor) missingReading(w *watch, since time.Time) string {
 	switch key, problem := m.problem(w); {
 	case !w.unusable() && !w.readAt.Before(since):
 		return ""

@@ -33,7 +33,7 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
-	next := m.nextBlindTripAt
+	next := m.nextQualityTripAt
 	tags := map[*values.Device][]*config.Tag{}
 	for _, w := range m.followed() {
 		if slices.ContainsFunc(w.keys(), m.isBeingRead) {
@@ -63,8 +63,8 @@ func (m *Monitor) addReadableTags(tags map[*values.Device][]*config.Tag, w *watc
 			continue
 		}
 		// Skip a failing device. Its regular polling notices when it is back.
-		answers := !d.State().Failing && d.Replaced() == nil
-		if answers && !slices.Contains(tags[d], t) {
+		responds := !d.State().Failing && d.Replaced() == nil
+		if responds && !slices.Contains(tags[d], t) {
 			tags[d] = append(tags[d], t)
 		}
 	}

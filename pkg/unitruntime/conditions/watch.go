@@ -44,8 +44,8 @@ type watch struct {
 	atLeast bool
 	// readAgain is true if a meter's value needs a second reading at once, to confirm it.
 	readAgain bool
-	// wasBlind is true if a tag was without a usable value since the last evaluate. That time is a gap, however short it was.
-	wasBlind bool
+	// hadBadQuality is true if a tag was without a usable value since the last evaluate. That time is a gap, however short it was.
+	hadBadQuality bool
 	// polled is true if the tags are read at least once in each FeedbackPeriod, whatever their own periods are.
 	polled bool
 	// began is when the watch was created or restarted. Earlier readings are ignored.
@@ -237,7 +237,7 @@ func (w *watch) evaluate() {
 	} else {
 		w.recordFalse(oldest, newest)
 	}
-	w.wasBlind = false
+	w.hadBadQuality = false
 	w.readAt = oldest
 	w.continuePrevious()
 }
@@ -250,7 +250,7 @@ func (w *watch) recordTrue(oldest, newest time.Time, period time.Duration) {
 		return
 	}
 	gap := oldest.Sub(w.readAt)
-	unobserved := w.wasBlind || isGap(gap, period)
+	unobserved := w.hadBadQuality || isGap(gap, period)
 	if unobserved && !w.delayRunsInGaps {
 		// Move the start of the delay forward by the time without readings.
 		// For example, readings 10 s apart with a period of 1 s move it by 9 s.

@@ -170,7 +170,7 @@ func TestStopCommandsAreCountedByValue(t *testing.T) {
 }
 
 // Req: R-07
-func TestFloodOfAlarmsLeavesRoomAndAGap(t *testing.T) {
+func TestFloodOfAlarmsLeavesCapacityAndAGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, stop := start(filepath.Join(t.TempDir(), "events"), "boot")
 		defer stop()

@@ -158,7 +158,7 @@ func (f *plainJSON) publishState() error {
 	b = appendJSONString(b, samples[stateIndex].Text)
 	b = appendJSONString(append(b, `,"mode":`...), samples[modeIndex].Text)
 	b = append(b, `,"heldByRuntime":`...)
-	b = strconv.AppendBool(b, samples[latchIndex].Bits != 0)
+	b = strconv.AppendBool(b, samples[heldLocallyIndex].Bits != 0)
 	b = append(b, `,"safeState":`...)
 	b = appendJSONString(b, samples[safeStateIndex].Text)
 	b = strconv.AppendBool(append(b, `,"stopFailed":`...), samples[stopFailedIndex].Bits != 0)

@@ -11,7 +11,7 @@ import (
 // The Unit's own metrics are the first in each layout, and its first group. The tags follow.
 const (
 	stateIndex = iota
-	latchIndex
+	heldLocallyIndex
 	safeStateIndex
 	causeIndex
 	causeObjectIndex

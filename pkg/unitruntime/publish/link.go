@@ -20,8 +20,8 @@ const (
 	firstPause  = time.Second
 	maxPause    = 16 * time.Second
 	stableAfter = time.Minute
-	// rivalPause replaces maxPause while another runtime may have taken over the Unit. See mayRetry.
-	rivalPause = 5 * time.Minute
+	// takeoverPause replaces maxPause while another runtime may have taken over the Unit. See mayRetry.
+	takeoverPause = 5 * time.Minute
 )
 
 // These are the states of a link that has not failed. They have the type of a failure, because each state is a reason and a message.
@@ -85,8 +85,8 @@ func (l *link) run(ctx context.Context) {
 		if clock.Since(began) >= stableAfter {
 			pause = 0
 		}
-		// Double the pause up to rivalPause. mayRetry cuts it to maxPause unless another runtime may have taken over.
-		pause = min(max(2*pause, firstPause), rivalPause)
+		// Double the pause up to takeoverPause. mayRetry cuts it to maxPause unless another runtime may have taken over.
+		pause = min(max(2*pause, firstPause), takeoverPause)
 		// Ask mayRetry every second (firstPause), because its answer changes when the contact with the API server returns.
 		for failedAt := clock.Now(); notify.Wait(ctx, clock, firstPause, nil); {
 			if mayRetry(failure.Reason, accepted, l.options.Unit().InContact, pause, clock.Since(failedAt)) {

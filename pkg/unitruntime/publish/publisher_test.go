@@ -151,7 +151,7 @@ func TestJSONServesLateSubscribers(t *testing.T) {
 // Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#76: "connected" with the cable pulled)
 //
 //test:extended
-func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
+func TestBlackholeOfTenMinutesLosesNothing(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		tags := manyTags(10, testkit.Cases(10, 100))
 		const seconds = 20 + 600
@@ -399,7 +399,7 @@ func TestReplacedRuntimeRarelyReturnsIn311(t *testing.T) {
 		after(10 * time.Minute)
 		before := s.dials()
 		after(time.Hour)
-		assert.LessOrEqual(t, s.dials()-before, int(time.Hour/rivalPause))
+		assert.LessOrEqual(t, s.dials()-before, int(time.Hour/takeoverPause))
 		assert.Contains(t, s.Status().Message, "another client with this ID")
 	})
 }

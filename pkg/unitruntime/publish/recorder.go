@@ -203,7 +203,7 @@ func (r *recorder) recordUnit(u Unit) {
 	noteText(modeIndex, u.mode())
 	noteText(parametersIndex, parametersAsJSON(u.Parameters))
 	r.note(stateIndex, &state)
-	noteBool(latchIndex, u.HeldLocally)
+	noteBool(heldLocallyIndex, u.HeldLocally)
 	noteBool(stopFailedIndex, u.StopFailed)
 	noteText(safeStateIndex, u.safeState())
 }

@@ -103,11 +103,11 @@ func (r *Recorder) start(tag *config.Tag) *trend {
 // evict removes the trend for which no client has asked for the longest time. The caller holds the lock.
 func (r *Recorder) evict() {
 	var oldest runtimeapi.TagKey
-	askedAt := time.Duration(math.MaxInt64)
+	requestedAt := time.Duration(math.MaxInt64)
 	for key, t := range r.byTag {
-		if !t.pinned && t.askedAt < askedAt {
+		if !t.pinned && t.requestedAt < requestedAt {
 			oldest = key
-			askedAt = t.askedAt
+			requestedAt = t.requestedAt
 		}
 	}
 	delete(r.byTag, oldest)
@@ -121,7 +121,7 @@ func (r *Recorder) Trend(tag *config.Tag, since time.Duration) []runtimeapi.TagI
 	now := r.clock.Now()
 	elapsed := now.Sub(r.epoch)
 	t := r.start(tag)
-	t.askedAt = elapsed
+	t.requestedAt = elapsed
 	intervals := t.recent(since, elapsed, tag.Period)
 	trend := make([]runtimeapi.TagInterval, len(intervals))
 	for i, interval := range intervals {

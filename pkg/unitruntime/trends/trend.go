@@ -17,9 +17,9 @@ type trend struct {
 	// newest is the number of the interval with the last value, or 0. lastAt is the time of this value.
 	newest int64
 	lastAt time.Duration
-	// pinned trends are kept when the memory is full. Of the others, the one with the oldest request by a client (askedAt) is removed.
-	pinned  bool
-	askedAt time.Duration
+	// pinned trends are kept when the memory is full. Of the others, the one with the oldest request by a client (requestedAt) is removed.
+	pinned      bool
+	requestedAt time.Duration
 }
 
 // interval summarizes the values from number × runtimeapi.TrendInterval to the next interval. The first number is 1.

@@ -74,7 +74,7 @@ func TestLazyServerIsSubscribedWithoutProbe(t *testing.T) {
 }
 
 // Req: F-12
-func TestNotifiedValuesDoNotHideSilence(t *testing.T) {
+func TestNotifiedValuesDoNotHideOutage(t *testing.T) {
 	onBothPaths(t, "silent server", func(t *testing.T, p *plant, shared bool) {
 		server := p.startTank(opcuatest.Options{})
 		p.share(shared, "a")

@@ -51,7 +51,7 @@ var scaledDevices = map[string]func(p *plant, factor func() int) (string, string
 }
 
 // Req: F-12
-func TestChangingFactorSpoilsNoReading(t *testing.T) {
+func TestChangingFactorAffectsNoReading(t *testing.T) {
 	for protocol, start := range scaledDevices {
 		for _, period := range []int64{1, 2, 3, 7} {
 			onBothPaths(t, fmt.Sprint(protocol, "/", period), func(t *testing.T, p *plant, shared bool) {

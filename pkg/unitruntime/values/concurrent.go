@@ -82,7 +82,7 @@ func (r *reader) endConcurrent(read *groupRead) {
 	}
 	r.recordRead(read)
 	// Only a success counts for the state of the connection. After a failure, the check decides.
-	if read.err == nil && deviceAnswered(read.samples) {
+	if read.err == nil && deviceResponded(read.samples) {
 		r.recordExchange(read.ended, nil)
 	}
 }

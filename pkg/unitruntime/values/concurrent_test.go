@@ -33,8 +33,8 @@ type slowDevice struct {
 }
 
 // slowDevices start a device that takes delay for each request. It ignores requests for the value silent, unless that is 0.
-var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, silent int) slowDevice{
-	"modbus": func(p *plant, requests int, delay time.Duration, silent int) slowDevice {
+var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, unresponsive int) slowDevice{
+	"modbus": func(p *plant, requests int, delay time.Duration, unresponsive int) slowDevice {
 		const gap = 200
 		plc := modbustest.New(deviceAddress)
 		plc.Delay(delay)
@@ -43,7 +43,7 @@ var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, s
 			plc.Unit(1).SetHolding(uint16(i*gap), 50)
 		}
 		plc.Unit(1).Intercept(func(request []byte, execute func() []byte) []byte {
-			if silent > 0 && int(binary.BigEndian.Uint16(request[1:])) == silent*gap {
+			if unresponsive > 0 && int(binary.BigEndian.Uint16(request[1:])) == unresponsive*gap {
 				return nil
 			}
 			return execute()
@@ -51,7 +51,7 @@ var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, s
 		p.start(plc, `"protocol":"modbus","modbus":{"endpoint":"tcp://`+deviceAddress+`","unitID":1}`)
 		return slowDevice{func(i int) string { return fmt.Sprint("holding:", i*gap) }, 1, plc.Blackhole}
 	},
-	"ethernetip": func(p *plant, requests int, delay time.Duration, silent int) slowDevice {
+	"ethernetip": func(p *plant, requests int, delay time.Duration, unresponsive int) slowDevice {
 		const multipleServices = 0x0A
 		name := func(i int) string { return fmt.Sprint("V", i) }
 		plc := ethernetiptest.New(deviceAddress).Delay(delay).MaxClients(1).FailService(multipleServices, 0x08)
@@ -59,7 +59,7 @@ var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, s
 			plc.Add(name(i), ethernetiptest.INT)
 		}
 		plc.Intercept(func(_ byte, tag string, _ []byte, execute func() []byte) []byte {
-			if silent > 0 && tag == name(silent) {
+			if unresponsive > 0 && tag == name(unresponsive) {
 				return nil
 			}
 			return execute()
@@ -67,7 +67,7 @@ var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, s
 		p.start(plc, `"protocol":"ethernetip","ethernetip":{"endpoint":"tcp://`+deviceAddress+`"}`)
 		return slowDevice{name, 1, func(on bool) { plc.Blackhole(on) }}
 	},
-	"opcua": func(p *plant, requests int, delay time.Duration, silent int) slowDevice {
+	"opcua": func(p *plant, requests int, delay time.Duration, unresponsive int) slowDevice {
 		const (
 			maxNodesPerRead = 11705
 			operationLimit  = 2
@@ -90,7 +90,7 @@ var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, s
 			response := execute()
 			for i, node := range read.NodesToRead {
 				switch {
-				case silent > 0 && node.NodeID.StringID() == path(silent):
+				case unresponsive > 0 && node.NodeID.StringID() == path(unresponsive):
 					return nil
 				case node.NodeID.IntID() == maxNodesPerRead:
 					response.(*ua.ReadResponse).Results[i].Value = ua.MustVariant(uint32(operationLimit))
@@ -468,11 +468,11 @@ func TestRemovedTagsDelayNoReading(t *testing.T) {
 }
 
 // startS7 starts a CPU whose values all fit into one request.
-func startS7(p *plant, values int, delay time.Duration, silent int) slowDevice {
+func startS7(p *plant, values int, delay time.Duration, unresponsive int) slowDevice {
 	plc := s7test.New(deviceAddress, s7test.S71500).Set(s7test.DB(1), 0, make([]byte, 2*values+2)...)
 	plc.Delay(delay)
 	plc.Intercept(func(r s7test.Request, execute func() []byte) []byte {
-		if slices.ContainsFunc(r.Items, func(item s7test.Item) bool { return item.Covers(s7test.DB(1), 2*silent) }) {
+		if slices.ContainsFunc(r.Items, func(item s7test.Item) bool { return item.Covers(s7test.DB(1), 2*unresponsive) }) {
 			return nil
 		}
 		return execute()

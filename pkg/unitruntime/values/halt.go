@@ -20,8 +20,8 @@ const haltedAfterResume = 5 * time.Second
 type halt struct {
 	// last is what the device has reported about itself. A field that an answer leaves empty keeps its previous value.
 	last driver.CheckResult
-	// askedAt is the start of the newest check that was recorded.
-	askedAt time.Time
+	// requestedAt is the start of the newest check that was recorded.
+	requestedAt time.Time
 	// cause describes the last halt, also after its end.
 	cause string
 	// halted is the result: the device's own report, combined with its heartbeat.
@@ -32,15 +32,15 @@ type halt struct {
 
 // record records the answer to a check. Checks can overlap, so an older answer can arrive after a newer answer. To be safe, such a late
 // answer counts only if it reports a halt.
-func (h *halt) record(answer driver.CheckResult, started time.Time) {
-	if started.Before(h.askedAt) && !answer.Halted() {
+func (h *halt) record(result driver.CheckResult, started time.Time) {
+	if started.Before(h.requestedAt) && !result.Halted() {
 		return
 	}
-	h.askedAt = started
-	h.last.Readiness = cmp.Or(answer.Readiness, h.last.Readiness)
-	h.last.Mode = cmp.Or(answer.Mode, h.last.Mode)
-	if answer.Halted() {
-		h.last.Message = cmp.Or(answer.Message, "the device reports that it does not work")
+	h.requestedAt = started
+	h.last.Readiness = cmp.Or(result.Readiness, h.last.Readiness)
+	h.last.Mode = cmp.Or(result.Mode, h.last.Mode)
+	if result.Halted() {
+		h.last.Message = cmp.Or(result.Message, "the device reports that it does not work")
 	}
 }
 
@@ -50,10 +50,10 @@ func (d *Device) updateHalt() (changed bool) {
 	defer d.mu.Unlock()
 	h := &d.halt
 	before := *h
-	answer := d.Program().Apply(h.last)
-	h.halted = answer.Halted()
+	result := d.Program().Apply(h.last)
+	h.halted = result.Halted()
 	if h.halted {
-		h.cause = answer.Message
+		h.cause = result.Message
 		d.options.Store.setHalt(d.source, cmp.Or(h.cause, "the device is halted"))
 		return *h != before
 	}
@@ -85,19 +85,19 @@ func (d *Device) readOn(path driver.Device) device.Read {
 // checkState checks the device, and records what it reports about itself. path is the connection: direct, or through the probe pod.
 func (d *Device) checkState(ctx context.Context, path driver.Device) error {
 	started := d.options.Clock.Now()
-	answer, err := path.Check(ctx)
+	result, err := path.Check(ctx)
 	if driver.ReasonOf(err) == driver.ReasonServerNotRunning {
 		// This error is the device's own report that it does not run, so record it as a halt.
-		answer = driver.CheckResult{Readiness: driver.NotReady, Message: driver.CauseOf(err)}
+		result = driver.CheckResult{Readiness: driver.NotReady, Message: driver.CauseOf(err)}
 	} else if err != nil {
 		return err
 	}
-	if answer.NeedsSubscription {
+	if result.NeedsSubscription {
 		d.needsSubscription.Store(true)
 	}
-	d.subscriptionProblem.Store(new(answer.SubscriptionProblem))
+	d.subscriptionProblem.Store(new(result.SubscriptionProblem))
 	d.mu.Lock()
-	d.halt.record(answer, started)
+	d.halt.record(result, started)
 	d.mu.Unlock()
 	if d.updateHalt() {
 		d.options.Changed()

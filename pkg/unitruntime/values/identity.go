@@ -27,10 +27,10 @@ const (
 type identity struct {
 	// reported is the last identity that could be read.
 	reported driver.Identity
-	// askedAt is the end of the last request for the identity.
-	askedAt time.Time
-	// silent is true if that request got no response. Some devices ignore such requests, but answer all others.
-	silent bool
+	// requestedAt is the end of the last request for the identity.
+	requestedAt time.Time
+	// unresponsive is true if that request got no response. Some devices ignore such requests, but answer all others.
+	unresponsive bool
 }
 
 // allowedIdentities returns the identities that the IOModule accepts, by its spec and by the first identity that the server has stored.
@@ -70,8 +70,8 @@ func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.identity.askedAt = d.options.Clock.Now()
-	d.identity.silent = !Responded(err)
+	d.identity.requestedAt = d.options.Clock.Now()
+	d.identity.unresponsive = !Responded(err)
 	if err == nil {
 		known := &d.identity.reported
 		// Keep the previous value of a field that could not be read this time.
@@ -79,7 +79,7 @@ func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 		known.Product = cmp.Or(reported.Product, known.Product)
 		known.Serial = cmp.Or(reported.Serial, known.Serial)
 	}
-	return !d.identity.silent
+	return !d.identity.unresponsive
 }
 
 // Verify reads the identity before a write, and returns an error if the write might reach an exchanged device. If the device answers checks
@@ -99,7 +99,7 @@ func (d *Device) Verify(ctx context.Context, path driver.Device) error {
 // again that has ignored the request for its identity.
 func (d *Device) VerifyRecent(ctx context.Context) error {
 	known := d.currentIdentity()
-	worthAsking := !known.silent && d.options.Clock.Since(known.askedAt) >= recentIdentity
+	worthAsking := !known.unresponsive && d.options.Clock.Since(known.requestedAt) >= recentIdentity
 	if !d.State().Failing && !worthAsking {
 		return d.Replaced()
 	}

@@ -52,9 +52,9 @@ func (p *sharedPath) firstCall(ctx context.Context, t *turn, own driver.Device, 
 	refused = p.recordFirstCheck(t, err, forHold)
 	// The write of a hold is sent even after a check without a response, because a device may ignore only reads.
 	holdWrite := forHold && kind == writeCall
-	silent := driver.IsNoResponse(err) && !holdWrite
+	unresponsive := driver.IsNoResponse(err) && !holdWrite
 	switch {
-	case !refused && !silent:
+	case !refused && !unresponsive:
 		// The connection is usable.
 		return false, call(own, onOwnConnection)
 	case kind == writeCall:
@@ -74,7 +74,7 @@ func (p *sharedPath) recordFirstCheck(t *turn, err error, forHold bool) (refused
 		p.turns.refuse(t)
 	} else {
 		p.turns.accept(t)
-		p.silent.Store(driver.IsNoResponse(err))
+		p.unresponsive.Store(driver.IsNoResponse(err))
 	}
 	if driver.IsNoResponse(err) && !forHold {
 		// End the turn after a timeout, so that the other devices of a gateway do not wait for a second timeout.
@@ -98,7 +98,7 @@ func (p *sharedPath) keepLogin(own driver.Device) {
 // because each further timeout would occupy the connection that the other runtimes need.
 func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	forHold := driver.OptionsOf(ctx).Hold
-	mayRecover := kind == checkCall && !p.silent.Load()
+	mayRecover := kind == checkCall && !p.unresponsive.Load()
 	retriesWhenLost := forHold || mayRecover
 	state := p.device.State()
 	lost := state.Lost() && state.Failing

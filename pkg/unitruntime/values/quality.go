@@ -28,11 +28,11 @@ type qualityInput struct {
 	sampled bool
 	status  driver.StatusCode
 	message string
-	// answerAge is the age of that response. valueAge is the age of the value, which may be older. Both count from the time of the request,
+	// responseAge is the age of that response. valueAge is the age of the value, which may be older. Both count from the time of the request,
 	// by a monotonic clock.
-	answerAge, valueAge time.Duration
-	hasValue            bool
-	period              time.Duration
+	responseAge, valueAge time.Duration
+	hasValue              bool
+	period                time.Duration
 }
 
 // quality is the status of a tag, and the reason if it is not Good.
@@ -63,7 +63,7 @@ func qualityOf(s *qualityInput) quality {
 		return quality{status: driver.StatusBadNoCommunication, reason: s.cause}
 	case !s.sampled:
 		return quality{status: driver.StatusBadWaitingForInitialData, reason: "not read yet"}
-	case s.answerAge > badAfter*s.period:
+	case s.responseAge > badAfter*s.period:
 		return quality{driver.StatusBadNoCommunication, "not read for more than", badAfter}
 	case s.status.Bad():
 		return quality{status: s.status, reason: s.message}
@@ -88,7 +88,7 @@ func (c *cell) agesAt(now, limit moment) moment {
 	if first := c.valueAt + uncertainAfter*period; first >= now {
 		return min(first, limit)
 	}
-	for _, at := range []moment{c.valueAt + badAfter*period, c.askedAt() + badAfter*period} {
+	for _, at := range []moment{c.valueAt + badAfter*period, c.requestedAt() + badAfter*period} {
 		if at >= now {
 			return min(at, limit)
 		}

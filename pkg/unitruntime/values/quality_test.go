@@ -37,19 +37,19 @@ func TestQualityOf(t *testing.T) {
 		{"not yet read", qualityInput{period: time.Second}, driver.StatusBadWaitingForInitialData},
 		{"three periods old", with(func(s *qualityInput) {
 			s.valueAge = 3 * time.Second
-			s.answerAge = 3 * time.Second
+			s.responseAge = 3 * time.Second
 		}), driver.StatusGood},
 		{"older than three periods", with(func(s *qualityInput) {
 			s.valueAge = 3*time.Second + 1
-			s.answerAge = 3*time.Second + 1
+			s.responseAge = 3*time.Second + 1
 		}), driver.StatusUncertainLastUsableValue},
 		{"ten periods old", with(func(s *qualityInput) {
 			s.valueAge = 10 * time.Second
-			s.answerAge = 10 * time.Second
+			s.responseAge = 10 * time.Second
 		}), driver.StatusUncertainLastUsableValue},
 		{"older than ten periods", with(func(s *qualityInput) {
 			s.valueAge = 10*time.Second + 1
-			s.answerAge = 10*time.Second + 1
+			s.responseAge = 10*time.Second + 1
 		}), driver.StatusBadNoCommunication},
 		{"uncertain and older than three periods", with(func(s *qualityInput) {
 			s.status = 0x40940000
@@ -57,7 +57,7 @@ func TestQualityOf(t *testing.T) {
 		}), driver.StatusUncertainLastUsableValue},
 		{"sensor failure without a new response", with(func(s *qualityInput) {
 			s.status = sensor
-			s.answerAge = 11 * time.Second
+			s.responseAge = 11 * time.Second
 		}), driver.StatusBadNoCommunication},
 		{"a sensor's failure for longer than ten periods", with(func(s *qualityInput) {
 			s.status = sensor

@@ -182,7 +182,7 @@ func (r *reader) round(ctx context.Context) {
 	if !r.State().Failing && !r.now().Before(r.Due()) {
 		r.check(ctx)
 	}
-	if !r.State().Failing && r.now().Sub(r.currentIdentity().askedAt) >= max(identityPeriod, r.Pace().Period) {
+	if !r.State().Failing && r.now().Sub(r.currentIdentity().requestedAt) >= max(identityPeriod, r.Pace().Period) {
 		r.identify(ctx, r.Driver)
 	}
 }
@@ -245,7 +245,7 @@ func (r *reader) readGroup(ctx context.Context, g *group) bool {
 	}
 	r.recordRead(read)
 	// A read that the driver has served from its subscription's memory shows nothing about the connection.
-	if read.err != nil || deviceAnswered(read.samples) {
+	if read.err != nil || deviceResponded(read.samples) {
 		r.recordExchange(read.started, read.err)
 	}
 	return read.err == nil

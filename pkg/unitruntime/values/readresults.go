@@ -80,8 +80,8 @@ func (r *reader) repeatFailed(g *group, started time.Time) {
 	r.schedule.retry(groups, started.Add(r.Interval()))
 }
 
-// deviceAnswered reports whether samples prove that the device itself answered.
-func deviceAnswered(samples []driver.Sample) bool {
+// deviceResponded reports whether samples prove that the device itself answered.
+func deviceResponded(samples []driver.Sample) bool {
 	for _, s := range samples {
 		refused := s.Err != nil && s.Err.Responded
 		// A sample with an age comes from a subscription's memory, and so does not prove that the device answers now.

@@ -37,8 +37,8 @@ type sharedPath struct {
 	probeUnavailable atomic.Bool
 	// ownWriteUnanswered is true after a write on the own connection got no response, until that connection is closed.
 	ownWriteUnanswered atomic.Bool
-	// silent is true if the device did not respond to the check with which the last turn began.
-	silent atomic.Bool
+	// unresponsive is true if the device did not respond to the check with which the last turn began.
+	unresponsive atomic.Bool
 
 	mu     sync.Mutex
 	closed bool
@@ -154,12 +154,12 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 }
 
 // Check implements driver.Device.
-func (s sharedDriver) Check(ctx context.Context) (answer driver.CheckResult, err error) {
+func (s sharedDriver) Check(ctx context.Context) (result driver.CheckResult, err error) {
 	err = s.do(ctx, checkCall, func(path driver.Device, _ bool) (err error) {
-		answer, err = path.Check(ctx)
+		result, err = path.Check(ctx)
 		return err
 	})
-	return answer, err
+	return result, err
 }
 
 // Identify implements driver.Device.

@@ -79,13 +79,13 @@ func TestRuntimesTakeTurnsWithoutTheProbe(t *testing.T) {
 //test:extended
 func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 	for name, tc := range map[string]struct {
-		framing, timeout string
-		connectDelay     time.Duration
-		working, silent  int
+		framing, timeout      string
+		connectDelay          time.Duration
+		working, unresponsive int
 	}{
 		"serial server": {framing: "RTU", timeout: "1s", working: 8},
 		"slow connect":  {framing: "TCP", timeout: "1s", connectDelay: 500 * time.Millisecond, working: 3},
-		"silent meter":  {framing: "TCP", timeout: "3s", working: 2, silent: 1},
+		"silent meter":  {framing: "TCP", timeout: "3s", working: 2, unresponsive: 1},
 	} {
 		inPlant(t, name, func(t *testing.T, p *plant) {
 			gateway := modbustest.New(deviceAddress)
@@ -98,7 +98,7 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 			p.share(true)
 			p.stopProbe()
 			var units []*unit
-			for i := range tc.working + tc.silent {
+			for i := range tc.working + tc.unresponsive {
 				gateway.Unit(byte(1+i)).SetHolding(0, 0, 0)
 				modbus := fmt.Sprintf(`{"endpoint":"tcp://%s","unitID":%d,"framing":%q,"connectDelay":%q}`,
 					deviceAddress, 1+i, tc.framing, tc.connectDelay)
@@ -108,7 +108,7 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 				units = append(units, u)
 			}
 			time.Sleep(15 * time.Second)
-			for i := range tc.silent {
+			for i := range tc.unresponsive {
 				gateway.Unit(byte(1 + tc.working + i)).Unresponsive(true)
 			}
 
@@ -119,7 +119,7 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 					for value := range 30 {
 						// Like that of a watchdog, a single write may miss its turn.
 						err := u.write(1, value)
-						if tc.silent == 0 {
+						if tc.unresponsive == 0 {
 							assert.Less(t, time.Since(fedAt), 10*time.Second, "the timeout of a watchdog")
 						}
 						if err == nil {

@@ -102,9 +102,9 @@ func (c *cell) editExtras() *extras {
 	return c.optional
 }
 
-// askedAt returns when the last result was requested, whether or not it had a value. valueAt is the later time if the tag was requested in
+// requestedAt returns when the last result was requested, whether or not it had a value. valueAt is the later time if the tag was requested in
 // the middle of a long read.
-func (c *cell) askedAt() moment { return max(c.resultAt, c.valueAt) }
+func (c *cell) requestedAt() moment { return max(c.resultAt, c.valueAt) }
 
 // unit returns the engineering unit: the declared one, or else the one that the device reports.
 func (c *cell) unit() string {
@@ -206,19 +206,19 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 		current.UncertainReason = cmp.Or(c.source.halt, status.String())
 	}
 	if status.Bad() {
-		current.Unresponsive = c.isSilent(now)
+		current.Unresponsive = c.isUnresponsive(now)
 	} else {
 		current.Value = c.value
 	}
 	return current
 }
 
-// isSilent reports whether the device cannot be used, or has not answered the recent reads of this tag.
-func (c *cell) isSilent(now instant) bool {
+// isUnresponsive reports whether the device cannot be used, or has not answered the recent reads of this tag.
+func (c *cell) isUnresponsive(now instant) bool {
 	if c.source.problem != "" || c.source.down != (outage{}) {
 		return true
 	}
-	overdue := c.sampled && now.moment-c.askedAt() > badAfter*c.tag.Period
+	overdue := c.sampled && now.moment-c.requestedAt() > badAfter*c.tag.Period
 	return c.unanswered || overdue
 }
 
@@ -327,7 +327,7 @@ func (c *cell) quality(now instant) quality {
 		s.problem = c.source.problem
 	}
 	if c.sampled {
-		s.answerAge = now.moment - c.askedAt()
+		s.responseAge = now.moment - c.requestedAt()
 	}
 	if s.hasValue {
 		s.valueAge = now.moment - c.valueAt

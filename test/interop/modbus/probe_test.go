@@ -167,7 +167,7 @@ func TestHalfOpenConnectionIsReplacedWithoutFault(t *testing.T) {
 }
 
 // Req: P-16 (ten silent unit ids do not fault an eleventh on the same gateway)
-func TestSilentUnitsDoNotAffectOthers(t *testing.T) {
+func TestUnresponsiveUnitsDoNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	network := faultproxy.Start(t, pymodbus(t).address)
 	units := []int{1}

@@ -115,10 +115,10 @@ func (d *Device) familyForm(p place) (value []byte, store func([]byte) bool) {
 
 // textForm is the form of a text whose length has prefix bytes.
 func textForm(memory []byte, prefix int) ([]byte, func([]byte) bool) {
-	const room = 82
+	const capacity = 82
 	value := append(bytes.Clone(memory[:prefix]), memory[4:4+memory[0]]...)
 	return value, func(written []byte) bool {
-		if len(written) < prefix || int(written[0]) != len(written)-prefix || written[0] > room {
+		if len(written) < prefix || int(written[0]) != len(written)-prefix || written[0] > capacity {
 			return false
 		}
 		binary.LittleEndian.PutUint32(memory, uint32(written[0]))

@@ -67,8 +67,8 @@ func parsePath(path []byte) (segments []segment, ok bool) {
 	return segments, true
 }
 
-// answer returns the CPU's reply to a CIP request, with at most size bytes, or nil for no reply.
-func (d *Device) answer(request []byte, size int) []byte {
+// respond returns the CPU's reply to a CIP request, with at most size bytes, or nil for no reply.
+func (d *Device) respond(request []byte, size int) []byte {
 	service, path, data, ok := parseRequest(request)
 	if !ok {
 		return cipReply(service, failure{general: 0x26}, nil)
@@ -105,13 +105,13 @@ func (d *Device) answer(request []byte, size int) []byte {
 	case first == segment{kind: 'c', number: 0x6C} && len(segments) == 2:
 		data, f = d.templateObject(service, last.number, data, size)
 	default:
-		return d.answerTag(service, segments, data, size)
+		return d.respondTag(service, segments, data, size)
 	}
 	return cipReply(service, f, data)
 }
 
-// answerTag returns the reply to a service of a tag, or nil for no reply.
-func (d *Device) answerTag(service byte, segments []segment, data []byte, size int) []byte {
+// respondTag returns the reply to a service of a tag, or nil for no reply.
+func (d *Device) respondTag(service byte, segments []segment, data []byte, size int) []byte {
 	p, f := d.place(segments)
 	if f.general != 0 {
 		return cipReply(service, f, nil)
@@ -165,13 +165,13 @@ func (d *Device) multiple(service byte, data []byte, size int) []byte {
 		if from > to || to > len(data) {
 			return cipReply(service, failure{general: 0x20}, nil)
 		}
-		// room is the space that is left after the offsets and the headers of all further replies.
-		room := size - 2 - 2*n - len(replies) - 4*(n-1-i)
-		reply := d.answer(data[from:to], room)
+		// capacity is the space that is left after the offsets and the headers of all further replies.
+		capacity := size - 2 - 2*n - len(replies) - 4*(n-1-i)
+		reply := d.respond(data[from:to], capacity)
 		if reply == nil {
 			return nil
 		}
-		if len(reply) > room {
+		if len(reply) > capacity {
 			reply = cipReply(data[from], failure{general: 0x11}, nil)
 		}
 		if reply[2] != 0 {

@@ -65,17 +65,17 @@ func (d *Device) handle(conn net.Conn, header, data []byte) (reply []byte, delay
 	command := binary.LittleEndian.Uint16(header)
 	session := binary.LittleEndian.Uint32(header[4:])
 	status := uint32(0)
-	var answer []byte
+	var respond []byte
 	switch command {
 	case nop:
 		return nil, 0, false
 	case listServices:
 		service := append(u16(u16(nil, 1), 0x0120), "Communications\x00\x00"...)
-		answer = append(u16(nil, 1), item(itemServices, service)...)
+		respond = append(u16(nil, 1), item(itemServices, service)...)
 	case listIdentity:
-		answer = append(u16(nil, 1), item(itemIdentity, d.identityItem())...)
+		respond = append(u16(nil, 1), item(itemIdentity, d.identityItem())...)
 	case listInterfaces:
-		answer = u16(nil, 0)
+		respond = u16(nil, 0)
 	case registerSession:
 		switch {
 		case len(data) != 4:
@@ -88,7 +88,7 @@ func (d *Device) handle(conn net.Conn, header, data []byte) (reply []byte, delay
 			d.nextSession++
 			session = d.nextSession
 			d.sessions[session] = conn
-			answer = data
+			respond = data
 		}
 	case unregisterSession:
 		return nil, 0, true
@@ -97,26 +97,26 @@ func (d *Device) handle(conn net.Conn, header, data []byte) (reply []byte, delay
 			status = statusInvalidSession
 			break
 		}
-		var silent bool
-		answer, status, silent = d.packet(conn, command, data)
-		if silent {
+		var unresponsive bool
+		respond, status, unresponsive = d.packet(conn, command, data)
+		if unresponsive {
 			return nil, 0, false
 		}
 	default:
 		status = statusUnsupported
 	}
 
-	reply = u16(u16(nil, command), uint16(len(answer)))
+	reply = u16(u16(nil, command), uint16(len(respond)))
 	reply = u32(u32(reply, session), status)
-	reply = append(append(reply, header[12:]...), answer...)
+	reply = append(append(reply, header[12:]...), respond...)
 	if d.mutate != nil {
 		return d.mutate(reply), delay, false
 	}
-	return spoil(reply, d.malformed), delay, false
+	return corrupt(reply, d.malformed), delay, false
 }
 
 // packet handles a common packet: an interface handle, a timeout, an address item and a data item.
-func (d *Device) packet(conn net.Conn, command uint16, data []byte) (reply []byte, status uint32, silent bool) {
+func (d *Device) packet(conn net.Conn, command uint16, data []byte) (reply []byte, status uint32, unresponsive bool) {
 	if len(data) < 8 || binary.LittleEndian.Uint16(data[6:]) != 2 {
 		return nil, statusIncorrectData, false
 	}
@@ -136,20 +136,20 @@ func (d *Device) packet(conn net.Conn, command uint16, data []byte) (reply []byt
 	reply = u16(make([]byte, 6), 2)
 	switch {
 	case command == sendRRData && ids[0] == itemNull && ids[1] == itemUnconnected:
-		answer := d.unconnected(conn, items[1])
-		return append(append(reply, item(itemNull, nil)...), item(itemUnconnected, answer)...), 0, answer == nil
+		respond := d.unconnected(conn, items[1])
+		return append(append(reply, item(itemNull, nil)...), item(itemUnconnected, respond)...), 0, respond == nil
 	case command == sendUnitData && ids[0] == itemConnection && ids[1] == itemConnected && len(items[0]) == 4 && len(items[1]) > 2:
 		c := d.cip[binary.LittleEndian.Uint32(items[0])]
 		if c == nil || c.conn != conn || d.deaf || len(items[1]) > c.size {
 			return nil, 0, true
 		}
 		d.messages = append(d.messages, items[1][2])
-		answer := d.answer(items[1][2:], c.size-2)
-		if answer == nil {
+		respond := d.respond(items[1][2:], c.size-2)
+		if respond == nil {
 			return nil, 0, true
 		}
-		answer = append(bytes.Clone(items[1][:2]), answer...)
-		return append(append(reply, item(itemConnection, u32(nil, c.originatorID))...), item(itemConnected, answer)...), 0, false
+		respond = append(bytes.Clone(items[1][:2]), respond...)
+		return append(append(reply, item(itemConnection, u32(nil, c.originatorID))...), item(itemConnected, respond)...), 0, false
 	default:
 		return nil, statusIncorrectData, false
 	}
@@ -166,7 +166,7 @@ func (d *Device) unconnected(conn net.Conn, request []byte) []byte {
 			// The tags are in the CPU, not in this module.
 			return cipReply(service, failure{general: 0x05}, nil)
 		}
-		return d.answer(request, unconnectedSize)
+		return d.respond(request, unconnectedSize)
 	}
 	switch service {
 	case 0x54, 0x5B:
@@ -256,7 +256,7 @@ func (d *Device) unconnectedSend(service byte, data []byte) []byte {
 	if refused, wrong := d.checkRoute(append(bytes.Clone(data[4+padded+2:]), 0x20, 0x02, 0x24, 0x01)); wrong {
 		return cipReply(service, refused, nil)
 	}
-	return d.answer(data[4:4+n], unconnectedSize)
+	return d.respond(data[4:4+n], unconnectedSize)
 }
 
 // checkRoute refuses all connection paths except the route to the CPU's message router.
@@ -270,8 +270,8 @@ func (d *Device) checkRoute(path []byte) (failure, bool) {
 	return failure{0x01, []uint16{0x0311}}, true
 }
 
-// spoil makes a valid frame invalid.
-func spoil(frame []byte, m Malformation) []byte {
+// corrupt makes a valid frame invalid.
+func corrupt(frame []byte, m Malformation) []byte {
 	cip := headerSize + 8 + 4 + 4 // the CIP reply of an unconnected message: CPF with a null item
 	if len(frame) > headerSize+8 && frame[0] == sendUnitData {
 		cip += 4 + 2

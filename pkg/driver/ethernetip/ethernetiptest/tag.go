@@ -452,8 +452,8 @@ func (d *Device) tagService(service byte, p place, data []byte, size int) ([]byt
 			return append(head, p.tag.data[p.offset]>>p.bit&1), failure{}
 		}
 		value := p.tag.data[p.offset+offset : p.offset+n*width]
-		if room := max(0, size-len(head)); len(value) > room {
-			return append(head, value[:room/width*width]...), failure{general: 0x06}
+		if capacity := max(0, size-len(head)); len(value) > capacity {
+			return append(head, value[:capacity/width*width]...), failure{general: 0x06}
 		}
 		return append(head, value...), failure{}
 	case 0x4D, 0x53:

@@ -55,7 +55,7 @@ func (d *device) poll(ctx context.Context) (refused []int, took time.Duration, e
 }
 
 // Req: F-12
-func TestIgnoredRequestsSpoilOnlyThemselves(t *testing.T) {
+func TestIgnoredRequestsAffectOnlyThemselves(t *testing.T) {
 	for seed := range uint64(50) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -135,9 +135,9 @@ func TestCheckMovesOnAndReturns(t *testing.T) {
 		}
 		clear(d.latencies)
 		time.Sleep(recheckAfter)
-		answer, err := d.Check(t.Context())
+		response, err := d.Check(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, "0", answer.Message)
+		require.Equal(t, "0", response.Message)
 	})
 }
 

@@ -18,7 +18,7 @@ func (t *Tracker) Check(ctx context.Context) (driver.CheckResult, error) {
 	t.mu.Lock()
 	n := t.working + checkOffset(t.misses)
 	t.mu.Unlock()
-	answer, err := t.Ask(ctx, n, 0)
+	response, err := t.Ask(ctx, n, 0)
 	if recheck := t.recordCheck(ctx, n, err); recheck {
 		// An alternative has worked. Try whether the usual check works again, and return to it if so.
 		if usual, err := t.Ask(ctx, usualCheck, t.Timeout); err == nil {
@@ -26,7 +26,7 @@ func (t *Tracker) Check(ctx context.Context) (driver.CheckResult, error) {
 			return usual, nil
 		}
 	}
-	return answer, err
+	return response, err
 }
 
 // checkOffset returns which check to send after a number of unanswered checks, counted from the check that worked last. Each round begins

@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	// ErrHopeless means that Request.Hopeless returned true.
-	ErrHopeless    = errors.New("nothing on the line responds")
+	// ErrFutile means that Request.Futile returned true.
+	ErrFutile      = errors.New("nothing on the line responds")
 	errInterrupted = errors.New("interrupted, because a hold needs the line")
 )
 
@@ -90,9 +90,9 @@ func (l *Line) Acquire(ctx context.Context, r Request) error {
 			l.leave(w)
 			return ctx.Err()
 		case <-time.After(PollPeriod):
-			if r.Hopeless != nil && r.Hopeless() {
+			if r.Futile != nil && r.Futile() {
 				l.leave(w)
-				return ErrHopeless
+				return ErrFutile
 			}
 		}
 	}
@@ -109,15 +109,15 @@ func (l *Line) poll(w *waiter) bool {
 		return current == w
 	}
 	mayInterrupt := w.Class.forHold() && current.Interrupt != nil
-	if mayInterrupt && time.Since(l.started) > patience(w.Request, current.Request) {
+	if mayInterrupt && time.Since(l.started) > waitLimit(w.Request, current.Request) {
 		current.Interrupt(errInterrupted)
 	}
 	return false
 }
 
-// patience returns how long the current request may have the line before a waiting hold interrupts it. This is at least MinHoldTimeout, and
+// waitLimit returns how long the current request may have the line before a waiting hold interrupts it. This is at least MinHoldTimeout, and
 // at least one and a half times the usual response time, so that a device that is only slow can finish.
-func patience(hold, current Request) time.Duration {
+func waitLimit(hold, current Request) time.Duration {
 	limit := driver.MinHoldTimeout
 	if current.Class <= HoldRead || current.Class == hold.Class {
 		// The current request belongs to a hold that is no less important, so allow it the timeout of the waiting hold. Otherwise the holds

@@ -62,10 +62,10 @@ type Request struct {
 	Slow bool
 	// Misses is the number of requests in a row that the device did not answer.
 	Misses int
-	// AskedAt is the time of the last request to the device, or zero.
-	AskedAt time.Time
-	// Hopeless is called in each PollPeriod of the wait. If it returns true, Acquire gives up with ErrHopeless. It may be nil.
-	Hopeless func() bool
+	// RequestedAt is the time of the last request to the device, or zero.
+	RequestedAt time.Time
+	// Futile is called in each PollPeriod of the wait. If it returns true, Acquire gives up with ErrFutile. It may be nil.
+	Futile func() bool
 	// Interrupt cancels the context of the request when a hold needs the line. If it is nil, the request cannot be interrupted.
 	Interrupt context.CancelCauseFunc
 }
@@ -80,7 +80,7 @@ func (r Request) goesBefore(older Request) bool {
 	if r.Class == Suspect && older.Class == Suspect {
 		// Prefer the device that was asked longest ago. Suspect requests often give up before their turn, and later join the queue again at
 		// its end. In the order of arrival, the same devices could therefore miss their turn each time.
-		return r.AskedAt.Before(older.AskedAt)
+		return r.RequestedAt.Before(older.RequestedAt)
 	}
 	return r.Class < older.Class
 }

@@ -82,8 +82,8 @@ type Device struct {
 	busyInPause bool
 	lastReply   time.Time
 	// bus is full while a gateway's serial bus is busy: for answer with each request, and for missing with a request to a missing unit.
-	bus             chan struct{}
-	answer, missing time.Duration
+	bus              chan struct{}
+	respond, missing time.Duration
 }
 
 // New returns a device for host:port that is not started. With port 0, the first Start chooses a port and keeps it.
@@ -149,10 +149,10 @@ func (d *Device) NeedPause(pause time.Duration, busy bool) {
 
 // Bus makes the device a gateway with one serial bus for all connections. Each response takes the time answer. Each request to a missing or
 // silent unit blocks the bus for missing.
-func (d *Device) Bus(answer, missing time.Duration) {
+func (d *Device) Bus(respond, missing time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.answer = answer
+	d.respond = respond
 	d.missing = missing
 }
 
@@ -250,39 +250,39 @@ func (d *Device) handle(header, pdu []byte) []byte {
 	if delay > 0 {
 		time.Sleep(delay)
 	}
-	var answer []byte
-	if answers, missing := d.busTime(); answers > 0 || missing > 0 {
+	var respond []byte
+	if responds, missing := d.busTime(); responds > 0 || missing > 0 {
 		d.bus <- struct{}{}
 		defer func() { <-d.bus }()
-		if unit == nil || unit.isSilent() {
-			answers = missing
+		if unit == nil || unit.isUnresponsive() {
+			responds = missing
 		}
-		time.Sleep(answers)
+		time.Sleep(responds)
 	}
 	switch {
-	case unit != nil && !(absent == RespondTargetFailed && unit.isSilent()):
-		answer = unit.answer(pdu)
+	case unit != nil && !(absent == RespondTargetFailed && unit.isUnresponsive()):
+		respond = unit.respond(pdu)
 	case absent == RespondTargetFailed:
-		answer = exception(pdu[0], 0x0B)
+		respond = exception(pdu[0], 0x0B)
 	}
-	if answer == nil {
+	if respond == nil {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lastReply = time.Now()
 	previous := d.previous
-	d.previous = answer
+	d.previous = respond
 	if malformed == PreviousReply && previous != nil {
-		answer = previous
+		respond = previous
 	}
-	return frame(header, answer, malformed)
+	return frame(header, respond, malformed)
 }
 
-func (d *Device) busTime() (answer, missing time.Duration) {
+func (d *Device) busTime() (respond, missing time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.answer, d.missing
+	return d.respond, d.missing
 }
 
 // frame adds the header to a PDU and applies the malformation.

@@ -13,17 +13,17 @@ import (
 type Unit struct {
 	interceptor atomic.Pointer[Interceptor]
 
-	mu        sync.Mutex
-	coils     map[uint16]bool
-	discretes map[uint16]bool
-	inputs    map[uint16]uint16
-	holdings  map[uint16]uint16
-	objects   map[byte]string
-	perReply  int
-	endless   bool
-	silent    bool
-	failure   byte
-	failures  map[byte]byte
+	mu           sync.Mutex
+	coils        map[uint16]bool
+	discretes    map[uint16]bool
+	inputs       map[uint16]uint16
+	holdings     map[uint16]uint16
+	objects      map[byte]string
+	perReply     int
+	endless      bool
+	unresponsive bool
+	failure      byte
+	failures     map[byte]byte
 	// most is the maximum number of elements in a read, or 0 for the limit of the standard. For longer reads, the unit stays silent if mute
 	// is set.
 	most int
@@ -175,14 +175,14 @@ func (u *Unit) IgnoreBitAddresses() *Unit {
 func (u *Unit) Unresponsive(on bool) *Unit {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.silent = on
+	u.unresponsive = on
 	return u
 }
 
-func (u *Unit) isSilent() bool {
+func (u *Unit) isUnresponsive() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.silent
+	return u.unresponsive
 }
 
 // Fail returns an exception to every request; 0 ends that.
@@ -226,8 +226,8 @@ type Interceptor func(request []byte, execute func() []byte) []byte
 // Intercept passes all requests to an interceptor.
 func (u *Unit) Intercept(interceptor Interceptor) { u.interceptor.Store(&interceptor) }
 
-// answer returns the reply PDU to a request PDU, or nil for no reply.
-func (u *Unit) answer(pdu []byte) []byte {
+// respond returns the reply PDU to a request PDU, or nil for no reply.
+func (u *Unit) respond(pdu []byte) []byte {
 	if intercept := u.interceptor.Load(); intercept != nil {
 		return (*intercept)(pdu, func() []byte { return u.execute(pdu) })
 	}
@@ -237,7 +237,7 @@ func (u *Unit) answer(pdu []byte) []byte {
 func (u *Unit) execute(pdu []byte) []byte {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.silent || slices.Contains(u.ignored, pdu[0]) {
+	if u.unresponsive || slices.Contains(u.ignored, pdu[0]) {
 		return nil
 	}
 	function := pdu[0]

@@ -101,8 +101,8 @@ type Server struct {
 	sessions map[string]*session
 	last     uint32
 
-	limits Limits
-	silent func(path string) bool
+	limits       Limits
+	unresponsive func(path string) bool
 	// cycling has the goroutines of the subscriptions. They end with cycles.
 	cycling    sync.WaitGroup
 	cycles     context.Context

@@ -141,7 +141,7 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 		}
 		return &ua.WriteResponse{ResponseHeader: header(ua.StatusOK), Results: results}
 	}
-	return s.answerSubscription(session, request.Header().AuthenticationToken, request)
+	return s.respondSubscription(session, request.Header().AuthenticationToken, request)
 }
 
 func (s *Server) read(request *ua.ReadRequest) ua.Response {

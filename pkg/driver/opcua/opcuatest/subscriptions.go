@@ -39,10 +39,10 @@ func (s *Server) SetLimits(l Limits) {
 }
 
 // SilenceItems stops the monitored items of the variables for whose path silent is true. Keep-alives go on. Nil ends that.
-func (s *Server) SilenceItems(silent func(path string) bool) {
+func (s *Server) SilenceItems(unresponsive func(path string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.silent = silent
+	s.unresponsive = unresponsive
 }
 
 // Monitored returns the number of subscriptions and of their items.
@@ -113,8 +113,8 @@ func (sub *subscription) revise(l Limits, interval float64, keepAlive, lifetime 
 	return float64(sub.interval.Milliseconds())
 }
 
-// answerSubscription answers the requests for subscriptions and items, except Publish. The caller holds the lock.
-func (s *Server) answerSubscription(session *session, token *ua.NodeID, request ua.Request) ua.Response {
+// respondSubscription answers the requests for subscriptions and items, except Publish. The caller holds the lock.
+func (s *Server) respondSubscription(session *session, token *ua.NodeID, request ua.Request) ua.Response {
 	header := responseHeader(request, ua.StatusOK)
 	switch r := request.(type) {
 	case *ua.CreateSubscriptionRequest:
@@ -230,8 +230,8 @@ func (s *Server) sample(token *ua.NodeID, sub *subscription, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, it := range slices.Collect(maps.Values(sub.items)) {
-		silent := s.silent != nil && s.silent(it.asked.NodeID.StringID())
-		if silent || now.Before(it.sampleAt) {
+		unresponsive := s.unresponsive != nil && s.unresponsive(it.asked.NodeID.StringID())
+		if unresponsive || now.Before(it.sampleAt) {
 			continue
 		}
 		it.sampleAt = time.Now().Add(it.sampling)

@@ -168,7 +168,7 @@ func TestNotationsShareKey(t *testing.T) {
 	assert.NotEqual(t, Key("MW4"), Key("MD4"))
 }
 
-func TestTextsMustSurviveTheirEncoding(t *testing.T) {
+func TestStringsMustSurviveTheirEncoding(t *testing.T) {
 	raw, err := EncodeText("Größe", 5)
 	require.NoError(t, err)
 	assert.Equal(t, "Gr\xf6\xdfe", string(raw))

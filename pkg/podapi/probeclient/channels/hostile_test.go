@@ -22,7 +22,7 @@ import (
 )
 
 // Req: P-12 (users who can edit the namespace control the probe)
-func TestProbeTextsAreShortAndPrintable(t *testing.T) {
+func TestProbeStringsAreShortAndPrintable(t *testing.T) {
 	bad := "\x1b[2Jowned\u202e\x00" + strings.Repeat("x", 1<<20)
 	var page *probeapi.ChannelPage
 	var failure error

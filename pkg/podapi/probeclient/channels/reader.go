@@ -85,7 +85,7 @@ func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query prob
 	}
 	defer release()
 	if query.Quirks {
-		return r.examine(ctx, module, address)
+		return r.diagnose(ctx, module, address)
 	}
 	page, err := r.ask(ctx, module.Namespace, address, string(module.UID), query)
 	if err == nil && len(page.Continue) > maxToken {

@@ -114,12 +114,12 @@ func TestPageErrorsOfUnavailableProbes(t *testing.T) {
 	}
 	unavailable := apierrors.IsServiceUnavailable
 	for _, test := range []struct {
-		name    string
-		module  *physical.IOModule
-		pods    []runtime.Object
-		answer  error
-		matches func(error) bool
-		text    string
+		name     string
+		module   *physical.IOModule
+		pods     []runtime.Object
+		response error
+		matches  func(error) bool
+		text     string
 	}{
 		{name: "no probe", module: module(func(m *physical.IOModule) {
 			m.Status = physical.IOModuleStatus{State: physical.ModuleUnknown, Reason: "ProbeUnavailable", Message: "the pod is pending"}
@@ -140,59 +140,59 @@ func TestPageErrorsOfUnavailableProbes(t *testing.T) {
 			text:    "is not running",
 		},
 		{
-			name:    "module is unknown to the probe",
-			module:  module(),
-			pods:    []runtime.Object{pod()},
-			answer:  probeError(wire.ErrorNotFound, "no such module"),
-			matches: unavailable,
-			text:    "no such module",
+			name:     "module is unknown to the probe",
+			module:   module(),
+			pods:     []runtime.Object{pod()},
+			response: probeError(wire.ErrorNotFound, "no such module"),
+			matches:  unavailable,
+			text:     "no such module",
 		},
 		{
-			name:    "not discovered",
-			module:  module(),
-			pods:    []runtime.Object{pod()},
-			answer:  probeError(wire.ErrorNotDiscovered, "Timeout: browsing"),
-			matches: unavailable,
-			text:    "Timeout: browsing",
+			name:     "not discovered",
+			module:   module(),
+			pods:     []runtime.Object{pod()},
+			response: probeError(wire.ErrorNotDiscovered, "Timeout: browsing"),
+			matches:  unavailable,
+			text:     "Timeout: browsing",
 		},
 		{
-			name:    "discovered again",
-			module:  module(),
-			pods:    []runtime.Object{pod()},
-			answer:  probeError(wire.ErrorExpired, "x"),
-			matches: apierrors.IsResourceExpired,
-			text:    "without continue",
+			name:     "discovered again",
+			module:   module(),
+			pods:     []runtime.Object{pod()},
+			response: probeError(wire.ErrorExpired, "x"),
+			matches:  apierrors.IsResourceExpired,
+			text:     "without continue",
 		},
 		{
-			name:    "invalid token",
-			module:  module(),
-			pods:    []runtime.Object{pod()},
-			answer:  probeError(wire.ErrorInvalid, "continue is not ours"),
-			matches: apierrors.IsBadRequest,
-			text:    "continue is not ours",
+			name:     "invalid token",
+			module:   module(),
+			pods:     []runtime.Object{pod()},
+			response: probeError(wire.ErrorInvalid, "continue is not ours"),
+			matches:  apierrors.IsBadRequest,
+			text:     "continue is not ours",
 		},
 		{
-			name:    "silent probe",
-			module:  module(),
-			pods:    []runtime.Object{pod()},
-			answer:  context.DeadlineExceeded,
-			matches: apierrors.IsTimeout,
-			text:    "in time",
+			name:     "silent probe",
+			module:   module(),
+			pods:     []runtime.Object{pod()},
+			response: context.DeadlineExceeded,
+			matches:  apierrors.IsTimeout,
+			text:     "in time",
 		},
 		{
-			name:    "probe of another namespace",
-			module:  module(),
-			pods:    []runtime.Object{pod()},
-			answer:  errors.New("x509: bad"),
-			matches: unavailable,
-			text:    "x509: bad",
+			name:     "probe of another namespace",
+			module:   module(),
+			pods:     []runtime.Object{pod()},
+			response: errors.New("x509: bad"),
+			matches:  unavailable,
+			text:     "x509: bad",
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			reader := NewReader(fake.NewSimpleClientset(test.pods...).CoreV1(), nil, plantconfig.NewIndex(),
 				func(context.Context, string, string, string, probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
-					assert.Error(t, test.answer, "have a request to a probe, want none")
-					return nil, test.answer
+					assert.Error(t, test.response, "have a request to a probe, want none")
+					return nil, test.response
 				})
 			_, err := reader.Page(t.Context(), test.module, probeapi.ChannelQuery{Limit: 10})
 			require.True(t, test.matches(err), err)

@@ -252,7 +252,7 @@ func (c *Conn) write(packet packets.Packet) error {
 // connection, so writeError waits up to a second for that packet.
 func (c *Conn) writeError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return errSilent
+		return errNoResponse
 	}
 	timer := time.NewTimer(time.Second)
 	defer timer.Stop()
@@ -307,7 +307,7 @@ func (c *Conn) await(remaining int) error {
 				timer.Reset(timeout)
 			}
 		case <-timer.C:
-			return errSilent
+			return errNoResponse
 		}
 	}
 	return nil

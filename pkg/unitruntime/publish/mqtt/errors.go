@@ -33,10 +33,10 @@ func Errorf(reason, format string, args ...any) error {
 }
 
 var (
-	errSilent  = &Error{v1alpha1.ReasonBrokerUnreachable, "the broker does not answer"}
-	errGarbage = &Error{v1alpha1.ReasonBrokerRefused, "the broker sends packets that are not valid in MQTT"}
-	errVersion = &Error{v1alpha1.ReasonBrokerRefused, "the broker refuses the version of MQTT"}
-	errClosed  = &Error{v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the log of the broker"}
+	errNoResponse = &Error{v1alpha1.ReasonBrokerUnreachable, "the broker does not answer"}
+	errGarbage    = &Error{v1alpha1.ReasonBrokerRefused, "the broker sends packets that are not valid in MQTT"}
+	errVersion    = &Error{v1alpha1.ReasonBrokerRefused, "the broker refuses the version of MQTT"}
+	errClosed     = &Error{v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the log of the broker"}
 
 	errClosed311 = &Error{v1alpha1.ReasonBrokerUnreachable,
 		"the connection was closed. See the broker's log for a forbidden topic, a packet size limit, or another client with this ID"}
@@ -58,7 +58,7 @@ func suggestVersion(err error, tried v1alpha1.MQTTVersion) error {
 	switch failure, _ := errors.AsType[*Error](err); failure {
 	case errVersion:
 		return Errorf(failure.Reason, "the broker does not speak MQTT %s. Set spec.publish.protocolVersion to %s", tried, other)
-	case errClosed, errSilent, errGarbage:
+	case errClosed, errNoResponse, errGarbage:
 		return Errorf(failure.Reason,
 			"the broker does not answer in MQTT %s. Check its port and its log, or set spec.publish.protocolVersion to %s", tried, other)
 	default:
@@ -86,7 +86,7 @@ func linkError(err error) error {
 	case is[*net.DNSError](err):
 		return Errorf(v1alpha1.ReasonBrokerUnreachable, "the name of the broker cannot be resolved")
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
-		return errSilent
+		return errNoResponse
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Errorf(v1alpha1.ReasonBrokerUnreachable, "no program listens at the port of the broker")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):

@@ -33,18 +33,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// examinedLine is a gateway with the examined unit 1, and its healthy neighbour 2.
-type examinedLine struct {
+// diagnosedLine is a gateway with the examined unit 1, and its healthy neighbour 2.
+type diagnosedLine struct {
 	t       *testing.T
 	gateway *modbustest.Device
 	probe   *Probe
 	modules [2]v1alpha1.IOModule
 }
 
-// onExaminedLine runs a test in virtual time. respond returns the registers of unit 1 for a read, or nil to ignore it.
-func onExaminedLine(t *testing.T, rtu bool, respond func(first, count int) []uint16, test func(l *examinedLine)) {
+// onDiagnosedLine runs a test in virtual time. respond returns the registers of unit 1 for a read, or nil to ignore it.
+func onDiagnosedLine(t *testing.T, rtu bool, respond func(first, count int) []uint16, test func(l *diagnosedLine)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &examinedLine{t: t, gateway: modbustest.New("127.0.0.1:0")}
+		l := &diagnosedLine{t: t, gateway: modbustest.New("127.0.0.1:0")}
 		require.NoError(t, l.gateway.StartIn(&network))
 		defer func() { _ = l.gateway.Close() }()
 		l.gateway.Delay(10 * time.Millisecond)
@@ -77,7 +77,7 @@ func onExaminedLine(t *testing.T, rtu bool, respond func(first, count int) []uin
 }
 
 // apply applies a merge patch to the examined IOModule, and waits for its state.
-func (l *examinedLine) apply(patch string) {
+func (l *diagnosedLine) apply(patch string) {
 	require.NoError(l.t, json.Unmarshal([]byte(patch), &l.modules[0]))
 	var entries []any
 	for i, m := range l.modules {
@@ -91,23 +91,23 @@ func (l *examinedLine) apply(patch string) {
 	time.Sleep(30 * time.Second)
 }
 
-func (l *examinedLine) setGap(gap int) {
+func (l *diagnosedLine) setGap(gap int) {
 	l.apply(fmt.Sprintf(`{"spec":{"modbus":{"maxReadGap":%d}}}`, gap))
 }
 
-func (l *examinedLine) examine(period time.Duration, addresses ...int) []quirk.Finding {
+func (l *diagnosedLine) diagnose(period time.Duration, addresses ...int) []quirk.Finding {
 	started := time.Now()
 	ctx, cancel := context.WithTimeout(l.t.Context(), probeapi.MaxDeviceTime)
 	defer cancel()
-	findings, err := l.probe.examine(ctx, "uid-1", []quirk.Group{{Period: period, Channels: holdings(addresses...)}})
+	findings, err := l.probe.diagnose(ctx, "uid-1", []quirk.Group{{Period: period, Channels: holdings(addresses...)}})
 	require.NoError(l.t, err)
 	assert.Less(l.t, time.Since(started), probeapi.MaxDeviceTime)
 	return findings
 }
 
 // cure applies all proposed settings, and requires that the values are then right. It returns the remedies.
-func (l *examinedLine) cure(addresses ...int) (remedies []string) {
-	for _, finding := range l.examine(time.Minute, addresses...) {
+func (l *diagnosedLine) cure(addresses ...int) (remedies []string) {
+	for _, finding := range l.diagnose(time.Minute, addresses...) {
 		require.NotEmpty(l.t, finding.Patch, finding)
 		assert.Equal(l.t, strings.Contains(finding.Evidence, "are wrong"), finding.Type == string(v1alpha1.QuirkWrongValues), finding)
 		l.apply(finding.Patch)
@@ -118,7 +118,7 @@ func (l *examinedLine) cure(addresses ...int) (remedies []string) {
 	for i, address := range addresses {
 		require.Equal(l.t, trueValues(address, 1)[0], samples[i].Value, "holding:%d after %v", address, remedies)
 	}
-	require.Empty(l.t, l.examine(time.Minute, addresses...))
+	require.Empty(l.t, l.diagnose(time.Minute, addresses...))
 	return remedies
 }
 
@@ -184,7 +184,7 @@ func TestProposedSettingsCureGeneratedHabits(t *testing.T) {
 				missing := 3 + random.IntN(40)
 				addresses := append(addressesFrom(0, missing, 1), addressesFrom(missing+1, 1+random.IntN(40), 1)...)
 				respond := func(first, count int) []uint16 { return habit.respond(first, count, missing) }
-				onExaminedLine(t, seed%2 == 1, respond, func(l *examinedLine) {
+				onDiagnosedLine(t, seed%2 == 1, respond, func(l *diagnosedLine) {
 					l.setGap(habit.gap)
 					remedies := l.cure(addresses...)
 					require.NotEmpty(l.t, remedies)
@@ -211,9 +211,9 @@ func TestChangingValuesAreNoQuirk(t *testing.T) {
 			}
 			return values
 		}
-		onExaminedLine(t, false, respond, func(l *examinedLine) {
+		onDiagnosedLine(t, false, respond, func(l *diagnosedLine) {
 			l.apply("{}")
-			assert.Empty(l.t, l.examine(time.Second, addressesFrom(0, 60, 1)...), seed)
+			assert.Empty(l.t, l.diagnose(time.Second, addressesFrom(0, 60, 1)...), seed)
 		})
 	}
 }
@@ -234,7 +234,7 @@ func TestFaultyAddressIsNamedWithoutDisturbance(t *testing.T) {
 			}
 			return nil
 		}
-		onExaminedLine(t, seed%2 == 1, respond, func(l *examinedLine) {
+		onDiagnosedLine(t, seed%2 == 1, respond, func(l *diagnosedLine) {
 			gateway = l.gateway
 			l.apply("{}")
 			var units sync.WaitGroup
@@ -255,7 +255,7 @@ func TestFaultyAddressIsNamedWithoutDisturbance(t *testing.T) {
 				})
 			}
 			time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond)
-			findings := l.examine(time.Minute, addressesFrom(10, 20, 1)...)
+			findings := l.diagnose(time.Minute, addressesFrom(10, 20, 1)...)
 			units.Wait()
 			require.Len(l.t, findings, 1, seed)
 			assert.Contains(l.t, findings[0].Evidence, fmt.Sprintf("no usable response for tank/t%d (holding:%[1]d)", faulty))
@@ -274,23 +274,23 @@ func TestIgnoredCheckIsCuredByChannel(t *testing.T) {
 	for _, rtu := range []bool{false, true} {
 		// The examination begins at each moment between two checks, in virtual time.
 		for offset := time.Duration(0); offset < 2*time.Second; offset += 130 * time.Millisecond {
-			onExaminedLine(t, rtu, respond, func(l *examinedLine) {
+			onDiagnosedLine(t, rtu, respond, func(l *diagnosedLine) {
 				l.apply("{}")
 				time.Sleep(offset)
 				require.False(l.t, l.probe.List().Modules[0].Connected)
 				for at := time.Duration(0); at < probeapi.MaxDeviceTime; at += 250 * time.Millisecond {
 					defer time.AfterFunc(at, func() { assert.False(l.t, l.probe.List().Modules[0].Stale, at) }).Stop()
 				}
-				findings := l.examine(time.Minute, 7, 8, 30)
+				findings := l.diagnose(time.Minute, 7, 8, 30)
 				require.NotEmpty(l.t, findings, offset)
 				l.apply(findings[0].Patch)
 				assert.True(l.t, l.probe.List().Modules[0].Connected, offset)
 				assert.Empty(l.t, l.cure(7, 8, 30), offset)
 			})
 		}
-		onExaminedLine(t, rtu, respond, func(l *examinedLine) {
+		onDiagnosedLine(t, rtu, respond, func(l *diagnosedLine) {
 			l.apply(`{"spec":{"channels":[{"name":"a","address":"holding:0"},{"name":"b","address":"holding:7"}]}}`)
-			findings := l.examine(0, 0, 7)
+			findings := l.diagnose(0, 0, 7)
 			require.Len(l.t, findings, 1)
 			assert.Contains(l.t, findings[0].Evidence, "holding:0")
 		})
@@ -307,14 +307,14 @@ func TestDyingDeviceHasNoFaultyAddress(t *testing.T) {
 			}
 			return trueValues(first, count)
 		}
-		onExaminedLine(t, false, respond, func(l *examinedLine) {
+		onDiagnosedLine(t, false, respond, func(l *diagnosedLine) {
 			l.apply("{}")
 			time.AfterFunc(time.Duration(after)*70*time.Millisecond, func() { dead.Store(true) })
-			findings := l.examine(time.Minute, addressesFrom(0, 100, 2)...)
+			findings := l.diagnose(time.Minute, addressesFrom(0, 100, 2)...)
 			require.Len(l.t, findings, 1, after)
 			assert.Equal(l.t, quirk.TypeIncomplete, findings[0].Type)
 			time.Sleep(10 * time.Second)
-			assert.Empty(l.t, l.examine(time.Minute, addressesFrom(0, 100, 2)...))
+			assert.Empty(l.t, l.diagnose(time.Minute, addressesFrom(0, 100, 2)...))
 			assert.True(l.t, l.probe.List().Modules[1].Connected)
 		})
 	}
@@ -323,11 +323,11 @@ func TestDyingDeviceHasNoFaultyAddress(t *testing.T) {
 // Req: F-09, F-12
 func TestProposedGapFitsTagsIntoPeriod(t *testing.T) {
 	for _, step := range []int{2, 5, 12} {
-		onExaminedLine(t, false, trueValues, func(l *examinedLine) {
+		onDiagnosedLine(t, false, trueValues, func(l *diagnosedLine) {
 			l.gateway.Delay(time.Duration(240/step) * time.Millisecond)
 			l.apply("{}")
 			addresses := addressesFrom(0, 200, step)
-			findings := l.examine(time.Second, addresses...)
+			findings := l.diagnose(time.Second, addresses...)
 			require.NotEmpty(l.t, findings)
 			assert.Regexp(l.t, fmt.Sprintf("spec.probe.period .* spec.modbus.maxReadGap: %d ", step-1), findings[0].Remedy)
 			assert.Equal(l.t, step < 12, len(findings) == 2 && findings[1].Type == quirk.TypeIncomplete)
@@ -342,8 +342,8 @@ func TestProposedGapFitsTagsIntoPeriod(t *testing.T) {
 }
 
 // Req: F-09
-func TestLineHasOneExaminationAtATime(t *testing.T) {
-	onExaminedLine(t, false, trueValues, func(l *examinedLine) {
+func TestLineHasOneDiagnosisAtATime(t *testing.T) {
+	onDiagnosedLine(t, false, trueValues, func(l *diagnosedLine) {
 		l.apply("{}")
 		post := func(uid, body string) int {
 			response := httptest.NewRecorder()
@@ -352,7 +352,7 @@ func TestLineHasOneExaminationAtATime(t *testing.T) {
 			return response.Code
 		}
 		var first sync.WaitGroup
-		first.Go(func() { l.examine(0, addressesFrom(0, 100, 1)...) })
+		first.Go(func() { l.diagnose(0, addressesFrom(0, 100, 1)...) })
 		time.Sleep(time.Second)
 		assert.Equal(l.t, http.StatusServiceUnavailable, post("uid-1", "[]"))
 		assert.Equal(l.t, http.StatusServiceUnavailable, post("uid-2", "[]"))
@@ -362,8 +362,8 @@ func TestLineHasOneExaminationAtATime(t *testing.T) {
 	})
 }
 
-// examineAlone returns the findings for the only IOModule of a new probe. The address of each tag has a number.
-func examineAlone(t *testing.T, spec, address string, numbers []int) []quirk.Finding {
+// diagnoseExclusively returns the findings for the only IOModule of a new probe. The address of each tag has a number.
+func diagnoseExclusively(t *testing.T, spec, address string, numbers []int) []quirk.Finding {
 	drivers := device.NewDrivers(device.DialAll(network.Dial), driver.NewConnectLimit(20), "", 1)
 	p := New(Options{Open: drivers.Open, Clock: clock.RealClock{}, Log: logr.Discard(), Registry: prometheus.NewRegistry()})
 	defer p.Stop()
@@ -375,13 +375,13 @@ func examineAlone(t *testing.T, spec, address string, numbers []int) []quirk.Fin
 	for _, n := range numbers {
 		group.Channels = append(group.Channels, driver.Channel{Name: "tank/x", Address: fmt.Sprint(address, n), DataType: driver.Int16})
 	}
-	findings, err := p.examine(t.Context(), "uid-1", []quirk.Group{group})
+	findings, err := p.diagnose(t.Context(), "uid-1", []quirk.Group{group})
 	require.NoError(t, err)
 	return findings
 }
 
 // Req: F-14
-func TestSiemensPLCIsExamined(t *testing.T) {
+func TestSiemensPLCIsDiagnosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plc := s7test.New("127.0.0.1:0", s7test.S71500)
 		require.NoError(t, plc.StartIn(&network))
@@ -389,7 +389,7 @@ func TestSiemensPLCIsExamined(t *testing.T) {
 		plc.Set(s7test.DB(1), 0, make([]byte, 2000)...)
 		plc.Delay(100 * time.Millisecond)
 		spec := fmt.Sprintf(`"protocol":"s7","s7":{"endpoint":%q}`, plc.Endpoint())
-		findings := examineAlone(t, spec, "DB1.DBW", addressesFrom(0, 300, 6))
+		findings := diagnoseExclusively(t, spec, "DB1.DBW", addressesFrom(0, 300, 6))
 		require.NotEmpty(t, findings)
 		assert.JSONEq(t, `{"spec":{"s7":{"maxReadGap":4}}}`, findings[0].Patch)
 
@@ -400,15 +400,15 @@ func TestSiemensPLCIsExamined(t *testing.T) {
 			}
 			return execute()
 		})
-		findings = examineAlone(t, spec, "DB1.DBW", addressesFrom(0, 30, 6))
+		findings = diagnoseExclusively(t, spec, "DB1.DBW", addressesFrom(0, 30, 6))
 		require.Len(t, findings, 1)
 		assert.Contains(t, findings[0].Evidence, "no usable response for tank/x (DB1.DBW12)")
 
 		plc.Intercept(nil).Resize(s7test.DB(1), 100)
-		findings = examineAlone(t, spec, "DB1.DBW", addressesFrom(0, 30, 6))
+		findings = diagnoseExclusively(t, spec, "DB1.DBW", addressesFrom(0, 30, 6))
 		require.Len(t, findings, 1)
 		assert.Regexp(t, `refuses tank/x \(DB1.DBW1..\): DB1 is too short`, findings[0].Evidence)
-		assert.Len(t, examineAlone(t, spec, "DB1.DBW", []int{200}), 1, "want a finding although no address works")
+		assert.Len(t, diagnoseExclusively(t, spec, "DB1.DBW", []int{200}), 1, "want a finding although no address works")
 	})
 }
 
@@ -428,7 +428,7 @@ func TestIgnoredVariableIsNamed(t *testing.T) {
 			return execute()
 		})
 		spec := fmt.Sprintf(`"protocol":"ethernetip","ethernetip":{"endpoint":%q}`, plc.Endpoint())
-		findings := examineAlone(t, spec, "V", addressesFrom(0, 50, 1))
+		findings := diagnoseExclusively(t, spec, "V", addressesFrom(0, 50, 1))
 		require.Len(t, findings, 1)
 		assert.Contains(t, findings[0].Evidence, "no usable response for tank/x (V17)")
 	})

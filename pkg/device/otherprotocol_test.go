@@ -13,7 +13,7 @@ import (
 // An editor of IOModules can connect a probe to any server. The errors must not contain what that server sends.
 //
 // Req: I-07
-func TestForeignServersLeakNothing(t *testing.T) {
+func TestOtherProtocolsLeakNothing(t *testing.T) {
 	const secret = "token=hunter2"
 	for _, sent := range []string{
 		"HTTP/1.1 200 OK\r\nContent-Length: 13\r\n\r\n" + secret,
@@ -46,9 +46,9 @@ func TestForeignServersLeakNothing(t *testing.T) {
 				d, err := drivers.Open(specOf(t, spec))
 				require.NoError(t, err)
 				defer d.Close()
-				answer, err := d.Check(t.Context())
-				require.Error(t, err, "have %+v, want an error", answer)
-				for _, text := range []string{err.Error(), answer.Message} {
+				result, err := d.Check(t.Context())
+				require.Error(t, err, "have %+v, want an error", result)
+				for _, text := range []string{err.Error(), result.Message} {
 					assert.NotContains(t, text, "hunter2", "the error contains what the server sent")
 					assert.NotContains(t, text, "HTTP/1", "the error contains what the server sent")
 				}

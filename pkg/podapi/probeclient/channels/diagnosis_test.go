@@ -28,7 +28,7 @@ func objectOf[T any](t *testing.T, name, format string, args ...any) *T {
 }
 
 // Req: F-09, E-01
-func TestExaminationCoversWhatUnitsAllow(t *testing.T) {
+func TestDiagnosisCoversWhatUnitsAllow(t *testing.T) {
 	const (
 		ofTags   = "[1s: tank/a=holding:1 tank/b=holding:2] [5s: tank/c=holding:7]"
 		ofOthers = " [0s: spare[0]=holding:20 spare[1]=holding:21]"
@@ -45,9 +45,9 @@ func TestExaminationCoversWhatUnitsAllow(t *testing.T) {
 		{"stopping", "Stopping", "500ms", "gateway", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			examined := objectOf[physical.IOModule](t, "mixer", device, "gateway", 1)
+			diagnosed := objectOf[physical.IOModule](t, "mixer", device, "gateway", 1)
 			index := plantconfig.NewIndex()
-			index.Update(nil, examined)
+			index.Update(nil, diagnosed)
 			index.Update(nil, objectOf[physical.IOModule](t, "meter", device, c.host, 2))
 			index.Update(nil, objectOf[physical.ControlModule](t, "tank", `"spec":{"unitRef":{"name":"missing"},"tags":[
 				{"name":"a","ioModuleRef":{"name":"mixer"},"address":"holding:1","dataType":"uint16"},
@@ -72,7 +72,7 @@ func TestExaminationCoversWhatUnitsAllow(t *testing.T) {
 					}
 					return &probeapi.ChannelPage{Quirks: []quirk.Finding{quirk.Set("it is wrong", "spec.modbus.x", "it's")}}, nil
 				})
-			page, err := reader.Page(t.Context(), examined, probeapi.ChannelQuery{Quirks: true})
+			page, err := reader.Page(t.Context(), diagnosed, probeapi.ChannelQuery{Quirks: true})
 			require.NoError(t, err)
 			assert.Equal(t, "["+c.want+"]", fmt.Sprint(groups))
 			assert.JSONEq(t, `{"spec":{"modbus":{"x":"it's"}}}`, page.Quirks[0].Patch)
@@ -97,7 +97,7 @@ func TestExaminationCoversWhatUnitsAllow(t *testing.T) {
 					time.Sleep(2 * startPollInterval)
 					return &probeapi.ChannelPage{}, ctx.Err()
 				}
-				page, err := reader.Page(t.Context(), examined, probeapi.ChannelQuery{Quirks: true})
+				page, err := reader.Page(t.Context(), diagnosed, probeapi.ChannelQuery{Quirks: true})
 				require.NoError(t, err)
 				require.Len(t, page.Quirks, 1)
 				assert.Equal(t, couldHold("baking").Evidence, page.Quirks[0].Evidence)

@@ -15,16 +15,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// maxExaminationBytes is the maximum size of a request for an examination in bytes.
-const maxExaminationBytes = 16 << 20
+// maxDiagnosisBytes is the maximum size of a request for an examination in bytes.
+const maxDiagnosisBytes = 16 << 20
 
 // recoveryPollInterval is how often an examination looks whether a device answers its checks again.
 const recoveryPollInterval = 700 * time.Millisecond
 
-// serveExamination serves "kubectl fieldplane device doctor". An examination tries reads on a device to find its quirks: the deviations
+// serveDiagnosis serves "kubectl fieldplane device doctor". An examination tries reads on a device to find its quirks: the deviations
 // from its protocol that need a setting. The body has the groups of channels to examine.
-func (p *Probe) serveExamination(w http.ResponseWriter, r *http.Request) (*probeapi.ChannelPage, *wire.Error) {
-	body, refusal := wire.ReadRequestUpTo(w, r, maxExaminationBytes)
+func (p *Probe) serveDiagnosis(w http.ResponseWriter, r *http.Request) (*probeapi.ChannelPage, *wire.Error) {
+	body, refusal := wire.ReadRequestUpTo(w, r, maxDiagnosisBytes)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -34,16 +34,16 @@ func (p *Probe) serveExamination(w http.ResponseWriter, r *http.Request) (*probe
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeapi.MaxDeviceTime)
 	defer cancel()
-	findings, err := p.examine(ctx, r.PathValue("uid"), groups)
+	findings, err := p.diagnose(ctx, r.PathValue("uid"), groups)
 	if err != nil {
 		return nil, wire.Busy(err.Error())
 	}
 	return &probeapi.ChannelPage{Quirks: findings}, nil
 }
 
-// examine returns the quirks that an examination finds, and those that the driver has noticed in normal operation. The examiner makes its
+// diagnose returns the quirks that an examination finds, and those that the driver has noticed in normal operation. The examiner makes its
 // reads through its function Turn, which waits until the connection is free: inReaderQueue normally, exclusively for a lost device.
-func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (findings []quirk.Finding, err error) {
+func (p *Probe) diagnose(ctx context.Context, uid string, groups []quirk.Group) (findings []quirk.Finding, err error) {
 	s, ctx, leave, err := p.joinSupervisor(ctx, probeapi.Target{UID: uid})
 	if err != nil {
 		return nil, err
@@ -52,25 +52,25 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	defer s.Recover(&err)
 	spec := &s.module.Spec
 	endpoint, _ := protocol.Connection(spec)
-	if _, busy := p.examinedEndpoints.LoadOrStore(endpoint, true); busy {
+	if _, busy := p.diagnosedEndpoints.LoadOrStore(endpoint, true); busy {
 		return nil, errors.New("a device at " + endpoint + " is being examined")
 	}
-	defer p.examinedEndpoints.Delete(endpoint)
+	defer p.diagnosedEndpoints.Delete(endpoint)
 
 	state := s.State()
 	// Failing means that the last check has failed, and Lost that checks have failed for long enough to cause a Fault. Require both,
 	// because a device stays Lost for some seconds after it answers again.
-	examiner := quirk.Diagnoser{
+	diagnoser := quirk.Diagnoser{
 		Device: s.device, Lost: state.Lost() && state.Failing, HasChannels: len(spec.Channels) > 0, Turn: s.inReaderQueue,
 	}
 	if blocks := protocol.Of(spec).Blocks; blocks != nil {
-		examiner.Blocks = blocks(spec)
+		diagnoser.Blocks = blocks(spec)
 	}
-	if examiner.Lost {
+	if diagnoser.Lost {
 		// Bypass the queue of readers, which rejects all reads of a lost device.
-		examiner.Turn = s.exclusively
+		diagnoser.Turn = s.exclusively
 	}
-	findings = examiner.Diagnose(ctx, groups)
+	findings = diagnoser.Diagnose(ctx, groups)
 	if observer, ok := s.device.(quirk.Observer); ok {
 		// Put the driver's observations first, in their order. Skip those whose remedy is already listed.
 		for _, observed := range slices.Backward(observer.Quirks()) {

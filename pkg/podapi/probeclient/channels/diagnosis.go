@@ -60,8 +60,8 @@ type groupKey struct {
 	inCondition bool
 }
 
-// examine lets the probe at an address examine a device. It ends the examination if a Unit starts that depends on the line.
-func (r *Reader) examine(ctx context.Context, module *physical.IOModule, address string) (*physical.IOModuleChannels, error) {
+// diagnose lets the probe at an address examine a device. It ends the examination if a Unit starts that depends on the line.
+func (r *Reader) diagnose(ctx context.Context, module *physical.IOModule, address string) (*physical.IOModuleChannels, error) {
 	s, err := r.scopeOf(ctx, module)
 	if err != nil {
 		return nil, err
@@ -71,13 +71,13 @@ func (r *Reader) examine(ctx context.Context, module *physical.IOModule, address
 		query.Groups = append(query.Groups, quirk.Group{Period: key.period, Channels: reading.NewBatch(s.points[key]).Channels})
 	}
 	// The request and the watch for a start run concurrently. Whichever ends first cancels the other.
-	examining, cancel := context.WithCancel(ctx)
+	diagnosing, cancel := context.WithCancel(ctx)
 	started := make(chan string, 1)
 	go func() {
 		defer cancel()
-		started <- r.awaitStart(examining, s.unitsToWatch)
+		started <- r.awaitStart(diagnosing, s.unitsToWatch)
 	}()
-	page, err := r.ask(examining, module.Namespace, address, string(module.UID), query)
+	page, err := r.ask(diagnosing, module.Namespace, address, string(module.UID), query)
 	cancel()
 	switch unit := <-started; {
 	case err == nil:

@@ -20,49 +20,49 @@ import (
 //
 // The fault time is the setting of an IOModule for how long its failures are tolerated.
 //
-// interlock.blindSince has the start of this timer for each tag. Two events reset timers:
-//   - No tag of the condition is blind any longer. followBlindTags then resets all timers.
-//   - A Good reading arrives. endBlindTimes then resets the timer of that tag. This is needed on a slow link, where each value may have
-//     expired by the time it arrives. The tag then always looks blind to followBlindTags, although every read succeeds.
+// interlock.badSince has the start of this timer for each tag. Two events reset timers:
+//   - No tag of the condition is blind any longer. updateQualityTimers then resets all timers.
+//   - A Good reading arrives. resetQualityTimers then resets the timer of that tag. This is needed on a slow link, where each value may have
+//     expired by the time it arrives. The tag then always looks blind to updateQualityTimers, although every read succeeds.
 
 // firstOutDelay delays the trip of a condition whose device has failed. The server can then name the device as the first cause of the
 // hold, instead of the conditions that lack its values.
 const firstOutDelay = time.Second
 
-// blindTag describes a blind tag and its timer. The zero value means that no tag is blind.
-type blindTag struct {
+// badTag describes a blind tag and its timer. The zero value means that no tag is blind.
+type badTag struct {
 	// path is the name of the tag, such as tank/level. message is the text for the trip.
 	path, message string
 	// The tag is blind from since on, and trips the condition at tripsAt.
 	since, tripsAt time.Time
 }
 
-// followBlindTags notes in i.blindSince when each tag became blind, and clears these times when no tag is blind. It returns the blind tag
+// updateQualityTimers notes in i.badSince when each tag became blind, and clears these times when no tag is blind. It returns the blind tag
 // that trips the condition first.
-func (m *Monitor) followBlindTags(i *interlock, now time.Time) (first blindTag) {
+func (m *Monitor) updateQualityTimers(i *interlock, now time.Time) (first badTag) {
 	for _, in := range i.inputs {
 		problem := m.problemOf(in)
 		if problem == "" {
 			continue
 		}
-		i.wasBlind = true
-		if i.blindSince[in.key].IsZero() {
-			i.blindSince[in.key] = now
+		i.hadBadQuality = true
+		if i.badSince[in.key].IsZero() {
+			i.badSince[in.key] = now
 		}
 		faultTime := v1alpha1.DefaultFaultTime
 		_, d := m.source(in.key)
 		if d != nil {
 			faultTime = d.Tolerance().FaultTime
 		}
-		faultTimeEnd := i.blindSince[in.key].Add(faultTime)
+		faultTimeEnd := i.badSince[in.key].Add(faultTime)
 		tripsAt := faultTimeEnd.Add(m.gracePeriod(in, d, faultTimeEnd))
 		if first.path == "" || tripsAt.Before(first.tripsAt) {
 			message := fmt.Sprintf("%s had no good value for %s (%s)", in.key.Path(), faultTime, problem)
-			first = blindTag{path: in.key.Path(), message: message, since: i.blindSince[in.key], tripsAt: tripsAt}
+			first = badTag{path: in.key.Path(), message: message, since: i.badSince[in.key], tripsAt: tripsAt}
 		}
 	}
 	if first.path == "" {
-		clear(i.blindSince)
+		clear(i.badSince)
 	}
 	return first
 }
@@ -87,14 +87,14 @@ func (m *Monitor) gracePeriod(in input, d *values.Device, faultTimeEnd time.Time
 	}
 }
 
-// endBlindTimes resets the timer of each tag that has a Good reading, even if the value has already expired.
+// resetQualityTimers resets the timer of each tag that has a Good reading, even if the value has already expired.
 //
 // All timers keep running while the last reading of any tag of the condition is unusable. Otherwise two tags that are unusable in turn
 // would never trip the condition, although it never has all its values.
-func (i *interlock) endBlindTimes(readings []values.Reading) {
+func (i *interlock) resetQualityTimers(readings []values.Reading) {
 	for _, r := range readings {
 		if r.Good && !i.unusable() {
-			delete(i.blindSince, r.Tag.TagKey)
+			delete(i.badSince, r.Tag.TagKey)
 		}
 	}
 }

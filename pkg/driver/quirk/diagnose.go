@@ -36,12 +36,12 @@ type Diagnoser struct {
 	Turn func(ctx context.Context, use func(context.Context) error) error
 }
 
-// examination is one run of an Diagnoser. It applies each setting that it finds to its own requests, and so tests the setting.
-type examination struct {
+// diagnosis is one run of an Diagnoser. It applies each setting that it finds to its own requests, and so tests the setting.
+type diagnosis struct {
 	Diagnoser
 	groups []locatedGroup
-	// witness is a call that the device answers. It distinguishes a faulty request from a dead device.
-	witness func(context.Context) error
+	// control is a call that the device answers. It distinguishes a faulty request from a dead device.
+	control func(context.Context) error
 	// faulty are the channels without a usable response, and durations are those of the answered reads.
 	faulty    map[driver.Channel]bool
 	durations []time.Duration
@@ -66,20 +66,20 @@ func (x Diagnoser) Diagnose(ctx context.Context, groups []Group) []Finding {
 			return Span{Area: c.Address, Limit: Setting{Value: listSize}}, true
 		}
 	}
-	e := &examination{Diagnoser: x, groups: x.Blocks.locate(groups), faulty: map[driver.Channel]bool{}, until: time.Now().Add(maxDuration)}
-	if !e.findWitness(ctx) {
+	e := &diagnosis{Diagnoser: x, groups: x.Blocks.locate(groups), faulty: map[driver.Channel]bool{}, until: time.Now().Add(maxDuration)}
+	if !e.findControl(ctx) {
 		return nil
 	}
-	e.forEachRequest(func(r request) bool { return e.examineResponse(ctx, r) })
+	e.forEachRequest(func(r request) bool { return e.diagnoseResponse(ctx, r) })
 	hasGapSetting := e.Blocks.Gap.Field != ""
 	if hasGapSetting {
-		// examineValues compares the values of a request, from an index on, with the results of single reads.
+		// diagnoseValues compares the values of a request, from an index on, with the results of single reads.
 		// First compare only the last value of each request, and then all. A device that fills a block with zeros or shifts its values gets
 		// the end wrong, so the quick pass finds these faults.
-		e.forEachRequest(func(r request) bool { return e.examineValues(ctx, r, len(r.values)-1) })
+		e.forEachRequest(func(r request) bool { return e.diagnoseValues(ctx, r, len(r.values)-1) })
 		const downToFirst = 0
-		e.forEachRequest(func(r request) bool { return e.examineValues(ctx, r, downToFirst) })
-		e.examineLoad()
+		e.forEachRequest(func(r request) bool { return e.diagnoseValues(ctx, r, downToFirst) })
+		e.diagnoseLoad()
 	}
 	e.findings = append(e.findings, e.refusals...)
 	if e.ended != nil {
@@ -88,16 +88,16 @@ func (x Diagnoser) Diagnose(ctx context.Context, groups []Group) []Finding {
 	return e.findings
 }
 
-// forEachRequest calls examine for the requests of all groups. examine returns true if it has changed a setting or found a faulty channel.
+// forEachRequest calls examine for the requests of all groups. diagnose returns true if it has changed a setting or found a faulty channel.
 // The same values are then examined again, with the new settings and without faulty channels.
-func (e *examination) forEachRequest(examine func(request) (changed bool)) {
+func (e *diagnosis) forEachRequest(diagnose func(request) (changed bool)) {
 	isFaulty := func(v value) bool { return e.faulty[v.channel] }
 	for i := range e.groups {
 		group := &e.groups[i]
 		for done := 0; done < len(group.values) && e.ended == nil; {
 			remaining := group.values[done:]
 			r := e.Blocks.firstRequest(remaining)
-			changed := examine(r)
+			changed := diagnose(r)
 			if !changed {
 				done += len(r.values)
 				continue
@@ -110,7 +110,7 @@ func (e *examination) forEachRequest(examine func(request) (changed bool)) {
 }
 
 // send makes a call in one turn, and then rests. It returns an error if the call got no usable response, or the examination has ended.
-func (e *examination) send(ctx context.Context, call func(context.Context) error) error {
+func (e *diagnosis) send(ctx context.Context, call func(context.Context) error) error {
 	e.countTurn()
 	if e.ended != nil {
 		return e.ended
@@ -137,7 +137,7 @@ func (e *examination) send(ctx context.Context, call func(context.Context) error
 }
 
 // countTurn counts a turn, and ends the examination if its turns or its time are used up.
-func (e *examination) countTurn() {
+func (e *diagnosis) countTurn() {
 	e.turns++
 	exhausted := e.turns > maxTurns || time.Now().After(e.until)
 	if e.ended == nil && exhausted {
@@ -146,7 +146,7 @@ func (e *examination) countTurn() {
 }
 
 // sendTwice is send with one more attempt after a failure.
-func (e *examination) sendTwice(ctx context.Context, call func(context.Context) error) error {
+func (e *diagnosis) sendTwice(ctx context.Context, call func(context.Context) error) error {
 	if e.send(ctx, call) == nil {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (e *examination) sendTwice(ctx context.Context, call func(context.Context) 
 
 // readOf returns a call that reads values, and records the duration and the refused addresses. The call stores the samples unless samples
 // is nil.
-func (e *examination) readOf(values []value, samples *[]driver.Sample) func(context.Context) error {
+func (e *diagnosis) readOf(values []value, samples *[]driver.Sample) func(context.Context) error {
 	channels := make([]driver.Channel, len(values))
 	for i, v := range values {
 		channels[i] = v.channel
@@ -181,7 +181,7 @@ func (e *examination) readOf(values []value, samples *[]driver.Sample) func(cont
 }
 
 // recordRefusal records whether the device refuses the address of a value. err is nil if it has returned the value.
-func (e *examination) recordRefusal(v value, err *driver.Error) {
+func (e *diagnosis) recordRefusal(v value, err *driver.Error) {
 	if err == nil || len(e.refusals) == maxRefusals {
 		return
 	}

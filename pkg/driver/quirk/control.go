@@ -13,9 +13,9 @@ import (
 // So the examination first finds a witness: a call that the device is known to answer. A check is the periodic request that shows whether a
 // device is connected, and a device is lost while its checks fail.
 
-// findWitness sets e.witness, preferably to the read of one value. If such a read works, it also examines the pause and the check of the
+// findControl sets e.control, preferably to the read of one value. If such a read works, it also examines the pause and the check of the
 // device. It returns false if there is nothing to read, or the device answers nothing.
-func (e *examination) findWitness(ctx context.Context) bool {
+func (e *diagnosis) findControl(ctx context.Context) bool {
 	var all []value
 	for _, group := range e.groups {
 		all = append(all, group.values...)
@@ -24,17 +24,17 @@ func (e *examination) findWitness(ctx context.Context) bool {
 		return false
 	}
 	// Begin with the check as the witness. The first read that works replaces it.
-	e.witness = func(ctx context.Context) error {
+	e.control = func(ctx context.Context) error {
 		_, err := e.Device.Check(ctx)
 		return err
 	}
 	// Faulty addresses are often neighbours, so try the last, the middle and the first one.
 	for _, i := range slices.Compact([]int{len(all) - 1, len(all) / 2, 0}) {
 		if read := e.readOf(all[i:i+1], nil /* discard samples */); e.send(ctx, read) == nil {
-			check := e.witness
-			e.witness = read
-			e.examinePause(ctx)
-			e.examineCheck(ctx, check, all[i].channel)
+			check := e.control
+			e.control = read
+			e.diagnosePause(ctx)
+			e.diagnoseCheck(ctx, check, all[i].channel)
 			return true
 		}
 	}
@@ -42,8 +42,8 @@ func (e *examination) findWitness(ctx context.Context) bool {
 	return !e.Lost
 }
 
-// examinePause finds the pause that the device needs between two requests. Without it, all other experiments would be misleading.
-func (e *examination) examinePause(ctx context.Context) {
+// diagnosePause finds the pause that the device needs between two requests. Without it, all other experiments would be misleading.
+func (e *diagnosis) diagnosePause(ctx context.Context) {
 	if e.Blocks.PauseField == "" {
 		return
 	}
@@ -56,7 +56,7 @@ func (e *examination) examinePause(ctx context.Context) {
 	if pause == 0 {
 		return
 	}
-	if !found && e.sendTwice(ctx, e.witness) != nil {
+	if !found && e.sendTwice(ctx, e.control) != nil {
 		// The device is dead, and no pause would help.
 		return
 	}
@@ -66,13 +66,13 @@ func (e *examination) examinePause(ctx context.Context) {
 }
 
 // findShortPause returns the first pause with which the device answers two requests in a row, or false if none works.
-func (e *examination) findShortPause(ctx context.Context) (time.Duration, bool) {
+func (e *diagnosis) findShortPause(ctx context.Context) (time.Duration, bool) {
 	// The pause 0 is tried twice, because one lost request is no evidence.
 	for _, milliseconds := range []time.Duration{0, 0, 20, 50, 100, 200, 500} {
 		trial := milliseconds * time.Millisecond
 		read := func(ctx context.Context) error {
 			sleep(ctx, trial)
-			return e.witness(ctx)
+			return e.control(ctx)
 		}
 		twice := func(ctx context.Context) error {
 			if err := read(ctx); err != nil {
@@ -87,17 +87,17 @@ func (e *examination) findShortPause(ctx context.Context) (time.Duration, bool) 
 	return 0, false
 }
 
-// examineCheck finds out whether a lost device ignores only its check. answered is a channel that the device has just returned.
-func (e *examination) examineCheck(ctx context.Context, check func(context.Context) error, answered driver.Channel) {
+// diagnoseCheck finds out whether a lost device ignores only its check. responded is a channel that the device has just returned.
+func (e *diagnosis) diagnoseCheck(ctx context.Context, check func(context.Context) error, responded driver.Channel) {
 	if !e.Lost || e.confirmFailure(ctx, check) == nil {
 		return
 	}
-	evidence := "the device ignores the address of its check, but answers " + describe(answered)
+	evidence := "the device ignores the address of its check, but answers " + describe(responded)
 	finding := Finding{Evidence: evidence, Remedy: "Make this address the first of spec.channels"}
 	if !e.HasChannels {
-		channel := map[string]any{"name": "check", "address": answered.Address, "dataType": answered.DataType, "access": driver.AccessRead}
-		if answered.Count > 0 {
-			channel["count"] = answered.Count
+		channel := map[string]any{"name": "check", "address": responded.Address, "dataType": responded.DataType, "access": driver.AccessRead}
+		if responded.Count > 0 {
+			channel["count"] = responded.Count
 		}
 		finding = Set(evidence, "spec.channels", []any{channel})
 	}
@@ -106,12 +106,12 @@ func (e *examination) examineCheck(ctx context.Context, check func(context.Conte
 
 // confirmFailure sends a call, and returns its error if the call itself is at fault: it fails twice, and the device then answers the
 // witness. If the witness fails too, the device is dead. confirmFailure then ends the examination and returns nil.
-func (e *examination) confirmFailure(ctx context.Context, call func(context.Context) error) error {
+func (e *diagnosis) confirmFailure(ctx context.Context, call func(context.Context) error) error {
 	err := e.sendTwice(ctx, call)
 	if err == nil {
 		return nil
 	}
-	if dead := e.send(ctx, e.witness); dead != nil {
+	if dead := e.send(ctx, e.control); dead != nil {
 		e.ended = dead
 		return nil
 	}

@@ -98,7 +98,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 					return true, &v1alpha1.RebootRequest{}, nil
 				})
 				s.ThenCluster(t, func(c *v1alpha1.TalosCluster) { c.Status.Discovery = plugintest.Sweep(0, 1) })
-				s.AnswerUnits(func(command *physical.UnitCommand) (*physical.UnitCommand, error) {
+				s.HandleUnits(func(command *physical.UnitCommand) (*physical.UnitCommand, error) {
 					return plugintest.Done(destinations[command.Spec.Command])(command)
 				}, quickstartTags(), nil)
 				if slices.Contains(args, "adopt") {
@@ -106,7 +106,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 				}
 				if slices.Contains(args, "upgrade") {
 					s.Steps = nil
-					s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{}).ThenCluster(t, plugintest.Upgraded)
+					s.HandleUpgrades(v1alpha1.UpgradePlanStatus{}).ThenCluster(t, plugintest.Upgraded)
 				}
 				if slices.Contains(args, "backup") {
 					s.Steps = nil
@@ -115,7 +115,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 				if removes(args) {
 					s.Steps = nil
 					s.Input = "mixer-1\ny\n"
-					s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, plugintest.Removed)
+					s.HandleRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, plugintest.Removed)
 				}
 				s.Interrupted = slices.Contains(args, "-w") || args[0] == "console"
 				s.RunUnrecorded(args...).WantOK(t)

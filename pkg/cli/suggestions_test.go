@@ -54,6 +54,6 @@ func TestWrongCommandSuggestsTheRightOne(t *testing.T) {
 
 func TestUnitMayHaveTheNameOfANoun(t *testing.T) {
 	s := newSession(plugintest.Mixer(func(u *physical.Unit) { u.Name = "machine" }))
-	s.AnswerUnits(plugintest.Done(physical.UnitIdle), nil, nil).Run(t, "reset", "machine").WantOK(t)
+	s.HandleUnits(plugintest.Done(physical.UnitIdle), nil, nil).Run(t, "reset", "machine").WantOK(t)
 	assert.Len(t, s.Stores(), 1)
 }

@@ -212,7 +212,7 @@ func TestOutputFitsInto80Columns(t *testing.T) {
 	} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil).UseJournal(longJournal())
+				s := newSession(longPlant()...).HandleUnits(nil, longTags(), nil).UseJournal(longJournal())
 				s.Namespace = longNamespace
 				s.Channels = longChannels
 				s.UseTerminal(80, 24)
@@ -268,7 +268,7 @@ func TestStructuredOutputHasOnlyData(t *testing.T) {
 	} {
 		t.Run(test.command, func(t *testing.T) {
 			run := func(format string) string {
-				s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil).UseJournal(longJournal())
+				s := newSession(longPlant()...).HandleUnits(nil, longTags(), nil).UseJournal(longJournal())
 				s.Namespace = longNamespace
 				s.Channels = longChannels
 				s.UseTerminal(40, 24)

@@ -81,7 +81,7 @@ func (c *cluster) repeatLookup() {
 		if c.Clock.Now().Sub(last) >= lookupEvery && c.connected() {
 			now := c.Clock.Now()
 			// If the cluster has answered, even with a refusal, wait for lookupEvery. Otherwise try again after the next pause.
-			if err := c.lookup(); err == nil || frontend.Answered(err) {
+			if err := c.lookup(); err == nil || frontend.Responded(err) {
 				last = now
 			}
 		}
@@ -110,7 +110,7 @@ func (c *cluster) ping() {
 	if c.context.Err() != nil {
 		return
 	}
-	if err != nil && !frontend.Answered(err) {
+	if err != nil && !frontend.Responded(err) {
 		// Close the connections, so that the watches reconnect. On a dead connection, they would be silent for up to a minute.
 		c.Live.Disconnect()
 	}

@@ -69,9 +69,9 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."
 		row.Todo = explanation.Todo
-	case frontend.Exchanged(module) != nil:
+	case frontend.DeviceReplaced(module) != nil:
 		row.What = "was exchanged."
-		row.Todo = frontend.Exchanged(module).Message
+		row.Todo = frontend.DeviceReplaced(module).Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
 		row.What = prose.Sentence(cmp.Or(status.Message, status.Reason))
 	}

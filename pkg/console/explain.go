@@ -19,7 +19,7 @@ func explainError(err error) string {
 		return "The cluster no longer accepts your credentials."
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
 		return prose.Sentence(frontend.Refusal(err, nil))
-	case !frontend.Answered(err):
+	case !frontend.Responded(err):
 		if _, explained := errors.AsType[*frontend.Error](err); !explained {
 			return "The cluster does not answer: " + frontend.FirstLine(err)
 		}

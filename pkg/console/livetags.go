@@ -20,7 +20,7 @@ import (
 // stream follows the tags of a Unit. It implements frontend.TagView.
 type stream struct {
 	clock clock.PassiveClock
-	board *frontend.TagBoard
+	cache *frontend.TagCache
 	// only has the tags that the stream follows, or nil for all.
 	only   []physical.TagReference
 	stop   context.CancelFunc
@@ -31,7 +31,7 @@ type stream struct {
 func (s *session) startStream(unit string, only []physical.TagReference) *stream {
 	ctx, cancel := context.WithCancel(s.context)
 	timers := s.Timers
-	one := &stream{clock: timers.Clock, board: frontend.NewTagBoard(timers.Clock.Now()), only: only, stop: cancel, wakeUp: s.wakeUp}
+	one := &stream{clock: timers.Clock, cache: frontend.NewTagCache(timers.Clock.Now()), only: only, stop: cancel, wakeUp: s.wakeUp}
 	target := s.Target
 	target.Namespace = s.place.Site
 	var selection frontend.TagSelection
@@ -40,8 +40,8 @@ func (s *session) startStream(unit string, only []physical.TagReference) *stream
 	}
 	go func() {
 		for ctx.Err() == nil {
-			if err := frontend.FollowTags(ctx, timers, target, unit, selection, one.board, one); err != nil {
-				one.board.Lose(timers.Clock.Now(), err)
+			if err := frontend.FollowTags(ctx, timers, target, unit, selection, one.cache, one); err != nil {
+				one.cache.Lose(timers.Clock.Now(), err)
 				one.wakeUp()
 			}
 			// Try again even after a refusal, because a server also refuses requests while it starts.
@@ -54,24 +54,24 @@ func (s *session) startStream(unit string, only []physical.TagReference) *stream
 // tags returns the last known values of the given tags, or of all tags if none is given. live is true if they are current. problem is the
 // reason if the server refuses the stream.
 func (s *stream) tags(only ...physical.TagReference) (tags map[physical.TagReference]physical.TagValue, live bool, problem string) {
-	tags, live, err := s.board.Tags(s.clock.Now(), only...)
+	tags, live, err := s.cache.Tags(s.clock.Now(), only...)
 	if _, refused := errors.AsType[*frontend.Error](err); refused || apierrors.IsTooManyRequests(err) {
 		problem = explainError(err)
 	}
 	return tags, live, problem
 }
 
-func (s *stream) Changed(*frontend.TagBoard, watch.EventType, *physical.UnitTags) error {
+func (s *stream) Changed(*frontend.TagCache, watch.EventType, *physical.UnitTags) error {
 	s.wakeUp()
 	return nil
 }
 
-func (s *stream) Lost(*frontend.TagBoard) { s.wakeUp() }
+func (s *stream) Lost(*frontend.TagCache) { s.wakeUp() }
 
-func (*stream) Found(*frontend.TagBoard, time.Duration) {}
+func (*stream) Found(*frontend.TagCache, time.Duration) {}
 
 // Frame does nothing, because the session already refreshes the page every second.
-func (*stream) Frame(*frontend.TagBoard) error { return nil }
+func (*stream) Frame(*frontend.TagCache) error { return nil }
 
 // followTags starts and stops streams of tag values, so that there is one for each visible Unit.
 func (s *session) followTags(current *snapshot) {

@@ -42,7 +42,7 @@ func plantHeadOf(s *snapshot, a *alarms, now time.Time) PlantHead {
 
 // UnitRow is a Unit in the plant.
 type UnitRow struct {
-	Standing    `tstype:",extends"`
+	UnitSummary `tstype:",extends"`
 	Description string `json:"description,omitempty"`
 	Area        string `json:"area,omitempty"`
 	Since       int64  `json:"since,omitempty"`
@@ -63,8 +63,8 @@ type UnitRow struct {
 	Unlocked []string `json:"unlocked,omitempty"`
 	// BypassWarnings has a sentence for each bypassed interlock whose condition is still true.
 	BypassWarnings []string `json:"bypassWarnings,omitempty"`
-	// OwedStops has a sentence for each device that has missed its stop while it was out of service.
-	OwedStops []string `json:"owedStops,omitempty"`
+	// PendingStops has a sentence for each device that has missed its stop while it was out of service.
+	PendingStops []string `json:"owedStops,omitempty"`
 	// Tolerated has the names of the tripped interlocks that do not hold a manual run.
 	Tolerated []string `json:"tolerated,omitempty"`
 	// RunParameters is a text such as "size = 40 l".
@@ -82,11 +82,12 @@ type UnitRow struct {
 
 func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	row := UnitRow{
-		Standing: standingOf(s, a, unit, now), Area: unit.Spec.Area, Since: milliseconds(unit.Status.LastTransitionTime),
+		UnitSummary: unitSummaryOf(s, a, unit, now), Area: unit.Spec.Area, Since: milliseconds(unit.Status.LastTransitionTime),
 		Command:     offeredCommand(s, unit),
 		Recoverable: recoverableOf(s, unit),
 		Description: unit.Spec.Description, RunParameters: frontend.DescribeParameters(unit), Unlocked: frontend.UnlockedFor(unit, now),
-		Bypassed: unit.BypassedAt(now), BypassWarnings: frontend.BypassWarnings(unit, now), OwedStops: frontend.DescribeOwedStops(unit),
+		Bypassed: unit.BypassedAt(now), BypassWarnings: frontend.BypassWarnings(unit, now),
+		PendingStops: frontend.DescribePendingStops(unit),
 	}
 	if cause := firstHoldCause(unit); cause != nil {
 		shown := *cause

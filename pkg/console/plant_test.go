@@ -63,7 +63,7 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 	abnormal := abnormalUnits(s, alarmsOf(s), now)
 	assert.Equal(t, 8, abnormal.Count)
 	assert.Equal(t, []string{"d-held", "e-endangered", "c-held-by-hand", "f-reads"},
-		names(abnormal.First, func(unit Standing) string { return unit.Name }))
+		names(abnormal.First, func(unit UnitSummary) string { return unit.Name }))
 }
 
 // Req: U-02
@@ -222,7 +222,7 @@ func TestMonitoringUnitOffersNoCommand(t *testing.T) {
 	unit.Status.Advice = nil
 	s := plantOf(unit)
 	head := unitHeadOf(s, alarmsOf(s), "hall", now)
-	assert.Equal(t, Standing{Name: "hall", State: "Monitoring"}, head.Standing)
+	assert.Equal(t, UnitSummary{Name: "hall", State: "Monitoring"}, head.UnitSummary)
 	assert.Empty(t, head.What)
 	assert.Empty(t, head.Command)
 	assert.Empty(t, head.Commands)

@@ -3,9 +3,9 @@ package console
 import "time"
 
 const (
-	// updateEvery is the shortest time between two updates of a page. After a request of the page, it is answerEvery.
-	updateEvery = 200 * time.Millisecond
-	answerEvery = 50 * time.Millisecond
+	// updateEvery is the shortest time between two updates of a page. After a request of the page, it is respondEvery.
+	updateEvery  = 200 * time.Millisecond
+	respondEvery = 50 * time.Millisecond
 	// collectFor is how long an update waits for more changes. A command or a fault changes several objects in a row.
 	collectFor = 50 * time.Millisecond
 )
@@ -42,7 +42,7 @@ func (u *updateSchedule) request(urgency updateUrgency) {
 	minInterval := updateEvery
 	delay := collectFor
 	if urgency == afterRequest {
-		minInterval = answerEvery
+		minInterval = respondEvery
 		delay = 0
 	}
 	restOfInterval := minInterval - time.Since(u.last)

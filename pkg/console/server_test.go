@@ -263,9 +263,9 @@ func TestPageIsSmallAndComplete(t *testing.T) {
 			return err
 		}
 		text, err := fs.ReadFile(page, path)
-		foreign := regexp.MustCompile(`https?://[a-z0-9.]+`).FindAllString(strings.ReplaceAll(string(text), "http://www.w3.org", ""), -1)
-		if len(foreign) > 0 {
-			t.Errorf("%s names %q", path, foreign)
+		external := regexp.MustCompile(`https?://[a-z0-9.]+`).FindAllString(strings.ReplaceAll(string(text), "http://www.w3.org", ""), -1)
+		if len(external) > 0 {
+			t.Errorf("%s names %q", path, external)
 		}
 		_, _ = compressor.Write(text)
 		return err

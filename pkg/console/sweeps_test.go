@@ -58,7 +58,7 @@ func TestSweepsShowProgressResultAndProblem(t *testing.T) {
 }
 
 // Req: U-02
-func TestSilentMachineIsDead(t *testing.T) {
+func TestUnresponsiveMachineIsDead(t *testing.T) {
 	machine := &talos.TalosMachine{ObjectMeta: named("edge-1")}
 	machine.Status.Phase = talos.MachineRunning
 	machine.Status.NodeName = "node-1"

@@ -110,7 +110,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	unit := s.units[name]
 	if unit == nil {
 		// Report the Unit as missing only after all objects were read. Before that, it may just not have arrived yet.
-		return UnitHead{UnitRow: UnitRow{Standing: Standing{Name: name}}, Missing: s.synced}
+		return UnitHead{UnitRow: UnitRow{UnitSummary: UnitSummary{Name: name}}, Missing: s.synced}
 	}
 	// labeled is a copy of the Unit for display, with the values of the current run in place of the names of parameters.
 	labeled := s.labeled(unit)

@@ -25,8 +25,8 @@ func Endpoint(module *physical.IOModule) string {
 	}
 }
 
-// Exchanged returns the condition of an Online IOModule at whose address another device answers, or nil.
-func Exchanged(module *physical.IOModule) *metav1.Condition {
+// DeviceReplaced returns the condition of an Online IOModule at whose address another device answers, or nil.
+func DeviceReplaced(module *physical.IOModule) *metav1.Condition {
 	if module.Status.State != physical.ModuleOnline {
 		return nil
 	}

@@ -64,14 +64,14 @@ func Unavailable(err error) bool {
 	return errors.As(err, &status) && status.Status().Code >= http.StatusInternalServerError
 }
 
-// Answered reports whether the server sent an answer.
-func Answered(err error) bool {
+// Responded reports whether the server sent an answer.
+func Responded(err error) bool {
 	var status apierrors.APIStatus
 	return errors.As(err, &status)
 }
 
 // OutcomeUnknown reports whether a failed write may have been stored.
-func OutcomeUnknown(err error) bool { return !Answered(err) || Unavailable(err) }
+func OutcomeUnknown(err error) bool { return !Responded(err) || Unavailable(err) }
 
 // Retriable reports whether the result of a request is unknown, or the server was too busy to handle it.
 func Retriable(err error) bool {
@@ -123,7 +123,7 @@ func Explain(err error, operation, permissions string) *Error {
 		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
 	case Unavailable(err):
 		failed.Advice = "Try again later. Check that the fieldplane server runs: kubectl get apiservice " + PhysicalAPIService
-	case Answered(err):
+	case Responded(err):
 		failed.Advice = "Solve the problem and run the command again."
 	default:
 		failed.Advice = "Check that the cluster answers: kubectl version"

@@ -13,11 +13,11 @@ import (
 
 // States of an interlock. A bypass does not change them. A blind interlock has tripped because its tag has no value.
 const (
-	InterlockClear    = "clear"
-	InterlockTripped  = "tripped"
-	InterlockBlind    = "blind"
-	InterlockNotArmed = "not armed"
-	InterlockUnknown  = "unknown"
+	InterlockClear      = "clear"
+	InterlockTripped    = "tripped"
+	InterlockBadQuality = "blind"
+	InterlockNotArmed   = "not armed"
+	InterlockUnknown    = "unknown"
 )
 
 // Interlock is an interlock of a Unit with its state. An interlock is a rule that holds the Unit when it trips, such as "the level is
@@ -61,7 +61,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 			interlock.State = InterlockTripped
 			interlock.Trip = &status.Interlocks[trip]
 			if interlock.Trip.BlindTag != "" {
-				interlock.State = InterlockBlind
+				interlock.State = InterlockBadQuality
 			}
 		case interlock.Tolerated:
 			interlock.State = InterlockTripped

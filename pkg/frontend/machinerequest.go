@@ -84,7 +84,7 @@ func (r MachineRequest) Explain(err error) error {
 			r.Namespace, r.Machine)
 	case Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + TalosAPIService
-	case Answered(err):
+	case Responded(err):
 		if apierrors.IsConflict(err) {
 			failed.Problem = fmt.Sprintf("cannot %s: %s", r.Operation, Refusal(err, nil /* no field names */))
 		}

@@ -52,8 +52,8 @@ func ActiveOverrides(all []physical.TimedOverride, now time.Time) []physical.Tim
 	return slices.DeleteFunc(slices.Clone(all), func(o physical.TimedOverride) bool { return !o.ActiveAt(now) })
 }
 
-// DescribeOwedStops returns a sentence for each device that has missed its stop while it was out of service.
-func DescribeOwedStops(unit *physical.Unit) []string {
+// DescribePendingStops returns a sentence for each device that has missed its stop while it was out of service.
+func DescribePendingStops(unit *physical.Unit) []string {
 	var all []string
 	for _, device := range unit.Status.OutOfService {
 		switch device.OwedStop {

@@ -30,10 +30,10 @@ func TestWritesHaveFixedFieldManager(t *testing.T) {
 		require.NoError(t, err)
 		modules := target.Client.PhysicalV1alpha1().IOModules("site-a")
 		_, err = modules.Patch(t.Context(), "a", types.MergePatchType, nil, metav1.PatchOptions{})
-		require.True(t, Answered(err), err)
+		require.True(t, Responded(err), err)
 		assert.Equal(t, "fieldplane", <-agents)
 		_, err = target.Secrets.Secrets("site-a").Create(t.Context(), &corev1.Secret{}, metav1.CreateOptions{})
-		require.True(t, Answered(err), err)
+		require.True(t, Responded(err), err)
 		assert.Equal(t, "fieldplane", <-agents)
 	}
 }

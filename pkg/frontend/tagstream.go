@@ -61,15 +61,15 @@ func TagsRequest(namespace, unit, verb string) UnitRequest {
 	return UnitRequest{Operation: "read the tags", Namespace: namespace, Unit: unit, Verb: verb, Subresource: "tags", Role: ViewRole}
 }
 
-// TagView shows the tags on a board.
+// TagView shows the tags on a cache.
 type TagView interface {
 	// Changed is called after each event.
-	Changed(board *TagBoard, event watch.EventType, tags *physical.UnitTags) error
+	Changed(cache *TagCache, event watch.EventType, tags *physical.UnitTags) error
 	// Lost is called when the connection is lost, Found when it is back.
-	Lost(board *TagBoard)
-	Found(board *TagBoard, after time.Duration)
+	Lost(cache *TagCache)
+	Found(cache *TagCache, after time.Duration)
 	// Frame is called at each tick.
-	Frame(board *TagBoard) error
+	Frame(cache *TagCache) error
 }
 
 // openResult is the result of opening a stream.
@@ -78,12 +78,12 @@ type openResult struct {
 	err    error
 }
 
-// FollowTags puts the tags of a Unit on a board, until the context ends or the server refuses the stream. It connects again after each
+// FollowTags puts the tags of a Unit on a cache, until the context ends or the server refuses the stream. It connects again after each
 // failure that may pass.
-func FollowTags(ctx context.Context, timers Timers, t Target, unit string, only TagSelection, board *TagBoard, view TagView) error {
+func FollowTags(ctx context.Context, timers Timers, t Target, unit string, only TagSelection, cache *TagCache, view TagView) error {
 	ticks, stop := timers.Ticks(tickEvery)
 	defer stop()
-	s := &tagStream{Timers: timers, Target: t, unit: unit, only: only, board: board, view: view}
+	s := &tagStream{Timers: timers, Target: t, unit: unit, only: only, cache: cache, view: view}
 	s.open(ctx)
 	defer s.close()
 	for {
@@ -100,7 +100,7 @@ func FollowTags(ctx context.Context, timers Timers, t Target, unit string, only 
 			err = s.receive(event, ok)
 		case <-ticks:
 			s.checkTimes(ctx)
-			err = view.Frame(board)
+			err = view.Frame(cache)
 		}
 		if err != nil {
 			return err
@@ -120,7 +120,7 @@ type tagStream struct {
 	Target
 	unit  string
 	only  TagSelection
-	board *TagBoard
+	cache *TagCache
 	view  TagView
 
 	opening chan openResult
@@ -143,7 +143,7 @@ func (s *tagStream) open(ctx context.Context) {
 	s.opening = results
 	s.lastProgress = s.Clock.Now()
 	var patterns []string
-	// With more patterns than the server accepts, watch all tags. The board then filters them.
+	// With more patterns than the server accepts, watch all tags. The cache then filters them.
 	if len(s.only) <= runtimeapi.MaxPatterns {
 		patterns = s.only.Patterns()
 	}
@@ -189,9 +189,9 @@ func (s *tagStream) receive(event watch.Event, open bool) error {
 	return nil
 }
 
-// show puts an event on the board, and notifies the view.
+// show puts an event on the cache, and notifies the view.
 //
-// The server splits a long initial list: 2500 tags arrive in three events, with a RemainingItemCount of 1500, 500 and 0. The board takes
+// The server splits a long initial list: 2500 tags arrive in three events, with a RemainingItemCount of 1500, 500 and 0. The cache takes
 // an Added event as the complete list, and would drop all other tags. So show collects the parts, and passes them on as one Added event.
 func (s *tagStream) show(event watch.EventType, tags *physical.UnitTags) error {
 	if s.partialList != nil {
@@ -203,10 +203,10 @@ func (s *tagStream) show(event watch.EventType, tags *physical.UnitTags) error {
 		s.partialList = tags
 		return nil
 	}
-	if after, reconnected := s.board.put(s.lastProgress, event, tags, s.only); reconnected {
-		s.view.Found(s.board, after)
+	if after, reconnected := s.cache.put(s.lastProgress, event, tags, s.only); reconnected {
+		s.view.Found(s.cache, after)
 	}
-	return s.view.Changed(s.board, event, tags)
+	return s.view.Changed(s.cache, event, tags)
 }
 
 // prependEarlierTags puts the earlier parts of a list before tags, without the tags that have been removed since.
@@ -242,8 +242,8 @@ func (s *tagStream) fail(err error) {
 	seconds, _ := apierrors.SuggestsClientDelay(err)
 	s.retryAt = now.Add(max(RetryDelay(s.failures), time.Duration(seconds)*time.Second))
 	s.failures++
-	if s.board.Lose(now, err) {
-		s.view.Lost(s.board)
+	if s.cache.Lose(now, err) {
+		s.view.Lost(s.cache)
 	}
 }
 

@@ -73,7 +73,7 @@ func (s *lateStore) Put(context.Context, journal.Mark) error {
 }
 
 // Req
-func TestJournalStartsWhenStoreAnswers(t *testing.T) {
+func TestJournalStartsWhenStoreResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		database, err := new(JournalOptions).open(t.TempDir())
 		require.NoError(t, err)
@@ -139,7 +139,7 @@ func TestRestoreBringsBackOnlyLostJournal(t *testing.T) {
 	store, err := etcd.Start(t.Context(), etcd.Options{DataDir: dataDir})
 	require.NoError(t, err)
 	volume := backuptest.NewVolume(t)
-	ofStore, err := backup.Save(t.Context(), volume.Settings(), backup.StoreFolder("1"), time.Now(), backuptest.Source(store.Snapshot))
+	ofStore, err := backup.Save(t.Context(), volume.Settings(), backup.StoreDir("1"), time.Now(), backuptest.Source(store.Snapshot))
 	require.NoError(t, err)
 	addRecords(t, dataDir, "saved")
 	file := filepath.Join(t.TempDir(), "snapshot.db")
@@ -148,7 +148,7 @@ func TestRestoreBringsBackOnlyLostJournal(t *testing.T) {
 	addRecords(t, dataDir, "later")
 	journalOf(t, dataDir, func(database *sqlstore.Store) error {
 		dump := backuptest.Source(backup.WithChecksum(database.Dump))
-		_, err := backup.Save(t.Context(), volume.Settings(), backup.JournalFolder("1"), time.Now(), dump)
+		_, err := backup.Save(t.Context(), volume.Settings(), backup.JournalDir("1"), time.Now(), dump)
 		return err
 	})
 

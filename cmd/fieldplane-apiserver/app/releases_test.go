@@ -28,16 +28,16 @@ import (
 )
 
 const (
-	releasesFolder = "testdata/releases"
+	releasesDir = "testdata/releases"
 	// filledNamespace has the objects of the filler. All other objects are valid, and were created through the API.
 	filledNamespace = "filled"
 )
 
 // release is a folder with the samples of one version. Its exported fields are expected.json: what must be read from the samples.
 type release struct {
-	folder string
-	Kinds  []schema.GroupVersionKind
-	Enums  map[string][]any
+	dir   string
+	Kinds []schema.GroupVersionKind
+	Enums map[string][]any
 	// Objects has each object by the path of its URL.
 	Objects   map[string]json.RawMessage
 	OtherKeys any
@@ -68,7 +68,7 @@ func TestEnumValuesOfAllReleasesStayValid(t *testing.T) {
 func TestEveryReleaseAndKindHasSamples(t *testing.T) {
 	changelog := string(readFile(t, "../../../CHANGELOG.md"))
 	for _, heading := range regexp.MustCompile(`(?m)^## \[?v?(\d[\w.-]+)`).FindAllStringSubmatch(changelog, -1) {
-		assert.DirExists(t, filepath.Join(releasesFolder, "v"+heading[1]), "run hack/keep-samples.sh v%s", heading[1])
+		assert.DirExists(t, filepath.Join(releasesDir, "v"+heading[1]), "run hack/keep-samples.sh v%s", heading[1])
 	}
 	_, unreleased, _ := strings.Cut(changelog, "\n## Unreleased")
 	unreleased, _, _ = strings.Cut(unreleased, "\n## ")
@@ -95,13 +95,13 @@ func storedKinds() (kinds []schema.GroupVersionKind) {
 }
 
 func forEachRelease(t *testing.T, check func(release, *testing.T)) {
-	folders, err := filepath.Glob(releasesFolder + "/v*")
+	dirs, err := filepath.Glob(releasesDir + "/v*")
 	require.NoError(t, err)
-	require.NotEmpty(t, folders)
-	for _, folder := range folders {
-		r := release{folder: folder}
-		require.NoError(t, json.Unmarshal(readFile(t, filepath.Join(folder, "expected.json")), &r))
-		t.Run(filepath.Base(folder), func(t *testing.T) { check(r, t) })
+	require.NotEmpty(t, dirs)
+	for _, dir := range dirs {
+		r := release{dir: dir}
+		require.NoError(t, json.Unmarshal(readFile(t, filepath.Join(dir, "expected.json")), &r))
+		t.Run(filepath.Base(dir), func(t *testing.T) { check(r, t) })
 	}
 }
 
@@ -168,7 +168,7 @@ func (r release) checkSQLite(t *testing.T) {
 
 func (r release) checkJournalBackup(t *testing.T, empty sqlstore.Options) {
 	database := openDatabase(t, empty)
-	dump := readFile(t, filepath.Join(r.folder, "journal-backup.gz"))
+	dump := readFile(t, filepath.Join(r.dir, "journal-backup.gz"))
 	require.NoError(t, database.Restore(t.Context(), bytes.NewReader(dump), time.Now()))
 	r.checkJournal(t, database)
 }
@@ -206,7 +206,7 @@ func (r release) checkJournal(t *testing.T, database *sqlstore.Store) {
 }
 
 func (r release) unpack(t *testing.T, name, target string) {
-	plain, err := gzip.NewReader(bytes.NewReader(readFile(t, filepath.Join(r.folder, name))))
+	plain, err := gzip.NewReader(bytes.NewReader(readFile(t, filepath.Join(r.dir, name))))
 	require.NoError(t, err)
 	content, err := io.ReadAll(plain)
 	require.NoError(t, err)

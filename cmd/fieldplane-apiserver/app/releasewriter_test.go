@@ -43,24 +43,24 @@ var keepAs = flag.String("keep-samples-as", "", "keep the new samples as those o
 
 // Req: I-14
 func TestNewSamplesAreRead(t *testing.T) {
-	target := filepath.Join(releasesFolder, *keepAs)
+	target := filepath.Join(releasesDir, *keepAs)
 	if *keepAs != "" {
 		require.Regexp(t, `^v\d+\.\d+\.\d+[\w.-]*$`, *keepAs)
 		require.NoDirExists(t, target, "the samples of a release never change")
 	}
 	values := newFiller(t)
-	r := &release{folder: t.TempDir(), Kinds: storedKinds(), Enums: values.enums, Objects: map[string]json.RawMessage{}}
+	r := &release{dir: t.TempDir(), Kinds: storedKinds(), Enums: values.enums, Objects: map[string]json.RawMessage{}}
 	r.writeStore(t, values)
 	r.writeJournal(t, values)
 	expected, err := json.MarshalIndent(r, "", " ")
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(r.folder, "expected.json"), append(expected, '\n'), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "expected.json"), append(expected, '\n'), 0o644))
 
 	r.checkStore(t)
 	r.checkSQLite(t)
 	r.checkPostgreSQL(t)
 	if *keepAs != "" && !t.Failed() {
-		require.NoError(t, os.CopyFS(target, os.DirFS(r.folder)))
+		require.NoError(t, os.CopyFS(target, os.DirFS(r.dir)))
 	}
 }
 
@@ -179,7 +179,7 @@ func (r *release) writeJournal(t *testing.T, values *filler) {
 	}
 	var dump bytes.Buffer
 	require.NoError(t, sqlite.Dump(t.Context(), &dump))
-	require.NoError(t, os.WriteFile(filepath.Join(r.folder, "journal-backup.gz"), dump.Bytes(), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "journal-backup.gz"), dump.Bytes(), 0o644))
 	require.NoError(t, sqlite.Close())
 	r.pack(t, "journal.db.gz", readFile(t, file))
 }
@@ -190,5 +190,5 @@ func (r *release) pack(t *testing.T, name string, content []byte) {
 	_, err := writer.Write(content)
 	require.NoError(t, err)
 	require.NoError(t, writer.Close())
-	require.NoError(t, os.WriteFile(filepath.Join(r.folder, name), packed.Bytes(), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(r.dir, name), packed.Bytes(), 0o644))
 }

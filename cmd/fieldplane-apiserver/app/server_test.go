@@ -27,7 +27,7 @@ func (d lateDiscovery) ServerResourcesForGroupVersionWithContext(context.Context
 }
 
 // Req: I-10
-func TestStartNeedsClearAnswerOfHost(t *testing.T) {
+func TestStartNeedsClearResponseFromHost(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		delay    time.Duration

@@ -146,15 +146,15 @@ func newDevice(t *testing.T, units ...byte) *modbustest.Device {
 }
 
 // Req: P-06, P-11, P-16 (silent → Fault ≤ 5 s, back → Online ≤ 15 s, for a device that stops and for one that falls silent)
-func TestStoppedAndSilentDevicesChangeStateInTime(t *testing.T) {
+func TestStoppedAndUnresponsiveDevicesChangeStateInTime(t *testing.T) {
 	t.Parallel()
 	// All three devices run in one test to save time.
 	stopped := newDevice(t, 1)
-	silent := newDevice(t, 1)
+	unresponsive := newDevice(t, 1)
 	healthy := newDevice(t, 1)
 	p := start(t, config(
 		module("stopped", 1, 1, stopped.Endpoint()),
-		module("silent", 1, 1, silent.Endpoint()),
+		module("silent", 1, 1, unresponsive.Endpoint()),
 		module("healthy", 1, 1, healthy.Endpoint()),
 	))
 	modules := map[string]probeapi.ModuleState{}
@@ -178,14 +178,14 @@ func TestStoppedAndSilentDevicesChangeStateInTime(t *testing.T) {
 	}, "stopped", "silent", "healthy")
 
 	stopped.Stop()
-	silent.Blackhole(true)
+	unresponsive.Blackhole(true)
 	awaitAll("fault", 5*time.Second, fault, "stopped", "silent")
 	assert.Equal(t, "Refused", modules["stopped"].Reason)
 	assert.Equal(t, "Timeout", modules["silent"].Reason)
 	assert.True(t, online(modules["healthy"]), "the other device: %+v, want Online", modules["healthy"])
 
 	require.NoError(t, stopped.Start())
-	silent.Blackhole(false)
+	unresponsive.Blackhole(false)
 	awaitAll("online again", 15*time.Second, online, "stopped", "silent")
 	assert.Equal(t, 1, healthy.Accepted())
 }

@@ -48,9 +48,9 @@ type reportCommand struct {
 type report struct {
 	Since  time.Time `json:"since"`
 	Before time.Time `json:"before"`
-	figures
+	statistics
 	Stale []string `json:"stale"`
-	// Gaps counts the gaps of the journal. With gaps, the figures may be too low.
+	// Gaps counts the gaps of the journal. With gaps, the statistics may be too low.
 	Gaps int `json:"gaps"`
 }
 
@@ -104,9 +104,9 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	if gaps > 0 {
 		c.Warn("the figures may be too low. Gaps in the journal: %d.", gaps)
 	}
-	found := figuresOf(began, since, now)
+	found := statisticsOf(began, since, now)
 	if c.output.Structured() {
-		return c.output.Print(c.Out, report{Since: since.UTC(), Before: now.UTC(), figures: found, Stale: stale, Gaps: gaps})
+		return c.output.Print(c.Out, report{Since: since.UTC(), Before: now.UTC(), statistics: found, Stale: stale, Gaps: gaps})
 	}
 	fmt.Fprintf(c.Out, "Alarms from %s to %s\n\n",
 		since.In(now.Location()).Format(frontend.RecordTimeFormat), now.Format(frontend.RecordTimeFormat))
@@ -159,8 +159,8 @@ func (c *reportCommand) qualified(namespace, name string) string {
 	return name
 }
 
-// printTables prints the table of the figures, and that of the most frequent alarms.
-func (c *reportCommand) printTables(f figures, stale []string) {
+// printTables prints the table of the statistics, and that of the most frequent alarms.
+func (c *reportCommand) printTables(f statistics, stale []string) {
 	var chattering []string
 	for _, source := range f.Sources {
 		if source.Chatters {

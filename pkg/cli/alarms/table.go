@@ -1,4 +1,4 @@
-// Package alarms has the commands that list, acknowledge and shelve alarms, and the report of their figures.
+// Package alarms has the commands that list, acknowledge and shelve alarms, and the report of their statistics.
 package alarms
 
 import (
@@ -86,17 +86,18 @@ func Table(alarms []v1alpha1.Alarm, namespaces, wide bool, now time.Time) *termi
 			state.Text = "Normal"
 		}
 		if alarm.AwaitsAcknowledgement() {
-			state.Tone = terminal.Heading
+			state.Severity = terminal.Heading
 		}
-		cells = append(cells, terminal.Span{Text: alarm.Name}, terminal.Span{Text: string(alarm.Status.Priority), Tone: Tone(alarm)}, state,
+		cells = append(cells, terminal.Span{Text: alarm.Name},
+			terminal.Span{Text: string(alarm.Status.Priority), Severity: Severity(alarm)}, state,
 			terminal.Span{Text: terminal.Since(now, alarm.Status.RaisedAt)}, terminal.Span{Text: fmt.Sprint(alarm.Status.Count)})
 		table.Add(append(cells, terminal.Span{Text: describe(alarm, wide, now)})...)
 	}
 	return table
 }
 
-// Tone returns how urgent an alarm is.
-func Tone(alarm *v1alpha1.Alarm) terminal.Tone {
+// Severity returns how urgent an alarm is.
+func Severity(alarm *v1alpha1.Alarm) terminal.Severity {
 	switch {
 	case !alarm.Active() || Shelved(*alarm):
 		return terminal.Plain

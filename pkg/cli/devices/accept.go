@@ -46,7 +46,7 @@ func newAcceptCommand(env connection.Environment) *cobra.Command {
 }
 
 func (c *acceptCommand) run(ctx context.Context) error {
-	module, identity, err := c.awaitExchange(ctx)
+	module, identity, err := c.awaitReplacement(ctx)
 	if err != nil {
 		return err
 	}
@@ -68,16 +68,16 @@ func (c *acceptCommand) run(ctx context.Context) error {
 	return c.allow(ctx, identity)
 }
 
-// awaitExchange returns the IOModule and the identity of its device. A Unit's runtime can notice an exchanged device before the IOModule's
-// probe does. In that case, awaitExchange waits until the probe reports the new identity.
-func (c *acceptCommand) awaitExchange(ctx context.Context) (*v1alpha1.IOModule, v1alpha1.DeviceIdentity, error) {
+// awaitReplacement returns the IOModule and the identity of its device. A Unit's runtime can notice an exchanged device before the IOModule's
+// probe does. In that case, awaitReplacement waits until the probe reports the new identity.
+func (c *acceptCommand) awaitReplacement(ctx context.Context) (*v1alpha1.IOModule, v1alpha1.DeviceIdentity, error) {
 	deadline := time.Now().Add(identityWait)
 	for {
 		module, identity, err := c.read(ctx)
 		if err != nil || !plantconfig.IdentitiesOf(&module.Spec, module.Status.Baseline).Allow(identity) {
 			return module, identity, err
 		}
-		if time.Now().After(deadline) || !c.unitReportsExchange(ctx) {
+		if time.Now().After(deadline) || !c.unitReportsReplacement(ctx) {
 			return module, identity, err
 		}
 		select {
@@ -87,8 +87,8 @@ func (c *acceptCommand) awaitExchange(ctx context.Context) (*v1alpha1.IOModule, 
 	}
 }
 
-// unitReportsExchange reports whether a Unit in the namespace has an exchanged device. It is false if the user may not read Units.
-func (c *acceptCommand) unitReportsExchange(ctx context.Context) bool {
+// unitReportsReplacement reports whether a Unit in the namespace has an exchanged device. It is false if the user may not read Units.
+func (c *acceptCommand) unitReportsReplacement(ctx context.Context) bool {
 	units, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).List(ctx, metav1.ListOptions{})
 	return err == nil && slices.ContainsFunc(units.Items, func(unit v1alpha1.Unit) bool {
 		health := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)

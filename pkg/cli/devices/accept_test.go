@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
-func exchangedPLC(serial string) *v1alpha1.IOModule {
+func replacedPLC(serial string) *v1alpha1.IOModule {
 	module := plc("", "Connected")
 	module.Spec.AllowedIdentities = []v1alpha1.DeviceIdentity{{Serial: "2"}}
 	module.Status.State = v1alpha1.ModuleOnline
@@ -31,7 +31,7 @@ func exchangedPLC(serial string) *v1alpha1.IOModule {
 
 // Req: S-15
 func TestAcceptAddsIdentityOnce(t *testing.T) {
-	s := newSession(exchangedPLC("3"))
+	s := newSession(replacedPLC("3"))
 	s.Input = "y\n"
 	s.Run(t, "device", "accept", "iomodule/plc-1").WantOK(t)
 	s.Run(t, "device", "accept", "plc-1").WantOK(t)
@@ -44,7 +44,7 @@ func TestAcceptAddsIdentityOnce(t *testing.T) {
 // Req: S-15, A-13
 func TestAcceptUnlocksTheUnitsOfItsDevice(t *testing.T) {
 	for _, mayUnlock := range []bool{true, false} {
-		s := newSession(exchangedPLC("3"))
+		s := newSession(replacedPLC("3"))
 		locked := sets.New("mixing", "packing")
 		s.Client.PrependReactor("patch", "iomodules", func(clienttesting.Action) (bool, runtime.Object, error) {
 			refusal := apierrors.NewForbidden(v1alpha1.Resource("iomodules"), "plc-1", errors.New("locked"))
@@ -80,7 +80,7 @@ func TestAcceptUnlocksTheUnitsOfItsDevice(t *testing.T) {
 
 // Req: S-15
 func TestAcceptAddsOnlyConfirmedIdentity(t *testing.T) {
-	s := newSession(exchangedPLC("3"))
+	s := newSession(replacedPLC("3"))
 	s.Input = "n\n"
 	s.Run(t, "device", "accept", "plc-1").WantRefused(t)
 
@@ -88,15 +88,15 @@ func TestAcceptAddsOnlyConfirmedIdentity(t *testing.T) {
 	serial := ""
 	s.Client.PrependReactor("get", "iomodules", func(clienttesting.Action) (bool, runtime.Object, error) {
 		serial += "3"
-		return true, exchangedPLC(serial), nil
+		return true, replacedPLC(serial), nil
 	})
 	s.Run(t, "device", "accept", "plc-1", "--yes").WantRefused(t)
 	newSession(plc("", "Refused")).Run(t, "device", "accept", "plc-1").WantRefused(t)
 }
 
 // Req: S-15
-func TestStatusAndDoctorShowExchangedDevice(t *testing.T) {
-	module := exchangedPLC("3")
+func TestStatusAndDoctorShowReplacedDevice(t *testing.T) {
+	module := replacedPLC("3")
 	assert.Contains(t, ModuleRow(module, time.Now()).State, "Online DeviceExchanged")
 	findings := diagnose(module, nil, nil)
 	failed := findings[slices.IndexFunc(findings, func(f checkResult) bool { return f.result == resultFailed })]
@@ -105,7 +105,7 @@ func TestStatusAndDoctorShowExchangedDevice(t *testing.T) {
 
 // Req: A-13
 func TestAcceptWarnsIfManifestHasTheList(t *testing.T) {
-	module := exchangedPLC("3")
+	module := replacedPLC("3")
 	module.ManagedFields = []metav1.ManagedFieldsEntry{{
 		Operation: metav1.ManagedFieldsOperationApply, FieldsV1: metav1.NewFieldsV1(`{"f:spec": {"f:allowedIdentities": {}}}`),
 	}}

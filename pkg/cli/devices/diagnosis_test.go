@@ -208,7 +208,7 @@ func TestDoctorPrintsSettingForQuirk(t *testing.T) {
 }
 
 // Req: F-09
-func TestDoctorReportsMissingExamination(t *testing.T) {
+func TestDoctorReportsMissingDiagnosis(t *testing.T) {
 	s := newSession(meter())
 	s.Channels = func(options v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
 		if options.Quirks {

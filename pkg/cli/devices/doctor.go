@@ -48,7 +48,7 @@ func newDoctorCommand(env connection.Environment) *cobra.Command {
 	return command.bind(env, cmd, func(ctx context.Context) error {
 		progress := env.NewProgress()
 		progress.Show("Examining the device. That can take 45 s.")
-		found, err := examine(ctx, command.Target, command.module)
+		found, err := diagnoseDevice(ctx, command.Target, command.module)
 		progress.End()
 		if err != nil {
 			return err
@@ -62,9 +62,9 @@ func newDoctorCommand(env connection.Environment) *cobra.Command {
 	})
 }
 
-// examination is the result of doctor. It combines the checks of the connection with a search for quirks. A quirk is a deviation of the
+// diagnosis is the result of doctor. It combines the checks of the connection with a search for quirks. A quirk is a deviation of the
 // device from its protocol that needs a setting, such as wrong values in large reads.
-type examination struct {
+type diagnosis struct {
 	module *v1alpha1.IOModule
 	Checks []reportedCheck `json:"checks"`
 	// Hints are the quirks that explain no failed check.
@@ -78,9 +78,9 @@ type reportedCheck struct {
 	Advice string `json:"advice,omitempty"`
 }
 
-// examine runs the checks, and lets the probe (the pod that watches the device) look for quirks. A quirk that explains a failed check
+// diagnoseDevice runs the checks, and lets the probe (the pod that watches the device) look for quirks. A quirk that explains a failed check
 // replaces the text of that check. The other quirks become hints.
-func examine(ctx context.Context, target frontend.Target, name string) (*examination, error) {
+func diagnoseDevice(ctx context.Context, target frontend.Target, name string) (*diagnosis, error) {
 	module, err := readModule(ctx, target, name)
 	if err != nil {
 		return nil, err
@@ -108,35 +108,35 @@ func examine(ctx context.Context, target frontend.Target, name string) (*examina
 		// Drop the quirks: they would only repeat the denied access for each address, with worse advice.
 		quirks = nil
 	}
-	e := &examination{module: module}
+	d := &diagnosis{module: module}
 	// Suspect a quirk if no channel could be read, and the fault is of a kind that quirks cause.
 	quirkSuspected := readErr != nil && mayBeQuirk(module)
-	otherQuirks := e.addChecks(diagnose(module, channels, readErr), quirks, quirkSuspected)
-	if e.failure() == nil {
-		e.Checks = append(e.Checks, checkRuntimes(ctx, target, module)...)
+	otherQuirks := d.addChecks(diagnose(module, channels, readErr), quirks, quirkSuspected)
+	if d.failure() == nil {
+		d.Checks = append(d.Checks, checkRuntimes(ctx, target, module)...)
 	}
-	e.Hints = slices.Concat(otherQuirks, runtimeHints(ctx, target, module))
-	return e, nil
+	d.Hints = slices.Concat(otherQuirks, runtimeHints(ctx, target, module))
+	return d, nil
 }
 
 // addChecks adds the results of the checks to the report. A quirk that explains a failure replaces the text of that check. addChecks
 // returns the quirks that it has not used.
-func (e *examination) addChecks(results []checkResult, quirks []v1alpha1.DeviceQuirk, quirkSuspected bool) []v1alpha1.DeviceQuirk {
+func (d *diagnosis) addChecks(results []checkResult, quirks []v1alpha1.DeviceQuirk, quirkSuspected bool) []v1alpha1.DeviceQuirk {
 	for _, diagnosed := range results {
 		reported := reportedCheck{
-			Name: diagnosed.check.nameFor(e.module), Result: diagnosed.result, Found: diagnosed.detail, Advice: diagnosed.advice,
+			Name: diagnosed.check.nameFor(d.module), Result: diagnosed.result, Found: diagnosed.detail, Advice: diagnosed.advice,
 		}
 		if i := indexOfCause(quirks, diagnosed.check, diagnosed.result, quirkSuspected); i >= 0 {
-			reported = e.failedByQuirk(reported.Name, quirks[i])
+			reported = d.failedByQuirk(reported.Name, quirks[i])
 			quirks = slices.Delete(quirks, i, i+1)
 		}
-		e.Checks = append(e.Checks, reported)
+		d.Checks = append(d.Checks, reported)
 	}
 
 	// The checks above read only the first channels, but the search for quirks reads all addresses. If only that search has found a
 	// problem, add a failed check for it, so that the command does not report success.
-	if i := slices.IndexFunc(quirks, isDeviceProblem); i >= 0 && e.failure() == nil {
-		e.Checks = append(e.Checks, e.failedByQuirk("all values", quirks[i]))
+	if i := slices.IndexFunc(quirks, isDeviceProblem); i >= 0 && d.failure() == nil {
+		d.Checks = append(d.Checks, d.failedByQuirk("all values", quirks[i]))
 		quirks = slices.Delete(quirks, i, i+1)
 	}
 	return quirks
@@ -161,15 +161,15 @@ func indexOfCause(quirks []v1alpha1.DeviceQuirk, c check, outcome result, quirkS
 func isDeviceProblem(q v1alpha1.DeviceQuirk) bool { return q.Type != v1alpha1.QuirkIncomplete }
 
 // failedByQuirk returns a failed check with the evidence and the remedy of a quirk.
-func (e *examination) failedByQuirk(name string, q v1alpha1.DeviceQuirk) reportedCheck {
-	return reportedCheck{Name: name, Result: resultFailed, Found: q.Evidence, Advice: quirkAdvice(e.module, q)}
+func (d *diagnosis) failedByQuirk(name string, q v1alpha1.DeviceQuirk) reportedCheck {
+	return reportedCheck{Name: name, Result: resultFailed, Found: q.Evidence, Advice: quirkAdvice(d.module, q)}
 }
 
-func (e *examination) print(t terminal.Terminal) {
-	tones := map[result]terminal.Tone{resultOK: terminal.Good, resultFailed: terminal.Alarm, resultNotTried: terminal.Dim}
+func (d *diagnosis) print(t terminal.Terminal) {
+	severities := map[result]terminal.Severity{resultOK: terminal.Good, resultFailed: terminal.Alarm, resultNotTried: terminal.Dim}
 	table := &terminal.Table{Header: append(terminal.Columns("CHECK", "RESULT"), terminal.SentenceColumn("MESSAGE"))}
 	var adviceForSkippedCheck string
-	for _, check := range e.Checks {
+	for _, check := range d.Checks {
 		if check.Result == resultFailed {
 			// Leave the cause out of the table, because the command prints it as its error.
 			check.Found = ""
@@ -178,21 +178,21 @@ func (e *examination) print(t terminal.Terminal) {
 			adviceForSkippedCheck = check.Advice
 		}
 		row := terminal.Cells(check.Name, string(check.Result), check.Found)
-		row[1].Tone = tones[check.Result]
+		row[1].Severity = severities[check.Result]
 		table.Add(row...)
 	}
 	t.PrintTable(table, terminal.WithHeaders)
 	if adviceForSkippedCheck != "" {
 		fmt.Fprintf(t.Out, "\n%s\n", adviceForSkippedCheck)
 	}
-	for _, hint := range e.Hints {
-		fmt.Fprintf(t.Out, "\nHint: %s.\n%s\n", frontend.Clean(hint.Evidence), quirkAdvice(e.module, hint))
+	for _, hint := range d.Hints {
+		fmt.Fprintf(t.Out, "\nHint: %s.\n%s\n", frontend.Clean(hint.Evidence), quirkAdvice(d.module, hint))
 	}
 }
 
 // failure returns the error of the failed check, or nil.
-func (e *examination) failure() error {
-	for _, check := range e.Checks {
+func (d *diagnosis) failure() error {
+	for _, check := range d.Checks {
 		if check.Result == resultFailed {
 			return frontend.NewError(check.Name+": "+frontend.Clean(check.Found), check.Advice)
 		}

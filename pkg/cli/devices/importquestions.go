@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// printUnderstanding prints the meaning of each column, and the notes.
-func (c importCommand) printUnderstanding(list channellist.List) {
+// printColumnMapping prints the meaning of each column, and the notes.
+func (c importCommand) printColumnMapping(list channellist.List) {
 	table := &terminal.Table{Header: []terminal.Column{
 		{Name: "COLUMN"}, {Name: "HEADER"}, {Name: "MEANING", MinWidth: 16}, {Name: "EXAMPLES", MinWidth: 16},
 	}}

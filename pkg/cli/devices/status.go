@@ -40,12 +40,12 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	reason := status.Reason
 	message := status.Message
 	since := status.LastTransitionTime
-	if exchanged := frontend.Exchanged(module); exchanged != nil {
+	if replaced := frontend.DeviceReplaced(module); replaced != nil {
 		rank = rankFault
 		emphasis = terminal.Alarm
-		reason = exchanged.Type
-		message = exchanged.Message
-		since = &exchanged.LastTransitionTime
+		reason = replaced.Type
+		message = replaced.Message
+		since = &replaced.LastTransitionTime
 	}
 	if out := module.OutOfServiceAt(now); out != nil {
 		// Rank the device last, because a user has taken it out of service and so already knows about it.
@@ -57,7 +57,8 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 		State: strings.TrimSpace(string(state) + " " + reason),
 		Rank:  rank,
 		Cells: []terminal.Span{
-			{Text: string(state), Tone: emphasis}, {Text: reason}, {Text: terminal.Since(now, since)}, {Text: frontend.Endpoint(module)},
+			{Text: string(state), Severity: emphasis}, {Text: reason}, {Text: terminal.Since(now, since)},
+			{Text: frontend.Endpoint(module)},
 		},
 		Wide: []terminal.Span{{Text: status.ProbePodName}, {Text: message}},
 	}
@@ -95,7 +96,7 @@ func ControllerRow(controller *v1alpha1.Controller, now time.Time) terminal.Row 
 		State: strings.TrimSpace(string(status.Phase) + " " + reason),
 		Rank:  rank,
 		Cells: []terminal.Span{
-			{Text: string(status.Phase), Tone: emphasis},
+			{Text: string(status.Phase), Severity: emphasis},
 			{Text: reason},
 			{Text: age},
 			{Text: cmp.Or(status.NodeName, controller.Spec.NodeName)},

@@ -68,7 +68,7 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 			if wide && hasValues {
 				text += ": " + frontend.RecordChanges(record)
 			}
-			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: text, Tone: Tone(record)})...)
+			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: text, Severity: Severity(record)})...)
 		}
 		continuesTable := widths != nil
 		lines := table.Lines(noHeaders || continuesTable)
@@ -171,8 +171,8 @@ func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 	return err
 }
 
-// Tone returns how urgent a record is.
-func Tone(record *v1alpha1.JournalRecord) terminal.Tone {
+// Severity returns how urgent a record is.
+func Severity(record *v1alpha1.JournalRecord) terminal.Severity {
 	alarmBegan := frontend.AlarmBegan(record)
 	// An outcome other than Done is a failure, except for runs and alarms. They use the field for other things, such as Suppressed.
 	canFail := record.Type != v1alpha1.RecordRun && record.Type != v1alpha1.RecordAlarm

@@ -353,7 +353,7 @@ func TestApproveShowsServerErrors(t *testing.T) {
 	} {
 		for _, dryRun := range []string{"none", "server"} {
 			t.Run(name+", dry run "+dryRun, func(t *testing.T) {
-				s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster()).AnswerApproval(answer)
+				s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster()).FailApproval(answer)
 				s.Run(t, plugintest.ApprovalArgs("--yes", "--dry-run="+dryRun)...).WantRefused(t)
 			})
 		}
@@ -378,7 +378,7 @@ func TestApproveShowsReadErrors(t *testing.T) {
 }
 
 // Req: T-07, T-18
-func TestApproveWarnsOfDoubtfulIdentity(t *testing.T) {
+func TestApproveWarnsOfSuspiciousIdentity(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		machine func(*v1alpha1.TalosMachine)
@@ -458,7 +458,7 @@ func TestOutputHasNoControlCharactersOfMachines(t *testing.T) {
 			m.Status.Conditions = []metav1.Condition{{Type: kind, Status: metav1.ConditionTrue, Message: evil}}
 		}
 	}
-	doubtful := func(m *v1alpha1.TalosMachine) {
+	suspicious := func(m *v1alpha1.TalosMachine) {
 		for _, kind := range []string{v1alpha1.ConditionSharesHardware, v1alpha1.ConditionBackInMaintenance} {
 			plugintest.WithCondition(kind, evil)(m)
 		}
@@ -468,11 +468,11 @@ func TestOutputHasNoControlCharactersOfMachines(t *testing.T) {
 		args []string
 	}{
 		"approve":          {args: plugintest.ApprovalArgs("--dry-run")},
-		"doubtful machine": {doubtful, plugintest.ApprovalArgs("--dry-run", "--accept-shared-hardware")},
+		"doubtful machine": {suspicious, plugintest.ApprovalArgs("--dry-run", "--accept-shared-hardware")},
 		"another disk":     {anotherDisk, plugintest.ApprovalArgs("--dry-run")},
 		"refusal":          {args: []string{"machine", "approve", plugintest.UUID, "--role", "worker"}},
 		"rejected machine": {rejected, plugintest.ApprovalArgs("--yes")},
-		"pending":          {doubtful, []string{"machine", "list", "--pending", "-o", "wide"}},
+		"pending":          {suspicious, []string{"machine", "list", "--pending", "-o", "wide"}},
 		"pending --all":    {rejected, []string{"machine", "list"}},
 		"pending as yaml":  {args: []string{"machine", "list", "--pending", "-o", "yaml"}},
 		"completion":       {args: []string{"__complete", "machine", "approve", ""}},
@@ -480,7 +480,7 @@ func TestOutputHasNoControlCharactersOfMachines(t *testing.T) {
 		"unreject":         {rejected, []string{"machine", "withdraw", plugintest.UUID}},
 		"unapprove":        {runs, []string{"machine", "withdraw", plugintest.UUID, "--yes"}},
 		"reboot":           {runs, []string{"machine", "reboot", plugintest.UUID, "--yes"}},
-		"discover":         {doubtful, []string{"cluster", "discover", "plant"}},
+		"discover":         {suspicious, []string{"cluster", "discover", "plant"}},
 		"refused command":  {args: plugintest.ApprovalArgs("--fingerprint", plugintest.Fingerprint)},
 	} {
 		t.Run(name, func(t *testing.T) {

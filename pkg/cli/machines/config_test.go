@@ -13,15 +13,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 )
 
-// silentMachine returns the server's error if the machine does not answer.
-func silentMachine() error {
+// unresponsiveMachine returns the server's error if the machine does not answer.
+func unresponsiveMachine() error {
 	err := apierrors.NewServiceUnavailable("the machine did not send its configuration: nothing answers")
 	err.ErrStatus.Details = &metav1.StatusDetails{Causes: []metav1.StatusCause{{Type: v1alpha1.CauseMachineSilent}}}
 	return err
 }
 
 // Req: T-15
-func TestConfigPrintsServerAnswer(t *testing.T) {
+func TestConfigPrintsServerResponse(t *testing.T) {
 	for _, test := range []struct {
 		name, answer string
 		args         []string
@@ -59,7 +59,7 @@ func TestConfigShowsServerErrors(t *testing.T) {
 		"missing permission": apierrors.NewForbidden(v1alpha1.Resource("talosmachines/config"), plugintest.UUID, errors.New("no")),
 		"no role":            apierrors.NewConflict(group, plugintest.UUID, errors.New("render: machine role is not set")),
 		"server unavailable": apierrors.NewServiceUnavailable("192.0.2.10 does not answer"),
-		"silent machine":     silentMachine(),
+		"silent machine":     unresponsiveMachine(),
 		"older server":       apierrors.NewGenericServerResponse(404, "get", group, plugintest.UUID, "404 page not found", 0, true),
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -46,7 +46,7 @@ func wantRequests(t *testing.T, s *plugintest.Session, want int) {
 }
 
 // Req: T-04, T-05, T-07, T-10
-func TestDiscoverShowsAnswers(t *testing.T) {
+func TestDiscoverShowsResponses(t *testing.T) {
 	s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster(), plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) {
 		m.Name = "7f7f5544-004d-4b10-8056-b4c04f4a3136"
 		m.Spec.ClusterRef.Name = "of another cluster"

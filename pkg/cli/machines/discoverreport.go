@@ -40,12 +40,12 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 		if err != nil {
 			return err
 		}
-		seen := d.sightings(machines, known)
+		seen := d.discoveredMachines(machines, known)
 		if len(seen) > 0 {
 			fmt.Fprintln(d.Out)
-			d.PrintTable(sightingTable(seen, machines), terminal.WithHeaders)
+			d.PrintTable(discoveredTable(seen, machines), terminal.WithHeaders)
 		}
-		d.printAnswerCount(search, seen)
+		d.printResponseCount(search, seen)
 		for _, one := range seen {
 			result.Machines = append(result.Machines, stateOf(one.machine))
 		}
@@ -66,15 +66,15 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 	return nil
 }
 
-// sighting is a machine in maintenance mode. isNew is true if this search registered it.
-type sighting struct {
+// discoveredMachine is a machine in maintenance mode. isNew is true if this search registered it.
+type discoveredMachine struct {
 	machine *v1alpha1.TalosMachine
 	isNew   bool
 }
 
-// sightings returns the cluster's machines in maintenance mode, new ones first.
-func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[string]bool) []sighting {
-	var fresh, old []sighting
+// discoveredMachines returns the cluster's machines in maintenance mode, new ones first.
+func (d *discoverCommand) discoveredMachines(machines []v1alpha1.TalosMachine, known map[string]bool) []discoveredMachine {
+	var fresh, old []discoveredMachine
 	for i := range machines {
 		machine := &machines[i]
 		inMaintenance := !v1alpha1.IsConfigured(machine) || frontend.BackInMaintenance(machine)
@@ -82,17 +82,17 @@ func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[
 		case machine.Spec.ClusterRef.Name != d.cluster:
 			// Skip the machines of other clusters.
 		case !known[machine.Name]:
-			fresh = append(fresh, sighting{machine, true})
+			fresh = append(fresh, discoveredMachine{machine, true})
 		case machine.Status.ObservedEndpoint != "" && inMaintenance:
-			old = append(old, sighting{machine, false})
+			old = append(old, discoveredMachine{machine, false})
 		}
 	}
 	return append(fresh, old...)
 }
 
-// printAnswerCount prints a note if some known machines did not answer. The status does not list which machines answered, so the
+// printResponseCount prints a note if some known machines did not answer. The status does not list which machines answered, so the
 // number is derived from the total. For example, 5 answers with 1 new machine and 1 weak identity leave 3 answers of known machines.
-func (d *discoverCommand) printAnswerCount(search *v1alpha1.DiscoveryStatus, seen []sighting) {
+func (d *discoverCommand) printResponseCount(search *v1alpha1.DiscoveryStatus, seen []discoveredMachine) {
 	newMachines := 0
 	for _, one := range seen {
 		if one.isNew {
@@ -114,7 +114,7 @@ func (d *discoverCommand) printAnswerCount(search *v1alpha1.DiscoveryStatus, see
 	}
 }
 
-func sightingTable(seen []sighting, all []v1alpha1.TalosMachine) *terminal.Table {
+func discoveredTable(seen []discoveredMachine, all []v1alpha1.TalosMachine) *terminal.Table {
 	table := &terminal.Table{Header: append(terminal.Columns("FOUND", "MACHINE", "ENDPOINT"),
 		terminal.Column{Name: "HARDWARE", MinWidth: 16}, terminal.Column{Name: "WAITS FOR", MinWidth: 24})}
 	for _, one := range seen {

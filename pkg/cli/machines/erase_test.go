@@ -15,7 +15,7 @@ import (
 
 // Req: L-06
 func TestResetListsEffectsAndAsksForTheName(t *testing.T) {
-	s := newSession(member()).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{
+	s := newSession(member()).HandleRemovals(t, v1alpha1.RemovalRequestStatus{
 		Erased: []string{"the partition STATE", "the Node mixer-1"}, Kept: []string{"the volume data"},
 		Assessment: v1alpha1.Assessment{Warnings: plugintest.MovingUnit()},
 	}).ThenMachine(t, plugintest.Removed)
@@ -46,7 +46,7 @@ func TestResetRefuses(t *testing.T) {
 			for _, refusal := range test.refusals {
 				answer.Blockers = append(answer.Blockers, v1alpha1.Blocker{Message: refusal})
 			}
-			s := newSession(member()).AnswerRemovals(t, answer)
+			s := newSession(member()).HandleRemovals(t, answer)
 			s.Input = test.input
 			s.NoTerminal = test.input == ""
 			wantNothingStored(t, s.Run(t, strings.Fields("machine erase mixer-1 "+test.flags)...))
@@ -68,7 +68,7 @@ func TestResetIsRequestedOnlyIfItIsDue(t *testing.T) {
 		{"failed", "", member(plugintest.InOperation(reset, v1alpha1.StepFailed)), []string{"reset"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(test.machine).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
+			s := newSession(test.machine).HandleRemovals(t, v1alpha1.RemovalRequestStatus{})
 			s.Run(t, strings.Fields("machine erase mixer-1 --confirm 7mk1j33 "+test.flags)...).WantOK(t)
 			assert.Equal(t, test.stored, stores(s))
 		})
@@ -83,7 +83,7 @@ func TestResetWaitReportsAnIncompleteRemoval(t *testing.T) {
 		"timeout":           func(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSession(member()).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, edit)
+			s := newSession(member()).HandleRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, edit)
 			s.Run(t, "machine", "erase", "mixer-1", "--confirm", "mixer-1", "--wait", "--timeout", "1m")
 			assert.Equal(t, terminal.ExitUnfinished, s.Code)
 		})

@@ -65,7 +65,7 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 			return "", f.request.Explain(err)
 		case err != nil:
 			progressLine.Show("no answer from the server; trying again")
-			if !frontend.Answered(err) {
+			if !frontend.Responded(err) {
 				// The connection may be dead. Close it, so that the next read opens a new one.
 				f.Live.Disconnect()
 			}

@@ -149,7 +149,7 @@ func TestGenSecretsPrintsSecretsOnlyOnRequest(t *testing.T) {
 // Req: T-15, T-16
 func TestGenSecretsRefuses(t *testing.T) {
 	content := plugintest.BundleForTests(t)
-	foreign := anotherBundle(t)
+	unrelated := anotherBundle(t)
 	truncated := content[:bytes.Index(content, []byte("key: "))+45]
 	had := func(hash string) func(*v1alpha1.TalosMachine) {
 		return func(m *v1alpha1.TalosMachine) {
@@ -188,7 +188,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 		{name: "new secrets, machine has old ones", machine: had("abc")},
 		{
 			name: "file with other secrets than the machine's", machine: had("abc"),
-			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, foreign)},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, unrelated)},
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -208,7 +208,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 			s.GenerateSecrets = render.GenerateBundle
 			s.Run(t, args...).WantRefused(t)
 			wantSecretKept(t, s, content)
-			wantSecretKept(t, s, foreign)
+			wantSecretKept(t, s, unrelated)
 		})
 	}
 	for name, hash := range map[string]string{

@@ -78,8 +78,8 @@ func TestPendingShowsReasons(t *testing.T) {
 func TestPendingOutputs(t *testing.T) {
 	for _, flags := range []string{"--no-headers", "-o wide", "-o name", "-o yaml"} {
 		s := newSession(plugintest.Site()...).Run(t, strings.Fields("machine list --pending "+flags)...).WantOK(t)
-		for _, foreign := range []string{plugintest.SecondUUID, "6e6e5544", "managedFields"} {
-			assert.NotContains(t, s.Out, foreign)
+		for _, unrelated := range []string{plugintest.SecondUUID, "6e6e5544", "managedFields"} {
+			assert.NotContains(t, s.Out, unrelated)
 		}
 	}
 

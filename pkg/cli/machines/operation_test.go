@@ -80,13 +80,13 @@ func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 				machine.Status.KubernetesVersion = hostile
 				spare := plugintest.SpareMachine(func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = escape })
 				s := newSession(machine, spare, oldCluster(talosUpgrade(v1alpha1.UpgradePhase(step), hostile)))
-				s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{
+				s.HandleUpgrades(v1alpha1.UpgradePlanStatus{
 					Machines:   []v1alpha1.PlannedMachine{{Name: plugintest.UUID, Image: hostile, Assessment: assessment}},
 					Kubernetes: &v1alpha1.KubernetesPlan{Steps: list, PinnedImages: list, Manifests: list},
 					Blockers:   blockers,
 					Warnings:   blockers,
 				})
-				s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{Erased: list, Kept: list, Assessment: assessment})
+				s.HandleRemovals(t, v1alpha1.RemovalRequestStatus{Erased: list, Kept: list, Assessment: assessment})
 				s.Input = escape[:4] + "\n"
 				s.UseTerminal(terminal.DefaultWidth, terminal.DefaultHeight)
 				s.Display.Colours = false

@@ -21,7 +21,7 @@ func TestOutputFlagPrintsOnlyTheResult(t *testing.T) {
 		{"cluster discover plant", "{.candidates} {.machines[*].uuid}", "254 " + plugintest.SecondUUID},
 	} {
 		t.Run(test.command, func(t *testing.T) {
-			s := newSession(member(), plugintest.SpareMachine(), oldCluster()).AnswerUpgrades(planForMember())
+			s := newSession(member(), plugintest.SpareMachine(), oldCluster()).HandleUpgrades(planForMember())
 			s.ThenCluster(t, ended(func(*v1alpha1.DiscoveryStatus) {}))
 			s.Configuration = "kind: A\n---\nkind: B\n"
 			s.RunUnrecorded(append(strings.Fields(test.command), "-o", "jsonpath="+test.path)...).WantOK(t)

@@ -34,8 +34,8 @@ func TestRebootRequestsShownConfiguration(t *testing.T) {
 	wantReboot(t, s.Run(t, "machine", "reboot", plugintest.UUID).WantOK(t))
 }
 
-// answerReboots makes the server answer dry runs and requests of reboots.
-func answerReboots(s *plugintest.Session, assessment v1alpha1.Assessment, err error) *plugintest.Session {
+// handleReboots makes the server answer dry runs and requests of reboots.
+func handleReboots(s *plugintest.Session, assessment v1alpha1.Assessment, err error) *plugintest.Session {
 	s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, &v1alpha1.RebootRequest{Status: v1alpha1.RebootRequestStatus{Assessment: assessment}}, err
 	})
@@ -50,7 +50,7 @@ func TestRebootShowsTheDryRunOfTheServer(t *testing.T) {
 		t.Run(string(role), func(t *testing.T) {
 			machine := member(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) { m.Spec.Role = role })
 			run := func(answer v1alpha1.Assessment, flags ...string) *plugintest.Session {
-				s := answerReboots(newSession(machine), answer, nil)
+				s := handleReboots(newSession(machine), answer, nil)
 				return s.Run(t, append([]string{"machine", "reboot", plugintest.UUID, "--yes"}, flags...)...)
 			}
 			paused := v1alpha1.Blocker{Reason: v1alpha1.ReasonPaused, Message: "the cluster is paused"}
@@ -215,6 +215,6 @@ func TestRebootRefuses(t *testing.T) {
 		})
 	}
 	refusal := apierrors.NewConflict(v1alpha1.Resource("talosmachines"), plugintest.UUID, errors.New("the machine is not approved"))
-	s := answerReboots(newSession(plugintest.PendingMachine()), v1alpha1.Assessment{}, refusal)
+	s := handleReboots(newSession(plugintest.PendingMachine()), v1alpha1.Assessment{}, refusal)
 	wantNothingStored(t, s.Run(t, "machine", "reboot", plugintest.UUID, "--yes"))
 }

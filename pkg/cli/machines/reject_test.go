@@ -145,7 +145,7 @@ func TestRejectAndWithdrawShowServerErrors(t *testing.T) {
 		} {
 			t.Run(command+", "+name, func(t *testing.T) {
 				args := strings.Fields("machine " + command + " " + plugintest.UUID)
-				s := newSession(plugintest.PendingMachine(edit)).AnswerApproval(answer).Run(t, args...)
+				s := newSession(plugintest.PendingMachine(edit)).FailApproval(answer).Run(t, args...)
 				s.Approval(t)
 				s.Client.ClearActions()
 				s.WantRefused(t)

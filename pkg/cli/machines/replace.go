@@ -132,9 +132,9 @@ func (r *replaceCommand) run(ctx context.Context) error {
 
 // alreadyReplacedBy reports whether an earlier run has completed the replacement.
 func (r *replaceCommand) alreadyReplacedBy(newMachine *v1alpha1.TalosMachine) bool {
-	exchanged := v1alpha1.IsApproved(newMachine) && outsideCluster(r.machine)
+	replaced := v1alpha1.IsApproved(newMachine) && outsideCluster(r.machine)
 	inherited := newMachine.Spec.Role == r.machine.Spec.Role && frontend.Hostname(newMachine) == frontend.Hostname(r.machine)
-	return exchanged && inherited
+	return replaced && inherited
 }
 
 // replace shows what will happen and asks. It then copies the patches to the new machine, removes the old machine, and approves the new

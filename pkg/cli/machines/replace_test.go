@@ -25,7 +25,7 @@ func replaced(m *v1alpha1.TalosMachine) {
 
 func replacementSession(t *testing.T, objects ...runtime.Object) *plugintest.Session {
 	return newSession(append(objects, plugintest.PlantCluster())...).
-		AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, replaced)
+		HandleRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, replaced)
 }
 
 // Req: L-10
@@ -216,7 +216,7 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 // Req: L-10
 func TestHostNameMeansTheNewMachine(t *testing.T) {
 	s := newSession(member(plugintest.Removed), plugintest.SpareMachine(plugintest.Member))
-	s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
+	s.HandleRemovals(t, v1alpha1.RemovalRequestStatus{})
 	s.Run(t, "machine", "erase", "mixer-1", "--dry-run").WantOK(t)
 }
 
@@ -224,6 +224,6 @@ func TestHostNameMeansTheNewMachine(t *testing.T) {
 func TestSerialNumberNeverMeansTheNewMachine(t *testing.T) {
 	namedAfterSerial := func(m *v1alpha1.TalosMachine) { m.Spec.Network.Hostname = "7MK1J33" }
 	s := newSession(member(namedAfterSerial, plugintest.Removed), plugintest.SpareMachine(plugintest.Member, namedAfterSerial))
-	s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
+	s.HandleRemovals(t, v1alpha1.RemovalRequestStatus{})
 	wantNothingStored(t, s.RunUnrecorded("machine", "erase", "7MK1J33", "--confirm", "7MK1J33"))
 }

@@ -19,11 +19,11 @@ func TestDriftIsShownBeforeItIsAccepted(t *testing.T) {
 	const difference = "-  vip: 192.0.2.100\n"
 	for _, tc := range []struct {
 		name, drift, accepted, input string
-		silent, writes               bool
+		unresponsive, writes         bool
 	}{
 		{name: "yes", drift: "d2", accepted: "d1", input: "yes\n", writes: true},
 		{name: "no", drift: "d2", input: "no\n"},
-		{name: "machine does not answer", drift: "d2", input: "yes\n", silent: true},
+		{name: "machine does not answer", drift: "d2", input: "yes\n", unresponsive: true},
 		{name: "no drift", input: "yes\n"},
 		{name: "already accepted", drift: "d2", accepted: "d2", input: "yes\n"},
 	} {
@@ -34,8 +34,8 @@ func TestDriftIsShownBeforeItIsAccepted(t *testing.T) {
 			}))
 			s.Configuration = difference
 			s.Input = tc.input
-			if tc.silent {
-				s.ConfigurationErr = silentMachine()
+			if tc.unresponsive {
+				s.ConfigurationErr = unresponsiveMachine()
 			}
 			s.Run(t, "machine", "revert", plugintest.UUID)
 			if !tc.writes {

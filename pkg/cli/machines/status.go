@@ -32,7 +32,7 @@ func MachineRow(machine *v1alpha1.TalosMachine) (terminal.Row, bool) {
 		Cells: []terminal.Span{
 			{Text: machine.Spec.ClusterRef.Name},
 			{Text: machine.Spec.Endpoint},
-			{Text: string(machine.Status.Phase), Tone: emphasis},
+			{Text: string(machine.Status.Phase), Severity: emphasis},
 			{Text: reason},
 		},
 		Wide: terminal.Cells(machine.Name, seenAt(machine), machine.Spec.Identity.Serial, frontend.Product(machine)),
@@ -42,7 +42,7 @@ func MachineRow(machine *v1alpha1.TalosMachine) (terminal.Row, bool) {
 // attention returns what a machine waits for or its problem, or "" if there is nothing to report. The row has room for only one
 // reason, so the first that applies wins: a missing approval, a failure of the machine, an operation, a required reboot, a problem of the
 // running machine, a missing control plane. rank is the position of the row in the table, and emphasis is its colour.
-func attention(machine *v1alpha1.TalosMachine) (reason string, rank int, emphasis terminal.Tone) {
+func attention(machine *v1alpha1.TalosMachine) (reason string, rank int, emphasis terminal.Severity) {
 	rank, emphasis = defaultUrgency(machine)
 	if approval := frontend.ApprovalReason(machine); approval != "" {
 		return approval, rank, emphasis
@@ -80,7 +80,7 @@ func attention(machine *v1alpha1.TalosMachine) (reason string, rank int, emphasi
 }
 
 // defaultUrgency returns the rank and the colour of a machine's row, for the reasons that do not have their own.
-func defaultUrgency(machine *v1alpha1.TalosMachine) (rank int, emphasis terminal.Tone) {
+func defaultUrgency(machine *v1alpha1.TalosMachine) (rank int, emphasis terminal.Severity) {
 	switch {
 	case machine.Status.Phase == v1alpha1.MachineFailed:
 		return rankFailed, terminal.Alarm
@@ -109,7 +109,7 @@ func ClusterRow(cluster *v1alpha1.TalosCluster) (terminal.Row, bool) {
 	row := terminal.Row{
 		State: strings.TrimSpace(reason + " " + findings),
 		Rank:  rank,
-		Cells: []terminal.Span{{Text: reason, Tone: emphasis}, {Text: findings}},
+		Cells: []terminal.Span{{Text: reason, Severity: emphasis}, {Text: findings}},
 		Wide:  []terminal.Span{{Text: message}},
 	}
 	return row, reason != "" || findings != ""
@@ -120,7 +120,7 @@ func ClusterRow(cluster *v1alpha1.TalosCluster) (terminal.Row, bool) {
 //  2. A failed upgrade.
 //  3. A pause, or a failed backup.
 //  4. An upgrade in progress.
-func clusterAttention(cluster *v1alpha1.TalosCluster) (reason, message string, rank int, emphasis terminal.Tone) {
+func clusterAttention(cluster *v1alpha1.TalosCluster) (reason, message string, rank int, emphasis terminal.Severity) {
 	reason, message, rank, emphasis = clusterProblem(cluster)
 	if rank == rankFailed {
 		return reason, message, rank, emphasis
@@ -141,7 +141,7 @@ func clusterAttention(cluster *v1alpha1.TalosCluster) (reason, message string, r
 }
 
 // clusterProblem returns the first of these that the cluster has: a pause, a False condition, a failed backup. reason is "" for none.
-func clusterProblem(cluster *v1alpha1.TalosCluster) (reason, message string, rank int, emphasis terminal.Tone) {
+func clusterProblem(cluster *v1alpha1.TalosCluster) (reason, message string, rank int, emphasis terminal.Severity) {
 	conditionReason, conditionMessage := firstFalseCondition(cluster)
 	if cluster.Spec.Paused {
 		// A pause has no message of its own, which leaves room for the message of a condition.

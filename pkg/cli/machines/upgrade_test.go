@@ -60,7 +60,7 @@ func TestUpgradeShowsThePlanAndSetsVersions(t *testing.T) {
 		{Reason: v1alpha1.WarningTalosChanges, Message: "the new Talos moves a port. Open it"},
 		{Reason: v1alpha1.ReasonWindowClosed, Message: "the window opens on Sunday"},
 	}
-	s := newSession(member(), oldCluster()).AnswerUpgrades(plan)
+	s := newSession(member(), oldCluster()).HandleUpgrades(plan)
 	s.Input = "y\n"
 	runUpgrade(t, s, "upgrade plant --talos-version 1.13.9 --kubernetes-version v1.35.2").WantOK(t)
 
@@ -69,7 +69,7 @@ func TestUpgradeShowsThePlanAndSetsVersions(t *testing.T) {
 
 // Req: L-01
 func TestUpgradeDryRunChecksOnTheServer(t *testing.T) {
-	s := runUpgrade(t, newSession(member(), oldCluster()).AnswerUpgrades(planForMember()),
+	s := runUpgrade(t, newSession(member(), oldCluster()).HandleUpgrades(planForMember()),
 		"upgrade plant --talos-version v1.13.9 --dry-run --wait")
 	assert.Len(t, s.WantOK(t).Writes(), 2, "want the plan and the patch")
 	assert.Empty(t, stores(s))
@@ -80,7 +80,7 @@ func TestUpgradeRefuses(t *testing.T) {
 	const talos = "upgrade plant --talos-version v1.13.9"
 	blockedBy := func(reason string) func(*plugintest.Session) {
 		return func(s *plugintest.Session) {
-			s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{Blockers: []v1alpha1.Blocker{{Reason: reason, Message: "the server's answer"}}})
+			s.HandleUpgrades(v1alpha1.UpgradePlanStatus{Blockers: []v1alpha1.Blocker{{Reason: reason, Message: "the server's answer"}}})
 		}
 	}
 	failPatch := func(err error) func(*plugintest.Session) {
@@ -110,7 +110,7 @@ func TestUpgradeRefuses(t *testing.T) {
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(member(), oldCluster()).AnswerUpgrades(planForMember())
+			s := newSession(member(), oldCluster()).HandleUpgrades(planForMember())
 			s.Input = "y\n"
 			if test.prepare != nil {
 				test.prepare(s)
@@ -137,7 +137,7 @@ func TestUpgradeWaitShowsEachEnd(t *testing.T) {
 			machine := member(plugintest.InOperation(v1alpha1.OperationUpgrade, v1alpha1.StepWaiting, plugintest.NeededByUnit))
 			// The status of a previous upgrade must not end the wait.
 			previous := oldCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.TalosVersion = "v1.12.4" }, plugintest.Upgraded)
-			s := newSession(machine, previous).AnswerUpgrades(planForMember())
+			s := newSession(machine, previous).HandleUpgrades(planForMember())
 			for _, step := range test.steps {
 				s.ThenCluster(t, step)
 			}
@@ -242,13 +242,13 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 // Req: L-01
 func TestUpgradeWithoutQuestionNamesItsEffects(t *testing.T) {
 	plan := planForMember()
-	s := newSession(member(), oldCluster()).AnswerUpgrades(plan)
+	s := newSession(member(), oldCluster()).HandleUpgrades(plan)
 	s.RunUnrecorded("cluster", "upgrade", "plant", "--talos-version", "v1.13.9", "--yes").WantOK(t)
 	assert.Contains(t, s.ErrOut, plan.Machines[0].Blockers[0].Message)
 }
 
 func TestTimeoutNamesTheLastStep(t *testing.T) {
-	s := newSession(member(), oldCluster()).AnswerUpgrades(planForMember())
+	s := newSession(member(), oldCluster()).HandleUpgrades(planForMember())
 	s.ThenCluster(t, talosUpgrade(v1alpha1.UpgradeWaiting, "the window opens on Sunday"))
 	s.RunUnrecorded("cluster", "upgrade", "plant", "--talos-version", "v1.13.9", "--yes", "--wait", "--timeout", "10s")
 	assert.Equal(t, terminal.ExitUnfinished, s.Code)

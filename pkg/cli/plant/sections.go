@@ -107,7 +107,7 @@ func (p *plant) sections() []section {
 	}
 	for i := range p.modules {
 		module := &p.modules[i]
-		deviceReplaced := frontend.Exchanged(module) != nil
+		deviceReplaced := frontend.DeviceReplaced(module) != nil
 		healthy := module.Status.State == physical.ModuleOnline && !deviceReplaced
 		if !healthy || module.OutOfServiceAt(p.now) != nil {
 			add(moduleSection, module, devices.ModuleRow(module, p.now))
@@ -179,7 +179,7 @@ func (p *plant) overrides(namespaces bool) *terminal.Table {
 	}}
 	add := func(object metav1.Object, overrides []physical.TimedOverride) {
 		for _, override := range frontend.ActiveOverrides(overrides, p.now) {
-			table.Add(terminal.Span{Text: object.GetNamespace()}, terminal.Span{Text: string(override.Type), Tone: terminal.Warning},
+			table.Add(terminal.Span{Text: object.GetNamespace()}, terminal.Span{Text: string(override.Type), Severity: terminal.Warning},
 				terminal.Span{Text: frontend.DescribeOverride(object.GetName(), override, p.now)})
 		}
 	}

@@ -172,7 +172,7 @@ func (c *statusCommand) sectionLines(plant *plant, section section, hideHealthy 
 		lines = append(lines, table.Lines(c.noHeaders)...)
 	}
 	if healthy := all - len(section.rows); healthy > 0 {
-		lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", healthy), Tone: terminal.Dim}})
+		lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", healthy), Severity: terminal.Dim}})
 	}
 	return lines
 }

@@ -21,18 +21,18 @@ func (p *plant) summaryLines(where string, width int) []terminal.Line {
 	line := ""
 	for _, part := range strings.SplitAfter(whole.Text, separator) {
 		if line != "" && terminal.TextWidth(strings.TrimRight(line+part, " ")) > width {
-			out = append(out, terminal.Line{{Text: line, Tone: whole.Tone}})
+			out = append(out, terminal.Line{{Text: line, Severity: whole.Severity}})
 			line = "  "
 		}
 		line += part
 	}
-	return terminal.Fit(width, append(out, terminal.Line{{Text: line, Tone: whole.Tone}})...)
+	return terminal.Fit(width, append(out, terminal.Line{{Text: line, Severity: whole.Severity}})...)
 }
 
-// summary counts all objects in one line. The line has the tone of the most urgent object.
+// summary counts all objects in one line. The line has the severity of the most urgent object.
 func (p *plant) summary(where string) terminal.Line {
 	sections := p.sections()
-	s := &summaryBuilder{unread: p.unread, tone: terminal.Good}
+	s := &summaryBuilder{unread: p.unread, severity: terminal.Good}
 	s.addUnits(sections[unitSection].rows)
 	s.addAlarms(p.alarms)
 	s.addModules(p.modules)
@@ -46,29 +46,29 @@ func (p *plant) summary(where string) terminal.Line {
 		stateCount{"to check", len(sections[machineSection].rows), terminal.Warning})
 	s.add("talosclusters", "TalosCluster", len(p.clusters),
 		stateCount{"with a problem", len(sections[clusterSection].rows), terminal.Warning})
-	return terminal.Line{{Text: frontend.Clean(where + ": " + strings.Join(s.parts, "; ")), Tone: s.tone}}
+	return terminal.Line{{Text: frontend.Clean(where + ": " + strings.Join(s.parts, "; ")), Severity: s.severity}}
 }
 
-// summaryBuilder collects one part of the summary for each kind, and the most urgent tone.
+// summaryBuilder collects one part of the summary for each kind, and the most urgent severity.
 type summaryBuilder struct {
 	// unread has the resources that were not read. They get no part.
-	unread map[string]bool
-	parts  []string
-	tone   terminal.Tone
+	unread   map[string]bool
+	parts    []string
+	severity terminal.Severity
 }
 
 // stateCount is the number of objects in one state, and the urgency of that state.
 type stateCount struct {
-	state string
-	count int
-	tone  terminal.Tone
+	state    string
+	count    int
+	severity terminal.Severity
 }
 
-// escalate raises the tone of the summary to Warning or Alarm. It never lowers it, and ignores other tones.
-func (s *summaryBuilder) escalate(tone terminal.Tone) {
-	urgent := tone == terminal.Warning || tone == terminal.Alarm
-	if urgent && s.tone != terminal.Alarm {
-		s.tone = tone
+// escalate raises the severity of the summary to Warning or Alarm. It never lowers it, and ignores other severities.
+func (s *summaryBuilder) escalate(severity terminal.Severity) {
+	urgent := severity == terminal.Warning || severity == terminal.Alarm
+	if urgent && s.severity != terminal.Alarm {
+		s.severity = severity
 	}
 }
 
@@ -85,7 +85,7 @@ func (s *summaryBuilder) add(resource, noun string, total int, counts ...stateCo
 	for _, c := range counts {
 		if c.count > 0 {
 			states = append(states, fmt.Sprintf("%d %s", c.count, c.state))
-			s.escalate(c.tone)
+			s.escalate(c.severity)
 		}
 	}
 	if len(states) > 0 {
@@ -105,7 +105,7 @@ func (s *summaryBuilder) addUnits(rows []plantRow) {
 		} else {
 			counts = append(counts, stateCount{state: state, count: 1})
 		}
-		s.escalate(stateCell.Tone)
+		s.escalate(stateCell.Severity)
 		switch row.Rank {
 		case units.RankAlarm:
 			s.escalate(terminal.Alarm)
@@ -123,7 +123,7 @@ func (s *summaryBuilder) addAlarms(all []physical.Alarm) {
 	counts := map[string]int{}
 	for i := range all {
 		counts[string(all[i].Status.State)]++
-		s.escalate(alarms.Tone(&all[i]))
+		s.escalate(alarms.Severity(&all[i]))
 	}
 	s.add("alarms", "alarm", len(all),
 		stateCount{"Unacknowledged", counts["Unacknowledged"], terminal.Warning},

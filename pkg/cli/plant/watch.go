@@ -124,25 +124,25 @@ func (v *statusView) redraw() error {
 func (v *statusView) render(width, height int) []terminal.Line {
 	now := v.Clock.Now()
 	header := terminal.Line{{
-		Text: "Updated " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + " ago. Press Ctrl-C to end.", Tone: terminal.Good,
+		Text: "Updated " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + " ago. Press Ctrl-C to end.", Severity: terminal.Good,
 	}}
 	switch {
 	case v.err != nil && v.plant == nil:
-		header = terminal.Line{{Text: "Cannot read the plant yet. Trying again: " + frontend.FirstLine(v.err), Tone: terminal.Alarm}}
+		header = terminal.Line{{Text: "Cannot read the plant yet. Trying again: " + frontend.FirstLine(v.err), Severity: terminal.Alarm}}
 	case v.err != nil:
 		header = terminal.Line{{
-			Text: "OUT OF DATE FOR " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + ". Trying again: " + frontend.FirstLine(v.err),
-			Tone: terminal.Alarm,
+			Text:     "OUT OF DATE FOR " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + ". Trying again: " + frontend.FirstLine(v.err),
+			Severity: terminal.Alarm,
 		}}
 	case v.plant == nil:
-		header = terminal.Line{{Text: "Connecting.", Tone: terminal.Dim}}
+		header = terminal.Line{{Text: "Connecting.", Severity: terminal.Dim}}
 	}
 	lines := terminal.Fit(width, terminal.LeftAndRight(header[0], now.Format("15:04:05"), width))
 	if v.plant == nil {
 		return lines
 	}
 	for _, note := range v.plant.notes {
-		lines = append(lines, terminal.Span{Text: note, Tone: terminal.Warning}.Fold(width)...)
+		lines = append(lines, terminal.Span{Text: note, Severity: terminal.Warning}.Fold(width)...)
 	}
 	// Update the time, so that the shown ages keep growing even if the server does not answer.
 	v.plant.now = now

@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// answerAccess signs an AccessRequest for the user alice.
-func answerAccess(action clienttesting.Action) (bool, runtime.Object, error) {
+// handleAccess signs an AccessRequest for the user alice.
+func handleAccess(action clienttesting.Action) (bool, runtime.Object, error) {
 	request, ok := action.(clienttesting.CreateAction).GetObject().(*v1alpha1.AccessRequest)
 	if !ok {
 		return false, nil, nil

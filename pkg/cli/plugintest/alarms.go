@@ -47,8 +47,8 @@ func AlarmShelved(alarm *v1alpha1.Alarm) {
 	alarm.Status = isa18.Shelve(alarm.Status, "bob", "loose sensor", Now().Add(time.Hour))
 }
 
-// answerAlarm acknowledges or shelves a stored alarm for the user alice.
-func (s *Session) answerAlarm(action clienttesting.Action) (bool, runtime.Object, error) {
+// handleAlarm acknowledges or shelves a stored alarm for the user alice.
+func (s *Session) handleAlarm(action clienttesting.Action) (bool, runtime.Object, error) {
 	create := action.(clienttesting.CreateActionImpl)
 	stored, err := s.Client.Tracker().Get(create.Resource, create.Namespace, create.Name)
 	if err != nil {

@@ -240,8 +240,8 @@ func (s *Session) Approval(t *testing.T) clienttesting.UpdateActionImpl {
 	return update
 }
 
-// AnswerApproval makes the server answer approvals with an error.
-func (s *Session) AnswerApproval(err error) *Session {
+// FailApproval makes the server answer approvals with an error.
+func (s *Session) FailApproval(err error) *Session {
 	s.Client.PrependReactor("update", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "approval", nil, err
 	})

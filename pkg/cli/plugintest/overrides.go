@@ -34,8 +34,8 @@ func OutOfService(module *v1alpha1.IOModule) {
 	module.Status.TimedOverrides = []v1alpha1.TimedOverride{TimedOverride(v1alpha1.OverrideOutOfService, "", "new seal", time.Hour)}
 }
 
-// answerOverride answers an OverrideRequest of ada about a stored object. It stores nothing.
-func (s *Session) answerOverride(action clienttesting.Action) (bool, runtime.Object, error) {
+// handleOverride answers an OverrideRequest of ada about a stored object. It stores nothing.
+func (s *Session) handleOverride(action clienttesting.Action) (bool, runtime.Object, error) {
 	if action.GetSubresource() != "override" {
 		return false, nil, nil
 	}

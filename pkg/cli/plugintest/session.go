@@ -128,7 +128,7 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 	s.Client.PrependReactor("create", "talosclusters", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "backup", &talos.BackupRequest{Status: talos.BackupRequestStatus{RequestedAt: Ago(0)}}, nil
 	})
-	s.Client.PrependReactor("create", "talosclusters", answerAccess)
+	s.Client.PrependReactor("create", "talosclusters", handleAccess)
 	s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "reboot", &talos.RebootRequest{}, nil
 	})
@@ -136,8 +136,8 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 		return action.GetSubresource() == "consent", &talos.ConsentRequest{}, nil
 	})
 	s.Client.PrependReactor("update", "talosmachines", s.reviewApproval)
-	s.Client.PrependReactor("create", "alarms", s.answerAlarm)
-	s.Client.PrependReactor("create", "*", s.answerOverride)
+	s.Client.PrependReactor("create", "alarms", s.handleAlarm)
+	s.Client.PrependReactor("create", "*", s.handleOverride)
 	s.Core.PrependReactor("create", "serviceaccounts", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		issued := authenticationv1.TokenRequestStatus{Token: "TOKEN", ExpirationTimestamp: metav1.NewTime(Now().AddDate(1, 0, 0))}
 		return action.GetSubresource() == "token", &authenticationv1.TokenRequest{Status: issued}, nil

@@ -108,8 +108,8 @@ func Recorded(command v1alpha1.UnitCommandName, outcome v1alpha1.CommandOutcome,
 	}
 }
 
-// AnswerUnits answers commands and tags, which the fake clientset does not support.
-func (s *Session) AnswerUnits(
+// HandleUnits answers commands and tags, which the fake clientset does not support.
+func (s *Session) HandleUnits(
 	command func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error), tags *v1alpha1.UnitTags, write error,
 ) *Session {
 	s.Client.PrependReactor("create", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
@@ -139,10 +139,10 @@ func (s *Session) AnswerUnits(
 
 // Done answers a command as executed, with its new state.
 func Done(state v1alpha1.UnitState) func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
-	return AnsweredWith(v1alpha1.CommandDone, state)
+	return RespondWith(v1alpha1.CommandDone, state)
 }
 
-func AnsweredWith(outcome v1alpha1.CommandOutcome, state v1alpha1.UnitState) func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+func RespondWith(outcome v1alpha1.CommandOutcome, state v1alpha1.UnitState) func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 	return func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 		command.Status = v1alpha1.UnitCommandStatus{State: state, Record: &v1alpha1.UnitCommandRecord{
 			ID:       command.Spec.ID,

@@ -73,7 +73,7 @@ func (w *foldingWriter) Write(text []byte) (int, error) {
 func (s Span) Fold(width int) []Line {
 	var lines []Line
 	for _, text := range fold(s.Text, width, indentation) {
-		lines = append(lines, Line{{Text: text, Tone: s.Tone}})
+		lines = append(lines, Line{{Text: text, Severity: s.Severity}})
 	}
 	return lines
 }

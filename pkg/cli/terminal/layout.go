@@ -57,17 +57,17 @@ func (l *layout) shrinkToFit() bool {
 		spare[i] = l.widths[i] - l.leastWidth(i)
 	}
 	for l.width() > l.MaxWidth {
-		roomiest := l.beside[0]
+		mostSpare := l.beside[0]
 		for _, i := range l.beside {
-			if spare[i] > spare[roomiest] {
-				roomiest = i
+			if spare[i] > spare[mostSpare] {
+				mostSpare = i
 			}
 		}
-		if spare[roomiest] <= 0 {
+		if spare[mostSpare] <= 0 {
 			return false
 		}
-		spare[roomiest]--
-		l.widths[roomiest]--
+		spare[mostSpare]--
+		l.widths[mostSpare]--
 	}
 	return true
 }
@@ -107,7 +107,7 @@ func (l *layout) besideLines(row Line) []Line {
 	lines := make([]Line, height)
 	for n := range lines {
 		for _, i := range l.beside {
-			cell := Span{Tone: row[i].Tone}
+			cell := Span{Severity: row[i].Severity}
 			if n < len(linesOfCell[i]) {
 				cell.Text = linesOfCell[i][n]
 			}
@@ -126,8 +126,8 @@ func (l *layout) besideLines(row Line) []Line {
 // with whole sentences gets its own lines, without the name of its column.
 func (l *layout) belowLines(row Line) []Line {
 	var lines []Line
-	// room is the width that the next cell may use at the end of the last line. Without room, the next cell begins a new line.
-	room := 0
+	// available is the width that the next cell may use at the end of the last line. Without room, the next cell begins a new line.
+	available := 0
 	for _, i := range l.below {
 		cell := row[i]
 		if cell.Text == "" {
@@ -135,9 +135,9 @@ func (l *layout) belowLines(row Line) []Line {
 		}
 		if l.Header[i].Sentences {
 			for _, text := range fold(indentation+cell.Text, l.MaxWidth, "") {
-				lines = append(lines, Line{{Text: text, Tone: cell.Tone}})
+				lines = append(lines, Line{{Text: text, Severity: cell.Severity}})
 			}
-			room = 0
+			available = 0
 			continue
 		}
 		if name := l.Header[i].Name; name != "" {
@@ -145,19 +145,19 @@ func (l *layout) belowLines(row Line) []Line {
 		}
 		cell.Text = indentation + cell.Text
 		switch width := TextWidth(cell.Text); {
-		case width <= room:
+		case width <= available:
 			lines[len(lines)-1] = append(lines[len(lines)-1], cell)
-			room -= width
+			available -= width
 		case width > l.MaxWidth && l.Header[i].MinWidth == 0:
 			// The cell is too long for a line, but its column must not be wrapped: it may be an address with spaces, which users copy.
 			// So the name and the value each get a line.
 			nameLine := TextLine(strings.TrimSuffix(cell.Text, row[i].Text))
 			valueLine := Line{spaces(2 * len(indentation)), row[i]}
 			lines = append(lines, nameLine, valueLine)
-			room = 0
+			available = 0
 		default:
 			lines = append(lines, cell.Fold(l.MaxWidth)...)
-			room = max(0, l.MaxWidth-width)
+			available = max(0, l.MaxWidth-width)
 		}
 	}
 	return lines

@@ -10,12 +10,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// Tone is the urgency of a text. Colours show it, but never as the only sign.
-type Tone int
+// Severity is the urgency of a text. Colours show it, but never as the only sign.
+type Severity int
 
-// The tones of texts.
+// The severities of texts.
 const (
-	Plain Tone = iota
+	Plain Severity = iota
 	Good
 	Warning
 	Alarm
@@ -23,15 +23,15 @@ const (
 	Heading
 )
 
-// sgr returns the SGR parameter of ECMA-48 for a tone.
-func (t Tone) sgr() string {
-	return map[Tone]string{Good: "32", Warning: "33", Alarm: "1;31", Dim: "2", Heading: "1"}[t]
+// sgr returns the SGR parameter of ECMA-48 for a severity.
+func (t Severity) sgr() string {
+	return map[Severity]string{Good: "32", Warning: "33", Alarm: "1;31", Dim: "2", Heading: "1"}[t]
 }
 
 // Span is a piece of a line. Its text has no control characters.
 type Span struct {
-	Text string
-	Tone Tone
+	Text     string
+	Severity Severity
 }
 
 // Line is a line of output.
@@ -54,16 +54,16 @@ func (l Line) Render(width int, colours bool) string {
 		}
 	}
 	var out strings.Builder
-	room := width
+	available := width
 	for _, piece := range l {
 		if width > 0 {
-			piece.Text = cut(piece.Text, room)
-			room -= TextWidth(piece.Text)
+			piece.Text = cut(piece.Text, available)
+			available -= TextWidth(piece.Text)
 		}
 		if piece.Text == "" {
 			continue
 		}
-		if code := piece.Tone.sgr(); colours && code != "" {
+		if code := piece.Severity.sgr(); colours && code != "" {
 			out.WriteString("\x1b[" + code + "m" + piece.Text + "\x1b[0m")
 		} else {
 			out.WriteString(piece.Text)

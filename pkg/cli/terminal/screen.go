@@ -66,17 +66,17 @@ func (l Line) split(width int) []Line {
 		return []Line{l}
 	}
 	var lines []Line
-	// room is the free width of the current line. It starts below 0, so that the first character begins a line.
-	room := -1
+	// available is the free width of the current line. It starts below 0, so that the first character begins a line.
+	available := -1
 	for _, span := range l {
 		for _, r := range span.Text {
-			character := Span{Text: string(r), Tone: span.Tone}
-			if TextWidth(character.Text) > room {
+			character := Span{Text: string(r), Severity: span.Severity}
+			if TextWidth(character.Text) > available {
 				lines = append(lines, nil)
-				room = width
+				available = width
 			}
 			lines[len(lines)-1] = append(lines[len(lines)-1], character)
-			room -= TextWidth(character.Text)
+			available -= TextWidth(character.Text)
 		}
 	}
 	return lines
@@ -90,7 +90,7 @@ func Clip(lines []Line, width, height int, advice string) []Line {
 		return lines
 	}
 	note := func(hidden int) []Line {
-		return Span{Text: fmt.Sprintf("%d more lines do not fit. %s", hidden, advice), Tone: Warning}.Fold(width)
+		return Span{Text: fmt.Sprintf("%d more lines do not fit. %s", hidden, advice), Severity: Warning}.Fold(width)
 	}
 	// The note itself takes lines of the screen. Measure it with the largest possible count, because the real count depends on its height.
 	noteHeight := len(note(len(lines)))
@@ -117,11 +117,11 @@ type Frame struct {
 // LeftAndRight returns a line with one text on the left and, if there is room, one on the right.
 func LeftAndRight(left Span, right string, width int) Line {
 	left.Text = strings.TrimSpace(left.Text)
-	room := width - TextWidth(left.Text) - TextWidth(right)
-	if room < 1 {
+	available := width - TextWidth(left.Text) - TextWidth(right)
+	if available < 1 {
 		return Line{left}
 	}
-	return Line{left, {Text: strings.Repeat(" ", room)}, {Text: right, Tone: Dim}}
+	return Line{left, {Text: strings.Repeat(" ", available)}, {Text: right, Severity: Dim}}
 }
 
 // FrameInterval is the time between two pictures.

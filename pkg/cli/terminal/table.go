@@ -56,7 +56,7 @@ type Table struct {
 func (t *Table) Add(cells ...Span) {
 	row := make(Line, len(t.Header))
 	for i, cell := range cells {
-		row[i] = Span{Text: frontend.Clean(cell.Text), Tone: cell.Tone}
+		row[i] = Span{Text: frontend.Clean(cell.Text), Severity: cell.Severity}
 	}
 	t.Rows = append(t.Rows, row)
 }
@@ -102,10 +102,10 @@ func (t *Table) Lines(noHeaders bool) []Line {
 
 // TableWidth returns the MaxWidth for a table. That is the width of the terminal, or 0 (no limit) where each row must stay on one line:
 // with -o wide, and if the output goes into a pipe and is meant for programs, as with --no-headers.
-func (t Terminal) TableWidth(wide, forPrograms bool) int {
+func (t Terminal) TableWidth(wide, forScripts bool) int {
 	display := t.Display()
-	pipedToProgram := forPrograms && !display.Draws
-	if wide || pipedToProgram {
+	pipedToScript := forScripts && !display.Draws
+	if wide || pipedToScript {
 		return 0
 	}
 	return display.Width()

@@ -36,14 +36,14 @@ func (t *Table) Value(value *string, text string) string {
 	return ShortValue(value, text)
 }
 
-// Quality returns the quality of a value in its tone.
+// Quality returns the quality of a value in its severity.
 func Quality(quality string) Span {
-	tone := Alarm
+	severity := Alarm
 	switch quality {
 	case "Good":
-		tone = Good
+		severity = Good
 	case "Uncertain":
-		tone = Warning
+		severity = Warning
 	}
-	return Span{Text: quality, Tone: tone}
+	return Span{Text: quality, Severity: severity}
 }

@@ -93,14 +93,14 @@ func (u uninstallCommand) run(ctx context.Context) error {
 		return frontend.NewError(fmt.Sprintf("the server is in namespace %s, not in %s", namespace, u.serverNamespace),
 			"Add --server-namespace="+namespace)
 	}
-	active, serverAnswers, err := u.unitsNotAtRest(ctx)
+	active, serverResponds, err := u.unitsNotAtRest(ctx)
 	if err != nil {
 		return explain(err, terminal.ExitFailed)
 	}
 	if len(active) > 0 {
 		names := shortlist.Join(active, maxNamed)
 		advice := "Stop them first: kubectl fieldplane stop UNIT -n NAMESPACE"
-		if serverAnswers {
+		if serverResponds {
 			advice += ". If one cannot become safe, unlock and delete it."
 		} else {
 			advice += fmt.Sprintf(
@@ -118,17 +118,17 @@ func (u uninstallCommand) run(ctx context.Context) error {
 	}
 
 	// The Units are not checked again. If a user starts one from now on, its runtime still writes the safe values before it ends.
-	if u.deleteData && serverAnswers {
+	if u.deleteData && serverResponds {
 		if err := u.unapprove(ctx); err != nil {
 			return explain(err, terminal.ExitUnfinished)
 		}
 	}
-	for _, step := range steps(u.serverNamespace, u.deleteData, serverAnswers) {
+	for _, step := range steps(u.serverNamespace, u.deleteData, serverResponds) {
 		if err := u.remove(ctx, step); err != nil {
 			return explain(err, terminal.ExitUnfinished)
 		}
 	}
-	u.printRest(serverAnswers)
+	u.printRest(serverResponds)
 	return nil
 }
 
@@ -149,7 +149,7 @@ func (u uninstallCommand) installedNamespace(ctx context.Context) (string, error
 
 // unitsNotAtRest returns the Units that are active or not safe. If the server does not answer, the names come
 // from the ConfigMap that the server keeps.
-func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, serverAnswers bool, err error) {
+func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, serverResponds bool, err error) {
 	units, err := u.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err == nil {
 		for _, unit := range units.Items {
@@ -196,7 +196,7 @@ func (u uninstallCommand) unapprove(ctx context.Context) error {
 	return nil
 }
 
-func (u uninstallCommand) printRest(serverAnswers bool) {
+func (u uninstallCommand) printRest(serverResponds bool) {
 	fmt.Fprintf(u.Out, "fieldplane is removed. The admission policy %s and its binding stay, and refuse nothing.\n", activeUnits)
 	if !u.deleteData {
 		fmt.Fprintf(u.Out, "Its store, its journal and your Secrets stay in namespace %s. A new installation uses them.\n",
@@ -205,7 +205,7 @@ func (u uninstallCommand) printRest(serverAnswers bool) {
 	}
 	fmt.Fprintln(u.Out, "A journal in your own PostgreSQL stays. So does the namespace, because it may have the secrets of machines.")
 	fmt.Fprintln(u.Out, "To delete it: kubectl delete namespace", u.serverNamespace)
-	if !serverAnswers {
+	if !serverResponds {
 		u.Warn("the server did not answer. If it used your own etcd, its objects are still there. Delete the keys below /fieldplane.")
 	}
 }

@@ -30,7 +30,7 @@ type step struct {
 }
 
 // steps returns the steps in their order. An interrupted run can begin again with the first.
-func steps(namespace string, deleteData, serverAnswers bool) []step {
+func steps(namespace string, deleteData, serverResponds bool) []step {
 	resource := func(group, version, name string) schema.GroupVersionResource {
 		return schema.GroupVersionResource{Group: group, Version: version, Resource: name}
 	}
@@ -48,7 +48,7 @@ func steps(namespace string, deleteData, serverAnswers bool) []step {
 		// about a second.
 		steps = append(steps, step{resource: admission("validatingadmissionpolicybindings"), name: "fieldplane-store"})
 	}
-	if deleteData && serverAnswers {
+	if deleteData && serverResponds {
 		// Delete the objects through the API, because the store may be an external etcd, which stays. Delete clusters before machines,
 		// because their discovery would register the machines again.
 		for _, name := range []string{"talosclusters", "talosmachines"} {

@@ -19,14 +19,14 @@ func TestErrorsEndWithTheNextStep(t *testing.T) {
 	//nolint:revive // The advice of the server is a full sentence.
 	refusal := apierrors.NewConflict(v1alpha1.Resource("units"), "mixer", errors.New("RESTART is refused: overfill; next: Close the hose."))
 	refused := newSession(plugintest.Mixer(held, plugintest.NeedsDraining))
-	refused.AnswerUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, refusal }, nil, nil)
+	refused.HandleUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, refusal }, nil, nil)
 	assert.Contains(t, refused.Run(t, "restart", "mixer").ErrOut, "restart mixer --manual")
 
 	failed := atSecondStep("start").ThenUnit(t, held, plugintest.InState(v1alpha1.UnitHolding)).ThenUnit(t, held, plugintest.NeedsDraining)
 	assert.Contains(t, failed.Run(t, "start", "mixer").ErrOut, "restart mixer --manual")
 }
 
-func TestBlindInterlockIsNotCalledTripped(t *testing.T) {
+func TestBadQualityInterlockIsNotCalledTripped(t *testing.T) {
 	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.Overfilled)
 	unit.Status.Interlocks[0].BlindTag = "tank/level"
 	shown := fmt.Sprint(Row(unit, nil, plugintest.Now()), Details(unit, plugintest.Now()))
@@ -77,7 +77,7 @@ func TestHoldOfIdleUnitNeedsNoLocalStop(t *testing.T) {
 		{args: "stop mixer", state: v1alpha1.UnitIdle, stopLocally: true},
 	} {
 		s := newSession(plugintest.Mixer(plugintest.InState(test.state)))
-		s.AnswerUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, refusal }, nil, nil)
+		s.HandleUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, refusal }, nil, nil)
 		if test.unreadable {
 			s.Fail("get", "units", errors.New("no answer"))
 		}
@@ -99,7 +99,7 @@ func TestManualResetWarnsOnlyOfItsBlockers(t *testing.T) {
 		warnings := func(flag string) string {
 			blocked := plugintest.Blocked(v1alpha1.UnitBlocker{Reason: reason, Message: reason})
 			s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitStopped), blocked))
-			s.AnswerUnits(plugintest.Done(v1alpha1.UnitIdle), nil, nil)
+			s.HandleUnits(plugintest.Done(v1alpha1.UnitIdle), nil, nil)
 			return s.RunUnrecorded("reset", "mixer", "--override", "--reason", "r", flag).ErrOut
 		}
 		assert.Contains(t, warnings("--manual=false"), reason)

@@ -18,7 +18,7 @@ import (
 func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 	var all []Detail
 	add := func(text string) {
-		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: frontend.Clean(text), Tone: terminal.Warning}})
+		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: frontend.Clean(text), Severity: terminal.Warning}})
 	}
 	for _, blocker := range unit.Status.Blockers {
 		add(blocker.Message)

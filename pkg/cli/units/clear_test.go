@@ -35,7 +35,7 @@ func TestClearWaitsUntilEquipmentStandsStill(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitStopped), plugintest.StopFailed))
-			s.AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandAccepted, v1alpha1.UnitStopped), nil, nil)
+			s.HandleUnits(plugintest.RespondWith(v1alpha1.CommandAccepted, v1alpha1.UnitStopped), nil, nil)
 			s.ThenUnit(t, func(u *v1alpha1.Unit) {
 				u.Status.LastCommand = plugintest.Recorded(v1alpha1.CommandClear, v1alpha1.CommandDone, "")
 				u.Status.FailedStop.ClearedAt = plugintest.Ago(0)
@@ -52,7 +52,7 @@ func TestStopCommandsFailWhileLatched(t *testing.T) {
 	for command, state := range holdingCommands {
 		for _, condition := range []func(*v1alpha1.Unit){plugintest.StopFailed, confirmed} {
 			s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(state), plugintest.StopFailed, condition))
-			s.AnswerUnits(plugintest.Done(state), nil, nil).RunUnrecorded(command, "mixer")
+			s.HandleUnits(plugintest.Done(state), nil, nil).RunUnrecorded(command, "mixer")
 			assert.Equal(t, terminal.ExitUnfinished, s.Code, command)
 			assert.Contains(t, s.ErrOut, "clear mixer", command)
 		}
@@ -64,7 +64,7 @@ func TestClearOfMovingEquipmentNeedsOverride(t *testing.T) {
 	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), plugintest.StillMoves))
 	s.Run(t, "clear", "mixer", "--yes")
 	assert.Empty(t, s.Commands())
-	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)
+	s.HandleUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)
 	s.Run(t, "clear", "mixer", "--yes", "--no-wait", "--override", "--reason", "the valve needs its coupler")
 	if assert.Len(t, s.Commands(), 1) {
 		assert.True(t, s.Commands()[0].Override)

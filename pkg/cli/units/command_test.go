@@ -29,7 +29,7 @@ func TestSafeCommandsAreSentAtOnce(t *testing.T) {
 		{"abort", v1alpha1.UnitAborting, v1alpha1.UnitAborted},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Mixer(plugintest.InState(test.transient))).AnswerUnits(plugintest.Done(test.transient), nil, nil)
+			s := newSession(plugintest.Mixer(plugintest.InState(test.transient))).HandleUnits(plugintest.Done(test.transient), nil, nil)
 			s.NoTerminal = true
 			s.Steps = append(s.Steps, func() {})
 			s.ThenUnit(t, plugintest.InState(test.ends), confirmed).Run(t, test.name, "mixer", "--reason", " leak ").WantOK(t)
@@ -44,14 +44,14 @@ func TestSafeCommandsAreSentAtOnce(t *testing.T) {
 }
 
 func TestStartNeedsNoPermissionToReadUnits(t *testing.T) {
-	s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
+	s := newSession(plugintest.Mixer()).HandleUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
 	s.Fail("get", "units", apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no")))
 	s.Run(t, "start", "mixer").WantOK(t)
 	assert.Len(t, s.Commands(), 1)
 }
 
-func TestTimeoutNamesTheSilentServer(t *testing.T) {
-	s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitStarting), nil, nil)
+func TestTimeoutNamesTheUnresponsiveServer(t *testing.T) {
+	s := newSession(plugintest.Mixer()).HandleUnits(plugintest.Done(v1alpha1.UnitStarting), nil, nil)
 	s.Fail("get", "units", apierrors.NewServiceUnavailable("the server is down"))
 	s.RunUnrecorded("start", "mixer", "--timeout", "2s")
 	assert.Equal(t, terminal.ExitUnfinished, s.Code)
@@ -61,7 +61,7 @@ func TestTimeoutNamesTheSilentServer(t *testing.T) {
 func TestCommandOutputs(t *testing.T) {
 	for _, flags := range []string{"-o json", "-o yaml", "-o name", "--no-wait -o yaml"} {
 		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHolding)))
-		s.AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
+		s.HandleUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
 		s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed).Run(t, strings.Fields("hold mixer "+flags)...).WantOK(t)
 	}
 }
@@ -92,7 +92,7 @@ func TestRefusedCommandShowsServerMessage(t *testing.T) {
 		{"invalid command", []string{"hold", "mixer"}, apierrors.NewBadRequest("no")},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Mixer()).AnswerUnits(
+			s := newSession(plugintest.Mixer()).HandleUnits(
 				func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, test.answer }, nil, nil)
 			s.Run(t, test.args...)
 			assert.Equal(t, terminal.ExitFailed, s.Code)
@@ -103,15 +103,15 @@ func TestRefusedCommandShowsServerMessage(t *testing.T) {
 
 func TestInvalidCommandIsNotSent(t *testing.T) {
 	for _, args := range []string{"", "machine/a", "unit.example.org/a", "A_b", "mixer --override", "mixer --timeout 0s", "mixer -o wide"} {
-		s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)
+		s := newSession(plugintest.Mixer()).HandleUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)
 		s.Run(t, strings.Fields("hold "+args)...).WantRefused(t)
 		assert.Empty(t, s.Client.Actions())
 	}
 }
 
 // Req: A-06, P-16c
-func TestLostAnswerRepeatsSameCommand(t *testing.T) {
-	lostAnswer := io.ErrUnexpectedEOF
+func TestLostResponseRepeatsSameCommand(t *testing.T) {
+	lostResponse := io.ErrUnexpectedEOF
 	busy := apierrors.NewTooManyRequests("slowly", 1)
 	down := apierrors.NewServiceUnavailable("the server is down")
 	for _, test := range []struct {
@@ -124,9 +124,10 @@ func TestLostAnswerRepeatsSameCommand(t *testing.T) {
 		sent   int
 		code   int
 	}{
-		{name: "answer after three errors", args: []string{"hold", "mixer"}, answers: []error{lostAnswer, down, busy, nil}, sent: 4},
+		{name: "answer after three errors", args: []string{"hold", "mixer"}, answers: []error{lostResponse, down, busy, nil}, sent: 4},
 		{
-			name: "no answer before the timeout", args: []string{"stop", "mixer", "--timeout", "3s"}, answers: []error{lostAnswer}, sent: 6,
+			name: "no answer before the timeout", args: []string{"stop", "mixer", "--timeout", "3s"},
+			answers: []error{lostResponse}, sent: 6,
 			code: terminal.ExitUnfinished,
 		},
 		{
@@ -149,7 +150,7 @@ func TestLostAnswerRepeatsSameCommand(t *testing.T) {
 				if test.stored != nil {
 					u.Status.RecentCommands = []v1alpha1.UnitCommandRecord{{ID: "other"}, *test.stored}
 				}
-			})).AnswerUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+			})).HandleUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 				answer := answers[0]
 				if len(answers) > 1 {
 					answers = answers[1:]
@@ -170,7 +171,7 @@ func TestLostAnswerRepeatsSameCommand(t *testing.T) {
 		})
 	}
 
-	s := newSession(plugintest.Mixer()).AnswerUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, lostAnswer },
+	s := newSession(plugintest.Mixer()).HandleUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, lostResponse },
 		nil, nil)
 	s.Steps = append(s.Steps, func() { s.Interrupt() })
 	s.Run(t, "hold", "mixer")
@@ -179,7 +180,7 @@ func TestLostAnswerRepeatsSameCommand(t *testing.T) {
 
 // Req: P-16, P-16b, P-16c, S-02
 func TestCommandWaitsForNewState(t *testing.T) {
-	accepted := plugintest.AnsweredWith(v1alpha1.CommandAccepted, v1alpha1.UnitRunning)
+	accepted := plugintest.RespondWith(v1alpha1.CommandAccepted, v1alpha1.UnitRunning)
 	remembers := func(
 		command v1alpha1.UnitCommandName, outcome v1alpha1.CommandOutcome, message string, state v1alpha1.UnitState,
 	) func(*v1alpha1.Unit) {
@@ -252,7 +253,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Mixer(confirmed)).AnswerUnits(test.answer, nil, nil)
+			s := newSession(plugintest.Mixer(confirmed)).HandleUnits(test.answer, nil, nil)
 			s.Draws = true
 			for _, step := range test.then {
 				s.ThenUnit(t, step)
@@ -267,7 +268,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 func TestWaitingSurvivesServerRestart(t *testing.T) {
 	away := true
 	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed))
-	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
+	s.HandleUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
 	s.Client.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return away, nil, apierrors.NewServiceUnavailable("away")
 	})
@@ -276,14 +277,14 @@ func TestWaitingSurvivesServerRestart(t *testing.T) {
 	s.Run(t, "hold", "mixer").WantOK(t)
 
 	for _, outcome := range []v1alpha1.CommandOutcome{v1alpha1.CommandDone, v1alpha1.CommandAccepted} {
-		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHolding))).AnswerUnits(
-			plugintest.AnsweredWith(outcome, v1alpha1.UnitHolding), nil, nil)
+		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHolding))).HandleUnits(
+			plugintest.RespondWith(outcome, v1alpha1.UnitHolding), nil, nil)
 		s.Steps = []func(){func() { s.Interrupt() }}
 		s.Run(t, "hold", "mixer")
 		assert.Equal(t, terminal.ExitUnfinished, s.Code)
 	}
 
-	s = newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitStarting), nil, nil)
+	s = newSession(plugintest.Mixer()).HandleUnits(plugintest.Done(v1alpha1.UnitStarting), nil, nil)
 	s.Fail("get", "units", apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no")))
 	s.Run(t, "start", "mixer").WantOK(t)
 }
@@ -292,10 +293,10 @@ func TestWaitingSurvivesServerRestart(t *testing.T) {
 func TestOverrideShowsBlockersOfServer(t *testing.T) {
 	fault := v1alpha1.UnitBlocker{Reason: "ModuleFault", Object: "plc-1", Overridable: true, Message: "plc-1 is Fault\x1b"}
 	later := v1alpha1.UnitBlocker{Reason: "OfALaterVersion", Overridable: true, Message: "something else is wrong"}
-	exchanged := v1alpha1.UnitBlocker{Reason: "DeviceExchanged", Object: "plc-2", Message: "plc-2: another device answers"}
-	unit := plugintest.Mixer(plugintest.HeldByFault("plc-1"), plugintest.Blocked(exchanged, fault, later))
+	replaced := v1alpha1.UnitBlocker{Reason: "DeviceExchanged", Object: "plc-2", Message: "plc-2: another device answers"}
+	unit := plugintest.Mixer(plugintest.HeldByFault("plc-1"), plugintest.Blocked(replaced, fault, later))
 	unit.Status.BlockerCount += 5
-	s := newSession(unit).AnswerUnits(func(c *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+	s := newSession(unit).HandleUnits(func(c *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 		c.Status.State = v1alpha1.UnitRunning
 		c.Status.Record = plugintest.Recorded(v1alpha1.CommandRestart, v1alpha1.CommandDone, "")
 		c.Status.Record.Blockers = []v1alpha1.UnitBlocker{fault, later}
@@ -311,7 +312,7 @@ func TestOverrideShowsBlockersOfServer(t *testing.T) {
 	// The blockers of RESTART are not those of START.
 	s.Run(t, "start", "mixer", "--override", "--reason", "r")
 
-	s = newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
+	s = newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).HandleUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
 	s.Run(t, "start", "mixer", "--override", "--reason", "r").WantOK(t)
 
 	s.Fail("get", "units", apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no")))
@@ -321,7 +322,7 @@ func TestOverrideShowsBlockersOfServer(t *testing.T) {
 // Req: E-05
 func TestResetWithOverrideWarns(t *testing.T) {
 	unit := plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(v1alpha1.UnitStopped), plugintest.NotReached)
-	s := newSession(unit).AnswerUnits(plugintest.Done(v1alpha1.UnitIdle), nil, nil)
+	s := newSession(unit).HandleUnits(plugintest.Done(v1alpha1.UnitIdle), nil, nil)
 	s.Run(t, "reset", "mixer", "--override", "--reason", "locked out").WantOK(t)
 	want := v1alpha1.UnitCommandSpec{ID: "id-1", Command: v1alpha1.CommandReset, Reason: "locked out", Override: true}
 	assert.Equal(t, []v1alpha1.UnitCommandSpec{want}, s.Commands())
@@ -381,11 +382,11 @@ func TestEveryCommandHasDestination(t *testing.T) {
 // Req: R-06
 func TestStartSendsAndPrintsItsRun(t *testing.T) {
 	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).
-		AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), plugintest.MixerTags(), nil)
+		HandleUnits(plugintest.Done(v1alpha1.UnitRunning), plugintest.MixerTags(), nil)
 	s.Run(t, "start", "mixer", "--batch", "B-1").WantOK(t)
 
 	s = newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).
-		AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandAccepted, v1alpha1.UnitIdle), plugintest.MixerTags(), nil).
+		HandleUnits(plugintest.RespondWith(v1alpha1.CommandAccepted, v1alpha1.UnitIdle), plugintest.MixerTags(), nil).
 		ThenUnit(t, plugintest.InState(v1alpha1.UnitRunning), func(u *v1alpha1.Unit) {
 			u.Status.LastCommand = plugintest.Recorded(v1alpha1.CommandStart, v1alpha1.CommandDone, "")
 			u.Status.Run = &v1alpha1.UnitRun{ID: "of-server"}
@@ -394,7 +395,7 @@ func TestStartSendsAndPrintsItsRun(t *testing.T) {
 }
 
 func TestCommandFitsTheTerminal(t *testing.T) {
-	s := newSession(plugintest.Mixer()).AnswerUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+	s := newSession(plugintest.Mixer()).HandleUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 		response, err := plugintest.Done(v1alpha1.UnitRunning)(command)
 		response.Status.Record.Warnings = []v1alpha1.CommandWarning{{Message: strings.Repeat("a long message ", 10)}}
 		return response, err

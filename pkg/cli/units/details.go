@@ -16,8 +16,8 @@ type Detail struct {
 	terminal.Span
 }
 
-func newDetail(name, text string, tone terminal.Tone) Detail {
-	return Detail{Name: frontend.Clean(name), Span: terminal.Span{Text: frontend.Clean(text), Tone: tone}}
+func newDetail(name, text string, severity terminal.Severity) Detail {
+	return Detail{Name: frontend.Clean(name), Span: terminal.Span{Text: frontend.Clean(text), Severity: severity}}
 }
 
 // Details returns a Unit's description and run, the first cause of its hold, its safe state, and the state of its sequence and conditions.
@@ -25,7 +25,9 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	parameters := frontend.Parameters(unit)
 	unit = frontend.WithParameters(unit, parameters)
 	all := manualDetails(unit, now)
-	add := func(name, text string, tone terminal.Tone) { all = append(all, newDetail(name, text, tone)) }
+	add := func(name, text string, severity terminal.Severity) {
+		all = append(all, newDetail(name, text, severity))
+	}
 	if unit.Spec.Description != "" {
 		add("Description", unit.Spec.Description, terminal.Plain)
 	}
@@ -43,13 +45,13 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		add("First cause", cause, terminal.Plain)
 	}
 	if frontend.SafeState(unit) != nil {
-		tone := terminal.Plain
+		severity := terminal.Plain
 		if frontend.Unsafe(unit) != nil {
-			tone = terminal.Alarm
+			severity = terminal.Alarm
 		}
-		add("Safe state", describeSafeState(unit), tone)
+		add("Safe state", describeSafeState(unit), severity)
 	}
-	for _, text := range frontend.DescribeOwedStops(unit) {
+	for _, text := range frontend.DescribePendingStops(unit) {
 		add("Owed stop", text, terminal.Warning)
 	}
 	switch text := frontend.DescribeFailedStop(unit); {
@@ -68,11 +70,11 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		add("References", unresolved.Message, terminal.Warning)
 	}
 	for _, interlock := range frontend.Interlocks(unit, now) {
-		tone := terminal.Plain
+		severity := terminal.Plain
 		if interlock.Urgent() {
-			tone = terminal.Alarm
+			severity = terminal.Alarm
 		}
-		add("Interlock "+interlock.Name, describeInterlock(interlock, now), tone)
+		add("Interlock "+interlock.Name, describeInterlock(interlock, now), severity)
 	}
 	for _, override := range frontend.ActiveOverrides(unit.Status.TimedOverrides, now) {
 		add(string(override.Type), frontend.DescribeOverride("", override, now), terminal.Warning)

@@ -32,7 +32,7 @@ func TestStartAsksIfBypassedInterlockIsTrue(t *testing.T) {
 	type edits = []func(*v1alpha1.Unit)
 	bypassed := plugintest.Bypassed(time.Hour)
 	forgotten := edits{plugintest.Overfilled, bypassed}
-	blind := func(u *v1alpha1.Unit) { u.Status.Interlocks[0].BlindTag = "tank/level" }
+	badQuality := func(u *v1alpha1.Unit) { u.Status.Interlocks[0].BlindTag = "tank/level" }
 	reminded := func(u *v1alpha1.Unit) {
 		u.Status.Advice = &v1alpha1.UnitAdvice{Steps: []v1alpha1.AdviceStep{{Action: v1alpha1.AdviceCheck, Object: "overfill"}}}
 	}
@@ -48,13 +48,13 @@ func TestStartAsksIfBypassedInterlockIsTrue(t *testing.T) {
 		"flag":           {edits: forgotten, flags: "--yes", sent: true},
 		"script":         {edits: forgotten, script: true, sent: true},
 		"false":          {edits: edits{bypassed}, sent: true},
-		"broken sensor":  {edits: edits{plugintest.Overfilled, bypassed, blind}, sent: true},
+		"broken sensor":  {edits: edits{plugintest.Overfilled, bypassed, badQuality}, sent: true},
 		"bypass is over": {edits: edits{plugintest.Overfilled, plugintest.Bypassed(-time.Hour), reminded}, sent: true},
 	} {
 		for command, state := range map[string]v1alpha1.UnitState{"start": v1alpha1.UnitIdle, "restart": v1alpha1.UnitHeld} {
 			t.Run(command+" "+name, func(t *testing.T) {
 				s := newSession(plugintest.Mixer(append(edits{plugintest.WithLogic, plugintest.InState(state)}, test.edits...)...))
-				s.AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
+				s.HandleUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
 				s.Input = test.input
 				s.NoTerminal = test.script
 				s.Run(t, strings.Fields(command+" mixer "+test.flags)...)

@@ -32,7 +32,7 @@ func newOutage(t *testing.T) *outage {
 	for _, name := range []string{"c", "a", "b"} {
 		o.add(name)
 	}
-	o.AnswerUnits(o.answer, nil, nil)
+	o.HandleUnits(o.answer, nil, nil)
 	return o
 }
 
@@ -107,10 +107,10 @@ func heldInManualRun(u *v1alpha1.Unit) {
 // Req: P-16
 func TestRecoveryTakesOnlyUnitsHeldByDevices(t *testing.T) {
 	o := newOutage(t)
-	blind := alsoHeldBy(v1alpha1.HoldCauseInterlock, "overfill", "tank/level")
+	badQuality := alsoHeldBy(v1alpha1.HoldCauseInterlock, "overfill", "tank/level")
 	o.edit("a", plugintest.HeldByFault())
-	o.edit("a", blind)
-	o.edit("b", blind)
+	o.edit("a", badQuality)
+	o.edit("b", badQuality)
 	o.edit("b", alsoHeldBy(v1alpha1.HoldCauseInterlock, "empty", "tank/level"))
 	o.edit("c", plugintest.WithLogic)
 	o.edit("c", plugintest.Overfilled)
@@ -119,7 +119,7 @@ func TestRecoveryTakesOnlyUnitsHeldByDevices(t *testing.T) {
 		u.Status.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceFailed}
 	})
 	o.add("operator", alsoHeldBy(v1alpha1.HoldCauseOperator, "bob", ""))
-	o.add("tripped", blind, alsoHeldBy(v1alpha1.HoldCauseInterlock, "overfill", ""))
+	o.add("tripped", badQuality, alsoHeldBy(v1alpha1.HoldCauseInterlock, "overfill", ""))
 	o.add("output", alsoHeldBy(v1alpha1.HoldCauseOutput, "pump/speed", ""))
 	o.add("sequence", alsoHeldBy(v1alpha1.HoldCauseSequence, "restart", ""))
 	o.add("system", alsoHeldBy(v1alpha1.HoldCauseSystem, v1alpha1.ObjectSupervision, ""))

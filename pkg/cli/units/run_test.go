@@ -26,7 +26,7 @@ func TestCommandsShowAndSendTheirParameters(t *testing.T) {
 		{"restart mixer --set size=30", []v1alpha1.ParameterValue{{Name: "size", Value: 30}}},
 	} {
 		s := newSession(plugintest.Mixer(plugintest.WithSize, plugintest.InRunOfSize(40), plugintest.InState(v1alpha1.UnitHeld)))
-		s.AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil).Run(t, strings.Fields(test.args)...).WantOK(t)
+		s.HandleUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil).Run(t, strings.Fields(test.args)...).WantOK(t)
 		require.Len(t, s.Commands(), 1, test.args)
 		assert.Equal(t, test.sent, s.Commands()[0].Parameters, test.args)
 		assert.False(t, s.Commands()[0].Manual, test.args)
@@ -49,7 +49,7 @@ func TestManualStartShowsEndAndToleratedInterlocks(t *testing.T) {
 	} {
 		t.Run(args, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.WithLogic, plugintest.Overfilled, plugintest.HeldByInterlock("overfill")))
-			s.AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandAccepted, v1alpha1.UnitHeld), nil, nil)
+			s.HandleUnits(plugintest.RespondWith(v1alpha1.CommandAccepted, v1alpha1.UnitHeld), nil, nil)
 			s.ThenUnit(t, plugintest.InManualRun("overfill"), func(u *v1alpha1.Unit) {
 				u.Status.LastCommand = plugintest.Recorded(v1alpha1.CommandStart, v1alpha1.CommandDone, "")
 			})
@@ -98,7 +98,7 @@ func TestDetailsShowWholeConditions(t *testing.T) {
 // Req: E-13
 func TestManualResetBeginsNoManualRun(t *testing.T) {
 	s := newSession(plugintest.Mixer(plugintest.WithLogic))
-	s.AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandDone, v1alpha1.UnitIdle), nil, nil)
+	s.HandleUnits(plugintest.RespondWith(v1alpha1.CommandDone, v1alpha1.UnitIdle), nil, nil)
 	s.Run(t, "reset", "mixer", "--manual").WantOK(t)
 	require.Len(t, s.Commands(), 1)
 	assert.True(t, s.Commands()[0].Manual)

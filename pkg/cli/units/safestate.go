@@ -46,8 +46,8 @@ func (c *unitCommand) endsSafe() bool { return c.command.Stops() || c.completes 
 // withStopLocally adds StopLocally to any error that leaves the safe state in doubt.
 func (c *unitCommand) withStopLocally(err error) error {
 	// c.safeState is empty until reportSafeState has seen a result. From then on, errors have their own advice.
-	inDoubt := c.endsSafe() && c.safeState == ""
-	if err == nil || !inDoubt {
+	uncertain := c.endsSafe() && c.safeState == ""
+	if err == nil || !uncertain {
 		return err
 	}
 	return fmt.Errorf("%w\n%s", err, StopLocally)

@@ -48,7 +48,7 @@ func TestExitCodeFollowsConditionAfterCommand(t *testing.T) {
 			} {
 				// The condition of an earlier command is still True.
 				s := newSession(plugintest.Mixer(plugintest.InState(state), confirmed))
-				s.AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandAccepted, state), nil, nil).ThenUnit(t)
+				s.HandleUnits(plugintest.RespondWith(v1alpha1.CommandAccepted, state), nil, nil).ThenUnit(t)
 				s.ThenUnit(t, safeState(metav1.ConditionUnknown, v1alpha1.ReasonPending), func(u *v1alpha1.Unit) {
 					u.Status.LastCommand = plugintest.Recorded(v1alpha1.UnitCommandName(strings.ToUpper(command)), v1alpha1.CommandDone, "")
 				})
@@ -68,7 +68,7 @@ func TestCommandsWaitForSafeWithin(t *testing.T) {
 			// A first command waits in the transient state, and a repeated one in the final state.
 			for _, state := range []v1alpha1.UnitState{transientStates[command], final} {
 				s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(state), pending))
-				s.AnswerUnits(plugintest.Done(state), nil, nil).Run(t, command, "mixer")
+				s.HandleUnits(plugintest.Done(state), nil, nil).Run(t, command, "mixer")
 				assert.Equal(t, terminal.ExitUnfinished, s.Code, state)
 				assert.Equal(t, 5*time.Minute+frontend.CommandTimeout, s.Clock.Since(plugintest.Now()), state)
 			}
@@ -80,7 +80,7 @@ func TestCommandsWaitForSafeWithin(t *testing.T) {
 func TestNotSupervisedEndsTheWait(t *testing.T) {
 	unsupervised := safeState(metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised)
 	s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(v1alpha1.UnitHeld), unsupervised))
-	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).Run(t, "hold", "mixer")
+	s.HandleUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).Run(t, "hold", "mixer")
 	assert.Equal(t, terminal.ExitUnfinished, s.Code)
 	assert.Zero(t, s.Clock.Since(plugintest.Now()))
 }
@@ -89,7 +89,7 @@ func TestNotSupervisedEndsTheWait(t *testing.T) {
 func TestUnsafeEquipmentIsShownWhileWaiting(t *testing.T) {
 	refused := safeState(metav1.ConditionFalse, v1alpha1.ReasonSafeValuesRefused)
 	s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(v1alpha1.UnitHolding), refused))
-	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil).ThenUnit(t).ThenUnit(t)
+	s.HandleUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil).ThenUnit(t).ThenUnit(t)
 	s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed).Run(t, "hold", "mixer").WantOK(t)
 }
 
@@ -124,7 +124,7 @@ func TestEveryFailureAdvisesLocalStop(t *testing.T) {
 				apierrors.NewUnauthorized("expired"),
 				apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no")),
 			} {
-				s := newSession(plugintest.Mixer(plugintest.InState(state), confirmed)).AnswerUnits(plugintest.Done(state), nil, nil)
+				s := newSession(plugintest.Mixer(plugintest.InState(state), confirmed)).HandleUnits(plugintest.Done(state), nil, nil)
 				s.Fail(verb, "units", failure)
 				s.RunUnrecorded(command, "mixer")
 				assert.NotEqual(t, terminal.ExitDone, s.Code, "%s, %s fails with %v", command, verb, failure)
@@ -145,7 +145,7 @@ func TestUnsafeUnitComesFirst(t *testing.T) {
 }
 
 func TestEachWarningHasItsOwnLine(t *testing.T) {
-	s := newSession(plugintest.Mixer()).AnswerUnits(func(c *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+	s := newSession(plugintest.Mixer()).HandleUnits(func(c *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 		c.Status.State = v1alpha1.UnitRunning
 		c.Status.Record = plugintest.Recorded(v1alpha1.CommandStart, v1alpha1.CommandDone, "Idle → Running")
 		c.Status.Record.Warnings = []v1alpha1.CommandWarning{{Message: "one"}, {Message: "two"}}
@@ -160,7 +160,7 @@ func TestOnlySafeWhenShowsSafe(t *testing.T) {
 		"safe": plugintest.WithSafeWhen, "outputs have their safe values": func(*v1alpha1.Unit) {},
 	} {
 		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed, edit))
-		s.AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).RunUnrecorded("hold", "mixer")
+		s.HandleUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).RunUnrecorded("hold", "mixer")
 		assert.Contains(t, s.Out, want)
 		assert.Equal(t, want == "safe", strings.Contains(s.Out, "safe"))
 	}

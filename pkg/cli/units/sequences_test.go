@@ -25,7 +25,7 @@ func atSecondStep(command string) *plugintest.Session {
 	state := transientStates[command]
 	waits := plugintest.AtStep(state.Sequence(), v1alpha1.SequenceRunning, 2)
 	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.InState(state), waits)
-	return newSession(unit).AnswerUnits(plugintest.Done(state), nil, nil)
+	return newSession(unit).HandleUnits(plugintest.Done(state), nil, nil)
 }
 
 // Req: E-02
@@ -125,5 +125,5 @@ func TestRolesAreShownAndCompleted(t *testing.T) {
 			assert.Equal(t, slices.Contains(test.want, tag.Name), strings.Contains(s.Out, "pump-3/"+tag.Name+"="), "%s: %s", name, tag.Name)
 		}
 	}
-	newSession(plugintest.Mixer(), pump).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer").WantOK(t)
+	newSession(plugintest.Mixer(), pump).HandleUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer").WantOK(t)
 }

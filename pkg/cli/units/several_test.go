@@ -41,7 +41,7 @@ func severalUnits() *plugintest.Session {
 	unsafe := plugintest.UnitCondition(v1alpha1.ConditionSafeState, "False", "NotReached", "it turns")
 	s := newSession(unit("site-a", "a", "1", confirmed), unit("site-a", "b", "2", confirmed), unit("site-b", "a", "1", confirmed),
 		unit("site-a", "unsafe", "2", unsafe), unit("site-b", "silent", "2"))
-	return s.AnswerUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+	return s.HandleUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 		switch command.Name {
 		case "missing":
 			return nil, apierrors.NewNotFound(v1alpha1.Resource("units"), command.Name)
@@ -103,9 +103,9 @@ func TestUnclearSelectionSendsNothing(t *testing.T) {
 		Run(t, "hold", "--all").WantRefused(t)
 }
 
-func TestRefusalAfterLostAnswerIsUnknown(t *testing.T) {
+func TestRefusalAfterLostResponseIsUnknown(t *testing.T) {
 	answer := errors.New("timeout")
-	s := newSession().AnswerUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, answer }, nil, nil)
+	s := newSession().HandleUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, answer }, nil, nil)
 	s.Steps = []func(){func() { answer = apierrors.NewUnauthorized("expired") }}
 	assert.Equal(t, terminal.ExitUnfinished, s.Run(t, "hold", "a").Code)
 }

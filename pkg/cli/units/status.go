@@ -54,19 +54,19 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 		urgent = true
 	}
 	held := heldBy(unit)
-	notesTone := terminal.Plain
+	notesSeverity := terminal.Plain
 	if urgent {
-		notesTone = terminal.Alarm
+		notesSeverity = terminal.Alarm
 	}
 	row := terminal.Row{
 		State: strings.TrimSpace(state + " " + held),
 		Rank:  rank,
 		Cells: []terminal.Span{
-			{Text: state, Tone: emphasis},
+			{Text: state, Severity: emphasis},
 			{Text: terminal.Since(now, status.LastTransitionTime)},
-			{Text: held, Tone: emphasis},
+			{Text: held, Severity: emphasis},
 			runtimeCell(unit),
-			{Text: strings.Join(notes, ", "), Tone: notesTone},
+			{Text: strings.Join(notes, ", "), Severity: notesSeverity},
 		},
 	}
 	if len(notes) > 0 {
@@ -84,11 +84,11 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 func runtimeCell(unit *v1alpha1.Unit) terminal.Span {
 	switch ready := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady); {
 	case ready == nil:
-		return terminal.Span{Tone: terminal.Plain}
+		return terminal.Span{Severity: terminal.Plain}
 	case ready.Status == metav1.ConditionTrue:
-		return terminal.Span{Text: "ready", Tone: terminal.Plain}
+		return terminal.Span{Text: "ready", Severity: terminal.Plain}
 	default:
-		return terminal.Span{Text: ready.Reason, Tone: terminal.Warning}
+		return terminal.Span{Text: ready.Reason, Severity: terminal.Warning}
 	}
 }
 
@@ -104,7 +104,7 @@ func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {
 	return frontend.Clean(line)
 }
 
-func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
+func unitRank(state v1alpha1.UnitState) (int, terminal.Severity) {
 	switch state {
 	case v1alpha1.UnitAborting, v1alpha1.UnitAborted:
 		return rankAborted, terminal.Alarm

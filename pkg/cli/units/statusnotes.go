@@ -78,7 +78,7 @@ func protectionNotes(unit *v1alpha1.Unit, now time.Time) (notes []string, urgent
 			notes = append(notes, interlock.Name+" bypassed")
 		case interlock.Tolerated:
 			notes = append(notes, interlock.Name+" tolerated")
-		case interlock.State == frontend.InterlockBlind:
+		case interlock.State == frontend.InterlockBadQuality:
 			// Several interlocks can lack the same value.
 			if note := interlock.Trip.BlindTag + " has no value"; !slices.Contains(notes, note) {
 				notes = append(notes, note)

@@ -30,7 +30,7 @@ func TestTagsShowValueQualityStatusAndAge(t *testing.T) {
 		"", "-o wide", "--no-headers", "-o name", "pump-3 -o name", "pump-3/temp valve-1/open -o name", "-o yaml valve-1",
 		"-o json pump-3/speed",
 	} {
-		s := newSession(plugintest.Mixer()).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, strings.Fields("tags mixer "+args)...)
+		s := newSession(plugintest.Mixer()).HandleUnits(nil, plugintest.MixerTags(), nil).Run(t, strings.Fields("tags mixer "+args)...)
 		assert.NotRegexp(t, "[\x1b\x07]", s.WantOK(t).Out)
 	}
 }
@@ -38,14 +38,14 @@ func TestTagsShowValueQualityStatusAndAge(t *testing.T) {
 func TestOnlyWideTagsHaveAllDigits(t *testing.T) {
 	tags := &v1alpha1.UnitTags{Items: []v1alpha1.TagValue{{Tag: "pump-3/speed", Value: new("2687.736324101625")}}}
 	for _, args := range []string{"tags mixer", "tags mixer -o wide"} {
-		newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil).Run(t, strings.Fields(args)...).WantOK(t)
+		newSession(plugintest.Mixer()).HandleUnits(nil, tags, nil).Run(t, strings.Fields(args)...).WantOK(t)
 	}
 }
 
 func TestMissingTagsAreReported(t *testing.T) {
-	newSession(plugintest.Mixer()).AnswerUnits(nil, &v1alpha1.UnitTags{}, nil).Run(t, "tags", "mixer").WantOK(t)
+	newSession(plugintest.Mixer()).HandleUnits(nil, &v1alpha1.UnitTags{}, nil).Run(t, "tags", "mixer").WantOK(t)
 	for _, args := range []string{"pump-4", "pump-3/sped pump-3/speed pump-4/speed", "pump-3/sped -o name", "pump-3/sped -o json"} {
-		s := newSession(plugintest.Mixer()).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, strings.Fields("tags mixer "+args)...)
+		s := newSession(plugintest.Mixer()).HandleUnits(nil, plugintest.MixerTags(), nil).Run(t, strings.Fields("tags mixer "+args)...)
 		assert.Equal(t, terminal.ExitFailed, s.Code, args)
 	}
 }
@@ -73,7 +73,7 @@ func TestTagsShowServerErrors(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			newSession(plugintest.Mixer()).AnswerUnits(nil, nil, test.answer).Run(t, test.args...).WantRefused(t)
+			newSession(plugintest.Mixer()).HandleUnits(nil, nil, test.answer).Run(t, test.args...).WantRefused(t)
 		})
 	}
 }
@@ -233,7 +233,7 @@ func TestDeletedUnitEndsWatch(t *testing.T) {
 	})
 }
 
-func TestUnansweredStreamIsRetried(t *testing.T) {
+func TestUnresponsiveStreamIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSession(plugintest.Mixer())
 		asked := make(chan struct{})
@@ -385,5 +385,5 @@ func TestWideTagsHaveDescriptions(t *testing.T) {
 	pump := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}}
 	pump.Spec.UnitRef.Name = "mixer"
 	pump.Spec.Tags = []v1alpha1.Tag{{Name: "speed", Description: "Speed of the pump"}}
-	newSession(pump).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer", "-o", "wide").WantOK(t)
+	newSession(pump).HandleUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer", "-o", "wide").WantOK(t)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // tagScreen shows "tags -w" on a terminal, as a table that is redrawn. It must never present old values as current, so it uses three
-// facts of the TagBoard, which has the latest value of each tag:
+// facts of the TagCache, which has the latest value of each tag:
 //   - Known: values have arrived at least once.
 //   - Live: the stream is connected.
 //   - Current: the stream is connected, and the server has confirmed the values recently.
@@ -30,48 +30,49 @@ type tagScreen struct {
 }
 
 // Changed does nothing, like Lost and Found, because the next frame shows the change.
-func (*tagScreen) Changed(*frontend.TagBoard, watch.EventType, *v1alpha1.UnitTags) error { return nil }
+func (*tagScreen) Changed(*frontend.TagCache, watch.EventType, *v1alpha1.UnitTags) error { return nil }
 
-func (*tagScreen) Lost(*frontend.TagBoard) {}
+func (*tagScreen) Lost(*frontend.TagCache) {}
 
-func (*tagScreen) Found(*frontend.TagBoard, time.Duration) {}
+func (*tagScreen) Found(*frontend.TagCache, time.Duration) {}
 
-func (v *tagScreen) Frame(board *frontend.TagBoard) error {
+func (v *tagScreen) Frame(cache *frontend.TagCache) error {
 	width, height := v.display.Size()
-	now := terminal.Frame{Changes: board.Changes, Second: v.Clock.Now().Unix(), Width: width, Height: height}
+	now := terminal.Frame{Changes: cache.Changes, Second: v.Clock.Now().Unix(), Width: width, Height: height}
 	if now == v.drawn {
 		return nil
 	}
 	v.drawn = now
-	return v.screen.Draw(v.render(board, v.connectionLine(board, v.Clock.Now()), width, height), width, height)
+	return v.screen.Draw(v.render(cache, v.connectionLine(cache, v.Clock.Now()), width, height), width, height)
 }
 
 // close prints the last frame as normal lines.
-func (v *tagScreen) close(board *frontend.TagBoard) {
+func (v *tagScreen) close(cache *frontend.TagCache) {
 	v.screen.Close()
-	if !board.Known {
+	if !cache.Known {
 		return
 	}
 	width, height := v.display.Size()
-	connection := v.connectionLine(board, v.Clock.Now())
-	if board.Live {
-		connection = terminal.Line{{Text: "Ended at the time above. The values are no longer updated.", Tone: terminal.Dim}}
+	connection := v.connectionLine(cache, v.Clock.Now())
+	if cache.Live {
+		connection = terminal.Line{{Text: "Ended at the time above. The values are no longer updated.", Severity: terminal.Dim}}
 	}
-	_ = v.PrintLines(v.render(board, connection, width, height))
+	_ = v.PrintLines(v.render(cache, connection, width, height))
 }
 
 // render returns the lines for a terminal of this size.
-func (v *tagScreen) render(board *frontend.TagBoard, connection terminal.Line, width, height int) []terminal.Line {
-	keys := board.Sorted()
+func (v *tagScreen) render(cache *frontend.TagCache, connection terminal.Line, width, height int) []terminal.Line {
+	keys := cache.Sorted()
 	now := v.Clock.Now()
 	lines := terminal.Fit(width,
 		terminal.LeftAndRight(terminal.Span{
-			Text: frontend.Clean(fmt.Sprintf("Unit %s/%s   %s", v.Namespace, v.unit, countTags(board, keys, now))), Tone: terminal.Heading,
+			Text:     frontend.Clean(fmt.Sprintf("Unit %s/%s   %s", v.Namespace, v.unit, countTags(cache, keys, now))),
+			Severity: terminal.Heading,
 		}, now.Format("15:04:05"), width),
 		connection,
 	)
 	switch {
-	case !board.Known:
+	case !cache.Known:
 		return lines
 	case len(keys) == 0 && len(v.only) > 0:
 		return append(lines, nil, terminal.TextLine("The Unit has no such tag."))
@@ -81,12 +82,12 @@ func (v *tagScreen) render(board *frontend.TagBoard, connection terminal.Line, w
 	lines = append(lines, nil)
 	// A tag can take several lines, so try fewer and fewer tags until the table fits the screen.
 	for count := min(len(keys), height); ; count-- {
-		table := v.tagGrid(board.Values(keys[:count]), now, board.Current(now))
+		table := v.tagGrid(cache.Values(keys[:count]), now, cache.Current(now))
 		table.MinWidths = v.widths
 		table.MaxWidth = width
 		body := table.Lines(v.noHeaders)
 		if count < len(keys) {
-			body = append(body, v.countHidden(board, keys[count:]))
+			body = append(body, v.countHidden(cache, keys[count:]))
 		}
 		body = terminal.Fit(width, body...)
 		if len(lines)+len(body) <= height || count == 0 {
@@ -97,51 +98,51 @@ func (v *tagScreen) render(board *frontend.TagBoard, connection terminal.Line, w
 }
 
 // countHidden describes the tags for which the screen has no room.
-func (v *tagScreen) countHidden(board *frontend.TagBoard, hidden []v1alpha1.TagReference) terminal.Line {
-	_, uncertain, bad := board.Count(hidden)
+func (v *tagScreen) countHidden(cache *frontend.TagCache, hidden []v1alpha1.TagReference) terminal.Line {
+	_, uncertain, bad := cache.Count(hidden)
 	note := fmt.Sprintf("%d more tags do not fit, %d of them not Good. Select some with CONTROLMODULE[/TAG].", len(hidden), uncertain+bad)
 	if uncertain+bad > 0 {
-		return terminal.Line{{Text: note, Tone: terminal.Warning}}
+		return terminal.Line{{Text: note, Severity: terminal.Warning}}
 	}
-	return terminal.Line{{Text: note, Tone: terminal.Dim}}
+	return terminal.Line{{Text: note, Severity: terminal.Dim}}
 }
 
 // connectionLine describes the state of the connection.
-func (v *tagScreen) connectionLine(board *frontend.TagBoard, now time.Time) terminal.Line {
+func (v *tagScreen) connectionLine(cache *frontend.TagCache, now time.Time) terminal.Line {
 	switch {
-	case board.Live && !board.Current(now):
+	case cache.Live && !cache.Current(now):
 		return terminal.Line{{
-			Text: fmt.Sprintf("No news for %s. These are the last known values.", terminal.Age(now, metav1.NewTime(board.ConfirmedAt))),
-			Tone: terminal.Warning,
+			Text:     fmt.Sprintf("No news for %s. These are the last known values.", terminal.Age(now, metav1.NewTime(cache.ConfirmedAt))),
+			Severity: terminal.Warning,
 		}}
-	case board.Live:
+	case cache.Live:
 		return terminal.Line{{
-			Text: fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to end.", terminal.Age(now, metav1.NewTime(board.ConfirmedAt))),
-			Tone: terminal.Good,
+			Text:     fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to end.", terminal.Age(now, metav1.NewTime(cache.ConfirmedAt))),
+			Severity: terminal.Good,
 		}}
-	case board.StreamErr == nil:
-		return terminal.Line{{Text: "Connecting.", Tone: terminal.Dim}}
-	case board.Known:
+	case cache.StreamErr == nil:
+		return terminal.Line{{Text: "Connecting.", Severity: terminal.Dim}}
+	case cache.Known:
 		return terminal.Line{{
 			Text: frontend.Clean(fmt.Sprintf("CONNECTION LOST %s ago. These are the last known values. Connecting again: %s",
-				terminal.Age(now, metav1.NewTime(board.LostAt)), board.StreamErr)),
-			Tone: terminal.Alarm,
+				terminal.Age(now, metav1.NewTime(cache.LostAt)), cache.StreamErr)),
+			Severity: terminal.Alarm,
 		}}
 	default:
 		return terminal.Line{{
 			Text: frontend.Clean(fmt.Sprintf("Not connected for %s. Connecting again: %s",
-				terminal.Age(now, metav1.NewTime(board.LostAt)), board.StreamErr)),
-			Tone: terminal.Alarm,
+				terminal.Age(now, metav1.NewTime(cache.LostAt)), cache.StreamErr)),
+			Severity: terminal.Alarm,
 		}}
 	}
 }
 
-func countTags(board *frontend.TagBoard, keys []v1alpha1.TagReference, now time.Time) string {
-	if !board.Known {
+func countTags(cache *frontend.TagCache, keys []v1alpha1.TagReference, now time.Time) string {
+	if !cache.Known {
 		return ""
 	}
-	good, uncertain, bad := board.Count(keys)
-	if !board.Current(now) {
+	good, uncertain, bad := cache.Count(keys)
+	if !cache.Current(now) {
 		return prose.Count(len(keys), "tag")
 	}
 	return fmt.Sprintf("%s: %d Good, %d Uncertain, %d Bad", prose.Count(len(keys), "tag"), good, uncertain, bad)

@@ -26,8 +26,8 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 		quality := terminal.Quality(string(tag.Quality))
 		status := terminal.Span{Text: tag.Status}
 		if !live {
-			quality = terminal.Span{Text: "was " + quality.Text, Tone: terminal.Dim}
-			status = terminal.Span{Text: "was " + status.Text, Tone: terminal.Dim}
+			quality = terminal.Span{Text: "was " + quality.Text, Severity: terminal.Dim}
+			status = terminal.Span{Text: "was " + status.Text, Severity: terminal.Dim}
 		}
 		row := []terminal.Span{
 			{Text: tag.Tag},

@@ -16,20 +16,20 @@ import (
 )
 
 // closingView shows the stream of "tags -w", and ends its output with close. There are three views: tagScreen for a terminal, tagLines for
-// a pipe, and tagObjects for -o. The TagBoard that they get has the latest value of each tag, and the state of the connection.
+// a pipe, and tagObjects for -o. The TagCache that they get has the latest value of each tag, and the state of the connection.
 type closingView interface {
 	frontend.TagView
-	close(board *frontend.TagBoard)
+	close(cache *frontend.TagCache)
 }
 
 // watch shows the tags until it is interrupted or the server refuses the stream.
 func (c *tagsCommand) watch(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	board := frontend.NewTagBoard(c.Clock.Now())
+	cache := frontend.NewTagCache(c.Clock.Now())
 	view := c.view()
-	err := frontend.FollowTags(ctx, c.Timers, c.Target, c.unit, c.only, board, view)
-	view.close(board)
+	err := frontend.FollowTags(ctx, c.Timers, c.Target, c.unit, c.only, cache, view)
+	view.close(cache)
 	return err
 }
 
@@ -50,26 +50,26 @@ func (c *tagsCommand) view() closingView {
 // so that Out has only values. Frame and close do nothing, because these views have no screen to redraw.
 type connectionLog struct{ *tagsCommand }
 
-func (r connectionLog) Lost(board *frontend.TagBoard) {
+func (r connectionLog) Lost(cache *frontend.TagCache) {
 	fmt.Fprintf(r.ErrOut, "%s Connection lost: %s. The values above may be out of date. Connecting again.\n",
-		r.timestamp(), frontend.Clean(board.StreamErr.Error()))
+		r.timestamp(), frontend.Clean(cache.StreamErr.Error()))
 }
 
-func (r connectionLog) Found(_ *frontend.TagBoard, after time.Duration) {
+func (r connectionLog) Found(_ *frontend.TagCache, after time.Duration) {
 	fmt.Fprintf(r.ErrOut,
 		"%s Connected again after %s.\n", r.timestamp(), terminal.Age(r.Clock.Now(), metav1.NewTime(r.Clock.Now().Add(-after))))
 }
 
-func (connectionLog) Frame(*frontend.TagBoard) error { return nil }
+func (connectionLog) Frame(*frontend.TagCache) error { return nil }
 
-func (connectionLog) close(*frontend.TagBoard) {}
+func (connectionLog) close(*frontend.TagCache) {}
 
 func (r connectionLog) timestamp() string { return r.Clock.Now().UTC().Format(terminal.TimeFormat) }
 
 // tagObjects writes every event as an object.
 type tagObjects struct{ connectionLog }
 
-func (v *tagObjects) Changed(_ *frontend.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
+func (v *tagObjects) Changed(_ *frontend.TagCache, event watch.EventType, tags *v1alpha1.UnitTags) error {
 	if event == watch.Bookmark {
 		return nil
 	}
@@ -92,7 +92,7 @@ type tagLines struct {
 	started bool
 }
 
-func (v *tagLines) Changed(board *frontend.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
+func (v *tagLines) Changed(cache *frontend.TagCache, event watch.EventType, tags *v1alpha1.UnitTags) error {
 	if event == watch.Bookmark {
 		return nil
 	}
@@ -104,14 +104,14 @@ func (v *tagLines) Changed(board *frontend.TagBoard, event watch.EventType, tags
 		if !v.only.Selects(tag.Tag) {
 			continue
 		}
-		old, exists := board.PreviousValues[v1alpha1.TagReference{Tag: tag.Tag}]
+		old, exists := cache.PreviousValues[v1alpha1.TagReference{Tag: tag.Tag}]
 		if exists && sameReading(&old, tag) {
 			continue
 		}
 		table.Add(terminal.Cells(v.timestamp(), tag.Tag, terminal.Value(tag.Value, tag.Text), tag.EngineeringUnit, string(tag.Quality),
 			tag.Status, tag.IOModule, tag.Address, tag.Message)...)
 	}
-	for _, tag := range board.RemovedTags {
+	for _, tag := range cache.RemovedTags {
 		table.Add(terminal.Cells(v.timestamp(), tag.Tag, "", "", "removed")...)
 	}
 	if len(table.Rows) == 0 {

@@ -86,7 +86,7 @@ func currentValue(tag *v1alpha1.TagValue) terminal.Span {
 	case v1alpha1.QualityGood:
 		return terminal.Span{Text: terminal.ShortValue(tag.Value, tag.Text)}
 	case v1alpha1.QualityUncertain:
-		return terminal.Span{Text: terminal.ShortValue(tag.Value, tag.Text) + " Uncertain", Tone: terminal.Warning}
+		return terminal.Span{Text: terminal.ShortValue(tag.Value, tag.Text) + " Uncertain", Severity: terminal.Warning}
 	default:
 		return terminal.Quality(string(tag.Quality))
 	}

@@ -52,7 +52,7 @@ func TestTagsSinceShowTrend(t *testing.T) {
 		}),
 		plugintest.Tag("pump-3", "text", "on", v1alpha1.QualityGood),
 	}}
-	s := newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil).Run(t, "tags", "mixer", "pump-3", "--since", "100s").WantOK(t)
+	s := newSession(plugintest.Mixer()).HandleUnits(nil, tags, nil).Run(t, "tags", "mixer", "pump-3", "--since", "100s").WantOK(t)
 	asked := slices.IndexFunc(s.Client.Actions(), func(action clienttesting.Action) bool {
 		_, ok := action.(fake.ListTagsAction)
 		return ok
@@ -62,11 +62,11 @@ func TestTagsSinceShowTrend(t *testing.T) {
 	assert.Equal(t, "1m40s", options.Since)
 	assert.Equal(t, []string{"pump-3/*"}, options.Tags)
 
-	s = newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil)
+	s = newSession(plugintest.Mixer()).HandleUnits(nil, tags, nil)
 	s.RunUnrecorded("tags", "mixer", "pump-3/speed", "--since", "1h", "-o", "json").WantOK(t)
 	assert.Equal(t, 7, strings.Count(s.Out, `"last"`), s.Out)
 	// 360 intervals do not fit 80 columns.
-	s = newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil).Run(t, "tags", "mixer", "pump-3/speed", "--since", "1h").WantOK(t)
+	s = newSession(plugintest.Mixer()).HandleUnits(nil, tags, nil).Run(t, "tags", "mixer", "pump-3/speed", "--since", "1h").WantOK(t)
 	for line := range strings.Lines(s.Out) {
 		width := len([]rune(strings.TrimSpace(line)))
 		assert.LessOrEqual(t, width, 80, line)

@@ -54,7 +54,7 @@ func TestValuesAreWrittenInOneRequest(t *testing.T) {
 		{"value with an equals sign", []string{"none/a=b=1"}, []v1alpha1.TagWrite{{Tag: "none/a", Value: "b=1"}}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Mixer(), odd).AnswerUnits(nil, nil, nil).Run(t,
+			s := newSession(plugintest.Mixer(), odd).HandleUnits(nil, nil, nil).Run(t,
 				slices.Concat([]string{"write", "mixer"}, test.args, []string{"--reason", " why "})...).WantOK(t)
 			want := &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "mixer"}, Writes: test.want, Reason: "why"}
 			sent := written(s)
@@ -94,12 +94,12 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 		{"connection lost", io.ErrUnexpectedEOF, terminal.ExitUnfinished},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Mixer()).AnswerUnits(nil, nil, test.answer).Run(t, "write", "mixer", "pump-3/speed=1")
+			s := newSession(plugintest.Mixer()).HandleUnits(nil, nil, test.answer).Run(t, "write", "mixer", "pump-3/speed=1")
 			assert.Equal(t, test.code, s.Code, s.ErrOut)
 			assert.Len(t, written(s), 1)
 		})
 	}
 	for _, values := range []string{"", "pump-3/speed", "speed=1", "pump-3/=1"} {
-		newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil).Run(t, strings.Fields("write mixer "+values)...).WantRefused(t)
+		newSession(plugintest.Mixer()).HandleUnits(nil, nil, nil).Run(t, strings.Fields("write mixer "+values)...).WantRefused(t)
 	}
 }

@@ -28,7 +28,7 @@ func (v *validation) checkAcrossObjects(ctx context.Context) {
 		if namespace == metav1.NamespaceDefault {
 			// Without -n, manifests that name no namespace end up here. The user may apply different folders to different namespaces, so
 			// the folders decide which objects belong together.
-			sets = groupByFolder(objects)
+			sets = groupByDir(objects)
 		}
 		for _, set := range sets {
 			set = v.reportAndDropDuplicates(set)

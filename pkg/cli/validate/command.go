@@ -58,7 +58,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 
 // Read checks manifests like the command with --allow-warnings, and prints the findings. It returns the objects with their defaults, and
 // the kind and name of each object of another API.
-func Read(ctx context.Context, paths []string, in io.Reader, out io.Writer) (objects []metav1.Object, foreign []string, _ error) {
+func Read(ctx context.Context, paths []string, in io.Reader, out io.Writer) (objects []metav1.Object, otherObjects []string, _ error) {
 	v := &validation{namespace: metav1.NamespaceDefault, broken: map[string]bool{}}
 	v.In = in
 	v.Out = out
@@ -73,7 +73,7 @@ func Read(ctx context.Context, paths []string, in io.Reader, out io.Writer) (obj
 	for _, o := range v.valid {
 		objects = append(objects, o.decoded)
 	}
-	return objects, v.foreign, nil
+	return objects, v.otherObjects, nil
 }
 
 // unknownName stands for an object that could have any name.
@@ -90,8 +90,8 @@ type validation struct {
 	// broken has the names of the other objects. It has unknownName if a document cannot be read.
 	broken   map[string]bool
 	findings []finding
-	// foreign has the kind and name of each object of another API.
-	foreign []string
+	// otherObjects has the kind and name of each object of another API.
+	otherObjects []string
 }
 
 // finding is a line of the output.

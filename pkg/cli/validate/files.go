@@ -52,13 +52,13 @@ func (v *validation) read(name string) ([]file, error) {
 		return []file{{name: "<stdin>", text: text}}, err
 	}
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
-		return v.readFolder(name)
+		return v.readDir(name)
 	}
 	text, err := readFile(name)
 	return []file{{name: name, text: text}}, err
 }
 
-func (v *validation) readFolder(root string) ([]file, error) {
+func (v *validation) readDir(root string) ([]file, error) {
 	var files []file
 	var patches []string
 	// With a separator at its end, WalkDir follows a root that is a symbolic link.
@@ -92,7 +92,7 @@ func (v *validation) readFolder(root string) ([]file, error) {
 }
 
 // patchesOf returns the files that a kustomization uses as patches.
-func (v *validation) patchesOf(folder string, text []byte) []string {
+func (v *validation) patchesOf(dir string, text []byte) []string {
 	var kustomization struct {
 		Patches               []struct{ Path string }
 		PatchesStrategicMerge []string
@@ -100,19 +100,19 @@ func (v *validation) patchesOf(folder string, text []byte) []string {
 	_ = yaml.Unmarshal(text, &kustomization) // kustomize reports its errors.
 	var names []string
 	for _, patch := range kustomization.Patches {
-		names = append(names, filepath.Join(folder, patch.Path))
+		names = append(names, filepath.Join(dir, patch.Path))
 	}
 	for _, patch := range kustomization.PatchesStrategicMerge {
-		names = append(names, filepath.Join(folder, patch))
+		names = append(names, filepath.Join(dir, patch))
 	}
 	if len(names) > 0 {
-		v.note("patches", "kubectl kustomize", folder)
+		v.note("patches", "kubectl kustomize", dir)
 	}
 	return names
 }
 
-func (v *validation) note(skipped, command, folder string) {
-	fmt.Fprintf(v.ErrOut, "note: skipped the %s. Run: %s %s | kubectl fieldplane validate -f -\n", skipped, command, frontend.Clean(folder))
+func (v *validation) note(skipped, command, dir string) {
+	fmt.Fprintf(v.ErrOut, "note: skipped the %s. Run: %s %s | kubectl fieldplane validate -f -\n", skipped, command, frontend.Clean(dir))
 }
 
 func isFile(name string) bool {

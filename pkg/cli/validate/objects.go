@@ -116,7 +116,7 @@ func (v *validation) checkObject(ctx context.Context, o object, body []byte) {
 	}
 	if !o.isOurs() {
 		if o.Kind != "" {
-			v.foreign = append(v.foreign, frontend.Clean(o.Kind+" "+o.Metadata.Name))
+			v.otherObjects = append(v.otherObjects, frontend.Clean(o.Kind+" "+o.Metadata.Name))
 		}
 		return
 	}

@@ -95,8 +95,8 @@ func readArtifact(t testing.TB, name string) string {
 
 // Req: A-14
 func TestShippedManifestsAreValid(t *testing.T) {
-	for _, folder := range []string{"examples", "profiles", "station"} {
-		s := newSession("").RunUnrecorded("validate", "-f", artifacts+folder)
+	for _, dir := range []string{"examples", "profiles", "station"} {
+		s := newSession("").RunUnrecorded("validate", "-f", artifacts+dir)
 		assert.Zero(t, s.Code, "%s%s", s.Out, s.ErrOut)
 	}
 }
@@ -187,13 +187,13 @@ func TestMistakesInExamplesAreFound(t *testing.T) {
 	require.NotEmpty(t, mistakes)
 	for _, mistake := range mistakes {
 		t.Run(mistake.Name, func(t *testing.T) {
-			folder := t.TempDir()
-			require.NoError(t, os.CopyFS(folder, os.DirFS(artifacts+"examples")))
+			dir := t.TempDir()
+			require.NoError(t, os.CopyFS(dir, os.DirFS(artifacts+"examples")))
 			right := readArtifact(t, "examples/"+mistake.File+".yaml")
 			require.Contains(t, right, mistake.Right)
 			wrong := strings.Replace(right, mistake.Right, mistake.Wrong, 1)
-			require.NoError(t, os.WriteFile(filepath.Join(folder, mistake.File+".yaml"), []byte(wrong), 0o600))
-			s := newSession("").RunUnrecorded("validate", "-f", folder)
+			require.NoError(t, os.WriteFile(filepath.Join(dir, mistake.File+".yaml"), []byte(wrong), 0o600))
+			s := newSession("").RunUnrecorded("validate", "-f", dir)
 			assert.Equal(t, mistake.Plausible, s.Code == 0, s.Out)
 			if !mistake.Plausible {
 				assert.Regexp(t, `(?m)^\S*`+cmp.Or(mistake.Found, mistake.File)+`\.yaml:\d+`, s.Out)
@@ -209,7 +209,7 @@ func TestWarningsFailUnlessAllowed(t *testing.T) {
 	newSession(edit(tags, "input", "inpt", "uint16", "a")).RunUnrecorded("validate", "-f", "-", "--allow-warnings").WantRefused(t)
 }
 
-func TestFoldersAreReadAsUsersMeanThem(t *testing.T) {
+func TestDirectoriesAreReadAsUsersMeanThem(t *testing.T) {
 	type files = map[string]string
 	for _, tc := range []struct {
 		name  string

@@ -18,8 +18,8 @@ func (p *parser) checkColumns() {
 			c.meaning = columnName
 		}
 		p.askIfRepeated(c)
-		if doubt := p.doubtAbout(c); doubt != "" && !c.confirmed {
-			p.askColumn(c, doubt)
+		if ambiguity := p.ambiguityOf(c); ambiguity != "" && !c.confirmed {
+			p.askColumn(c, ambiguity)
 		}
 	}
 	if p.column(columnAddress) == nil && !p.hasUnclearColumn() {
@@ -43,8 +43,8 @@ func (p *parser) hasUnclearColumn() bool {
 	return slices.ContainsFunc(p.columns, func(c *column) bool { return c.unclear })
 }
 
-// doubtAbout returns a question if data sheets use the header of a column in several ways, and its cells do not decide.
-func (p *parser) doubtAbout(c *column) string {
+// ambiguityOf returns a question if data sheets use the header of a column in several ways, and its cells do not decide.
+func (p *parser) ambiguityOf(c *column) string {
 	const scaleQuestion = "can mean raw × n (factor), raw ÷ n (divisor), raw × 10^n (exponent) or raw ÷ 10^n (decimals). Which one?"
 	switch c.meaning {
 	case columnFactor:

@@ -16,15 +16,15 @@ const (
 	// PlaceholderRegistry is the prefix of image names in bundles and manifests. No machine can pull from it.
 	PlaceholderRegistry = "registry.invalid/fieldplane"
 
-	serverProgram  = "fieldplane-apiserver"
-	probeProgram   = "io-probe"
-	runtimeProgram = "unit-runtime"
+	serverBinary  = "fieldplane-apiserver"
+	probeBinary   = "io-probe"
+	runtimeBinary = "unit-runtime"
 )
 
-func programs() []string { return []string{serverProgram, probeProgram, runtimeProgram} }
+func binaries() []string { return []string{serverBinary, probeBinary, runtimeBinary} }
 
-func imageOf(registry, program string) string {
-	return registry + "/" + program + ":v" + version.Version
+func imageOf(registry, binary string) string {
+	return registry + "/" + binary + ":v" + version.Version
 }
 
 // mirroredRegistries returns the registries with the images of Talos and Kubernetes.
@@ -77,10 +77,10 @@ func Images(ctx context.Context, r Request) ([]Image, error) {
 	}
 
 	var images []Image
-	for _, program := range programs() {
-		image := Image{Source: imageOf(PlaceholderRegistry, program)}
+	for _, binary := range binaries() {
+		image := Image{Source: imageOf(PlaceholderRegistry, binary)}
 		if r.Registry != "" {
-			image.Copy = imageOf(r.Registry, program)
+			image.Copy = imageOf(r.Registry, binary)
 		}
 		images = append(images, image)
 	}

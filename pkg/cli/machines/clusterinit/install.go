@@ -71,8 +71,8 @@ func (r *run) pullImages(ctx context.Context) (string, error) {
 	}
 	defer session.Close()
 	var images []render.Image
-	for _, program := range programs() {
-		images = append(images, render.Image{Name: imageOf(r.request.Registry, program)})
+	for _, binary := range binaries() {
+		images = append(images, render.Image{Name: imageOf(r.request.Registry, binary)})
 	}
 	return r.pull(ctx, session, images, "Copy the image to the registry, or correct --registry. Then run the command again.")
 }

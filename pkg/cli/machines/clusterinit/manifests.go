@@ -100,8 +100,8 @@ func customise(object *unstructured.Unstructured, registry string) error {
 	}
 	server, _ := containers[0].(map[string]any)
 	args, _ := server["args"].([]any)
-	server["image"] = imageOf(registry, serverProgram)
+	server["image"] = imageOf(registry, serverBinary)
 	server["args"] = append(args,
-		"--io-probe-image="+imageOf(registry, probeProgram), "--unit-runtime-image="+imageOf(registry, runtimeProgram))
+		"--io-probe-image="+imageOf(registry, probeBinary), "--unit-runtime-image="+imageOf(registry, runtimeBinary))
 	return unstructured.SetNestedSlice(object.Object, containers, path...)
 }

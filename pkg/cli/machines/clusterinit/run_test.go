@@ -131,7 +131,7 @@ func TestBootstrapWaitsWhileEtcdIsUncertain(t *testing.T) {
 }
 
 // Req: L-08
-func TestNothingIsSentToDoubtfulMachine(t *testing.T) {
+func TestNothingIsSentToSuspiciousMachine(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*maintenance.Hardware){
 		"fingerprint": func(h *maintenance.Hardware) { h.Fingerprint = fingerprint(99) },
@@ -382,13 +382,13 @@ func TestMissingImageIsNamedAndRegistryCorrected(t *testing.T) {
 	require.ErrorContains(t, w.run(), scheduler)
 	assert.Zero(t, w.bootstraps)
 
-	probe := imageOf(w.request.Registry, probeProgram)
+	probe := imageOf(w.request.Registry, probeBinary)
 	w.node.SetMissingImages(probe)
 	require.ErrorContains(t, w.run(), probe)
 	w.request.Registry = "other.example.com"
 	require.NoError(t, w.run())
-	for _, program := range programs() {
-		assert.Contains(t, fmt.Sprint(w.object("Deployment")), imageOf("other.example.com", program))
+	for _, binary := range binaries() {
+		assert.Contains(t, fmt.Sprint(w.object("Deployment")), imageOf("other.example.com", binary))
 	}
 	assert.Contains(t, fmt.Sprint(w.object("ValidatingAdmissionPolicy")), "'other.example.com/'")
 }

@@ -5,11 +5,11 @@ import type { Admission } from './model'
 // The plugin serves the page without TLS.
 export const shared = location.protocol === 'https:'
 
-const noAnswer = 'The console does not answer. This page keeps trying.'
+const noResponse = 'The console does not answer. This page keeps trying.'
 
 // admission is the last answer of the console, and unavailable explains a missing connection.
 export const admission = signal<Admission | null>(null)
-export const unavailable = signal(noAnswer)
+export const unavailable = signal(noResponse)
 
 const logins = new BroadcastChannel('login')
 export const onLogin = (call: () => void) => logins.addEventListener('message', call)
@@ -73,7 +73,7 @@ export async function admit(): Promise<'yes' | 'no' | 'unknown'> {
     unavailable.value = decided ? 'Connecting.' : answer.refusal!
     return !decided ? 'unknown' : answer.refusal ? 'no' : 'yes'
   } catch {
-    unavailable.value = noAnswer
+    unavailable.value = noResponse
     return 'unknown'
   }
 }

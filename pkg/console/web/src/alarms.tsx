@@ -1,5 +1,5 @@
 import { signal, useSignal } from '@preact/signals'
-import { AcknowledgeMany, Answers, nameOf } from './answers'
+import { AcknowledgeMany, AlarmActions, nameOf } from './actions'
 import { frame, head, order, outage, row } from './connection'
 import { List, useStableOrder } from './list'
 import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
@@ -232,7 +232,7 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
         {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{summary}</a> : summary}
         {!returned && <span class={alarm.shelved ? 'todo dim' : 'todo'}> {alarm.instruction}</span>}
       </div>
-      <Answers alarm={alarm} />
+      <AlarmActions alarm={alarm} />
       <div class="about dim">
         <Cause
           what={nameOf(alarm).replace(' ', ' · ') + (consequenceCount ? ` · suppresses ${counted(consequenceCount, 'alarm')}` : '')}

@@ -133,9 +133,9 @@ export async function connect() {
     disconnect(1000)
   }
   // Seconds are counted, because a busy or sleeping page has not waited for the console.
-  let silentFor = 0
-  opening.addEventListener('message', () => (silentFor = 0))
-  const watchdog = setInterval(() => (silentFor += 1000) > deadTimeout && shared && disconnect(0), 1000)
+  let idleFor = 0
+  opening.addEventListener('message', () => (idleFor = 0))
+  const watchdog = setInterval(() => (idleFor += 1000) > deadTimeout && shared && disconnect(0), 1000)
   disconnect = delay => {
     disconnect = () => {}
     clearInterval(watchdog)

@@ -1,6 +1,6 @@
 // The ways to write a tag. The server decides whether a value is allowed.
 import { type Signal, useSignal } from '@preact/signals'
-import { Ask, Form } from './answers'
+import { Ask, Form } from './actions'
 import { act } from './connection'
 import { isBool } from './curve'
 import type { TagValue, UnitHead } from './model'

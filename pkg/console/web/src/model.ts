@@ -433,7 +433,7 @@ export interface PlantHead extends SomeAlarms {
   failedDevices?: number /* int */
   valuesProblem?: string
 }
-export interface UnitRow extends Standing {
+export interface UnitRow extends UnitSummary {
   description?: string
   area?: string
   since?: number /* int64 */
@@ -577,7 +577,7 @@ export interface Reply {
 //////////
 // source: standing.go
 
-export interface Standing {
+export interface UnitSummary {
   name: string
   state: string
   priority?: number /* int */
@@ -588,7 +588,7 @@ export interface Standing {
   abnormal?: boolean
 }
 export interface AbnormalUnits {
-  first?: Standing[]
+  first?: UnitSummary[]
   count: number /* int */
 }
 

@@ -1,6 +1,6 @@
 // Timed overrides: bypasses, unlocks, and devices that are out of service.
 import { useSignal } from '@preact/signals'
-import { Ask, Duration, Form } from './answers'
+import { Ask, Duration, Form } from './actions'
 import { act } from './connection'
 import type { Overrides, TimedOverride } from './model'
 import { Field } from './parts'

@@ -1,7 +1,7 @@
 import { type Signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { frame, sendCommand } from './connection'
-import type { Mark as MarkLetter, Standing } from './model'
+import type { Mark as MarkLetter, UnitSummary } from './model'
 import { to } from './route'
 
 const marks: Record<MarkLetter, string> = {
@@ -53,18 +53,18 @@ const stateSigns: Record<string, { ring?: boolean; path?: string }> = {
 }
 const changing = { ring: true, path: 'M10 1a9 9 0 0 0 0 18z' }
 
-type WithState = Pick<Standing, 'state' | 'manualUntil'>
+type WithState = Pick<UnitSummary, 'state' | 'manualUntil'>
 export const stateWord = (of: WithState) => (of.manualUntil ? 'MANUAL' : of.state)
 
 // lookOf returns the classes that give the box of a Unit its ground and frame.
-export function lookOf(unit: Standing) {
+export function lookOf(unit: UnitSummary) {
   if (unit.notSafe) return 'unsafe'
   const lost = unit.mark === 'F' || unit.mark === '?'
   return `is-${stateWord(unit)}${unit.priority ? ` urgent${unit.priority}` : ''}${lost ? ' lost' : ''}`
 }
 
 // Sign is the sign of the most urgent alarm of a Unit, else that of its devices.
-export const Sign = ({ of }: { of: Standing }) =>
+export const Sign = ({ of }: { of: UnitSummary }) =>
   of.priority ? <Priority of={of.priority} blinks={of.unacknowledged} /> : of.mark ? <Mark of={of.mark} /> : null
 
 // State is the state of a Unit, as a sign and a word.

@@ -1,6 +1,6 @@
 // The restart of all Units held only by devices.
 import { useSignal } from '@preact/signals'
-import { Ask, Form } from './answers'
+import { Ask, Form } from './actions'
 import { BypassWarnings } from './command'
 import { act } from './connection'
 import type { UnitRow } from './model'

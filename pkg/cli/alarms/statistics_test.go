@@ -26,7 +26,7 @@ func TestFloodBeginsAbove10AndEndsBelow5(t *testing.T) {
 		for i, count := range test.counts {
 			times = append(times, slices.Repeat([]time.Time{since.Add(time.Duration(i) * interval)}, count)...)
 		}
-		f := figuresOf(map[string][]time.Time{"a": times}, since, since.Add(10*interval))
+		f := statisticsOf(map[string][]time.Time{"a": times}, since, since.Add(10*interval))
 		assert.Equal(t, test.floods, f.Floods, test.counts)
 		assert.InDelta(t, float64(test.flooded)/10, f.FloodShare, 1e-9, test.counts)
 		assert.InDelta(t, float64(len(times))/10, f.Average, 1e-9, test.counts)

@@ -16,8 +16,8 @@ import (
 // namedInBanner is the largest number of abnormal Units that the banner names.
 const namedInBanner = 4
 
-// Standing is what an operator sees of a Unit at a glance.
-type Standing struct {
+// UnitSummary is what an operator sees of a Unit at a glance.
+type UnitSummary struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
 	// Priority is that of the most urgent active alarm. Unacknowledged is true if an active alarm waits for an operator.
@@ -36,36 +36,36 @@ type Standing struct {
 // AbnormalUnits are the Units that every page announces.
 type AbnormalUnits struct {
 	// First has the most urgent ones, and Count counts all.
-	First []Standing `json:"first,omitempty"`
-	Count int        `json:"count"`
+	First []UnitSummary `json:"first,omitempty"`
+	Count int           `json:"count"`
 }
 
-func standingOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) Standing {
-	standing := Standing{Name: unit.Name, State: plantconfig.DisplayState(unit), Mark: markOfUnit(s, unit, now)}
+func unitSummaryOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitSummary {
+	summary := UnitSummary{Name: unit.Name, State: plantconfig.DisplayState(unit), Mark: markOfUnit(s, unit, now)}
 	// Ignore HoldPlanOutdated, because it occurs for a moment after each edit. If it lasts, an alarm sets NotSafe in the loop below.
 	if safe := frontend.SafeState(unit); safe != nil && safe.Reason != physical.ReasonHoldPlanOutdated {
-		standing.NotSafe = safe.Status == metav1.ConditionFalse
+		summary.NotSafe = safe.Status == metav1.ConditionFalse
 	}
 	for _, alarm := range a.active(unit.Name) {
 		// Keep the priority of the first alarm, because the most urgent one comes first.
-		if standing.Priority == 0 {
-			standing.Priority = alarm.Priority
+		if summary.Priority == 0 {
+			summary.Priority = alarm.Priority
 		}
-		standing.Unacknowledged = standing.Unacknowledged || alarm.State == physical.AlarmUnacknowledged
-		standing.NotSafe = standing.NotSafe || alarm.NotSafe
+		summary.Unacknowledged = summary.Unacknowledged || alarm.State == physical.AlarmUnacknowledged
+		summary.NotSafe = summary.NotSafe || alarm.NotSafe
 	}
 	if manual := plantconfig.ManualRun(&unit.Status); manual != nil {
-		standing.ManualUntil = milliseconds(&manual.Until)
+		summary.ManualUntil = milliseconds(&manual.Until)
 	}
 	switch unit.Status.State {
 	case physical.UnitHolding, physical.UnitHeld, physical.UnitAborting, physical.UnitAborted:
-		standing.Abnormal = true
+		summary.Abnormal = true
 	default:
 		// A normal Unit has only a name and a state: no alarm, no unsafe equipment, no manual run and no mark.
-		normal := Standing{Name: standing.Name, State: standing.State}
-		standing.Abnormal = standing != normal
+		normal := UnitSummary{Name: summary.Name, State: summary.State}
+		summary.Abnormal = summary != normal
 	}
-	return standing
+	return summary
 }
 
 // markOfUnit returns the worst mark of the devices and the runtime of a Unit, or "".
@@ -90,21 +90,21 @@ func markOfUnit(s *snapshot, unit *physical.Unit, now time.Time) Mark {
 
 // abnormalUnits puts unsafe Units first, and then those with the most urgent alarms.
 func abnormalUnits(s *snapshot, a *alarms, now time.Time) AbnormalUnits {
-	var all []Standing
+	var all []UnitSummary
 	for _, unit := range s.units {
-		if standing := standingOf(s, a, unit, now); standing.Abnormal {
-			all = append(all, standing)
+		if summary := unitSummaryOf(s, a, unit, now); summary.Abnormal {
+			all = append(all, summary)
 		}
 	}
-	rank := func(standing Standing) int {
-		if standing.NotSafe {
+	rank := func(summary UnitSummary) int {
+		if summary.NotSafe {
 			return 0
 		}
-		if standing.Priority == 0 {
+		if summary.Priority == 0 {
 			return priorities + 1 // Units without an alarm come last.
 		}
-		return standing.Priority
+		return summary.Priority
 	}
-	slices.SortFunc(all, func(x, y Standing) int { return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Name, y.Name)) })
+	slices.SortFunc(all, func(x, y UnitSummary) int { return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Name, y.Name)) })
 	return AbnormalUnits{First: slices.Clone(all[:min(len(all), namedInBanner)]), Count: len(all)}
 }

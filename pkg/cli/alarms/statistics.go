@@ -21,8 +21,8 @@ const (
 	staleAfter = 24 * time.Hour
 )
 
-// figures describe the load of alarms in a period.
-type figures struct {
+// statistics describe the load of alarms in a period.
+type statistics struct {
 	Total int `json:"total"`
 	// Average and Peak are numbers of alarms in an interval.
 	Average float64 `json:"average"`
@@ -31,29 +31,29 @@ type figures struct {
 	// FloodShare is the part of the period that floods took, from 0 to 1.
 	FloodShare float64 `json:"floodShare"`
 	// Sources has the most frequent first.
-	Sources []sourceFigures `json:"sources"`
+	Sources []sourceStatistics `json:"sources"`
 }
 
-// sourceFigures describe the alarms of one source.
-type sourceFigures struct {
+// sourceStatistics describe the alarms of one source.
+type sourceStatistics struct {
 	Name     string `json:"name"`
 	Count    int    `json:"count"`
 	Chatters bool   `json:"chatters"`
 }
 
-// figuresOf returns the figures of a period. For each source, began has the times at which its alarm began.
-func figuresOf(began map[string][]time.Time, since, before time.Time) figures {
-	f := figures{Sources: []sourceFigures{}}
+// statisticsOf returns the statistics of a period. For each source, began has the times at which its alarm began.
+func statisticsOf(began map[string][]time.Time, since, before time.Time) statistics {
+	f := statistics{Sources: []sourceStatistics{}}
 	// The keys of counts and flooded are the numbers of the intervals: 0 is the first 10 minutes of the period.
 	counts := map[int]int{}
 	for name, times := range began {
 		f.Total += len(times)
-		f.Sources = append(f.Sources, sourceFigures{Name: name, Count: len(times), Chatters: chatters(times)})
+		f.Sources = append(f.Sources, sourceStatistics{Name: name, Count: len(times), Chatters: chatters(times)})
 		for _, at := range times {
 			counts[int(at.Sub(since)/interval)]++
 		}
 	}
-	slices.SortFunc(f.Sources, func(a, b sourceFigures) int {
+	slices.SortFunc(f.Sources, func(a, b sourceStatistics) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
 	})
 

@@ -33,8 +33,8 @@ async function acknowledge(alarms: Alarm[], reason = '') {
 
 export const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')
 
-// Answers are the buttons of one alarm.
-export function Answers({ alarm }: { alarm: Alarm }) {
+// AlarmActions are the buttons of one alarm.
+export function AlarmActions({ alarm }: { alarm: Alarm }) {
   const name = nameOf(alarm)
   const shelved = alarm.state === 'Shelved'
   return (

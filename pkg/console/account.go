@@ -1,6 +1,6 @@
 package console
 
-// Account names the users of a page of the shared console: the station (an enrolled screen), and the person who is logged in.
+// Account names the users of a page of the shared console: the station and the person who is logged in.
 type Account struct {
 	Station string `json:"station,omitempty"`
 	Person  string `json:"person,omitempty"`

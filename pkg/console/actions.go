@@ -110,8 +110,8 @@ func (a *Action) reads() bool {
 	return readsDevice || a.Trends != nil
 }
 
-// runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter.
-// There are two users only for a stop command at a station (an enrolled screen): the person who is logged in, and then the station.
+// runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter. There
+// are two users only for a stop command at a station: the person who is logged in, and then the station.
 func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string, users []frontend.Target) (result any, err error) {
 	for i, user := range users {
 		attempt := ctx

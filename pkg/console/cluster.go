@@ -28,7 +28,6 @@ type Outage struct {
 
 // cluster is the connection of one user to one Kubernetes cluster. It checks that the cluster answers, and keeps the user's name, sites
 // and permissions up to date. All open pages of the user share it.
-// A site is a namespace, a feed is the cache of its objects, and a reader is one user's access to a feed.
 type cluster struct {
 	frontend.Timers
 	frontend.Target

@@ -14,8 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// feed keeps one copy of the objects of a site (a namespace) up to date, like a set of informers. It has no credentials of its own: it
-// lists and watches with those of its readers, who are the users that look at the site.
+// feed keeps one copy of the objects of a site up to date, like a set of informers. It has no credentials of its own: it lists and watches
+// with those of its readers, who are the users that look at the site.
 type feed struct {
 	frontend.Timers
 	namespace string

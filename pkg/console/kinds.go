@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 )
 
-// kind lists and watches one resource with the credentials of one user. A feed, the cache of a namespace, uses it to get its objects.
+// kind lists and watches one resource with the credentials of one user. A feed uses it to get its objects.
 type kind struct {
 	group, resource string
 	list            cache.ListWithContextFunc

@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// feeds has the feed of each site (namespace) that a user looks at. A feed is a cache of the site's objects, which several users can share.
-// It has no credentials of its own: it lists and watches each kind as one of these users, who are called its readers.
+// feeds has the feed of each site that a user looks at. Several users can share a feed. It has no credentials of its own: it lists and
+// watches each kind as one of these users, who are called its readers.
 type feeds struct {
 	mu    sync.Mutex
 	sites map[string]*feed

@@ -214,8 +214,8 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 		s.visitors.handle(request)
 	case request.Silence:
 		s.annunciator.silence()
-		// Forget the frame (the part of the page that all views share), so that the next update sends it again. That is needed because the
-		// page has edited its own copy of the frame to stop the sound.
+		// Forget the frame, so that the next update sends it again. That is needed because the page has edited its own copy of the frame to
+		// stop the sound.
 		s.sent.frame = ""
 	case request.Older:
 		if s.place.View == PageJournal {
@@ -294,7 +294,7 @@ func (s *session) update() (<-chan struct{}, error) {
 	now := s.Clock.Now().In(s.zone)
 	siteAlarms := current.sortedAlarms()
 	firstUpdateOfView := s.sent.rows == nil
-	// The frame is the part of the page that all views share. advance returns how the frame and the view differ from what was last sent.
+	// advance returns how the frame and the view differ from what was last sent.
 	frame := s.frame(current, s.annunciator.update(siteAlarms.list))
 	frame.Abnormal = abnormalUnits(current, siteAlarms, now)
 	frame.Account = s.visitors.account()

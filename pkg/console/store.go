@@ -7,8 +7,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// store lets a client-go reflector write the objects of one resource into a feed, the cache of a namespace. After each change, it discards
-// what the feed has computed from the old objects, and wakes the open pages.
+// store lets a client-go reflector write the objects of one resource into a feed. After each change, it discards what the feed has computed
+// from the old objects, and wakes the open pages.
 type store struct {
 	*feed
 	resource string

@@ -11,7 +11,7 @@ import (
 // silenceTimeout is the time after which a page that does not answer is closed.
 const silenceTimeout = 10 * time.Second
 
-// Visit has the users of one page of the shared console: a station (an enrolled screen), a person who has logged in, or both.
+// Visit has the users of one page of the shared console: a station, a person who has logged in, or both.
 //
 // The page shows what the station may read, or without one what the person may read. A person at a station acts with their own roles.
 type Visit struct {
@@ -127,8 +127,8 @@ func (v *visitors) handle(request Request) {
 	}
 }
 
-// leaveSite stops following the site (namespace) that the page leaves. Each followed site needs watches and a cache, so a page could
-// otherwise exhaust the console by visiting many sites.
+// leaveSite stops following the site that the page leaves. Each followed site needs watches and a cache, so a page could otherwise exhaust
+// the console by visiting many sites.
 func (v *visitors) leaveSite(shown *cluster, from, to string) {
 	if v == nil || from == to {
 		return

@@ -20,8 +20,7 @@ const (
 	InterlockUnknown    = "unknown"
 )
 
-// Interlock is an interlock of a Unit with its state. An interlock is a rule that holds the Unit when it trips, such as "the level is
-// above 90 %".
+// Interlock is an interlock of a Unit with its state.
 type Interlock struct {
 	physical.Interlock
 	State string

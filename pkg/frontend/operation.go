@@ -18,8 +18,8 @@ const (
 	shownBlockers = 3
 )
 
-// Operation describes the change, upgrade, reboot, reset or replacement of a machine. A blocker is a reason why the operation cannot go
-// on. A user can accept an overridable blocker with "machine consent", but not a final one.
+// Operation describes the change, upgrade, reboot, reset or replacement of a machine. A user can accept an overridable blocker with
+// "machine consent", but not a final one.
 type Operation struct {
 	// Title is for example "Upgrade to Talos v1.13.9".
 	Title string

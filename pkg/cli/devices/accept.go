@@ -68,7 +68,7 @@ func (c *acceptCommand) run(ctx context.Context) error {
 	return c.allow(ctx, identity)
 }
 
-// awaitReplacement returns the IOModule and the identity of its device. A Unit's runtime can notice an exchanged device before the IOModule's
+// awaitReplacement returns the IOModule and the identity of its device. A Unit's runtime can notice a replaced device before the IOModule's
 // probe does. In that case, awaitReplacement waits until the probe reports the new identity.
 func (c *acceptCommand) awaitReplacement(ctx context.Context) (*v1alpha1.IOModule, v1alpha1.DeviceIdentity, error) {
 	deadline := time.Now().Add(identityWait)
@@ -87,7 +87,7 @@ func (c *acceptCommand) awaitReplacement(ctx context.Context) (*v1alpha1.IOModul
 	}
 }
 
-// unitReportsReplacement reports whether a Unit in the namespace has an exchanged device. It is false if the user may not read Units.
+// unitReportsReplacement reports whether a Unit in the namespace has a replaced device. It is false if the user may not read Units.
 func (c *acceptCommand) unitReportsReplacement(ctx context.Context) bool {
 	units, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).List(ctx, metav1.ListOptions{})
 	return err == nil && slices.ContainsFunc(units.Items, func(unit v1alpha1.Unit) bool {

@@ -78,8 +78,8 @@ type reportedCheck struct {
 	Advice string `json:"advice,omitempty"`
 }
 
-// diagnoseDevice runs the checks, and lets the probe (the pod that watches the device) look for quirks. A quirk that explains a failed check
-// replaces the text of that check. The other quirks become hints.
+// diagnoseDevice runs the checks, and lets the probe look for quirks. A quirk that explains a failed check replaces the text of that check.
+// The other quirks become hints.
 func diagnoseDevice(ctx context.Context, target frontend.Target, name string) (*diagnosis, error) {
 	module, err := readModule(ctx, target, name)
 	if err != nil {

@@ -53,8 +53,8 @@ func attention(machine *v1alpha1.TalosMachine) (reason string, rank int, emphasi
 		}
 	}
 	if operation := frontend.OperationOf(machine); operation != nil {
-		// An operation is an upgrade, a reboot or a removal. Report it only in these cases, and leave out a planned one that just waits for
-		// its turn. During an upgrade of the cluster, nearly all machines have such an operation, and they would fill the table.
+		// Report it only in these cases, and leave out a planned one that just waits for its turn. During an upgrade of the cluster, nearly
+		// all machines have such an operation, and they would fill the table.
 		switch {
 		case operation.Failed():
 			return frontend.JoinParts(operation.Title+" failed", operation.Message), rankFailed, terminal.Alarm

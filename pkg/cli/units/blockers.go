@@ -13,8 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// BlockerDetails returns a detail for each blocker of a Unit. A blocker is a reason for which the server refuses a command such as
-// START.
+// BlockerDetails returns a detail for each blocker of a Unit.
 func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 	var all []Detail
 	add := func(text string) {

@@ -15,7 +15,7 @@ func describeInterlock(i frontend.Interlock, now time.Time) string {
 		switch at := i.Trip.TrippedAt; {
 		case at == nil:
 		case i.State == frontend.InterlockBadQuality:
-			// Blind means that the tag has no usable value. That is a lasting state, so write "for 5m" instead of "5m ago".
+			// Bad quality is a lasting state, so write "for 5m" instead of "5m ago".
 			text += " for " + terminal.Age(now, *at)
 		default:
 			text += " " + terminal.Age(now, *at) + " ago"

@@ -80,7 +80,7 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	return row
 }
 
-// runtimeCell returns the cell of the column RUNTIME. The runtime is the pod that talks to the Unit's devices.
+// runtimeCell returns the cell of the column RUNTIME.
 func runtimeCell(unit *v1alpha1.Unit) terminal.Span {
 	switch ready := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady); {
 	case ready == nil:

@@ -35,8 +35,8 @@ const (
 
 var errNoStation = errors.New("the cluster does not accept the token, or it is not that of a station")
 
-// acceptedStation is a station whose token the cluster has accepted. A station is a screen of a control room. Its browser keeps the token
-// of the station's ServiceAccount in a cookie.
+// acceptedStation is a station whose token the cluster has accepted. Its browser keeps the token of the station's ServiceAccount in a
+// cookie.
 type acceptedStation struct{ namespace, name, token string }
 
 // tokenForm matches a JWT, such as the token of a ServiceAccount: three base64url parts with dots between them.

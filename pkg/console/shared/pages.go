@@ -14,8 +14,7 @@ import (
 // recheckEvery is the time between two checks of a station that the cluster has refused, while a person uses its page.
 const recheckEvery = 5 * time.Second
 
-// serveLive serves the WebSocket of a page. The page belongs to a station (an enrolled screen with its own token), to a person who has
-// logged in, or to both.
+// serveLive serves the WebSocket of a page. The page belongs to a station, to a person who has logged in, or to both.
 func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	// Serve takes the write lock at shutdown, to wait for all pages.
 	s.serving.RLock()

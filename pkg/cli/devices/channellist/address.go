@@ -16,9 +16,8 @@ import (
 // This file converts the Modbus addresses of a list to the notation of the API, such as holding:100. Data sheets use many notations: 100,
 // 0x64, 100-101 or 40101. The last one is a reference number, whose first digit names the table.
 //
-// inspectAddresses first decides what applies to the whole list. readLocation then finds the table and the offset of each line. If a
-// notation is ambiguous, an ask method records a question, which the user answers with a flag in the next run. awaitsAnswer marks a line
-// that has such a question.
+// inspectAddresses first decides what applies to the whole list. readLocation then finds the table and the offset of each line. An
+// ambiguous notation becomes a Question, and sets awaitsAnswer for its line.
 
 // location is the position of a value in a Modbus device.
 type location struct {

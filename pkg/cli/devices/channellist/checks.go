@@ -17,7 +17,7 @@ import (
 )
 
 // This file checks the channels after their cells were read: for shifted cells, repeated names, shared registers, and the rules of the
-// server. The ask methods do not prompt. They record a question that the user answers with a flag in the next run, and parsing continues.
+// server.
 
 // commonWidth returns the most frequent number of cells in a line. Of two equally frequent numbers, it returns the smaller one.
 func commonWidth(rows []record) int {

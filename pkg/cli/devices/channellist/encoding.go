@@ -12,8 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// This file reads how the value of a line is encoded in the device: its size, its data type and its word order. The ask methods do not
-// prompt. They record a question that the user answers with a flag in the next run, and parsing continues.
+// This file reads how the value of a line is encoded in the device: its size, its data type and its word order.
 
 // sizeWithUnit matches a size such as "2", "16 bit" or "4 bytes". Its groups are the number and the unit.
 var sizeWithUnit = regexp.MustCompile(`^([1-9][0-9]{0,3})(?:\.0)?[ -]*(?:(bit|byte|word|register)s?)?$`)

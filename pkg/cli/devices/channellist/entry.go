@@ -11,8 +11,7 @@ import (
 // entry is a line of the list while it is converted to a channel. Methods such as readType fill the channel from the cells.
 //
 // They look up a cell by its meaning, which is the purpose of its column, such as columnFactor. If a cell is not clear, they call one of
-// the ask methods. The ask methods do not prompt. They record a question that the user answers with a flag in the next run, and parsing
-// continues.
+// the ask methods.
 type entry struct {
 	*parser
 	row      record

@@ -1,5 +1,6 @@
-// Package channellist reads and writes lists of channels in the forms in which engineers have them (requirements F-07, F-10).
-// It never guesses: anything that could change a value is understood, or becomes a Question.
+// Package channellist reads and writes lists of channels in the forms in which engineers have them (requirements F-07, F-10). It never
+// guesses: anything that could change a value is understood, or becomes a Question. The ask methods do not prompt. They record a Question
+// and parsing continues. The user answers with flags in the next run.
 //
 // A file becomes records (text.go, workbook.go, studio.go). Each column gets a meaning (header.go, meanings.go, columns.go). Each line
 // becomes a channel (row.go, address.go, encoding.go, scaling.go, siemens.go). checks.go and remarks.go look for contradictions. budget.go

@@ -13,8 +13,7 @@ import (
 )
 
 // A Modbus register has 16 bits. A value can occupy several registers, one register, or only some bits of one. This file decides how much
-// a channel occupies, and checks that against its type. The ask methods do not prompt. They record a question that the user answers with a
-// flag in the next run, and parsing continues.
+// a channel occupies, and checks that against its type.
 
 // bitRange matches "3", "bit 3" or "4-6". Its groups are the two ends.
 var bitRange = regexp.MustCompile(`^(?i)(?:bits?|b)? ?([0-9]{1,2})(?: ?(?:-|–|~|\.\.+) ?([0-9]{1,2}))?$`)

@@ -10,8 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// This file turns the lines of a list into channels. An entry is one line during that conversion. The ask methods do not prompt. They
-// record a question that the user answers with a flag in the next run, and parsing continues.
+// This file turns the lines of a list into channels.
 
 const (
 	// minHeadersOfNewTable is the number of known headers from which a line counts as the header of a further table.

@@ -12,8 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// This file reads how the raw value of a device becomes a value in engineering units: value = raw × factor + offset. The ask methods do
-// not prompt. They record a question that the user answers with a flag in the next run, and parsing continues.
+// This file reads how the raw value of a device becomes a value in engineering units: value = raw × factor + offset.
 
 // number returns the number in the line's cell with the meaning m, such as columnOffset. It returns nil for an empty or invalid cell.
 func (e *entry) number(m meaning) *float64 { return e.numberIn(m, e.cell(m), decimal.number) }

@@ -30,6 +30,7 @@ func TestUnknownConfigLeavesPreviousPlanInForce(t *testing.T) {
 	next := strings.Replace(fullConfig, `"safeValue":"0"`, `"safeValue":"7"`, 1)
 	variants := skewtest.Variants([]byte(next))
 	variants["unknown access"] = []byte(strings.Replace(next, "ReadWrite", "Pulse", 1))
+	variants["former key"] = []byte(strings.Replace(next, "safeValue", "holdValue", 1))
 	variants["missing profile"] = []byte(strings.Replace(next, `{"name":"p"}`, `{"name":"q"}`, 1))
 	for path, variant := range variants {
 		t.Run(path, func(t *testing.T) {
@@ -83,4 +84,32 @@ func TestUnknownFieldsAllowOnlySafeValues(t *testing.T) {
 		after(time.Second)
 		assert.Equal(t, "pump=0", d.writes())
 	})
+}
+
+// Req: S-16
+func TestConfigWithFormerKeyCannotSwitchOutputsOn(t *testing.T) {
+	for _, former := range []string{`"holdValue"`, `"role":"Output","holdValue"`} {
+		bubble(t, func(t *testing.T, s *site) {
+			// The second pass starts with the state file and the saved config of the first.
+			for range 2 {
+				s.apply(strings.Replace(fullConfig, `"safeValue"`, former, 1))
+				reported := s.putState(1, isa88.Running, "")
+				assert.Contains(t, reported.Runtime.ConfigError, "holdValue")
+				assert.Empty(t, reported.HoldPlan, "the server must not accept this hold plan")
+				s.write("m/pump", "5")
+				after(time.Second)
+				assert.Empty(t, s.device("uid-io").writes())
+				s.restartAsPod("")
+			}
+			s.apply(fullConfig)
+			assert.Empty(t, s.putState(2, isa88.Holding, "e").Runtime.ConfigError)
+			after(time.Second)
+			assert.Equal(t, "holding:0=0", s.device("uid-io").writes())
+		})
+	}
+}
+
+// If the server missed this key in the report of an older runtime, it would confirm the safe state too early.
+func TestReportKeepsKeyForUnwrittenSafeValues(t *testing.T) {
+	assert.Contains(t, inJSON(runtimeapi.ReportedState{BeforeSafeValues: true}), `"beforeHoldValues":true`)
 }

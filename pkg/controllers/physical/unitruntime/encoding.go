@@ -74,8 +74,13 @@ func textIn(configMap *corev1.ConfigMap) []byte {
 
 // contentIn decodes the config file in a ConfigMap. The result is empty if the ConfigMap is nil or invalid.
 func contentIn(configMap *corev1.ConfigMap) content {
+	if configMap == nil {
+		return content{}
+	}
+	// Earlier builds wrote safeValue as holdValue. The decoder would drop that key, and the previous hold plan would lose its outputs.
+	text := bytes.ReplaceAll(textIn(configMap), []byte(`"holdValue":`), []byte(`"safeValue":`))
 	var file content
-	if configMap == nil || json.Unmarshal(textIn(configMap), &file) != nil {
+	if json.Unmarshal(text, &file) != nil {
 		return content{}
 	}
 	file.Modules = slices.DeleteFunc(file.Modules, func(m configfile.RuntimeModule) bool { return m.Spec == nil })

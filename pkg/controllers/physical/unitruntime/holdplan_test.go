@@ -3,6 +3,7 @@ package unitruntime
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
@@ -196,4 +198,30 @@ func TestRuntimeLearnsWhichDevicesAreOnlyMonitored(t *testing.T) {
 	require.NoError(t, err)
 	assert.False(t, parsed.Module("drive").MonitorOnly)
 	assert.True(t, parsed.Module("meter").MonitorOnly)
+}
+
+// Req: S-16
+func TestPreviousPlanWithFormerKeyKeepsSafeValues(t *testing.T) {
+	p := newPlant(t)
+	dosing := controlModule("dosing", "mixer", "drive")
+	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
+	dosing.Spec.Tags[0].SafeValue = ptr.To("7")
+	unit := unitNamed("mixer")
+	unit.Status.State = v1alpha1.UnitRunning
+	p.put(unit, modbusModule("drive", "tcp://192.0.2.1", 0), dosing)
+	p.settle("mixer")
+
+	configMaps := p.host.CoreV1().ConfigMaps(ns)
+	old, err := configMaps.Get(t.Context(), podspec.RuntimeName("mixer"), metav1.GetOptions{})
+	require.NoError(t, err)
+	old.Data[podspec.ConfigKey] = strings.ReplaceAll(p.config("mixer"), "safeValue", "holdValue")
+	old.Annotations[podspec.ConfigHashAnnotation] = configHash(fileIn(old))
+	_, err = configMaps.Update(t.Context(), old, metav1.UpdateOptions{})
+	require.NoError(t, err)
+
+	p.remove(dosing)
+	p.settle("mixer")
+	assert.Contains(t, p.config("mixer"), `"safeValue":"7"`)
+	condition, _ := p.deployed("mixer")
+	assert.Equal(t, "False "+v1alpha1.ReasonOutputsLeaving, condition)
 }

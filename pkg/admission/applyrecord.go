@@ -16,11 +16,10 @@ import (
 	"k8s.io/apiserver/pkg/warning"
 )
 
-// Kubernetes records who has set each field of an object: in metadata.managedFields, and in kubectl's last-applied-configuration
-// annotation. This file calls both "apply records". An apply removes the fields that the records assign to the client, but that its
-// manifest lacks.
+// Kubernetes tracks field ownership in metadata.managedFields, and in kubectl's last-applied-configuration annotation. An apply removes the
+// fields that these records assign to the client, but that its manifest lacks.
 //
-// A user could abuse that to remove a guarded field, which only users with the verb approve may change. For example, the user edits the
+// A user could abuse that to remove a guarded field, which only users with the approve verb may change. For example, the user edits the
 // records so that spec.patches seems to come from an approver's manifest. The approver's next apply would then remove the patches.
 //
 // So the server undoes such changes of the records. It does not refuse the write, because ordinary tools change the records with each
@@ -39,9 +38,9 @@ func changesApplyRecords(stored, sent metav1.Object) bool {
 	return annotationChanged || entriesChanged
 }
 
-// keepApplyRecords undoes a user's changes to the records of guarded fields, and warns that such changes need the verb approve. The
-// guarded fields are the finalizers, the owners, and all direct members of the spec that are not in open. open lists the fields that the
-// user may change, such as "spec.role".
+// keepApplyRecords undoes a user's changes to the records of guarded fields, and warns that such changes need the approve verb. The guarded
+// fields are the finalizers, the owners, and all direct members of the spec that are not in open. open lists the fields that the user may
+// change, such as "spec.role".
 func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []string) {
 	annotation, annotationChanged := restoredAnnotation(stored, sent, open)
 	if annotationChanged {
@@ -147,7 +146,7 @@ func restoredRecord(storedText, sentText, prefix string, open []string) (string,
 	return string(text), true
 }
 
-// decodeRecord returns nil unless the text is a JSON object. Such a text records nothing.
+// decodeRecord returns nil unless the string is a JSON object. Such a string records nothing.
 func decodeRecord(text string) map[string]any {
 	var record map[string]any
 	if utiljson.Unmarshal([]byte(text), &record) != nil {

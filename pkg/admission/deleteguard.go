@@ -28,7 +28,7 @@ type DeleteGuard struct {
 	Namespaces
 }
 
-// NewDeleteGuard returns the plugin DeleteGuard.
+// NewDeleteGuard returns the DeleteGuard plugin.
 func NewDeleteGuard(d Dependencies) *DeleteGuard {
 	return &DeleteGuard{Handler: admission.NewHandler(admission.Delete), client: d.Client, Namespaces: d.Namespaces}
 }

@@ -17,7 +17,7 @@ import (
 type Dependencies struct {
 	// Client reads fieldplane objects live.
 	Client versioned.Interface
-	// Informers may be outdated: a plugin must read live before it refuses a request.
+	// Informers may be stale: a plugin must read live before it refuses a request.
 	Informers informers.SharedInformerFactory
 	// Index finds the relations between the objects in Informers, such as the users of a device. The controllers use it too.
 	Index *sharedindex.Index
@@ -31,7 +31,7 @@ type Dependencies struct {
 	ClusterSecrets *bundle.Store
 	// Budget is a plugin itself. The caller creates it, because informers and the alarm controller use it too.
 	Budget *NamespaceBudget
-	// PendingRestore returns the ID of a restore of the store that is not processed yet, or "".
+	// PendingRestore returns the ID of a store restore that is not processed yet, or "".
 	PendingRestore func(context.Context) (string, error)
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
 	LoopbackMachines bool

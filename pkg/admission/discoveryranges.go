@@ -17,14 +17,14 @@ import (
 
 const discoveryRangesName = "DiscoveryRanges"
 
-// DiscoveryRanges refuses ranges for the discovery of machines and devices that are too large or not IPv4, and addresses on the server's
-// own host or link.
+// DiscoveryRanges refuses machine and device discovery ranges that are too large or not IPv4, and addresses on the server's own host or
+// link.
 type DiscoveryRanges struct {
 	*admission.Handler
 	addresses manifest.Addresses
 }
 
-// NewDiscoveryRanges returns the plugin DiscoveryRanges.
+// NewDiscoveryRanges returns the DiscoveryRanges plugin.
 func NewDiscoveryRanges(d Dependencies) *DiscoveryRanges {
 	addresses := manifest.Addresses{AllowLoopback: d.LoopbackMachines}
 	return &DiscoveryRanges{Handler: admission.NewHandler(admission.Create, admission.Update), addresses: addresses}

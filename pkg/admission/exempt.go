@@ -10,11 +10,11 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// ExemptSafety returns a decorator that exempts safety-relevant requests from a plugin of Kubernetes, so that the configuration of the host
-// cluster cannot block them. Policies, webhooks, quotas and NamespaceLifecycle do not see the commands HOLD, STOP and ABORT, the end
-// of a timed override, nor the server's writes to the status of Units and IOModules. ResourceQuota sees no writes of the server.
-// NamespaceLifecycle still checks the Alarms that the server creates, so a terminating namespace gets no new Alarm.
-// The fieldplane plugins see all requests.
+// ExemptSafety returns a decorator that exempts safety-relevant requests from a Kubernetes admission plugin, so that the configuration of
+// the host cluster cannot block them. Policies, webhooks, quotas and NamespaceLifecycle do not see the commands HOLD, STOP and ABORT, the
+// end of a timed override, nor the server's writes to the status of Units and IOModules. ResourceQuota sees no writes of the server.
+// NamespaceLifecycle still checks the Alarms that the server creates, so a terminating namespace gets no new Alarm. The fieldplane plugins
+// see all requests.
 func ExemptSafety(server ServerIdentity) admission.Decorator {
 	return admission.DecoratorFunc(func(handler admission.Interface, name string) admission.Interface {
 		return &exemptPlugin{Interface: handler, server: server, name: name}

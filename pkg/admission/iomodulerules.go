@@ -30,7 +30,7 @@ type IOModuleRules struct {
 	index *sharedindex.Index
 }
 
-// NewIOModuleRules returns the plugin IOModuleRules.
+// NewIOModuleRules returns the IOModuleRules plugin.
 func NewIOModuleRules(d Dependencies) *IOModuleRules {
 	return &IOModuleRules{Handler: admission.NewHandler(admission.Create, admission.Update), client: d.Client, index: d.Index}
 }
@@ -58,7 +58,7 @@ func (r *IOModuleRules) validateIOModule(ctx context.Context, a admission.Attrib
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected an IOModule, have %T", ioModuleRulesName, a.GetObject()))
 	}
 	stored, _ := a.GetOldObject().(*physical.IOModule)
-	// A missing profile is nil and no error, because the user may create it after the IOModule.
+	// A missing profile is nil, not an error, because the user may create it after the IOModule.
 	profile, err := r.profile(ctx, a.GetNamespace(), plantconfig.ProfileName(&module.Spec))
 	if err != nil {
 		return err

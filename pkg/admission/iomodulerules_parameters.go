@@ -15,8 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// A Unit can declare parameters, such as a speed. A START or RESTART command gives them values, and the steps of the Unit's sequences
-// write these values to tags. This file checks that the values fit the tags.
+// This file checks that the parameter values of a START or RESTART are valid for the tags to which sequences write them.
 
 // validateParameters refuses a command with a parameter such as 1.5 if a step of a sequence would write it to an integer tag. Whole
 // numbers need no check here: the admission of the Unit has checked the minimum and the maximum of each parameter against the tags.

@@ -40,7 +40,7 @@ type MachineApproval struct {
 	approvals, edits *pendingWrites
 }
 
-// NewMachineApproval returns the plugin MachineApproval.
+// NewMachineApproval returns the MachineApproval plugin.
 func NewMachineApproval(d Dependencies) *MachineApproval {
 	return &MachineApproval{
 		Handler:    admission.NewHandler(admission.Create, admission.Update),
@@ -132,7 +132,7 @@ func lacksHardwareAcceptance(kind approvalKind, stored, machine *talos.TalosMach
 	return needsAcceptance && !machine.Spec.AcceptSharedHardware
 }
 
-// beginApproval handles a race with a change of the machine's cluster. Users without the verb approve may change a cluster until its first
+// beginApproval handles a race with a change of the machine's cluster. Users without the approve verb may change a cluster until its first
 // machine is approved. If both writes passed at the same time, the machine would get settings that its approver has not seen.
 //
 // So beginApproval first registers the approval, which blocks such changes for some seconds. It then refuses the approval if such a change

@@ -7,11 +7,10 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// This file determines whether a write to a TalosMachine needs the RBAC verb approve, and why. A field is "guarded" if a change of it
-// needs that verb. Before the approval, users without the verb may still edit the fields in openInPendingMachine. After it, they may edit
-// only those in harmless: labels and annotations.
+// This file determines whether a write to a TalosMachine needs the approve verb, and why. machineapproval_fields.go lists the fields that
+// do not need it.
 
-// approvalKind is the reason why a write needs the verb approve.
+// approvalKind is the reason why a write needs the approve verb.
 type approvalKind int
 
 const (
@@ -24,7 +23,7 @@ const (
 	usingSubresource                      // It uses the approval subresource without a guarded change.
 )
 
-// specChange describes a write that needs the verb approve.
+// specChange describes a write that needs the approve verb.
 type specChange struct {
 	kind   approvalKind
 	fields []string

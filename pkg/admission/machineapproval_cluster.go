@@ -51,8 +51,8 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 	return p.requireIfMachinesApproved(ctx, a, cluster, actionPrefix)
 }
 
-// requireIfMachinesApproved requires the verb approve if the cluster has an approved machine, or is getting its first one.
-// actionPrefix begins the description of the write for the error message.
+// requireIfMachinesApproved requires the approve verb if the cluster has an approved machine, or is getting its first one. actionPrefix
+// begins the description of the write for the error message.
 //
 // An edit of the cluster can race with the approval of its first machine. The machine would then get settings that its approver has not
 // seen. So edits register in p.edits and approvals in p.approvals, and each side then looks for the other. For a user without the verb,

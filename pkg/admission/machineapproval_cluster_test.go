@@ -25,8 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
-// A change of a cluster can change the configuration of its approved machines. It needs the verb approve on all machines
-// of the namespace.
+// A change of a cluster can change the configuration of its approved machines. It needs the approve verb on all machines of the namespace.
 //
 // Req: T-13
 func TestClusterChangesNeedVerbApprove(t *testing.T) {

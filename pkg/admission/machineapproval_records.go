@@ -10,8 +10,8 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Admit implements admission.MutationInterface. If the user may not approve, it restores the apply records of the guarded fields:
-// their managedFields and their part of kubectl's last applied configuration. See applyrecord.go for the reason.
+// Admit implements admission.MutationInterface. If the user may not approve, it restores the ownership records of the guarded fields: their
+// managedFields and their part of kubectl's last applied configuration. See applyrecord.go for the reason.
 func (p *MachineApproval) Admit(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	// Skip the server's own writes. Also skip subresources, because they change only the records of their own fields.
 	if a.GetSubresource() != "" || p.server.Is(a.GetUserInfo()) {

@@ -107,7 +107,7 @@ func sent(machine *talos.TalosMachine, applied bool) *talos.TalosMachine {
 	return machine
 }
 
-// The test covers every path, change and answer of the authorizer, with and without dry run.
+// The test covers every path, change and authorizer decision, with and without dry run.
 //
 // Req: T-13, T-18, A-05
 func TestWhichWritesNeedVerbApprove(t *testing.T) {

@@ -39,7 +39,7 @@ type clusterEdit struct {
 	Status        talos.TalosClusterStatus
 }
 
-// NewMachineConfig returns the plugin MachineConfig.
+// NewMachineConfig returns the MachineConfig plugin.
 func NewMachineConfig(d Dependencies) *MachineConfig {
 	return &MachineConfig{Handler: admission.NewHandler(admission.Create, admission.Update), client: d.Client, secrets: d.ClusterSecrets}
 }
@@ -71,9 +71,9 @@ func (p *MachineConfig) Validate(ctx context.Context, a admission.Attributes, _ 
 
 // checkCluster checks a new or changed TalosCluster. stored is nil for a new one.
 //
-// If another write changes the cluster during admission, the API server library runs admission again for the same request. The discovery
-// of machines writes the status every 2 s, and rendering all machines can take longer than that. The request would then start again
-// forever. So checkCluster remembers that the edit has passed, and accepts the repetition at once.
+// If another write changes the cluster during admission, the API server library runs admission again for the same request. Machine
+// discovery writes the status every 2 s, and rendering all machines can take longer than that. The request would then retry forever. So
+// checkCluster remembers that the edit has passed, and accepts the retry immediately.
 func (p *MachineConfig) checkCluster(ctx context.Context, stored, cluster *talos.TalosCluster) (field.ErrorList, error) {
 	edit := clusterEdit{After: cluster.Spec}
 	if stored != nil {

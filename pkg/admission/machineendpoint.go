@@ -36,7 +36,7 @@ type MachineEndpoint struct {
 	synced     cache.InformerSynced
 }
 
-// NewMachineEndpoint returns the plugin MachineEndpoint.
+// NewMachineEndpoint returns the MachineEndpoint plugin.
 func NewMachineEndpoint(d Dependencies) *MachineEndpoint {
 	clusters := d.Informers.Talos().V1alpha1().TalosClusters()
 	return &MachineEndpoint{
@@ -99,8 +99,8 @@ func (p *MachineEndpoint) Validate(ctx context.Context, a admission.Attributes, 
 	return err
 }
 
-// isDeclared reports whether the cluster declares the endpoint. If not, reason is the end of an error message. Before it
-// returns false, it reads the cluster live, because the informer may be outdated.
+// isDeclared reports whether the cluster declares the endpoint. If not, reason is the end of an error message. Before it returns false, it
+// reads the cluster live, because the informer may be stale.
 func (p *MachineEndpoint) isDeclared(ctx context.Context, namespace, name, endpoint string) (declared bool, reason string, err error) {
 	if p.synced() {
 		if cluster, err := p.clusters.TalosClusters(namespace).Get(name); err == nil && contains(cluster, endpoint) {

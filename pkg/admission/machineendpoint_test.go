@@ -89,7 +89,7 @@ func validateEndpoint(plugin *MachineEndpoint, stored, wanted *talos.TalosMachin
 		&user.DefaultInfo{Name: who}), nil)
 }
 
-// The test covers every path, change of the endpoint, state of the cluster and answer of the authorizer.
+// The test covers every path, change of the endpoint, state of the cluster and authorizer decision.
 //
 // Req: T-14
 func TestUndeclaredEndpointNeedsPermission(t *testing.T) {

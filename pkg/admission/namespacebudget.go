@@ -29,7 +29,7 @@ const (
 	// largeObjectBytes is the size from which a few thousand versions of one object can fill the memory.
 	largeObjectBytes = 64 << 10
 
-	// A namespace may write writeBurstBytes at once, and then writeBytesPerSecond. etcd and the watch cache keep the replaced versions.
+	// A namespace may write a burst of writeBurstBytes, and then writeBytesPerSecond. etcd and the watch cache keep the replaced versions.
 	writeBurstBytes     = 32 << 20
 	writeBytesPerSecond = 256 << 10
 )
@@ -44,11 +44,11 @@ type Memory struct {
 func (m Memory) low() bool { return m.InUse() > m.Limit/8*5 }
 
 // exhausted reports whether more than 3/4 of the memory is in use. The server then refuses small objects too, because it needs the rest to
-// answer requests and to hold Units after a fault.
+// serve requests and to hold Units after a fault.
 func (m Memory) exhausted() bool { return m.InUse() > m.Limit/4*3 }
 
-// NamespaceBudget limits the bytes that each namespace stores and writes, so that a client that runs wild cannot end the server.
-// Add it as an event handler to the informers of the objects that count as stored.
+// NamespaceBudget limits the bytes that each namespace stores and writes, so that a client that floods the API cannot crash the server. Add
+// it as an event handler to the informers of the objects that count as stored.
 type NamespaceBudget struct {
 	*admission.Handler
 	server         ServerIdentity
@@ -62,7 +62,7 @@ type NamespaceBudget struct {
 	writeLimits map[string]*rate.Limiter
 }
 
-// NewNamespaceBudget returns the plugin NamespaceBudget.
+// NewNamespaceBudget returns the NamespaceBudget plugin.
 func NewNamespaceBudget(server ServerIdentity, memory Memory, now func() time.Time) *NamespaceBudget {
 	return &NamespaceBudget{
 		Handler:        admission.NewHandler(admission.Create, admission.Update),
@@ -75,8 +75,7 @@ func NewNamespaceBudget(server ServerIdentity, memory Memory, now func() time.Ti
 	}
 }
 
-// Validate implements admission.ValidationInterface. The server's writes, deletions, writes of tags, and actions such as
-// commands always pass.
+// Validate implements admission.ValidationInterface. The server's writes, deletions, tag writes, and actions such as commands always pass.
 func (b *NamespaceBudget) Validate(_ context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	operatesPlant := isAction(a) || a.GetSubresource() == "tags"
 	if operatesPlant || b.server.Is(a.GetUserInfo()) {

@@ -83,7 +83,7 @@ func requirePermission(ctx context.Context, authz authorizer.UnconditionalAuthor
 }
 
 // needsPerson reports whether stations never have the permission, whatever RBAC allows. Anyone can walk up to a station, and the journal
-// must name who has set a protection aside or approved a machine.
+// must name who has suspended a protection or approved a machine.
 func (p permission) needsPerson() bool { return p.Verb == overrideVerb || p.Verb == approveVerb }
 
 // forbidden returns the 403 for a request that lacks the permission.

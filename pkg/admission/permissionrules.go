@@ -25,7 +25,7 @@ type PermissionRules struct {
 	rules      []permissionRule
 }
 
-// NewPermissionRules returns the plugin PermissionRules.
+// NewPermissionRules returns the PermissionRules plugin.
 func NewPermissionRules(d Dependencies) *PermissionRules {
 	return &PermissionRules{
 		Handler:    admission.NewHandler(admission.Create, admission.Update, admission.Delete),

@@ -18,7 +18,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// The user has the verb in the namespace of the machine and in "own". The host cluster does not answer for "away".
+// The user has the verb in the namespace of the machine and in "own". The host cluster does not respond for "away".
 //
 // Req: L-03
 func TestConsentNeedsOverrideInEachNamespace(t *testing.T) {

@@ -62,7 +62,7 @@ func toScan(_ *physical.DeviceScan, a admission.Attributes) []permission {
 	return []permission{{Verb: "scan", To: "look for devices"}}
 }
 
-// toPublish guards a new or changed spec.publish, because published values leave the reach of RBAC.
+// toPublish guards a new or changed spec.publish, because published values are no longer protected by RBAC.
 func toPublish(unit *physical.Unit, a admission.Attributes) []permission {
 	stored, exists := a.GetOldObject().(*physical.Unit)
 	unchanged := exists && equality.Semantic.DeepEqual(stored.Spec.Publish, unit.Spec.Publish)
@@ -102,8 +102,8 @@ func onCluster(a admission.Attributes, verb, to string) permission {
 	return permission{Verb: verb, Subresource: a.GetSubresource(), Name: a.GetName(), AllNamespaces: true, To: to}
 }
 
-// toConsent requires the verb override in each namespace that a consent names. A consent allows an operation on a machine, such as a
-// reboot, to affect the Units there: the server holds them, or lets them run while it cannot hold them.
+// toConsent requires the override verb in each namespace that a consent names. The server may then hold the Units there, or let them run
+// while it cannot hold them.
 func toConsent(request *talos.ConsentRequest, _ admission.Attributes) []permission {
 	var permissions []permission
 	for _, namespace := range request.Spec.Consent.Namespaces {

@@ -4,8 +4,8 @@ package admission
 
 import "k8s.io/apiserver/pkg/admission"
 
-// Plugin is one of fieldplane's admission plugins. It validates an object after all mutations. MachineApproval also
-// keeps the apply records in users' writes.
+// Plugin is one of fieldplane's admission plugins. It validates an object after all mutations. MachineApproval also keeps the field
+// ownership records in users' writes.
 type Plugin struct {
 	// Name appears in errors and metrics.
 	Name      string

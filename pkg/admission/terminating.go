@@ -12,7 +12,7 @@ import (
 )
 
 // Namespaces reads the namespaces of the host cluster. Plugins must not guard the objects of a terminating namespace against deletion,
-// otherwise it would never end.
+// otherwise it would never finish terminating.
 type Namespaces struct {
 	// Synced reports whether the informer has synced.
 	Synced cache.InformerSynced

@@ -22,7 +22,7 @@ import (
 const (
 	unitGuardName = "UnitGuard"
 
-	// overrideVerb is the RBAC verb for actions that set a protection aside.
+	// overrideVerb is the RBAC verb for actions that suspend a protection.
 	overrideVerb = "override"
 	// startVerb is the RBAC verb for commands that can start equipment.
 	startVerb = "start"
@@ -55,7 +55,7 @@ type UnitGuard struct {
 	Namespaces
 }
 
-// NewUnitGuard returns the plugin UnitGuard.
+// NewUnitGuard returns the UnitGuard plugin.
 func NewUnitGuard(d Dependencies) *UnitGuard {
 	guard := &UnitGuard{
 		Handler:        admission.NewHandler(admission.Create, admission.Update, admission.Delete),
@@ -143,8 +143,7 @@ func (g *UnitGuard) validateEdit(ctx context.Context, a admission.Attributes, e 
 // validateOutputs refuses an edit after which two tags write the same output of a device, if the Unit of either tag is in use. No
 // permission allows that, because each tag can have its own safe value, and chance would decide which one the output gets in a hold.
 //
-// A watchdog is a tag that the runtime writes all the time, to show the device that it is alive. So a conflict with a watchdog is refused
-// in every state.
+// The runtime writes watchdogs continuously, so a conflict with a watchdog is refused in every state.
 func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit, conflicts []plantconfig.Conflict) error {
 	if len(conflicts) == 0 {
 		return nil

@@ -11,8 +11,8 @@ import (
 
 const brokerRule = "a broker and a device cannot have the same host and port; correct one of them"
 
-// validateBroker refuses an edit after which the MQTT broker of a Unit has the same host and port as a device. The Unit's runtime would
-// try to publish to that device, and use up its connections.
+// validateBroker refuses an edit after which the MQTT broker of a Unit has the same host and port as a device. The Unit's runtime would try
+// to publish to that device, and exhaust its connections.
 //
 // The check reads caches, so it can miss a conflict between two simultaneous edits. The controller unitruntime covers that case: it leaves
 // the broker out of the runtime's configuration.

@@ -50,7 +50,7 @@ func editOf(a admission.Attributes) (*edit, error) {
 	kind := kinds[a.GetResource().Resource]
 	switch {
 	case a.GetResource().GroupResource() == talos.Resource(machinesResource) && a.GetOperation() == admission.Delete:
-		// Of a machine, only the deletion is guarded, because the Controllers on it lose their Node.
+		// For a machine, only the deletion is guarded, because the Controllers on it lose their Node.
 		kind = "TalosMachine"
 	case kind == "" || a.GetResource().Group != v1alpha1.GroupName:
 		return nil, nil
@@ -158,7 +158,6 @@ func (e *edit) forbidden(a admission.Attributes, err error) *apierrors.StatusErr
 }
 
 // refuseLocked returns the refusal for Units that need an unlock, or nil if there are none.
-// An unlock lets one user edit a Unit for a limited time, even while it runs.
 func (e *edit) refuseLocked(a admission.Attributes, units []affectedUnit) error {
 	if len(units) == 0 {
 		return nil

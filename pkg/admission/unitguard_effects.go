@@ -22,7 +22,7 @@ import (
 // the user needs one of these:
 //   - nothing, if the effects are harmless in that state
 //   - the RBAC verb override, for some effects on a Unit whose equipment has stopped
-//   - an unlock, for example while the Unit runs. An unlock is an entry in the Unit's status that lets one user edit for a limited time.
+//   - an unlock, for example while the Unit runs.
 
 // effectsOf returns the effects of an edit by Unit. The deletion of a TalosMachine is like that of its Controllers, which lose their Node.
 func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*plantconfig.Effects, error) {
@@ -43,7 +43,7 @@ func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*plantco
 	return effects, nil
 }
 
-// validateEffects requires an unlock or the verb override for each Unit that the edit affects in its current state.
+// validateEffects requires an unlock or the override verb for each Unit that the edit affects in its current state.
 func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*plantconfig.Effects) error {
 	// Effects.Active lists what the edit would do to a running Unit, which is the most sensitive state. If that list is empty, the Unit
 	// does not need to be read.
@@ -74,7 +74,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	return refusal
 }
 
-// groupAndWarn groups the Units by what the user still needs for the edit: an unlock (locked), or the verb override (needVerb). A Unit is
+// groupAndWarn groups the Units by what the user still needs for the edit: an unlock (locked), or the override verb (needVerb). A Unit is
 // in neither list if the edit is harmless in its state, or if the user has unlocked it. groupAndWarn also adds warnings to e, which the
 // user sees if the edit is admitted.
 func (e *edit) groupAndWarn(
@@ -122,8 +122,8 @@ func (g *UnitGuard) affectedUnits(ctx context.Context, e *edit, names []string) 
 	return units, nil
 }
 
-// requireOverrideVerb checks that the user has the verb override on each Unit. For several Units, it first asks whether the user has the
-// verb in the whole namespace, which usually saves one question for each Unit.
+// requireOverrideVerb checks that the user has the override verb on each Unit. For several Units, it first asks whether the user has the
+// verb in the whole namespace, which usually saves one access review for each Unit.
 func (g *UnitGuard) requireOverrideVerb(ctx context.Context, a admission.Attributes, e *edit, units []affectedUnit) error {
 	required := permission{Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Object: e.key.Name}
 	if len(units) > 1 {

@@ -11,8 +11,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// validateOverride requires the verb override to begin or replace a timed override: an unlock, a bypass, or a time out of service.
-// The state of the Unit does not matter, because the override also applies to later runs.
+// validateOverride requires the override verb to begin or replace a timed override. The state of the Unit does not matter, because the
+// override also applies to later runs.
 func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes, spec *physical.OverrideRequestSpec) error {
 	// The end of an override needs no further verb, because it restores a protection.
 	if spec.End {

@@ -85,7 +85,7 @@ func useOfTag(u *v1alpha1.Unit, path string, tag *v1alpha1.Tag) string {
 		case tag.Role == v1alpha1.TagRoleCommand:
 			return "has sent the Command " + path
 		case tag.SafeValue == nil:
-			// Without a safe value (the safe value of an output), the tag has no "off" to compare with.
+			// Without a safe value, the tag has no "off" to compare with.
 			continue
 		case write.Outcome != v1alpha1.WriteDone || !plantconfig.SameValue(write.Value, *tag.SafeValue):
 			// The output counts as on unless a write of its safe value has succeeded.

@@ -39,8 +39,8 @@ func (g *UnitGuard) validateTagCounts(
 
 // reservations count the tags of edits that have passed admission, but that the informers have not delivered to the index yet.
 //
-// For example, a Unit has room for 100 more tags, and two ControlModules with 80 tags each are created at the same time. According to the
-// index, both fit. But the second request also counts the 80 tags that the first one has reserved, and is refused.
+// For example, a Unit has capacity for 100 more tags, and two ControlModules with 80 tags each are created at the same time. According to
+// the index, both fit. But the second request also counts the 80 tags that the first one has reserved, and is refused.
 type reservations struct {
 	mu  sync.Mutex
 	all []*reservation

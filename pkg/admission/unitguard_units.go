@@ -12,10 +12,10 @@ import (
 
 // This file decides which effects of an edit need protection in the current state of a Unit. While a Unit runs, almost all of them do. A
 // stopped Unit needs some protection too, because its runtime pod keeps writing to the devices so that they stay stopped. For example, a
-// change of a pump's safe value (the safe value of its output) from 0 to 1 would start the pump of a Stopped Unit.
+// change of a pump's safe value from 0 to 1 would start the pump of a Stopped Unit.
 //
 // There are two levels of protection. The weaker one requires the RBAC verb override, which is permanent. The stronger one requires an
-// unlock, which allows one user to edit for a limited time.
+// unlock, which expires.
 
 // affectedUnit describes a Unit that an edit affects, for the text of a refusal or a warning.
 type affectedUnit struct {
@@ -56,7 +56,7 @@ func stopUnconfirmed(u *v1alpha1.Unit) bool {
 	return u.DeletionTimestamp == nil && plantconfig.AwaitsSafeWhen(u)
 }
 
-// needsUnlock reports whether a guarded edit needs an unlock instead of the verb override. Either of two reasons is enough: the equipment
+// needsUnlock reports whether a guarded edit needs an unlock instead of the override verb. Either of two reasons is enough: the equipment
 // may still run, or the edit would make the runtime write another value or address.
 //
 // The verb is too weak in these cases, because GitOps tools have it, and retry refused edits. An edit that was refused during a run would
@@ -68,8 +68,8 @@ func needsUnlock(u *v1alpha1.Unit, effects *plantconfig.Effects) bool {
 	return stopUnconfirmed(u) || len(effects.Rewrites(u)) > 0
 }
 
-// guardedEffects describes the effects that need an unlock or the verb override in the Unit's current state. If it returns none, the edit
-// needs neither. The texts become part of the refusal or the warning, and only the first case that applies is described.
+// guardedEffects describes the effects that need an unlock or the override verb in the Unit's current state. If it returns none, the edit
+// needs neither. The strings become part of the refusal or the warning, and only the first case that applies is described.
 func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []string {
 	active := isa88.Active(isa88.State(u.Status.State))
 	if e.deletesUnit() && !active {

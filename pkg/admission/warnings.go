@@ -27,7 +27,7 @@ const (
 	warningsName = "Warnings"
 	// maxWarnings is the number of findings that one response names.
 	maxWarnings = 8
-	// maxLintTime limits the search for findings, because one edit can affect 100,000 tags.
+	// maxLintTime limits linting, because one edit can affect 100,000 tags.
 	maxLintTime = 500 * time.Millisecond
 	// kubectl apply sends objects faster than the informers receive them, so a check could miss the object that was applied just before.
 	// Therefore the plugin itself remembers the last maxRecent objects, each for the time informerLag.
@@ -46,7 +46,7 @@ type Warnings struct {
 	plant lint.Plant
 }
 
-// NewWarnings returns the plugin Warnings.
+// NewWarnings returns the Warnings plugin.
 func NewWarnings(d Dependencies) *Warnings {
 	informers := d.Informers.Physical().V1alpha1()
 	machines := d.Informers.Talos().V1alpha1()
@@ -108,7 +108,7 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 func (w *Warnings) readableFindings(
 	ctx context.Context, a admission.Attributes, sent metav1.Object, findings []lint.Finding,
 ) []lint.Finding {
-	// hidden caches the answer of the authorizer for each resource.
+	// hidden caches the authorizer's decision for each resource.
 	hidden := map[string]bool{}
 	return slices.DeleteFunc(findings, func(f lint.Finding) bool {
 		if f.Object == sent {

@@ -5,12 +5,6 @@ import (
 	"time"
 )
 
-// A timed override suspends a protection for a limited time. Its subject names what it applies to:
-//
-//	Bypass        A Unit ignores a broken sensor. The subject is an interlock, or a tag in spec.safeWhen.
-//	Unlock        A user may edit a Unit although it is active. The subject is that user.
-//	OutOfService  Units ignore the failure of a device. There is no subject.
-//
 // An expired override stays in the status until the server removes it, so the functions that look for one take the current time.
 
 // ActiveAt reports whether the override is in effect at the given time.

@@ -11,7 +11,7 @@ import (
 // The runtime brings equipment to rest in three parts:
 //
 //	1. It runs a sequence once (Steps).
-//	2. It writes the safe values. These are the safe values that users have declared for the outputs.
+//	2. It writes the safe values.
 //	3. While the equipment has not stopped, it repeats the stop commands (StopSteps).
 
 // SequenceNames returns the names of all sequences.

@@ -23,6 +23,6 @@ func Inspect[T any](ctx context.Context, subject string, ask func(context.Contex
 	if err == nil || slices.Contains(causedByUser, apierrors.ReasonForError(err)) {
 		return result, err
 	}
-	// Do not pass the status code on. A 403 or 404 for the server's own request would look like the answer to the user's request.
+	// Do not pass the status code on. A 403 or 404 for the server's own request would look like the response to the user's request.
 	return result, apierrors.NewServiceUnavailable(fmt.Sprintf("could not %s, try again: %v", subject, err))
 }

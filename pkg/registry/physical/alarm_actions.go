@@ -50,7 +50,7 @@ var _ rest.NamedCreater = &Acknowledge{}
 // New returns an empty request.
 func (*Acknowledge) New() runtime.Object { return &physical.AlarmAcknowledgeRequest{} }
 
-// Create acknowledges an occurrence. It returns a conflict if the alarm has begun again since then.
+// Create acknowledges an occurrence. It returns a conflict if the alarm has recurred since then.
 func (a *Acknowledge) Create(
 	ctx context.Context, name string, obj runtime.Object, admit rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (runtime.Object, error) {
@@ -82,7 +82,7 @@ var _ rest.NamedCreater = &Shelve{}
 // New returns an empty request.
 func (*Shelve) New() runtime.Object { return &physical.AlarmShelveRequest{} }
 
-// Create shelves an alarm, which hides it from operators for a limited time (ISA-18.2), or unshelves it.
+// Create shelves or unshelves an alarm.
 func (s *Shelve) Create(
 	ctx context.Context, name string, obj runtime.Object, admit rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (runtime.Object, error) {

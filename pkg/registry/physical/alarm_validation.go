@@ -53,7 +53,7 @@ func validatePeriod(duration *metav1.Duration, reason, endField string, ends boo
 	return errs
 }
 
-// validateText checks a text that is shown on terminals.
+// validateText checks a string that is shown on terminals.
 func validateText(path *field.Path, text string, maximum int) field.ErrorList {
 	switch {
 	case utf8.RuneCountInString(text) > maximum:

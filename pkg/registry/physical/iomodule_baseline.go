@@ -9,8 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// resetBaseline forgets the previous device if the spec gets another address. The baseline is the identity with which the server compares
-// a device to detect an exchange. The reset is part of the write of the spec, so no reader sees the new address with the old baseline.
+// resetBaseline forgets the previous device if the spec gets a different address, so that the new device is not reported as replaced. The
+// reset is part of the spec update, so no reader sees the new address with the old baseline.
 func resetBaseline(_ context.Context, module, stored *v1alpha1.IOModule) {
 	if stored == nil || plantconfig.SameAddress(&module.Spec, &stored.Spec) {
 		return

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
-// maxFilter is the maximum length of a filter. Names of channels have at most 512 bytes.
+// maxFilter is the maximum length of a filter. Channel names have at most 512 bytes.
 const maxFilter = 512
 
 // Catalogue returns the channels that the probe found on an IOModule's device.

@@ -152,8 +152,8 @@ func (r *JournalRecords) List(ctx context.Context, options *internalversion.List
 // tooManyRecords returns the error for a list without a limit that does not fit into one response.
 func tooManyRecords(options *internalversion.ListOptions) error {
 	const message = "too many records for one response: set limit and follow continue, or select fewer with a field selector"
-	// A request with a resourceVersion probably comes from an informer that lists again. Return a 410, because only that makes it retry
-	// with pages.
+	// A request with a resourceVersion probably comes from an informer that relists. Return a 410, because only that makes it retry with
+	// pagination.
 	if options.ResourceVersion != "" && options.ResourceVersion != "0" {
 		return apierrors.NewResourceExpired(message)
 	}

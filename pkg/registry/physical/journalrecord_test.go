@@ -235,7 +235,7 @@ func TestWrongOptionsNameTheFix(t *testing.T) {
 	assert.True(t, apierrors.IsBadRequest(err), err)
 }
 
-// hangingJournal has a database that does not answer.
+// hangingJournal has a database that does not respond.
 type hangingJournal struct{ Journal }
 
 func (hangingJournal) Health() journal.Health { return journal.Health{Err: context.DeadlineExceeded} }

@@ -30,8 +30,7 @@ const (
 // this needless update would count as an urgent write (see Create), and would pause the writes of other users.
 var errNothingToEnd = errors.New("no override to end")
 
-// Override serves units/override and iomodules/override. A timed override sets a protection aside for a limited time: it bypasses an
-// interlock, unlocks a Unit for the edits of one user, or takes a device out of service.
+// Override serves units/override and iomodules/override.
 type Override struct {
 	status statusChanger
 	// types are the types of overrides that the kind supports.
@@ -68,7 +67,7 @@ func (o *Override) Create(
 		return nil, err
 	}
 	if spec.End {
-		// Give this request priority over other writes. Otherwise a user could put off the end of their unlock by writing all the time.
+		// Give this request priority over other writes. Otherwise a user could postpone the end of their unlock by writing continuously.
 		ctx = precedence.Urgent(ctx)
 	}
 	_, err = o.status.ChangeStatus(ctx, name, options.DryRun, func(stored runtime.Object) (err error) {

@@ -57,8 +57,8 @@ func (*Command) New() runtime.Object { return &physical.UnitCommand{} }
 // Destroy does nothing: the store belongs to the main resource.
 func (*Command) Destroy() {}
 
-// Create records a command and returns its outcome. If the id is already known, it returns the outcome of the earlier
-// command. If the command is refused, here or by the controller, it returns a 409 that lists the allowed commands.
+// Create records a command and returns its outcome. If the ID is already known, it returns the outcome of the earlier command. If the
+// command is refused, here or by the controller, it returns a 409 that lists the allowed commands.
 func (c *Command) Create(
 	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (runtime.Object, error) {

@@ -18,7 +18,7 @@ import (
 
 // This file decides whether a Unit accepts a command such as START or HOLD, and stores the command in the Unit's status.
 //
-// A Unit has no queue of commands. status.lastCommand has the only one that can be in progress, and its outcome is Accepted until the
+// A Unit has no command queue. status.lastCommand has the only one that can be in progress, and its outcome is Accepted until the
 // controller has executed it. Earlier commands move to status.recentCommands, so that the server still recognizes a repeated request.
 
 // maxRecentCommands is the maximum length of status.recentCommands.
@@ -73,9 +73,8 @@ func findRecord(unit *physical.Unit, id string) *physical.UnitCommandRecord {
 	return nil
 }
 
-// checkRepeated checks a request whose id the Unit already knows. That is normal if a client repeats its request, for example after a
-// timeout. But if the user or the content differs, it refuses the request, because the sender would receive the outcome of another
-// command.
+// checkRepeated checks a request whose ID the Unit already knows. That is normal if a client repeats its request, for example after a
+// timeout. But if the user or the content differs, it refuses the request, because the sender would receive the outcome of another command.
 func checkRepeated(unit *physical.Unit, known, sent *physical.UnitCommandRecord) error {
 	var other string
 	switch {
@@ -153,8 +152,8 @@ func archiveLastCommand(status *physical.UnitStatus, next *physical.UnitCommandR
 	status.RecentCommands = status.RecentCommands[:min(len(status.RecentCommands), maxRecentCommands)]
 }
 
-// shortRecord returns the form in which status.recentCommands keeps a command. It has only the fields that are needed to answer a repeated
-// request with the same id. The journal has the rest.
+// shortRecord returns the form in which status.recentCommands keeps a command. It has only the fields that are needed to respond to a
+// repeated request with the same ID. The journal has the rest.
 func shortRecord(command *physical.UnitCommandRecord) physical.UnitCommandRecord {
 	kept := physical.UnitCommandRecord{
 		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, BatchID: command.BatchID,

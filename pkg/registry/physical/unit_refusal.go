@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// This file builds the errors for commands and tag writes that a Unit refuses. Their texts explain what the user can do instead.
+// This file builds the errors for commands and tag writes that a Unit refuses. Their messages explain what the user can do instead.
 
 func refuseCommand(unit *physical.Unit, format string, args ...any) *apierrors.StatusError {
 	return apierrors.NewConflict(physical.Resource("units"), unit.Name, fmt.Errorf(format, args...))

@@ -77,7 +77,7 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 	return table
 }
 
-// stateText returns a text such as "Held" or "Running(Bypass,Manual)".
+// stateText returns a string such as "Held" or "Running(Bypass,Manual)".
 func stateText(u *physical.Unit, now time.Time) string {
 	details := sets.New[string]()
 	if plantconfig.ManualRun(&u.Status) != nil {
@@ -91,7 +91,7 @@ func stateText(u *physical.Unit, now time.Time) string {
 	return withDetail(plantconfig.DisplayState(u), strings.Join(sets.List(details), ","))
 }
 
-// conditionText returns "True", a text such as "False(ModuleMissing)", or "" if the Unit does not have the condition.
+// conditionText returns "True", a string such as "False(ModuleMissing)", or "" if the Unit does not have the condition.
 func conditionText(u *physical.Unit, kind string) string {
 	switch condition := meta.FindStatusCondition(u.Status.Conditions, kind); {
 	case condition == nil:
@@ -122,7 +122,7 @@ func whyNotReady(u *physical.Unit) string {
 	return ""
 }
 
-// holdCause returns a text such as "Interlock(overfill),Sequence(hold)".
+// holdCause returns a string such as "Interlock(overfill),Sequence(hold)".
 func holdCause(u *physical.Unit) string {
 	var parts []string
 	if hold := u.Status.Hold; hold != nil {
@@ -149,7 +149,7 @@ func firstCause(hold *physical.UnitHold) string {
 	return withDetail(hold.Causes[0].Label())
 }
 
-// currentStep returns a text such as "hold 2/3: wait 2s", or "" if no sequence runs.
+// currentStep returns a string such as "hold 2/3: wait 2s", or "" if no sequence runs.
 func currentStep(u *physical.Unit) string {
 	sequence := u.Status.Sequence
 	if sequence == nil || sequence.Phase != physical.SequenceRunning {

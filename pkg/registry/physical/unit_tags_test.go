@@ -331,7 +331,7 @@ func TestWatchSendsSnapshotThenChanges(t *testing.T) {
 		expect("MODIFIED -level")
 		expect("MODIFIED speed=4")
 
-		// Only news of the runtime cause a bookmark.
+		// Only runtime events cause a bookmark.
 		expect("nothing")
 		r.events <- change()
 		expect("BOOKMARK")

@@ -139,7 +139,8 @@ type writtenDevice struct {
 	outOfService bool
 }
 
-// deviceOf reads an IOModule, and caches the result in known. A missing IOModule is no error here, because the runtime refuses the write.
+// deviceOf reads an IOModule, and caches the result in known. A missing IOModule is not an error here, because the runtime refuses the
+// write.
 func (t *Tags) deviceOf(ctx context.Context, name string, known map[string]writtenDevice) (writtenDevice, error) {
 	if device, ok := known[name]; ok {
 		return device, nil

@@ -20,8 +20,8 @@ import (
 const (
 	// maxWrites is the number of writes to a Unit that can be in progress.
 	maxWrites = 32
-	// pendingTimeout is the longest time that a write can be in progress.
-	// If an older one is still Pending, the server that sent it has ended.
+	// pendingTimeout is the longest time that a write can be in progress. If an older one is still Pending, the server that sent it has
+	// exited.
 	pendingTimeout = time.Minute
 )
 
@@ -36,7 +36,7 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Tim
 		case write.Outcome != physical.WritePending:
 			continue
 		case write.RequestedAt == nil || now.Sub(write.RequestedAt.Time).Abs() > pendingTimeout:
-			// The server that sent this write has ended without recording the outcome.
+			// The server that sent this write has exited without recording the outcome.
 			write.Outcome = physical.WriteUncertain
 		default:
 			pending++

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// This file decides when a user may write a tag by hand:
+// This file decides when a user may write a tag manually:
 //   - A Setpoint, such as a target temperature, can be written in Idle, Held and Running.
 //   - All other tags can move equipment, so they can be written only in Running.
 //   - In an automatic run, users may not write those other tags if one of the Unit's sequences writes them.
@@ -67,7 +67,7 @@ func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string 
 
 // brokenInterlockRule returns why a tripped interlock forbids a write in a manual run, or "".
 //
-// A manual run can go on despite tripped interlocks, which status.run.manual.tolerated lists. The user may then switch anything off, but
+// A manual run can continue despite tripped interlocks, which status.run.manual.tolerated lists. The user may then switch anything off, but
 // may switch on only the tags that each of these interlocks allows. For example, an overfill interlock allows the drain valve, but not the
 // inlet pump. An interlock that a user has bypassed forbids nothing.
 func brokenInterlockRule(unit *physical.Unit, write declaredWrite, now time.Time) string {
@@ -84,8 +84,8 @@ func brokenInterlockRule(unit *physical.Unit, write declaredWrite, now time.Time
 	return ""
 }
 
-// startsNothing reports whether the write cannot switch equipment on. For a tag with a safe value (its safe value), that is true only for
-// this value. For other tags, it is true for two kinds of values:
+// startsNothing reports whether the write cannot switch equipment on. For a tag with a safe value, that is true only for this value. For
+// other tags, it is true for two kinds of values:
 //   - 0, which ends a pulse, like the release of a push button
 //   - a value that a hold, stop or abort sequence writes to the same tag, such as the stop command of a drive
 func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {

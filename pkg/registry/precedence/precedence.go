@@ -1,6 +1,6 @@
-// Package precedence lets urgent updates of an object, such as a HOLD command or the report of a fault, go first (requirement I-15).
+// Package precedence lets urgent updates of an object, such as a HOLD command or the report of a fault, take priority (requirement I-15).
 //
-// Kubernetes uses optimistic concurrency: an update fails or starts again if another one is stored first. So a client that changes a Unit
+// Kubernetes uses optimistic concurrency: an update fails or is retried if another one is stored first. So a client that changes a Unit
 // every 10 ms could forever block a controller that needs 30 ms to read the Unit and write its fault.
 //
 // To prevent that, an urgent write reserves its object, and ordinary writes to a reserved object wait. In the example, the controller's
@@ -120,7 +120,7 @@ func (o *Order) enqueue(ctx context.Context, key queueKey) (leave func(), err er
 func (o *Order) await(ctx context.Context, key string) {
 	limit := time.Now().Add(maxWait)
 	for ctx.Err() == nil {
-		// Read the reservation in each round, because it may have been extended. Without one, r.until is zero, which ends the wait.
+		// Read the reservation in each iteration, because it may have been extended. Without one, r.until is zero, which ends the wait.
 		r := o.reservationOf(key)
 		left := min(time.Until(r.until), time.Until(limit))
 		if left <= 0 {

@@ -16,9 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// This file wraps the storage of each kind, so that a client that writes all the time cannot block urgent updates with conflicts. An
-// urgent update reserves its object, which makes ordinary updates wait. The reservation ends when it is released, or by itself after at
-// most a second.
+// This file wraps the storage of each kind, so that its updates follow an Order. A reservation ends when it is released, or expires after
+// at most a second.
 
 // Stores opens stores whose updates follow an Order.
 type Stores struct {

@@ -12,8 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// A gap is a journal record which states that other records of a period may be missing. The server writes one if it does not know whether
-// the store has applied a write, for example after a timeout.
+// The server writes a Gap record if it does not know whether the store has applied a write, for example after a timeout.
 
 // serverGap is the length of the gap after an unconfirmed write of the server. It is long, so that one record also covers the server's
 // retries and its writes of other objects in the namespace.

@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// maxLoggedChanges is the number of changes in a line of the log.
+// maxLoggedChanges is the number of changes in a log line.
 const maxLoggedChanges = 8
 
 // Logged is a journal.Recorder that also logs each record. So the log still has the records that are lost while the database is down.

@@ -52,7 +52,7 @@ func (c *collected) take() []string {
 type faultyStore struct {
 	storage.Interface
 	unit *physical.Unit
-	// delay and err are those of its answer.
+	// delay and err are those of its response.
 	delay time.Duration
 	err   error
 }

@@ -1,4 +1,4 @@
-// Package recording gives the journal the records of everything that the server stores (requirements ).
+// Package recording writes journal records for everything that the server stores (requirements ).
 package recording
 
 import (
@@ -29,7 +29,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// answerTimeout is how long a write whose caller has gone still waits for the answer of the store.
+// answerTimeout is how long a write whose caller has disconnected still waits for the store's response.
 const answerTimeout = time.Second
 
 // Stores opens stores that record their changes in the journal. A write reaches them only after admission and validation, and a dry run
@@ -107,8 +107,8 @@ func (s store) GuaranteedUpdate(ctx context.Context, key string, destination run
 	}
 	err := s.Interface.GuaranteedUpdate(w.ctx, key, destination, ignoreNotFound, preconditions, try, cached)
 	if err == nil {
-		// The records come from comparing Old with New. Use the stored result as New, because storing cuts times to whole seconds. In the
-		// object that was sent, an unchanged time could look changed.
+		// The records come from comparing Old with New. Use the stored result as New, because storing truncates times to whole seconds. In
+		// the object that was sent, an unchanged time could look changed.
 		w.change.New, _ = destination.(metav1.Object)
 	}
 	return w.recordResult(err)
@@ -140,7 +140,7 @@ func shallowCopy(object runtime.Object) runtime.Object {
 // there are several after conflicts. Finally, recordResult handles one of three cases:
 //   - The change is stored. The journal gets its records.
 //   - The change is certainly not stored. The journal gets nothing.
-//   - The result is unknown, as after a timeout. The journal gets a gap: a record which states that other records may be missing.
+//   - The result is unknown, as after a timeout. The journal gets a Gap record.
 type write struct {
 	stores  *Stores
 	request context.Context

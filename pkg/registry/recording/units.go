@@ -34,7 +34,7 @@ func (s *Stores) affectedUnits(change records.Change, found []*physical.JournalR
 		if hasEdit := found[0].Type == physical.RecordEdit; hasEdit {
 			names = slices.Collect(maps.Keys(s.Index.EffectsOf(change.Old, change.New)))
 		}
-		// A record that is no edit is about the state of an IOModule, or its time out of service. That affects all Units that use the
+		// A record that is not an edit is about the state of an IOModule, or its time out of service. That affects all Units that use the
 		// device.
 		if hasOtherRecord := found[len(found)-1].Type != physical.RecordEdit; hasOtherRecord {
 			for _, unit := range s.Index.UnitsOf(types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}) {
@@ -73,8 +73,8 @@ func (s *Stores) declarations(namespace, name string) ([]*physical.ControlModule
 	return s.Index.ControlModulesOf(unit), modules
 }
 
-// runOf returns the id of the current run of a Unit from the watch cache, or "". It ignores a cancellation of the request, because a
-// stored change needs its records even if the client has gone.
+// runOf returns the ID of the current run of a Unit from the watch cache, or "". It ignores a cancellation of the request, because a stored
+// change needs its records even if the client has gone.
 func (s *Stores) runOf(request context.Context, namespace, name string) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(request), lookupTimeout)
 	defer cancel()

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// Discover serves talosclusters/discover. POST requests a sweep now: a search for new machines in the declared address ranges.
+// Discover serves talosclusters/discover. POST requests an immediate sweep of the declared address ranges.
 type Discover struct {
 	status *object.Subresource
 	clock  clock.PassiveClock

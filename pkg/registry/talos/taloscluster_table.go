@@ -118,8 +118,8 @@ func clusterReason(c *talos.TalosCluster) string {
 	return ""
 }
 
-// upgradeCell returns a text such as Talos:3/8:Waiting. If both upgrades are unfinished, it shows Talos, unless Talos waits and Kubernetes
-// does not.
+// upgradeCell returns a string such as Talos:3/8:Waiting. If both upgrades are unfinished, it shows Talos, unless Talos waits and
+// Kubernetes does not.
 func upgradeCell(status *talos.ClusterUpgradeStatus) string {
 	if status == nil {
 		return ""

@@ -16,7 +16,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// plannedClusters has all clusters except "gone". The machines of "silent" do not answer.
+// plannedClusters has all clusters except "gone". The machines of "silent" do not respond.
 type plannedClusters struct{}
 
 func (plannedClusters) Get(_ context.Context, name string, _ *metav1.GetOptions) (runtime.Object, error) {

@@ -41,8 +41,8 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 		recordNewApproval(ctx, clock, machine)
 	case changesApproval(stored, machine):
 		machine.Status.Approval = approvalOf(ctx, clock, machine)
-		// The boot medium is the Talos image that the machine ran when it was approved. approvalOf has taken the one that the machine
-		// reports now. Put the previous one back, because an edit of another field must not approve a different image as a side effect.
+		// approvalOf has taken the boot medium that the machine reports now. Put the previous one back, because an edit of another field
+		// must not approve a different image as a side effect.
 		machine.Status.Approval.BootMedium = ptr.Deref(stored.Status.Approval, v1alpha1.MachineApproval{}).BootMedium.DeepCopy()
 	}
 	// ApprovalLapsed means that an earlier approval came from a restored snapshot and is void. A rejection resolves that, as does a new

@@ -15,7 +15,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// configTimeout limits the time of a request, also if the machine does not respond.
+// configTimeout limits the time of a request, even if the machine does not respond.
 const configTimeout = 10 * time.Second
 
 // Configurations renders the configurations of machines. The results and errors contain no secrets.

@@ -43,8 +43,8 @@ func (c *reviewCheck) wrap(request rest.UpdatedObjectInfo) rest.UpdatedObjectInf
 }
 
 // review renders the review of a machine. It returns a 409 if the write has the hash of a different review. Call it after admission, for
-// two reasons. Admission checks the verb approve. It also blocks changes of the cluster by users who may not approve, so they cannot
-// change the result before the approval is stored.
+// two reasons. Admission checks the approve verb. It also blocks changes of the cluster by users who may not approve, so they cannot change
+// the result before the approval is stored.
 func (c *reviewCheck) review(ctx context.Context, machine *v1alpha1.TalosMachine) (*v1alpha1.MachineReview, error) {
 	review, err := c.reviewer.Review(ctx, machine)
 	if err != nil {
@@ -63,7 +63,7 @@ func (c *reviewCheck) review(ctx context.Context, machine *v1alpha1.TalosMachine
 //     resulting hash, and learn from the response whether the guess is right.
 //   - Users must be able to apply an unchanged manifest again, even if its hash has become outdated.
 func (c *reviewCheck) verify(ctx context.Context, machine, stored *v1alpha1.TalosMachine) error {
-	// Ignore the endpoint, because users without the verb approve can have the permission to change it.
+	// Ignore the endpoint, because users without the approve verb can have the permission to change it.
 	approves := v1alpha1.IsApproved(machine) && len(difference.Fields(stored.Spec, machine.Spec, "endpoint")) > 0
 	if c.sentHash == "" || !approves {
 		return nil

@@ -55,7 +55,7 @@ func (a Addresses) CheckLinks(network *talos.MachineNetwork) field.ErrorList {
 	return errs
 }
 
-// CheckRemote checks that an address or range is not on the server's own host or link. Other code refuses invalid texts.
+// CheckRemote checks that an address or range is not on the server's own host or link. Other code refuses invalid strings.
 func (a Addresses) CheckRemote(path *field.Path, text string) field.ErrorList {
 	addr, err := netip.ParseAddr(text)
 	if prefix, prefixErr := netip.ParsePrefix(text); prefixErr == nil {

@@ -36,7 +36,7 @@ var kinds = map[string]kind{
 	// Enough for 4096 channels with units, scaling and ranges.
 	"DeviceProfile": {check: typed(physicalrules.ValidateDeviceProfile), maxBytes: 512 << 10},
 	"IOModule":      {check: typed(physicalrules.ValidateIOModule), maxBytes: 512 << 10},
-	// Enough for all records of holds, commands and writes with the longest names and texts.
+	// Enough for all records of holds, commands and writes with the longest names and strings.
 	"Unit": {check: typed(physicalrules.ValidateUnit), maxStatusBytes: 1 << 20},
 	// Enough for 512 KiB of configuration patches.
 	"TalosCluster": {check: typed(talosrules.ValidateTalosCluster), maxBytes: 640 << 10},

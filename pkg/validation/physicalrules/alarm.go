@@ -79,7 +79,7 @@ func ValidateAlarmType(alarm *physical.TagAlarm, dataType physical.DataType, pat
 	}
 }
 
-// refuseBlank refuses an optional text that has only spaces.
+// refuseBlank refuses an optional string that contains only spaces.
 func refuseBlank(path *field.Path, text, content string) field.ErrorList {
 	if text != "" && strings.TrimSpace(text) == "" {
 		return field.ErrorList{field.Invalid(path, text, "write "+content+", or remove the field")}

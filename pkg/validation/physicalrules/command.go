@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Maximum lengths, in characters, of the texts in a command or a write.
+// Maximum lengths, in characters, of the strings in a command or a write.
 const (
 	maxCommandID = 128
 	maxBatchID   = 64
@@ -86,7 +86,7 @@ func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field
 	return append(errs, validateDuration(path.Child("manualFor"), manualFor, minManualFor, maxManualFor)...)
 }
 
-// isBatchID reports whether a text is a valid id of a batch.
+// isBatchID reports whether a string is a valid batch ID.
 func isBatchID(id string) bool {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
 	validLength := id != "" && len(id) <= maxBatchID

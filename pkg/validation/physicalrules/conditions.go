@@ -12,10 +12,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
-// A condition compares tags with limits, such as "tank/level is above 90 for 2s". A Unit uses conditions to interrupt a run (interlocks),
-// to end a run (completeWhen), and to confirm that its equipment has stopped (safeWhen). The receiver scope has the parameters that a
-// condition may use as limits.
-
 const (
 	maxConditionDelay = 24 * time.Hour
 

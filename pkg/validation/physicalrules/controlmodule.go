@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Limits of a tag's times.
+// Limits of a tag's durations.
 const (
 	minTagPeriod     = 100 * time.Millisecond
 	minRefreshPeriod = time.Second
@@ -108,7 +108,7 @@ func validateTag(tag *physical.Tag, path *field.Path) field.ErrorList {
 		return append(errs, validateWatchdog(tag, path)...)
 	}
 	errs = append(errs, validateRange(tag.Range, tag.DataType, path.Child("range"))...)
-	// The safe value is the safe value of an output. Its check converts it to a raw value, which needs a valid scaling.
+	// The check converts the safe value to a raw value, which needs a valid scaling.
 	if tag.SafeValue != nil && len(scalingErrs) == 0 {
 		errs = append(errs, ValidateTagValue(path.Child("safeValue"), *tag.SafeValue, tag)...)
 	}

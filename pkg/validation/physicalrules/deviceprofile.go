@@ -18,7 +18,7 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 		rule := "must be " + prose.Or(protocol.NetworkNames()) + ": a simulation declares its own channels"
 		errs = append(errs, field.Invalid(path.Child("protocol"), spec.Protocol, rule))
 	}
-	// Refuse the settings of other protocols than spec.protocol.
+	// Refuse the settings of protocols other than spec.protocol.
 	for _, candidate := range protocol.All() {
 		if candidate.Network == nil || candidate.Network.Profile == nil {
 			continue

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
-// maxTries is the maximum number of addresses × ports × unit ids of a scan. Each may take some seconds.
+// maxTries is the maximum number of addresses × ports × unit IDs of a scan. Each may take some seconds.
 const maxTries = 10_000
 
 // ValidateDeviceScan checks a new DeviceScan. Admission checks its addresses.

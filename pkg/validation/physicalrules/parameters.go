@@ -37,8 +37,7 @@ func validateParameters(parameters []physical.UnitParameter, path *field.Path) f
 	return errs
 }
 
-// scope defines which parameters a condition or a step can use. A parameter is a number that the operator chooses for one run, such as the
-// size of a batch.
+// scope defines which parameters a condition or a step can use.
 type scope struct {
 	parameters []physical.UnitParameter
 	// forbidsParameters is true in safeWhen and in the sequences hold, stop and abort, because the way in which a Unit stops must not

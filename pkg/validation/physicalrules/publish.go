@@ -72,7 +72,7 @@ func validateBrokerNames(publish *physical.UnitPublish, path *field.Path) field.
 	return errs
 }
 
-// isPrintable reports whether a text is valid UTF-8 without control characters.
+// isPrintable reports whether a string is valid UTF-8 without control characters.
 func isPrintable(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar })
 }

@@ -40,8 +40,8 @@ func ValidateUnitTags(tags *physical.UnitTags) field.ErrorList {
 	return errs
 }
 
-// ValidateTagValue checks that a text is a valid value of the tag, in engineering units and in the tag's range.
-// It does not know the settings that the tag inherits from its IOModule.
+// ValidateTagValue checks that a string is a valid value of the tag, in engineering units and in the tag's range. It does not know the
+// settings that the tag inherits from its IOModule.
 func ValidateTagValue(path *field.Path, text string, tag *physical.Tag) field.ErrorList {
 	scaling := driver.Scaling{}
 	if s := tag.Scaling; s != nil {

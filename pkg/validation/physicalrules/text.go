@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// validateText checks a text that is shown on terminals.
+// validateText checks a string that is shown on terminals.
 func validateText(path *field.Path, text string, maximum int) field.ErrorList {
 	switch {
 	case !utf8.ValidString(text):
@@ -26,7 +26,7 @@ func validateText(path *field.Path, text string, maximum int) field.ErrorList {
 	return nil
 }
 
-// Cut shortens a text for an error message.
+// Cut truncates a string for an error message.
 func Cut(text string) string {
 	const maximum = 64
 	count := 0

@@ -76,7 +76,7 @@ func validateTagPattern(path *field.Path, pattern string) field.ErrorList {
 	return errs
 }
 
-// validatePattern checks a pattern for names, in which * matches any text.
+// validatePattern checks a pattern for names, in which * matches any string.
 func validatePattern(path *field.Path, pattern string) field.ErrorList {
 	switch {
 	case pattern == "":

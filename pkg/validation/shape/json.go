@@ -73,7 +73,7 @@ func (r *jsonReader) list(name string, depth int) (any, error) {
 		items = append(items, item)
 		valuesRead := r.values - valuesBefore
 		// Server-side apply puts the key of an item, such as its name, into the paths of all its values. The key field is unknown here, so
-		// assume that it is the item's longest text.
+		// assume that it is the item's longest string.
 		if err := errors.Join(checkItems(name, len(items)), r.addPath(longestText(item), valuesRead)); err != nil {
 			return nil, err
 		}

@@ -58,7 +58,7 @@ func replacesMetadataList(path []string) bool {
 	}
 }
 
-// segments returns the parts of a JSON pointer: "/a/b" gives a and b. It drops the empty text before the first slash. It stops at
+// segments returns the parts of a JSON pointer: "/a/b" gives a and b. It drops the empty string before the first slash. It stops at
 // maxDepth+1 parts, which is enough to show that a path is too deep.
 func segments(pointer any) []string {
 	text, _ := pointer.(string)

@@ -63,7 +63,7 @@ func (r *protobufReader) countMessage(data []byte, structType reflect.Type, list
 			return err
 		}
 		data = rest
-		// Do not count single numbers and empty texts: the encoder writes them even for unset fields, and decoding them costs nothing.
+		// Do not count single numbers and empty strings: the encoder writes them even for unset fields, and decoding them costs nothing.
 		field := fields[number]
 		if !field.repeated && len(content) == 0 {
 			continue

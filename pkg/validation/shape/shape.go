@@ -1,7 +1,7 @@
-// Package shape limits the number, the depth and the path lengths of the values in a request body (requirement I-12). A limit on bytes
-// does not bound the work of Kubernetes' libraries: the three bytes "{}," decode to a struct of hundreds of bytes, a merge compares all
-// pairs of list items, and each error repeats the path of its field. The checks here take linear time. Their error texts are written to
-// follow the words "the body", as in "the body has more than 24 levels".
+// Package shape limits the number, the depth and the path lengths of the values in a request body (requirement I-12). A limit on bytes does
+// not bound the work of Kubernetes' libraries: the three bytes "{}," decode to a struct of hundreds of bytes, a merge compares all pairs of
+// list items, and each error repeats the path of its field. The checks here take linear time. Their error messages are written to follow
+// the words "the body", as in "the body has more than 24 levels".
 package shape
 
 import (

@@ -75,7 +75,7 @@ func (m *mergeCounter) list(key string, items []any, schema strategicpatch.Looku
 }
 
 // isComparable reports whether the value that identifies a list item is a scalar. Package strategicpatch compares these values, and panics
-// on a list or a map. The value is the item's merge key, or the item itself in a list of texts.
+// on a list or a map. The value is the item's merge key, or the item itself in a list of strings.
 func isComparable(item any, mergeKey string) bool {
 	if item == nil {
 		return false

@@ -11,7 +11,7 @@ import (
 	kubeyaml "sigs.k8s.io/yaml"
 )
 
-// maxExpandedBytes limits the texts of YAML after its aliases are replaced. It is the limit of a body.
+// maxExpandedBytes limits the strings of YAML after its aliases are replaced. It is the limit of a body.
 const maxExpandedBytes = 3 << 20
 
 var errExpands = fmt.Errorf("has more than %d MiB when its aliases are replaced: use fewer aliases", maxExpandedBytes>>20)

@@ -15,7 +15,7 @@ import (
 var (
 	// uuid is an SMBIOS UUID in lower case. It is the name of a machine.
 	uuid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
-	// mac is a MAC address of six bytes. Only one notation is valid, so that equal addresses are equal texts.
+	// mac is a MAC address of six bytes. Only one notation is valid, so that equal addresses are equal strings.
 	mac = regexp.MustCompile(`^[0-9a-f]{2}(:[0-9a-f]{2}){5}$`)
 )
 

@@ -14,7 +14,7 @@ var (
 	// size matches a size in the notation of Talos, such as "100GB" or "1.5 TiB". Its groups are the number, the prefix (k, M, G, T or P)
 	// and the "i" of a binary unit: 1 kB is 1000 bytes, and 1 KiB is 1024 bytes.
 	size = regexp.MustCompile(`(?i)^(\d{1,15}(?:\.\d{1,6})?) ?(?:([kmgtp])(i?))?b?$`)
-	// condition splits a text such as ">= 100GB" into an optional operator and the size.
+	// condition splits a string such as ">= 100GB" into an optional operator and the size.
 	condition = regexp.MustCompile(`^(>=|<=|==|>|<)? ?(.+)$`)
 )
 

@@ -23,8 +23,8 @@ func ValidateTalosMachine(machine *talos.TalosMachine) field.ErrorList {
 	return append(errs, validateMachineSpec(&machine.Spec, path)...)
 }
 
-// ValidateTalosMachineUpdate checks a changed TalosMachine, also if a subresource changed it. The identity is immutable:
-// markers check that.
+// ValidateTalosMachineUpdate checks a changed TalosMachine, even if a subresource changed it. The identity is immutable: markers check
+// that.
 func ValidateTalosMachineUpdate(machine, _ *talos.TalosMachine) field.ErrorList {
 	return validateMachineSpec(&machine.Spec, field.NewPath("spec"))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// The maximum lengths of the texts of a tag, in bytes. Texts come from devices and pods, which the server does not trust.
+// The maximum lengths of a tag's strings, in bytes. They come from devices and pods, which the server does not trust.
 const (
 	maxText = 1024
 	// maxValue is longer, because JSON replaces each invalid byte of a value with three bytes.
@@ -21,7 +21,7 @@ func limitedKey(value *runtimeapi.TagValue) runtimeapi.TagKey {
 	return runtimeapi.TagKey{ControlModule: cut(value.ControlModule, maxText), Name: cut(value.Name, maxText)}
 }
 
-// TagOf converts a tag of a runtime, and limits its texts.
+// TagOf converts a tag of a runtime, and limits its strings.
 func TagOf(value *runtimeapi.TagValue) physical.TagValue {
 	return namedTag(limitedKey(value).Path(), value)
 }
@@ -55,7 +55,7 @@ func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
 	return tag
 }
 
-// cut returns at most limit bytes of a text. The result does not keep the rest in memory.
+// cut returns at most limit bytes of a string. The result does not keep the rest in memory.
 func cut(text string, limit int) string {
 	if len(text) <= limit {
 		return text

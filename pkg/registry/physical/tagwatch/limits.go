@@ -21,7 +21,7 @@ const (
 	retryAfterSeconds = 5
 )
 
-// Limits keep a program that runs wild from exhausting the server, and from locking out other users.
+// Limits keep a client that floods the API from exhausting the server, and from locking out other users.
 type Limits struct {
 	// Memory is for all watches, in bytes. One user can have half of it. Beyond that, a watch gets 429.
 	Memory int
@@ -29,7 +29,7 @@ type Limits struct {
 	ValuesPerSecond int
 }
 
-// DefaultLimits let one user occupy about half of the processors. The rest remains for holds and other requests.
+// DefaultLimits let one user occupy about half of the CPUs. The rest remains for holds and other requests.
 func DefaultLimits() Limits {
 	return Limits{Memory: 384 << 20, ValuesPerSecond: 125_000 * runtime.GOMAXPROCS(0)}
 }
@@ -78,7 +78,7 @@ func (l *limiter) reserve(userName string, unit *physical.Unit) (*reservation, e
 	return &reservation{limiter: l, user: user, unit: unit.UID}, nil
 }
 
-// setMemory changes the memory of the watch, in bytes. It returns a 429 if the user or the server has no room.
+// setMemory changes the memory of the watch, in bytes. It returns a 429 if the user or the server has no capacity.
 func (r *reservation) setMemory(memory int) error {
 	const advice = "end some, select fewer tags, or use spec.publish"
 	l := r.limiter

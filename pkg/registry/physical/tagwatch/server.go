@@ -1,4 +1,4 @@
-// Package tagwatch serves the watches of tags (requirement R-01).
+// Package tagwatch serves tag watches (requirement R-01).
 //
 // Each watch opens its own stream to the runtime of the Unit, and passes it on as Kubernetes watch events. The runtime selects the tags,
 // and limits the number of its streams. This package limits the watches of each user.
@@ -77,7 +77,7 @@ func userNameOf(ctx context.Context) string {
 	return ""
 }
 
-// identityOf returns only the fields that identify a Unit and its runtime. The whole Unit can be large, and a watch lasts long.
+// identityOf returns only the fields that identify a Unit and its runtime. The whole Unit can be large, and watches are long-lived.
 func identityOf(unit *physical.Unit) *physical.Unit {
 	identity := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name, UID: unit.UID}}
 	identity.Status.RuntimePodName = unit.Status.RuntimePodName

@@ -17,7 +17,7 @@ const (
 	// An event for the client ends after this number of tags, or after tags with this size in memory.
 	tagsInEvent  = 1000
 	bytesInEvent = 512 << 10
-	// tagOverhead is the approximate memory of a tag without its texts, in bytes.
+	// tagOverhead is the approximate memory of a tag without its strings, in bytes.
 	tagOverhead = 330
 )
 

@@ -154,7 +154,7 @@ func (w *watcher) sendEvents(ctx context.Context) {
 		select {
 		case <-w.updated:
 		case <-w.streamEnded:
-			// The end of ctx also ends the stream, and is no error.
+			// The end of ctx also ends the stream, and is not an error.
 			if ctx.Err() == nil {
 				w.send(ctx, watch.Event{Type: watch.Error, Object: statusOf(w.streamErr)})
 			}

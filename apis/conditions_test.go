@@ -85,8 +85,8 @@ func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 	capital := regexp.MustCompile(`"[A-Z]\w+"`)
 	kubernetesReasons := []string{"Evicted", "OOMKilled"}
 
-	for _, folder := range []string{"cli", "controllers", "plantconfig", "registry", "talos"} {
-		err := filepath.WalkDir("../pkg/"+folder, func(path string, _ fs.DirEntry, err error) error {
+	for _, dir := range []string{"cli", "controllers", "plantconfig", "registry", "talos"} {
+		err := filepath.WalkDir("../pkg/"+dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}

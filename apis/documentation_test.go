@@ -29,9 +29,9 @@ type declaration struct {
 }
 
 // sources returns the declarations of a package by name, without generated files. The key of a function is "func NAME".
-func sources(t *testing.T, folder string) map[string]*declaration {
+func sources(t *testing.T, dir string) map[string]*declaration {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(folder, "*.go"))
+	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	require.NoError(t, err)
 	declarations := map[string]*declaration{}
 	get := func(name string) *declaration {
@@ -101,22 +101,22 @@ func sentence(doc string) string {
 
 // Req: A-07. kubectl explain shows these comments.
 func TestEveryFieldHasDocComment(t *testing.T) {
-	for _, folder := range []string{"physical", "physical/v1alpha1", "talos", "talos/v1alpha1"} {
-		for name, d := range sources(t, folder) {
+	for _, dir := range []string{"physical", "physical/v1alpha1", "talos", "talos/v1alpha1"} {
+		for name, d := range sources(t, dir) {
 			if !ast.IsExported(strings.TrimPrefix(name, "func ")) {
 				continue
 			}
 			if sentence(d.doc) == "" && !strings.HasPrefix(name, "func ") {
-				t.Errorf("%s: %s has no comment", folder, name)
+				t.Errorf("%s: %s has no comment", dir, name)
 			}
 			for _, member := range d.fields {
 				if len(member.Names) == 0 {
 					continue // TypeMeta
 				}
-				assert.LessOrEqual(t, len(member.Names), 1, "%s: %s has several fields on one line, so they share a comment", folder, name)
+				assert.LessOrEqual(t, len(member.Names), 1, "%s: %s has several fields on one line, so they share a comment", dir, name)
 				doc := sentence(member.Doc.Text())
 				if doc == "" || (!strings.HasSuffix(doc, ".") && !strings.HasSuffix(doc, ")")) {
-					t.Errorf("%s: %s.%s needs a comment that is a sentence: %q", folder, name, member.Names[0].Name, doc)
+					t.Errorf("%s: %s.%s needs a comment that is a sentence: %q", dir, name, member.Names[0].Name, doc)
 				}
 			}
 		}

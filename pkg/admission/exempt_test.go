@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-var errNo = errors.New("the webhook does not answer")
+var errNo = errors.New("the webhook does not respond")
 
 type mutating struct{ *admission.Handler }
 

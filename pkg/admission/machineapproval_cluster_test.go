@@ -86,7 +86,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 	}
 	for _, write := range writes {
 		for _, plant := range plants {
-			for _, answer := range []struct {
+			for _, response := range []struct {
 				name     string
 				decision authorizer.Decision
 				err      error
@@ -97,14 +97,14 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 				{"review failed", authorizer.DecisionNoOpinion, errors.New("host is away"), http.StatusServiceUnavailable},
 			} {
 				for _, dryRun := range []bool{false, true} {
-					t.Run(fmt.Sprintf("%s/%s/%s/dryRun=%v", write.name, plant.name, answer.name, dryRun), func(t *testing.T) {
+					t.Run(fmt.Sprintf("%s/%s/%s/dryRun=%v", write.name, plant.name, response.name, dryRun), func(t *testing.T) {
 						client := fake.NewSimpleClientset(plant.machines...)
 						if plant.listErr != nil {
 							client.PrependReactor("list", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
 								return true, nil, plant.listErr
 							})
 						}
-						authz := &approvalAuthorizer{decision: answer.decision, err: answer.err}
+						authz := &approvalAuthorizer{decision: response.decision, err: response.err}
 						plugin := newApproval(authz)
 						plugin.client = client
 						err := validateCluster(plugin, write.stored, write.written, "", dryRun, "alice")
@@ -116,7 +116,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 						case plant.code != 0:
 							wantCode = plant.code
 						case plant.concerns != "":
-							wantCode = answer.code
+							wantCode = response.code
 							asks = true
 						default:
 							// Edits by users with the verb do not conflict with approvals.

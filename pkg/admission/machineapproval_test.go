@@ -245,7 +245,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		},
 	}
 
-	answers := []struct {
+	responses := []struct {
 		name     string
 		decision authorizer.Decision
 		err      error
@@ -260,17 +260,17 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 	walk := func(path string, changes []change, subresource string) {
 		for _, c := range changes {
 			needs := c.needs || subresource == approvalSubresource
-			for _, answer := range answers {
+			for _, response := range responses {
 				for _, dryRun := range []bool{false, true} {
-					t.Run(fmt.Sprintf("%s/%s/%s/dryRun=%v", path, c.name, answer.name, dryRun), func(t *testing.T) {
-						authz := &approvalAuthorizer{decision: answer.decision, err: answer.err}
+					t.Run(fmt.Sprintf("%s/%s/%s/dryRun=%v", path, c.name, response.name, dryRun), func(t *testing.T) {
+						authz := &approvalAuthorizer{decision: response.decision, err: response.err}
 						err := validateApproval(newApproval(authz), c.stored, c.machine, subresource, dryRun, "alice")
 
 						var wantAsked []string
 						wantCode := int32(http.StatusOK)
 						if needs {
 							wantAsked = []string{"alice approve talosmachines.talos.fieldplane.dev/approval site-a/" + machineName}
-							wantCode = answer.code
+							wantCode = response.code
 						}
 						assert.Equal(t, wantAsked, authz.asked)
 						require.Equal(t, wantCode, code(err), err)
@@ -278,7 +278,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 							for _, text := range []string{`verb "approve"`, `"talosmachines/approval"`, machineName} {
 								assert.ErrorContains(t, err, text)
 							}
-							if answer.decision == authorizer.DecisionDeny && !dryRun {
+							if response.decision == authorizer.DecisionDeny && !dryRun {
 								golden.Record(t, err.Error())
 							}
 						}

@@ -27,7 +27,7 @@ import (
 
 const (
 	ownMAC     = "b4:45:06:aa:00:01"
-	foreignMAC = "b4:45:06:aa:00:99"
+	unknownMAC = "b4:45:06:aa:00:99"
 	etcd       = "cluster: {etcd: {extraArgs: {a: b}}}"
 	subnets    = "cluster: {network: {serviceSubnets: [10.200.0.0/16]}}"
 	hostname   = "{apiVersion: v1alpha1, kind: HostnameConfig, auto: off, hostname: twin.b.example}"
@@ -298,8 +298,8 @@ func TestApprovalChecksLinksAndUniqueValues(t *testing.T) {
 		refused          string
 	}{
 		{name: "own link", network: link(ownMAC, "10.0.0.1/24")},
-		{name: "foreign link", network: link(foreignMAC, "10.0.0.1/24"), refused: "spec.network.links[0].permanentMAC: Invalid value"},
-		{name: "foreign link in a patch", patches: inline(selector), refused: "no link with the MAC address " + foreignMAC},
+		{name: "foreign link", network: link(unknownMAC, "10.0.0.1/24"), refused: "spec.network.links[0].permanentMAC: Invalid value"},
+		{name: "foreign link in a patch", patches: inline(selector), refused: "no link with the MAC address " + unknownMAC},
 		{name: "foreign link of an adopted machine", patches: inline(selector), trust: &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}},
 		{name: "link of another machine in the cluster's patch", cluster: inline(selector)},
 		{name: "used address", network: link(ownMAC, "10.0.0.7/16"), refused: `spec.network.links[0].addresses[0]: Duplicate value`},

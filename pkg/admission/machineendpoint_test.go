@@ -135,7 +135,7 @@ func TestUndeclaredEndpointNeedsPermission(t *testing.T) {
 		{"clear", machine("203.0.113.5"), machine(""), false},
 	}
 
-	answers := []struct {
+	responses := []struct {
 		name     string
 		decision authorizer.Decision
 		err      error
@@ -152,10 +152,10 @@ func TestUndeclaredEndpointNeedsPermission(t *testing.T) {
 				if c.stored == nil && subresource != "" {
 					continue
 				}
-				for _, answer := range answers {
+				for _, response := range responses {
 					for _, dryRun := range []bool{false, true} {
-						t.Run(fmt.Sprintf("%s/%s/%s/%s/dryRun=%v", subresource, p.name, c.name, answer.name, dryRun), func(t *testing.T) {
-							authz := &endpointAuthorizer{decision: answer.decision, err: answer.err}
+						t.Run(fmt.Sprintf("%s/%s/%s/%s/dryRun=%v", subresource, p.name, c.name, response.name, dryRun), func(t *testing.T) {
+							authz := &endpointAuthorizer{decision: response.decision, err: response.err}
 							plugin, client := p.plant.plugin(t, authz)
 							err := validateEndpoint(plugin, c.stored, c.wanted, subresource, dryRun, "alice")
 
@@ -163,7 +163,7 @@ func TestUndeclaredEndpointNeedsPermission(t *testing.T) {
 							wantCode := int32(http.StatusOK)
 							if c.checks && !p.declared {
 								wantAsked = []string{"alice update talosmachines.talos.fieldplane.dev/endpoint site-a/m1"}
-								wantCode = answer.code
+								wantCode = response.code
 								if wantCode != http.StatusOK && p.code != 0 {
 									wantCode = p.code
 								}

@@ -140,7 +140,7 @@ func TestExhaustedMemoryRefusesOnlyEditsOfUsers(t *testing.T) {
 }
 
 // Req: I-15. The watch cache keeps each version of a large object that a client edits within its budget.
-func TestHistoryOfLargeObjectLeavesRoomForOthers(t *testing.T) {
+func TestHistoryOfLargeObjectLeavesCapacityForOthers(t *testing.T) {
 	s := newBudgetedServer()
 	large := unitOfSize(500 << 10)
 	large.Namespace = "wild"

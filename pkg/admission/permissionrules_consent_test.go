@@ -30,7 +30,7 @@ func TestConsentNeedsOverrideInEachNamespace(t *testing.T) {
 		case "machines", "own":
 			return authorizer.DecisionAllow, "", nil
 		case "away":
-			return authorizer.DecisionNoOpinion, "", errors.New("no answer")
+			return authorizer.DecisionNoOpinion, "", errors.New("no response")
 		}
 		return authorizer.DecisionNoOpinion, "", nil
 	})

@@ -22,13 +22,13 @@ type affectedUnit struct {
 	name    string
 	state   v1alpha1.UnitState
 	notSafe bool
-	// owedStops are the devices that have not received the Unit's stop yet.
-	owedStops []string
-	effects   []string
+	// pendingStops are the devices that have not received the Unit's stop yet.
+	pendingStops []string
+	effects      []string
 }
 
 func newAffectedUnit(u *v1alpha1.Unit) affectedUnit {
-	return affectedUnit{name: u.Name, state: u.Status.State, notSafe: plantconfig.NotSafe(u), owedStops: u.Status.OwedStops()}
+	return affectedUnit{name: u.Name, state: u.Status.State, notSafe: plantconfig.NotSafe(u), pendingStops: u.Status.OwedStops()}
 }
 
 // String returns the Unit and its state.
@@ -36,8 +36,8 @@ func (u affectedUnit) String() string {
 	if u.notSafe {
 		return fmt.Sprintf("Unit %q is %s and not safe", u.name, u.state)
 	}
-	if len(u.owedStops) > 0 {
-		return fmt.Sprintf("Unit %q is %s and owes a stop to %s", u.name, u.state, shortlist.JoinWith(u.owedStops, 3, ", "))
+	if len(u.pendingStops) > 0 {
+		return fmt.Sprintf("Unit %q is %s and owes a stop to %s", u.name, u.state, shortlist.JoinWith(u.pendingStops, 3, ", "))
 	}
 	return fmt.Sprintf("Unit %q is %s", u.name, u.state)
 }

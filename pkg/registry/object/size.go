@@ -47,9 +47,9 @@ func (s Main[T, Spec, Status]) CheckSubresourceLimits(ctx context.Context, obj, 
 	stored := old.(T)
 	errs := checkLimits(ctx, updated, stored)
 	// Refuse an oversized status only if the write makes it larger.
-	room := manifest.MaxStatusBytes(updated)
-	if size := s.statusSize(updated); size > room && size > s.statusSize(stored) {
-		errs = append(errs, field.TooLong(field.NewPath("status"), "", room))
+	reserved := manifest.MaxStatusBytes(updated)
+	if size := s.statusSize(updated); size > reserved && size > s.statusSize(stored) {
+		errs = append(errs, field.TooLong(field.NewPath("status"), "", reserved))
 	}
 	return errs
 }

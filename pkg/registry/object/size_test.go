@@ -22,9 +22,9 @@ const etcdLimit = 3 << 19
 // Req: P-16, P-16a
 func TestLargeObjectsLeaveSpaceForStatus(t *testing.T) {
 	each(t, func(t *testing.T, scheme *runtime.Scheme, k kind) {
-		room := 250 << 10
+		reserved := 250 << 10
 		if k.gvk.Kind == "Unit" {
-			room = 1 << 20
+			reserved = 1 << 20
 		}
 		for name, pad := range map[string]func(obj object.Object, bytes int){
 			"labels": func(obj object.Object, bytes int) {
@@ -58,13 +58,13 @@ func TestLargeObjectsLeaveSpaceForStatus(t *testing.T) {
 					return obj
 				}
 				ctx := request(k, "update", "")
-				update := func(obj, old object.Object) bool { return noRoom(k.main.UpdateStrategy.ValidateUpdate(ctx, obj, old)) }
+				update := func(obj, old object.Object) bool { return noSpace(k.main.UpdateStrategy.ValidateUpdate(ctx, obj, old)) }
 				small := padded(1000)
-				large := padded(etcdLimit - room)
-				larger := padded(etcdLimit - room + 1000)
-				assert.False(t, noRoom(k.main.CreateStrategy.Validate(ctx, small)), "a small object is refused")
+				large := padded(etcdLimit - reserved)
+				larger := padded(etcdLimit - reserved + 1000)
+				assert.False(t, noSpace(k.main.CreateStrategy.Validate(ctx, small)), "a small object is refused")
 				assert.False(t, update(small, small))
-				assert.True(t, noRoom(k.main.CreateStrategy.Validate(ctx, large)),
+				assert.True(t, noSpace(k.main.CreateStrategy.Validate(ctx, large)),
 					"an object that leaves no space for its status is created")
 				assert.True(t, update(large, small), "an object grows until it leaves no space for its status")
 				assert.True(t, update(larger, large))
@@ -76,7 +76,7 @@ func TestLargeObjectsLeaveSpaceForStatus(t *testing.T) {
 	})
 }
 
-func noRoom(errs field.ErrorList) bool {
+func noSpace(errs field.ErrorList) bool {
 	for _, err := range errs {
 		if strings.Contains(err.Detail, "without its status") {
 			return true
@@ -95,7 +95,7 @@ func TestStatusSizeDoesNotCount(t *testing.T) {
 		unit.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{Message: strings.Repeat("m", 1<<20)}}}
 		old := unit.DeepCopy()
 		old.Status = physical.UnitStatus{}
-		assert.False(t, noRoom(k.main.UpdateStrategy.ValidateUpdate(request(k, "update", ""), unit, old)),
+		assert.False(t, noSpace(k.main.UpdateStrategy.ValidateUpdate(request(k, "update", ""), unit, old)),
 			"the spec of a Unit with a large status cannot be written")
 		assert.Len(t, unit.Status.Hold.Causes, 1, "the size check removed the status")
 	})
@@ -122,10 +122,10 @@ func TestObjectSizeIsLimitedByKind(t *testing.T) {
 			})
 		}
 		errs := k.main.CreateStrategy.Validate(request(k, "create", ""), module)
-		assert.False(t, noRoom(errs), "a module with the maximum number of channels: %v", errs)
+		assert.False(t, noSpace(errs), "a module with the maximum number of channels: %v", errs)
 		module.Annotations = map[string]string{"a": strings.Repeat("a", 768<<10)}
 		errs = k.main.CreateStrategy.Validate(request(k, "create", ""), module)
-		assert.True(t, noRoom(errs), "a module of more than 768 KiB")
+		assert.True(t, noSpace(errs), "a module of more than 768 KiB")
 		assert.Contains(t, fmt.Sprint(errs), "the limit is 512 KiB", "a module of more than 768 KiB")
 	})
 }
@@ -135,7 +135,7 @@ func TestStoredObjectAboveLimitStaysEditable(t *testing.T) {
 	each(t, func(t *testing.T, scheme *runtime.Scheme, k kind) {
 		large := 700 << 10
 		if k.gvk.Kind == "Unit" {
-			large = 200 << 10 // its status needs more room
+			large = 200 << 10 // its status needs more space
 		}
 		old := named(k.main.New().(object.Object))
 		old.SetAnnotations(map[string]string{"a": strings.Repeat("a", large)})
@@ -150,11 +150,11 @@ func TestStoredObjectAboveLimitStaysEditable(t *testing.T) {
 			return k.main.UpdateStrategy.ValidateUpdate(request(k, "update", ""), edited, old)
 		}
 		errs := update()
-		assert.False(t, noRoom(errs), "an edit of the same size: %v", errs)
+		assert.False(t, noSpace(errs), "an edit of the same size: %v", errs)
 		edited.SetFinalizers(nil)
 		errs = update()
-		assert.False(t, noRoom(errs), "without its finalizer: %v", errs)
+		assert.False(t, noSpace(errs), "without its finalizer: %v", errs)
 		edited.SetFinalizers([]string{"example.com/f", "example.com/g"})
-		assert.True(t, noRoom(update()), "the object can grow")
+		assert.True(t, noSpace(update()), "the object can grow")
 	})
 }

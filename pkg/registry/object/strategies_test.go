@@ -342,7 +342,7 @@ func validateNew(k kind, obj runtime.Object) field.ErrorList {
 // An update needs a resourceVersion and cannot create an object, and all kinds are namespaced.
 //
 // Req: T-13
-func TestStrategiesRefuseBlindUpdates(t *testing.T) {
+func TestStrategiesRefuseUnconditionalUpdates(t *testing.T) {
 	each(t, func(t *testing.T, _ *runtime.Scheme, k kind) {
 		for subresource, strategy := range k.strategies() {
 			assert.False(t, strategy.AllowUnconditionalUpdate(t.Context()), "/%s: a PUT without resourceVersion overwrites", subresource)

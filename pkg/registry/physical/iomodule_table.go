@@ -83,14 +83,14 @@ func deviceReason(m *physical.IOModule, now time.Time) string {
 	switch {
 	case m.OutOfServiceAt(now) != nil:
 		return strings.TrimSuffix(string(physical.OverrideOutOfService)+", "+m.Status.Reason, ", ")
-	case exchanged(m) != nil:
+	case replacedCondition(m) != nil:
 		return physical.ConditionDeviceExchanged
 	}
 	return m.Status.Reason
 }
 
-// exchanged returns the condition DeviceExchanged of an Online IOModule, or nil.
-func exchanged(m *physical.IOModule) *metav1.Condition {
+// replacedCondition returns the condition DeviceExchanged of an Online IOModule, or nil.
+func replacedCondition(m *physical.IOModule) *metav1.Condition {
 	if m.Status.State != physical.ModuleOnline {
 		return nil
 	}
@@ -101,7 +101,7 @@ func deviceMessage(m *physical.IOModule, now time.Time) string {
 	var first string
 	if out := m.OutOfServiceAt(now); out != nil {
 		first = fmt.Sprintf("out of service until %s by %s: %s; ", out.Until.UTC().Format(time.RFC3339), out.Actor, out.Reason)
-	} else if condition := exchanged(m); condition != nil {
+	} else if condition := replacedCondition(m); condition != nil {
 		first = condition.Message + "; "
 	}
 	return strings.TrimSuffix(first+m.Status.Message, "; ")

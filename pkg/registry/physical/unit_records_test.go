@@ -54,7 +54,7 @@ func TestOnlyUnstoredCommandsAreRecordedHere(t *testing.T) {
 // Req
 func TestEachWrittenValueIsRecorded(t *testing.T) {
 	running := in(physical.UnitRunning, func(u *physical.Unit) { u.Status.Run = &physical.UnitRun{ID: "B-7"} })
-	tags, store := serve(running, &runtimes{answer: func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
+	tags, store := serve(running, &runtimes{respond: func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 		return []runtimeapi.WriteResult{{TagKey: writes[0].TagKey, Done: true, Previous: "40"}}
 	}})
 	require.NoError(t, put(t, tags, "ada", writing("drive/speed", "55")))

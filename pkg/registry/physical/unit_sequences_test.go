@@ -154,7 +154,7 @@ func TestWriteOfSetpointChangesItsParameter(t *testing.T) {
 			}
 			r := &runtimes{}
 			tags, store := serve(unit, r)
-			r.answer = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
+			r.respond = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 				store.unit = store.unit.DeepCopy()
 				if tc.during != nil {
 					tc.during(store.unit)

@@ -76,8 +76,8 @@ func TestTableOfUnits(t *testing.T) {
 // Req: E-01, E-02
 func TestTableNamesInterlockAndStep(t *testing.T) {
 	overfill := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "overfill"}}}
-	blind := overfill.DeepCopy()
-	blind.Causes[0].BlindTag = "tank/level"
+	badQuality := overfill.DeepCopy()
+	badQuality.Causes[0].BlindTag = "tank/level"
 	failed := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseSequence, Object: "start"}}}
 	sequence := func(name physical.SequenceName, phase physical.SequencePhase) *physical.SequenceStatus {
 		return &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: "wait 2s"}
@@ -90,7 +90,7 @@ func TestTableNamesInterlockAndStep(t *testing.T) {
 		{overfill, sequence(physical.SequenceHold, physical.SequenceRunning), "Interlock(overfill)", "hold 2/3: wait 2s"},
 		{overfill, sequence(physical.SequenceHold, physical.SequenceDone), "Interlock(overfill)", ""},
 		{overfill, sequence(physical.SequenceHold, physical.SequenceFailed), "Interlock(overfill),Sequence(hold)", ""},
-		{blind, nil, "NoValue(tank/level)", ""},
+		{badQuality, nil, "NoValue(tank/level)", ""},
 		{failed, sequence(physical.SequenceStart, physical.SequenceFailed), "Sequence(start)", ""},
 		{failed, sequence(physical.SequenceHold, physical.SequenceDone), "Sequence(start)", ""},
 		{nil, sequence(physical.SequenceComplete, physical.SequenceFailed), "Sequence(complete)", ""},

@@ -41,9 +41,9 @@ type runtimes struct {
 	// events are the events of a watch. When the channel is closed, the watch ends with the error end.
 	events chan runtimeapi.TagEvent
 	end    error
-	// answer returns the results of writes.
-	answer func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult
-	sent   [][]runtimeapi.TagWrite
+	// respond returns the results of writes.
+	respond func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult
+	sent    [][]runtimeapi.TagWrite
 }
 
 func (r *runtimes) Tags(_ context.Context, _ *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
@@ -75,7 +75,7 @@ func (r *runtimes) Reach(context.Context, *physical.Unit) error { return r.err }
 
 func (r *runtimes) WriteTags(_ context.Context, _ *physical.Unit, writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 	r.sent = append(r.sent, writes)
-	return r.answer(writes)
+	return r.respond(writes)
 }
 
 // acceptAll simulates a device that accepts all values.
@@ -148,8 +148,8 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		},
 	}
 	modules := getter{"drive": module, "other": other, "unknown": &broken{err: errors.New("the store is away")}}
-	if r.answer == nil {
-		r.answer = acceptAll
+	if r.respond == nil {
+		r.respond = acceptAll
 	}
 	return &Tags{
 		units:    store,
@@ -315,7 +315,7 @@ func snapshot(pairs ...string) runtimeapi.TagEvent {
 // Req: P-15, A-05, R-01
 func TestWatchSendsSnapshotThenChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &runtimes{events: make(chan runtimeapi.TagEvent), end: apierrors.NewServiceUnavailable("the runtime fell silent")}
+		r := &runtimes{events: make(chan runtimeapi.TagEvent), end: apierrors.NewServiceUnavailable("the runtime stopped responding")}
 		tags, _ := serve(in(physical.UnitRunning), r)
 		go func() { r.events <- snapshot("level", "2", "speed", "1") }()
 		watcher, err := tags.Watch(t.Context(), named("mixer"))
@@ -348,7 +348,7 @@ func TestWatchSendsSnapshotThenChanges(t *testing.T) {
 		expect("MODIFIED level=8")
 
 		close(r.events)
-		expect("ERROR 503 the runtime fell silent")
+		expect("ERROR 503 the runtime stopped responding")
 		expect("closed")
 	})
 }
@@ -446,11 +446,11 @@ func put(t *testing.T, tags *Tags, user string, sent *physical.UnitTags, dryRun 
 	obj, created, err := tags.Update(as(user), "mixer", rest.DefaultUpdatedObjectInfo(sent), nil,
 		func(context.Context, runtime.Object, runtime.Object) error { return nil }, false, &metav1.UpdateOptions{DryRun: dryRun})
 	if err == nil {
-		answer := obj.(*physical.UnitTags)
+		response := obj.(*physical.UnitTags)
 		assert.False(t, created)
-		require.Nil(t, answer.Writes)
-		assert.Equal(t, "mixer", answer.Name)
-		assert.Nil(t, answer.Items)
+		require.Nil(t, response.Writes)
+		assert.Equal(t, "mixer", response.Name)
+		assert.Nil(t, response.Items)
 	}
 	return err
 }
@@ -554,7 +554,7 @@ func TestInvalidWritesAreRefused(t *testing.T) {
 func TestWriteIsRecordedBeforeAndAfterSending(t *testing.T) {
 	key := func(name string) runtimeapi.TagKey { return runtimeapi.TagKey{ControlModule: "drive", Name: name} }
 	for name, test := range map[string]struct {
-		answer   func([]runtimeapi.TagWrite) []runtimeapi.WriteResult
+		respond  func([]runtimeapi.TagWrite) []runtimeapi.WriteResult
 		outcomes []physical.WriteOutcome
 		code     int32
 		texts    []string
@@ -585,7 +585,7 @@ func TestWriteIsRecordedBeforeAndAfterSending(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := &runtimes{}
 			tags, store := serve(in(physical.UnitRunning), r)
-			r.answer = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
+			r.respond = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 				for i, record := range store.unit.Status.Writes {
 					assert.Equal(t, physical.WritePending, record.Outcome, "during the request")
 					assert.NotNil(t, record.RequestedAt, "during the request")
@@ -593,7 +593,7 @@ func TestWriteIsRecordedBeforeAndAfterSending(t *testing.T) {
 					assert.Equal(t, writes[i].Value, record.Value, "during the request")
 				}
 				assert.Len(t, store.unit.Status.Writes, len(writes))
-				return test.answer(writes)
+				return test.respond(writes)
 			}
 			err := put(t, tags, "ada", writing("drive/speed", "1", "drive/on", "true"))
 			assert.Equal(t, test.code, code200(err))
@@ -649,14 +649,14 @@ func TestOutcomeIsRecordedAfterClientDisconnects(t *testing.T) {
 	ctx, leave := context.WithCancel(as("ada"))
 	r := &runtimes{}
 	tags, store := serve(in(physical.UnitRunning), r)
-	r.answer = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult { leave(); return acceptAll(writes) }
+	r.respond = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult { leave(); return acceptAll(writes) }
 	_, _, err := tags.Update(ctx, "mixer", rest.DefaultUpdatedObjectInfo(writing("drive/speed", "1")), nil,
 		func(context.Context, runtime.Object, runtime.Object) error { return nil }, false, &metav1.UpdateOptions{})
 	require.NoError(t, err)
 	assert.Equal(t, physical.WriteDone, store.unit.Status.Writes[0].Outcome)
 	// If the Unit is deleted during the write, the outcome cannot be recorded.
 	tags, store = serve(in(physical.UnitRunning), r)
-	r.answer = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
+	r.respond = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 		store.unit = nil
 		return acceptAll(writes)
 	}

@@ -151,7 +151,7 @@ func TestServerSideApplyIsRecordedAsCreation(t *testing.T) {
 func TestWriteIsRecordedAfterItsCallerHasGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()
-		f.delay = answerTimeout / 2
+		f.delay = gracePeriod / 2
 		ctx, leave := context.WithCancel(t.Context())
 		time.AfterFunc(time.Millisecond, leave)
 		require.NoError(t, f.update(ctx, "ada", label))

@@ -29,8 +29,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// answerTimeout is how long a write whose caller has disconnected still waits for the store's response.
-const answerTimeout = time.Second
+// gracePeriod is how long a write whose caller has disconnected still waits for the store's response.
+const gracePeriod = time.Second
 
 // Stores opens stores that record their changes in the journal. A write reaches them only after admission and validation, and a dry run
 // never does. So they see each stored change once, with the user of its request.
@@ -144,7 +144,7 @@ func shallowCopy(object runtime.Object) runtime.Object {
 type write struct {
 	stores  *Stores
 	request context.Context
-	// ctx is for the call of the store. It outlasts a cancelled request by answerTimeout, so that the journal still learns whether the
+	// ctx is for the call of the store. It outlasts a cancelled request by gracePeriod, so that the journal still learns whether the
 	// write was stored after a client has disconnected, or while the server stops.
 	ctx    context.Context
 	cancel func()
@@ -153,7 +153,7 @@ type write struct {
 	sent bool
 }
 
-// begin returns a write whose context has the deadline of the request, but is cancelled answerTimeout later than the request. The caller
+// begin returns a write whose context has the deadline of the request, but is cancelled gracePeriod later than the request. The caller
 // must call its function cancel.
 func (s *Stores) begin(request context.Context) *write {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(request))
@@ -161,7 +161,7 @@ func (s *Stores) begin(request context.Context) *write {
 	if deadline, ok := request.Deadline(); ok {
 		ctx, cancelDeadline = context.WithDeadline(ctx, deadline)
 	}
-	stopWatchingRequest := context.AfterFunc(request, func() { time.AfterFunc(answerTimeout, cancel) })
+	stopWatchingRequest := context.AfterFunc(request, func() { time.AfterFunc(gracePeriod, cancel) })
 	return &write{stores: s, request: request, ctx: ctx, cancel: func() {
 		stopWatchingRequest()
 		cancelDeadline()

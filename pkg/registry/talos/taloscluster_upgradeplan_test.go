@@ -16,7 +16,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// plannedClusters has all clusters except "gone". The machines of "silent" do not respond.
+// plannedClusters has all clusters except "gone". The machines of "unresponsive" do not respond.
 type plannedClusters struct{}
 
 func (plannedClusters) Get(_ context.Context, name string, _ *metav1.GetOptions) (runtime.Object, error) {
@@ -29,7 +29,7 @@ func (plannedClusters) Get(_ context.Context, name string, _ *metav1.GetOptions)
 func (plannedClusters) PlanUpgrade(
 	ctx context.Context, namespace, cluster string, spec talos.UpgradePlanSpec,
 ) (talos.UpgradePlanStatus, error) {
-	if cluster == "silent" {
+	if cluster == "unresponsive" {
 		<-ctx.Done()
 	}
 	machine := talos.PlannedMachine{Name: namespace + "/" + cluster, Image: spec.TalosVersion}
@@ -60,7 +60,7 @@ func TestUpgradePlanIsCheckedAndEndsInTime(t *testing.T) {
 		}
 		_, err = post("gone", valid)
 		assert.True(t, apierrors.IsNotFound(err), err)
-		_, err = post("silent", valid)
+		_, err = post("unresponsive", valid)
 		assert.True(t, apierrors.IsServiceUnavailable(err), err)
 		admission = errors.New("refused")
 		_, err = post("line2", valid)

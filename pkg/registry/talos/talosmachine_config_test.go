@@ -24,7 +24,7 @@ type configurations struct {
 	patient bool
 }
 
-func (c *configurations) answer(ctx context.Context, what, namespace, name string) (string, error) {
+func (c *configurations) respond(ctx context.Context, what, namespace, name string) (string, error) {
 	c.asked = append(c.asked, what+" "+namespace+"/"+name)
 	deadline, bounded := ctx.Deadline()
 	c.patient = !bounded || time.Until(deadline) > configTimeout
@@ -32,12 +32,12 @@ func (c *configurations) answer(ctx context.Context, what, namespace, name strin
 }
 
 func (c *configurations) Rendered(ctx context.Context, namespace, name string) ([]byte, error) {
-	text, err := c.answer(ctx, "rendered", namespace, name)
+	text, err := c.respond(ctx, "rendered", namespace, name)
 	return []byte(text), err
 }
 
 func (c *configurations) Difference(ctx context.Context, namespace, name string) (string, error) {
-	return c.answer(ctx, "difference", namespace, name)
+	return c.respond(ctx, "difference", namespace, name)
 }
 
 // one is a store that contains one machine.
@@ -82,9 +82,9 @@ func TestConfigReturnsConfigurationOrDifference(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			source := &configurations{err: tc.err}
-			answered := &responder{}
+			responded := &responder{}
 			config := &Config{machines: one{}, configurations: source}
-			handler, err := config.Connect(as("ada", "get", "config"), uuid, nil, answered)
+			handler, err := config.Connect(as("ada", "get", "config"), uuid, nil, responded)
 			require.NoError(t, err)
 			recorder := httptest.NewRecorder()
 			handler.ServeHTTP(recorder, httptest.NewRequest(http.MethodGet, "/"+tc.query, nil))
@@ -92,11 +92,11 @@ func TestConfigReturnsConfigurationOrDifference(t *testing.T) {
 			assert.Equal(t, tc.asked, have)
 			assert.False(t, source.patient, "asked %q, want %q; without a limit", have, tc.asked)
 			if tc.fits != nil {
-				assert.True(t, tc.fits(answered.err))
+				assert.True(t, tc.fits(responded.err))
 				assert.LessOrEqual(t, recorder.Body.Len(), 0)
 				return
 			}
-			require.NoError(t, answered.err)
+			require.NoError(t, responded.err)
 			assert.Equal(t, http.StatusOK, recorder.Code)
 			assert.Equal(t, tc.text, recorder.Body.String())
 			assert.True(t, strings.HasPrefix(recorder.Header().Get("Content-Type"), "text/yaml"))

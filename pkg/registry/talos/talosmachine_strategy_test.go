@@ -360,8 +360,8 @@ func TestApprovalFieldsAgree(t *testing.T) {
 	var copied talos.TalosMachineSpec
 	copyApproval(&copied, &from)
 	// An empty manifest keeps these fields.
-	var silent talos.TalosMachineSpec
-	keepAbsentApproval(&silent, from)
+	var empty talos.TalosMachineSpec
+	keepAbsentApproval(&empty, from)
 	// Server-side apply uses these fields, by their JSON names.
 	known := map[string]bool{}
 	for _, path := range approvalFields() {
@@ -376,7 +376,7 @@ func TestApprovalFieldsAgree(t *testing.T) {
 		belongs := !slices.Contains(ownMembers, name)
 		value := reflect.ValueOf(from).Field(i).Interface()
 		assert.Equal(t, belongs, reflect.DeepEqual(reflect.ValueOf(copied).Field(i).Interface(), value), "copyApproval takes over %s", name)
-		assert.Equal(t, belongs, reflect.DeepEqual(reflect.ValueOf(silent).Field(i).Interface(), value), "an absent %s is kept", name)
+		assert.Equal(t, belongs, reflect.DeepEqual(reflect.ValueOf(empty).Field(i).Interface(), value), "an absent %s is kept", name)
 		tag, _, _ := strings.Cut(reflect.TypeOf(from).Field(i).Tag.Get("json"), ",")
 		assert.Equal(t, belongs, known[tag], "approvalFields has %s", tag)
 		if belongs {

@@ -106,22 +106,22 @@ func countAppliers(obj Object) int {
 // The first is the limit of the kind (tooLarge). Without it, users of one namespace could fill the memory of the server, which serves all
 // namespaces. It applies to the object without managedFields.
 //
-// The second reserves space in etcd for the status (noRoom). Without it, a large spec could keep the server from recording that a device
+// The second reserves space in etcd for the status (noSpace). Without it, a large spec could keep the server from recording that a device
 // has failed or that a Unit is held. It includes managedFields, because etcd stores them.
 func CheckSize(obj, old Object) field.ErrorList {
-	room := MaxStatusBytes(obj)
+	reserved := MaxStatusBytes(obj)
 	maxBytes := cmp.Or(kindOf(obj).maxBytes, defaultMaxBytes)
 	size, managed := sizeWithoutStatus(obj)
 	contentBytes := size - managed
 	tooLarge := contentBytes > maxBytes
-	noRoom := size > maxStoredBytes-room
-	overLimit := tooLarge || noRoom
+	noSpace := size > maxStoredBytes-reserved
+	overLimit := tooLarge || noSpace
 	if old != nil && overLimit {
 		// Refuse only an edit that makes the object larger. tooLarge leaves out managedFields, because each edit may add to them, even the
 		// removal of a finalizer.
 		before, managedBefore := sizeWithoutStatus(old)
 		tooLarge = tooLarge && contentBytes > before-managedBefore
-		noRoom = noRoom && size > before
+		noSpace = noSpace && size > before
 	}
 	switch {
 	case tooLarge:
@@ -130,11 +130,11 @@ func CheckSize(obj, old Object) field.ErrorList {
 			"the object has %d KiB without its status, and the limit is %d KiB: "+
 				"remove labels, annotations or parts of the spec, or split the object",
 			roundedUpKiB, maxBytes>>10))}
-	case noRoom:
+	case noSpace:
 		return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
 			"the object has %d bytes without its status, and the limit is %d, because the status needs space: "+
 				"remove labels, annotations or parts of the spec",
-			size, maxStoredBytes-room))}
+			size, maxStoredBytes-reserved))}
 	}
 	return nil
 }

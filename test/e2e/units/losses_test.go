@@ -76,9 +76,9 @@ type trigger string
 
 const (
 	byFault    trigger = "Automatic holds"
-	byOperator trigger = "Operators' holds"
+	byOperator trigger = "Operator holds"
 	// byBoth is for a lost server.
-	byBoth trigger = "The server's node is lost"
+	byBoth trigger = "Server node failure"
 )
 
 // cell is one combination of losses: a Unit on its own node that drives a pump. A second node takes over its pods when the first one is

@@ -15,7 +15,7 @@ import (
 func TestEveryReasonIsDocumented(t *testing.T) {
 	manual, err := os.ReadFile("../../../../docs/reference/conditions.md")
 	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(manual), "## Reasons of an IOModule\n")
+	_, section, _ := strings.Cut(string(manual), "## IOModule reasons\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, c := range consequences {
 		// Online is not a problem, and NotConnected is only the default for probes that report no reason.

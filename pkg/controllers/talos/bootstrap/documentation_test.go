@@ -13,7 +13,7 @@ import (
 func TestEveryReasonIsDocumented(t *testing.T) {
 	manual, err := os.ReadFile("../../../../docs/reference/conditions.md")
 	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(manual), "### Bootstrap of a TalosCluster\n")
+	_, section, _ := strings.Cut(string(manual), "### TalosCluster bootstrap\n")
 	for r, o := range outcomes() {
 		found := false
 		for line := range strings.Lines(section) {

@@ -13,7 +13,7 @@ import (
 func TestEveryReasonIsDocumented(t *testing.T) {
 	manual, err := os.ReadFile("../../../../docs/reference/conditions.md")
 	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(manual), "## Conditions of a TalosMachine\n")
+	_, section, _ := strings.Cut(string(manual), "## TalosMachine conditions\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	for reason := range outcomes() {
 		assert.Contains(t, section, "`"+reason+"`")

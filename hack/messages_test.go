@@ -19,12 +19,12 @@ import (
 
 // allowedReaders are the files and functions that may look into a message, each with the reason.
 var allowedReaders = map[string]string{
-	"pkg/talos/machine/errortexts.go":                      foreignText + "Talos and etcd",
-	"pkg/talos/render/bundle.go oneLine":                   foreignText + "Talos's machinery",
-	"pkg/talos/render/patch.go loadPatch":                  foreignText + "Talos's machinery",
-	"pkg/controllers/internal/hostpods/sizes.go LacksRoom": foreignText + "the scheduler",
-	"pkg/frontend/errors.go Refusal":                       foreignText + "Kubernetes's library",
-	"pkg/driver/opcua/trust.go unreadable":                 foreignText + "package x509",
+	"pkg/talos/machine/errormessages.go":                       foreignText + "Talos and etcd",
+	"pkg/talos/render/bundle.go oneLine":                       foreignText + "Talos's machinery",
+	"pkg/talos/render/patch.go loadPatch":                      foreignText + "Talos's machinery",
+	"pkg/controllers/internal/hostpods/sizes.go LacksCapacity": foreignText + "the scheduler",
+	"pkg/frontend/errors.go Refusal":                           foreignText + "Kubernetes's library",
+	"pkg/driver/opcua/trust.go unreadable":                     foreignText + "package x509",
 
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":           anyWording + "removes the settings of the target",

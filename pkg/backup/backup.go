@@ -29,24 +29,24 @@ const (
 	bundleDigits = 8
 )
 
-// folderPattern matches the names of folders with backups, such as "store-ID", "journal-ID" and "cluster-plant.main-1a2b3c4d".
-var folderPattern = regexp.MustCompile(`^(` + storePrefix + `|` + journalPrefix + `|` + clusterPrefix + `)[0-9a-z.-]+$`)
+// dirPattern matches the names of folders with backups, such as "store-ID", "journal-ID" and "cluster-plant.main-1a2b3c4d".
+var dirPattern = regexp.MustCompile(`^(` + storePrefix + `|` + journalPrefix + `|` + clusterPrefix + `)[0-9a-z.-]+$`)
 
-// StoreFolder returns the folder for the store of an installation. A new installation has another id, so its backups never replace those
+// StoreDir returns the folder for the store of an installation. A new installation has another id, so its backups never replace those
 // of a lost one.
-func StoreFolder(installation string) string { return storePrefix + installation }
+func StoreDir(installation string) string { return storePrefix + installation }
 
-// JournalFolder returns the folder for the journal of an installation.
-func JournalFolder(installation string) string { return journalPrefix + installation }
+// JournalDir returns the folder for the journal of an installation.
+func JournalDir(installation string) string { return journalPrefix + installation }
 
-// ClusterFolder returns the folder for the etcd of a cluster. The hash of its Talos secrets bundle separates clusters with the same name.
-func ClusterFolder(namespace, name, bundleHash string) string {
+// ClusterDir returns the folder for the etcd of a cluster. The hash of its Talos secrets bundle separates clusters with the same name.
+func ClusterDir(namespace, name, bundleHash string) string {
 	return fmt.Sprintf("%s%s.%s-%.*s", clusterPrefix, namespace, name, bundleDigits, bundleHash)
 }
 
-// RequestedFolder returns the folder for the backups that users request, beside the folder of the scheduled ones. The name cannot collide
-// with the folder of another cluster, because ClusterFolder always ends with a hash.
-func RequestedFolder(folder string) string { return folder + "-requested" }
+// RequestedDir returns the folder for the backups that users request, beside the folder of the scheduled ones. The name cannot collide
+// with the folder of another cluster, because ClusterDir always ends with a hash.
+func RequestedDir(dir string) string { return dir + "-requested" }
 
 // IsOfStore reports whether a name is that of a backup of fieldplane's store.
 func IsOfStore(name string) bool { return strings.HasPrefix(name, storePrefix) }
@@ -56,7 +56,7 @@ func IsOfStore(name string) bool { return strings.HasPrefix(name, storePrefix) }
 // records that the newest backup lacks.
 func OfJournal(ctx context.Context, target Target, ofStore string) (names []string, err error) {
 	installation, _, _ := strings.Cut(strings.TrimPrefix(ofStore, storePrefix), "/")
-	files, err := target.list(ctx, JournalFolder(installation))
+	files, err := target.list(ctx, JournalDir(installation))
 	for _, backup := range slices.Backward(backupsIn(files)) {
 		isNewest := len(names) == 0
 		if isNewest || backup.Kept {
@@ -80,17 +80,17 @@ type Backup struct {
 	Kept bool
 }
 
-func nameOf(folder string, at time.Time) string {
-	return folder + "/" + at.UTC().Format(timeFormat) + snapshotSuffix
+func nameOf(dir string, at time.Time) string {
+	return dir + "/" + at.UTC().Format(timeFormat) + snapshotSuffix
 }
 
 // timeOf returns the time in the name of a backup. It returns false for all other names.
 func timeOf(name string) (time.Time, bool) {
-	folder, base, _ := strings.Cut(name, "/")
+	dir, base, _ := strings.Cut(name, "/")
 	at, err := time.Parse(timeFormat, strings.TrimSuffix(base, snapshotSuffix))
-	validParts := err == nil && folderPattern.MatchString(folder)
+	validParts := err == nil && dirPattern.MatchString(dir)
 	// Build the name again to refuse names that only look similar, such as one without the suffix.
-	return at, validParts && name == nameOf(folder, at)
+	return at, validParts && name == nameOf(dir, at)
 }
 
 // Target is a place for backups. Names have the form FOLDER/FILE. Errors of the volume or the S3 server have the type *TargetError.
@@ -99,7 +99,7 @@ type Target interface {
 	put(ctx context.Context, name string, content io.Reader) error
 	get(ctx context.Context, name string) (io.ReadCloser, error)
 	// list returns the sizes of the files in a folder by name. The empty folder means all folders.
-	list(ctx context.Context, folder string) (map[string]int64, error)
+	list(ctx context.Context, dir string) (map[string]int64, error)
 	// remove deletes a file, if it exists.
 	remove(ctx context.Context, name string) error
 }
@@ -144,8 +144,8 @@ func backupsIn(files map[string]int64) []Backup {
 
 // Prune deletes old backups in a folder. keep is the number of the newest backups that stay. Kept backups, backups with a time after now,
 // and files with other names also stay.
-func Prune(ctx context.Context, target Target, folder string, now time.Time, keep int) error {
-	files, err := target.list(ctx, folder)
+func Prune(ctx context.Context, target Target, dir string, now time.Time, keep int) error {
+	files, err := target.list(ctx, dir)
 	if err != nil {
 		return err
 	}

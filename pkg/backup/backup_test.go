@@ -29,16 +29,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-const folder = "store-1"
+const dir = "store-1"
 
 func hour(n int) time.Time { return time.Date(2026, time.March, 1, n, 0, 0, 0, time.UTC) }
 
 // snapshot is longer than a chunk of age, so that a part of it reaches the target before it ends.
 func snapshot() []byte { return backuptest.Complete(strings.Repeat("a secret", 20_000)) }
 
-func save(t *testing.T, volume backuptest.Volume, folder string, at time.Time) backup.Backup {
+func save(t *testing.T, volume backuptest.Volume, dir string, at time.Time) backup.Backup {
 	t.Helper()
-	saved, err := backup.Save(t.Context(), volume.Settings(), folder, at, backuptest.Stream(snapshot()))
+	saved, err := backup.Save(t.Context(), volume.Settings(), dir, at, backuptest.Stream(snapshot()))
 	require.NoError(t, err)
 	return saved
 }
@@ -67,7 +67,7 @@ func write(t *testing.T, volume backuptest.Volume, name, content string) {
 // Req: L-07
 func TestBackupIsAgeFileWithChecksum(t *testing.T) {
 	volume := backuptest.NewVolume(t)
-	saved := save(t, volume, folder, hour(12).In(time.FixedZone("", 3600)))
+	saved := save(t, volume, dir, hour(12).In(time.FixedZone("", 3600)))
 
 	const name = "store-1/20260301T120000Z.db.age"
 	encrypted := files(t, volume)[name]
@@ -87,7 +87,7 @@ func TestBackupIsAgeFileWithChecksum(t *testing.T) {
 // Req: L-07
 func TestTargetNeverHasPlainText(t *testing.T) {
 	volume := backuptest.NewVolume(t)
-	_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Source(func(_ context.Context, w io.Writer) error {
+	_, err := backup.Save(t.Context(), volume.Settings(), dir, hour(1), backuptest.Source(func(_ context.Context, w io.Writer) error {
 		_, err := w.Write(snapshot())
 		require.Len(t, files(t, volume), 1)
 		for _, content := range files(t, volume) {
@@ -135,7 +135,7 @@ func TestFailedSnapshotLeavesNoFile(t *testing.T) {
 		_, err := backup.Save(
 			t.Context(),
 			volume.Settings(),
-			folder,
+			dir,
 			hour(1),
 			backuptest.Source(func(_ context.Context, w io.Writer) error {
 				w.Write(snapshot()[:100_000])
@@ -153,30 +153,30 @@ func TestFailedSnapshotLeavesNoFile(t *testing.T) {
 func TestMissingVolumeIsNotCreated(t *testing.T) {
 	volume := backuptest.NewVolume(t)
 	volume.Directory = filepath.Join(volume.Directory, "unmounted")
-	_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Stream(snapshot()))
+	_, err := backup.Save(t.Context(), volume.Settings(), dir, hour(1), backuptest.Stream(snapshot()))
 	var failure *backup.TargetError
 	require.ErrorAs(t, err, &failure)
 	assert.Equal(t, "cannot use the volume: no such file or directory", failure.Summary)
 }
 
 // Req: L-07
-func TestNamesCannotLeaveTheirFolder(t *testing.T) {
+func TestNamesCannotLeaveTheirDirectory(t *testing.T) {
 	volume := backuptest.NewVolume(t)
-	for _, folder := range []string{"", "..", "member", "store-1/../..", backup.ClusterFolder("a", "b/../store-1", "0")} {
-		_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Stream(snapshot()))
-		assert.ErrorContains(t, err, "is not a name for a backup", folder)
-		_, err = backup.Fetch(t.Context(), volume.Settings().Target, folder+"/20260301T010000Z.db.age", nil, io.Discard)
-		assert.ErrorContains(t, err, "is not the name of a backup", folder)
+	for _, dir := range []string{"", "..", "member", "store-1/../..", backup.ClusterDir("a", "b/../store-1", "0")} {
+		_, err := backup.Save(t.Context(), volume.Settings(), dir, hour(1), backuptest.Stream(snapshot()))
+		assert.ErrorContains(t, err, "is not a name for a backup", dir)
+		_, err = backup.Fetch(t.Context(), volume.Settings().Target, dir+"/20260301T010000Z.db.age", nil, io.Discard)
+		assert.ErrorContains(t, err, "is not the name of a backup", dir)
 	}
 }
 
 // Req: L-07
 func TestPruneDeletesOnlyOwnOlderBackups(t *testing.T) {
 	volume := backuptest.NewVolume(t)
-	own := backup.ClusterFolder("site-a", "plant", "0123456789")
+	own := backup.ClusterDir("site-a", "plant", "0123456789")
 	for _, other := range []string{
-		backup.StoreFolder("1"), backup.ClusterFolder("site-b", "plant", "0123456789"), backup.ClusterFolder("site-a", "plant", "abcdef01"),
-		backup.ClusterFolder("site-a", "plant-01234567", "0123456789"),
+		backup.StoreDir("1"), backup.ClusterDir("site-b", "plant", "0123456789"), backup.ClusterDir("site-a", "plant", "abcdef01"),
+		backup.ClusterDir("site-a", "plant-01234567", "0123456789"),
 	} {
 		save(t, volume, other, hour(1))
 	}
@@ -224,11 +224,11 @@ func TestBackupsFromBeforeALossStay(t *testing.T) {
 				_, err := w.Write(backuptest.Complete("data"))
 				return origin, err
 			}
-			_, err := backup.Take(t.Context(), volume.Settings(), folder, now, keep, source)
+			_, err := backup.Take(t.Context(), volume.Settings(), dir, now, keep, source)
 			require.NoError(t, err)
 			require.Subset(t, volume.Names(t), protected, "seed %d", seed)
 		}
-		require.NoError(t, backup.Prune(t.Context(), volume.Settings().Target, folder, now.AddDate(100, 0, 0), keep))
+		require.NoError(t, backup.Prune(t.Context(), volume.Settings().Target, dir, now.AddDate(100, 0, 0), keep))
 		assert.Subset(t, volume.Names(t), protected, "seed %d", seed)
 		assert.LessOrEqual(t, len(volume.Names(t)), len(protected)+keep, "seed %d", seed)
 	}
@@ -245,15 +245,15 @@ func TestFetchRefusesChangedBackups(t *testing.T) {
 		"damaged":  {func(file string) string { return file[:1000] + "damage" + file[1006:] }, "failed to decrypt"},
 	} {
 		volume := backuptest.NewVolume(t)
-		saved := save(t, volume, folder, hour(1))
+		saved := save(t, volume, dir, hour(1))
 		write(t, volume, saved.Name, c.change(files(t, volume)[saved.Name]))
 		_, err := backup.Fetch(t.Context(), volume.Settings().Target, saved.Name, volume.Identities(), io.Discard)
 		assert.ErrorContains(t, err, c.want, name)
 	}
 
 	volume := backuptest.NewVolume(t)
-	first := save(t, volume, folder, hour(1))
-	second := save(t, volume, folder, hour(2))
+	first := save(t, volume, dir, hour(1))
+	second := save(t, volume, dir, hour(2))
 	write(t, volume, second.Name, files(t, volume)[first.Name])
 	_, err := backup.Fetch(t.Context(), volume.Settings().Target, second.Name, volume.Identities(), io.Discard)
 	assert.ErrorContains(t, err, "was changed")
@@ -311,7 +311,7 @@ func TestS3ServerMustBeTrusted(t *testing.T) {
 		settings, err := backup.ParseSettings(data, "")
 		require.NoError(t, err)
 		// The failure of the target also ends a snapshot that waits.
-		_, err = backup.Save(t.Context(), settings, folder, hour(1), backuptest.Source(func(ctx context.Context, _ io.Writer) error {
+		_, err = backup.Save(t.Context(), settings, dir, hour(1), backuptest.Source(func(ctx context.Context, _ io.Writer) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}))

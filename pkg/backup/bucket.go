@@ -102,10 +102,10 @@ func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return content, bucketError(err)
 }
 
-func (b *bucket) list(ctx context.Context, folder string) (map[string]int64, error) {
+func (b *bucket) list(ctx context.Context, dir string) (map[string]int64, error) {
 	prefix := b.prefix
-	if folder != "" {
-		prefix += folder + "/"
+	if dir != "" {
+		prefix += dir + "/"
 	}
 	files := map[string]int64{}
 	for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {

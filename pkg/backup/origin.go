@@ -32,12 +32,12 @@ func (o Origin) continues(earlier Origin) bool {
 type Source = func(ctx context.Context, w io.Writer) (Origin, error)
 
 // noteOrigin replaces the origin file of a folder. After a loss or a restore, it first protects all existing backups from deletion.
-func noteOrigin(ctx context.Context, target Target, folder string, origin Origin) error {
-	files, err := target.list(ctx, folder)
+func noteOrigin(ctx context.Context, target Target, dir string, origin Origin) error {
+	files, err := target.list(ctx, dir)
 	if err != nil {
 		return err
 	}
-	format := folder + "/origin-%d_%s"
+	format := dir + "/origin-%d_%s"
 	// There can be several origin files if an earlier call failed before it had removed the old one.
 	var originFiles []string
 	historyBroken := false

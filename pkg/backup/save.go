@@ -23,16 +23,16 @@ var errSnapshotFailed = errors.New("the snapshot failed")
 
 // Take saves a backup, and deletes all but the newest keep backups. Backups from before a loss of data or a restore are never deleted: see
 // origin.go. If only the deletion fails, Take returns both the backup and an error.
-func Take(ctx context.Context, settings Settings, folder string, now time.Time, keep int, source Source) (*Backup, error) {
-	saved, err := Save(ctx, settings, folder, now, source)
+func Take(ctx context.Context, settings Settings, dir string, now time.Time, keep int, source Source) (*Backup, error) {
+	saved, err := Save(ctx, settings, dir, now, source)
 	if _, ofTarget := errors.AsType[*TargetError](err); ofTarget {
 		// Prune even after this failure: the target may be full, and a user who lowers keep must be able to free space.
-		_ = Prune(ctx, settings.Target, folder, now, keep)
+		_ = Prune(ctx, settings.Target, dir, now, keep)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := Prune(ctx, settings.Target, folder, now, keep); err != nil {
+	if err := Prune(ctx, settings.Target, dir, now, keep); err != nil {
 		return &saved, fmt.Errorf("cannot delete old backups: %w", err)
 	}
 	return &saved, nil
@@ -40,8 +40,8 @@ func Take(ctx context.Context, settings Settings, folder string, now time.Time, 
 
 // Save encrypts a snapshot and stores it in a folder of the target. The backup appears only if the snapshot is complete. Save holds only
 // a part of it in memory, and writes no plain text. It returns either a *TargetError or an error of the snapshot.
-func Save(ctx context.Context, settings Settings, folder string, now time.Time, source Source) (Backup, error) {
-	name := nameOf(folder, now)
+func Save(ctx context.Context, settings Settings, dir string, now time.Time, source Source) (Backup, error) {
+	name := nameOf(dir, now)
 	at, ok := timeOf(name)
 	if !ok {
 		return Backup{}, fmt.Errorf("%q is not a name for a backup", name)
@@ -94,7 +94,7 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 	checksum := hex.EncodeToString(hash.Sum(nil))
 	// Writing the checksum file completes the backup, and Prune may then delete older ones. So call noteOrigin first, which protects them
 	// if data was lost since.
-	err := noteOrigin(ctx, settings.Target, folder, origin)
+	err := noteOrigin(ctx, settings.Target, dir, origin)
 	if err == nil {
 		err = settings.Target.put(ctx, name+checksumSuffix, strings.NewReader(checksum+"  "+path.Base(name)+"\n"))
 	}

@@ -13,8 +13,8 @@ import (
 
 const (
 	// The files are encrypted, so the group may copy them to another place.
-	folderMode = 0o750
-	fileMode   = 0o640
+	dirMode  = 0o750
+	fileMode = 0o640
 
 	partialSuffix = ".partial"
 )
@@ -44,14 +44,14 @@ func (v Volume) put(ctx context.Context, name string, content io.Reader) error {
 
 // writeFile writes a temporary file and then renames it, so that a crash never leaves an incomplete file under the final name.
 func writeFile(path string, content io.Reader) error {
-	folder := filepath.Dir(path)
-	if err := os.Mkdir(folder, folderMode); err != nil && !errors.Is(err, fs.ErrExist) {
+	dir := filepath.Dir(path)
+	if err := os.Mkdir(dir, dirMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err := removePartialFiles(folder); err != nil {
+	if err := removePartialFiles(dir); err != nil {
 		return err
 	}
-	partial, err := os.CreateTemp(folder, ".*"+snapshotSuffix+partialSuffix)
+	partial, err := os.CreateTemp(dir, ".*"+snapshotSuffix+partialSuffix)
 	if err != nil {
 		return err
 	}
@@ -65,15 +65,15 @@ func writeFile(path string, content io.Reader) error {
 	if err := os.Rename(partial.Name(), path); err != nil {
 		return err
 	}
-	return errors.Join(syncDirectory(folder), syncDirectory(filepath.Dir(folder)))
+	return errors.Join(syncDirectory(dir), syncDirectory(filepath.Dir(dir)))
 }
 
 // removePartialFiles removes the files that a killed server has left.
-func removePartialFiles(folder string) error {
-	entries, err := os.ReadDir(folder)
+func removePartialFiles(dir string) error {
+	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		if strings.HasSuffix(entry.Name(), snapshotSuffix+partialSuffix) {
-			err = errors.Join(err, os.Remove(filepath.Join(folder, entry.Name())))
+			err = errors.Join(err, os.Remove(filepath.Join(dir, entry.Name())))
 		}
 	}
 	return err
@@ -100,9 +100,9 @@ func (v Volume) get(_ context.Context, name string) (io.ReadCloser, error) {
 	return file, nil
 }
 
-func (v Volume) list(ctx context.Context, folder string) (map[string]int64, error) {
+func (v Volume) list(ctx context.Context, dir string) (map[string]int64, error) {
 	files := map[string]int64{}
-	if err := unlessHanging(ctx, func() error { return v.addFiles(files, folder) }); err != nil {
+	if err := unlessHanging(ctx, func() error { return v.addFiles(files, dir) }); err != nil {
 		return nil, err
 	}
 	return files, nil
@@ -110,10 +110,10 @@ func (v Volume) list(ctx context.Context, folder string) (map[string]int64, erro
 
 // addFiles adds the size of each file in a folder to files, with the key FOLDER/FILE. If folder is "", it reads all folders of backups. It
 // skips other directories, such as lost+found, and files at the top of the volume.
-func (v Volume) addFiles(files map[string]int64, folder string) error {
+func (v Volume) addFiles(files map[string]int64, dir string) error {
 	return fs.WalkDir(os.DirFS(string(v)), ".", func(name string, entry fs.DirEntry, err error) error {
-		otherFolder := folder != "" && name != folder
-		unwanted := !folderPattern.MatchString(name) || otherFolder
+		otherDir := dir != "" && name != dir
+		unwanted := !dirPattern.MatchString(name) || otherDir
 		switch {
 		case err != nil:
 			return err

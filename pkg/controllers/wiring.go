@@ -129,7 +129,7 @@ func newRuntimeLink(s *shared) *runtimelink.Controller {
 func newNetworkProbe(w *wiring) Controller {
 	return networkprobe.New(networkprobe.Options{
 		Dependencies: w.probes, Controllers: w.controllers, Recorder: w.Recorder,
-		Silence:           w.ioModule.Silence,
+		UnresponsiveFor:   w.ioModule.UnresponsiveFor,
 		Rollout:           w.rollout,
 		PlanMove:          newPlant(w.Dependencies).PlanMove,
 		Problems:          &w.probeProblems,
@@ -200,7 +200,7 @@ func newDeviceScan(w *wiring) Controller {
 	return devicescan.New(devicescan.Options{
 		Dependencies: w.probes, Client: w.Client.PhysicalV1alpha1(),
 		Scans: caches.Of(w.Informers.Physical().V1alpha1().DeviceScans()),
-		Ask:   devicescan.AskPods(w.Pods.Credentials, w.Pods.Dial, w.Clock),
+		Query: devicescan.QueryPods(w.Pods.Credentials, w.Pods.Dial, w.Clock),
 	})
 }
 

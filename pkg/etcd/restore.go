@@ -170,7 +170,7 @@ func checkRestoreTarget(dir string, setAside bool) error {
 		return fmt.Errorf("--data-dir %q: %w", dir, err)
 	}
 	var store bool
-	var foreign []string
+	var unrelated []string
 	for _, entry := range entries {
 		switch name := entry.Name(); {
 		case name == memberDir:
@@ -180,13 +180,13 @@ func checkRestoreTarget(dir string, setAside bool) error {
 		case strings.HasPrefix(name, asidePrefix):
 			// An earlier restore has set this store aside.
 		default:
-			foreign = append(foreign, name)
+			unrelated = append(unrelated, name)
 		}
 	}
 	switch {
-	case len(foreign) > 0:
+	case len(unrelated) > 0:
 		return fmt.Errorf("--data-dir %q contains other files: %s. Choose an empty directory",
-			dir, strings.Join(foreign[:min(len(foreign), 4)], ", "))
+			dir, strings.Join(unrelated[:min(len(unrelated), 4)], ", "))
 	case store && !setAside:
 		return fmt.Errorf("--data-dir %q already contains a store: choose another directory, or rename the store with --set-aside", dir)
 	}

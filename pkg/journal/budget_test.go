@@ -275,7 +275,7 @@ func TestChatteringEquipmentIsCounted(t *testing.T) {
 }
 
 // Req: I-15
-func TestFloodTakesNoRoomOfOthersInTheQueue(t *testing.T) {
+func TestFloodLeavesQueueCapacityForOthers(t *testing.T) {
 	j := New(Options{QueueBytes: 100 * recordOverhead, NamespaceUID: func(name string) types.UID { return types.UID(name) }})
 	for range 200 {
 		j.Record(requestOf("eve", records.OutcomeDone, ""))

@@ -58,8 +58,8 @@ func (a *account) seriesOf(entry *waitingEntry) series {
 		narrow.object = *r.Object
 	}
 	_, known := a.bucketFullAt[narrow]
-	hasRoom := known || len(a.bucketFullAt) < maxSeries
-	if hasRoom && r.Size() <= maxNarrowBytes {
+	hasCapacity := known || len(a.bucketFullAt) < maxSeries
+	if hasCapacity && r.Size() <= maxNarrowBytes {
 		return narrow
 	}
 	return broad

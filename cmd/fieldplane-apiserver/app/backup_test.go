@@ -76,7 +76,7 @@ func TestEncryptedBackupRestoresRealEtcd(t *testing.T) {
 	_, err := marks.Set(t.Context(), etcd.Mark{ID: "before the backup"})
 	require.NoError(t, err)
 	volume := backuptest.NewVolume(t)
-	saved, err := backup.Save(t.Context(), volume.Settings(), backup.StoreFolder("1"), time.Now(), backuptest.Source(snapshot))
+	saved, err := backup.Save(t.Context(), volume.Settings(), backup.StoreDir("1"), time.Now(), backuptest.Source(snapshot))
 	require.NoError(t, err)
 	key := filepath.Join(t.TempDir(), "key.txt")
 	require.NoError(t, os.WriteFile(key, []byte(volume.Identity.String()), 0o600))

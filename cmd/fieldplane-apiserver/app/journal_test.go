@@ -52,7 +52,7 @@ func TestJournalPasswordStaysSecret(t *testing.T) {
 	}
 }
 
-// lateStore does not answer at first, and counts the marks that it takes.
+// lateStore does not respond at first, and counts the marks that it takes.
 type lateStore struct {
 	journal.Marks
 

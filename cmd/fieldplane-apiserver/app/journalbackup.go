@@ -174,9 +174,9 @@ func newRestoreJournalCommand(clock clock.PassiveClock) *cobra.Command {
 	)
 	command := &cobra.Command{
 		Use:   "restore-journal FILE|NAME",
-		Short: "Restore only the journal, while no server runs",
-		Long: "Adds the records of a file of snapshot save, or of a backup whose name begins with " + backup.JournalFolder("") + ". " +
-			"The present records stay.",
+		Short: "Restore only the journal, while all servers are stopped",
+		Long: "Adds the records from a snapshot save file, or from a backup whose name begins with " + backup.JournalDir("") + ". " +
+			"Existing records are kept.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(command *cobra.Command, args []string) error {

@@ -26,9 +26,9 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 		Short: "Restore the embedded store of a stopped server from a snapshot or a backup",
 		Long: "Creates the embedded store from a snapshot and marks it as restored. " +
 			"At its next start, the server first holds every active Unit.\n" +
-			"Pending commands and approvals become void. If the command fails, the existing store does not change.\n" +
-			"A journal that has records stays. Otherwise the command restores FILE" + journalSuffix +
-			", or the backups of the journal.\n" +
+			"Pending commands and approvals are invalidated. If the command fails, the existing store does not change.\n" +
+			"A non-empty journal is kept. Otherwise the command restores FILE" + journalSuffix +
+			", or the journal backups.\n" +
 			"With --identity and either --settings or --volume, it fetches the backup NAME and decrypts it into a temporary file.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
@@ -38,7 +38,7 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 			out := command.OutOrStdout()
 			if from.selected() && !backup.IsOfStore(args[0]) {
 				return fmt.Errorf("%q is not a backup of the store: choose a name from kubectl fieldplane backup list that begins with %s",
-					args[0], backup.StoreFolder(""))
+					args[0], backup.StoreDir(""))
 			}
 			file, remove, err := from.fetchIfBackup(ctx, args[0], out)
 			if err != nil {

@@ -15,7 +15,7 @@ import (
 //   - Uncertain: the true amount may be higher than the counted one, for example because the counter has fallen.
 //
 // The alarms end with RESET. In their summaries, NAME is replaced by the title of the Unit.
-func (s *survey) addAmount(unit *v1alpha1.Unit) {
+func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 	run := unit.Status.Run
 	hasCount := run != nil && run.Count != nil
 	if !hasCount || stateOf(unit) == isa88.Resetting {
@@ -23,7 +23,7 @@ func (s *survey) addAmount(unit *v1alpha1.Unit) {
 	}
 	counted := fmt.Sprintf("%s has counted %s", run.Count.Tag, digits.Format(run.Count.Amount))
 	if run.Count.Exceeded {
-		s.raise(ofUnit(unit, isa18.ReasonAmountExceeded), finding{
+		e.raise(ofUnit(unit, isa18.ReasonAmountExceeded), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME is too large"),
 			instruction: "Check the batch before you use it.", details: counted + ". It was not observed, or the stop came late.",
 		})
@@ -33,7 +33,7 @@ func (s *survey) addAmount(unit *v1alpha1.Unit) {
 	finalState := isa88.HoldOf(stateOf(unit))
 	abandoned := finalState == isa88.Stopped || finalState == isa88.Aborted
 	if run.Count.Uncertain && !abandoned {
-		s.raise(ofUnit(unit, isa18.ReasonAmountUncertain), finding{
+		e.raise(ofUnit(unit, isa18.ReasonAmountUncertain), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME may be too large"),
 			instruction: "Measure the batch before you use it.", details: counted + ", and may have missed a part.",
 			// While the Unit has the alarm Held, this alarm counts as its consequence.

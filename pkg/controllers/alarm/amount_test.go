@@ -25,7 +25,7 @@ func TestDoubtfulAmountIsAnAlarmUntilReset(t *testing.T) {
 		{v1alpha1.UnitStopped, uncertain, ""},
 	} {
 		unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{State: tc.state, Run: &v1alpha1.UnitRun{Count: &tc.count}}}
-		s := apply((*survey).addAmount, unit)("u")
+		s := apply((*evaluation).addAmount, unit)("u")
 		assert.Equal(t, tc.want, describe(s), tc.state)
 		for _, f := range s.findings {
 			assert.Contains(t, f.details, "has counted 96")

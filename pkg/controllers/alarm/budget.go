@@ -15,30 +15,30 @@ const budgetHigh, budgetMedium, budgetLow = 1000, 800, 500
 
 // withinBudget limits the number of Alarms in a namespace. stored is the number of Alarms that exist, and overflow is a track for the alarm
 // TooManyAlarms. The problems that find no room become consequences of overflow, which is then the first problem of the result.
-func withinBudget(problems []*problem, overflow *track, stored int) []*problem {
-	excess := &problem{track: overflow, urgency: overflow.priority}
-	var kept []*problem
+func withinBudget(rootCauses []*rootCause, overflow *alarmCondition, stored int) []*rootCause {
+	excess := &rootCause{alarmCondition: overflow, urgency: overflow.priority}
+	var kept []*rootCause
 	overflows := false
-	for _, p := range problems {
+	for _, rc := range rootCauses {
 		switch {
-		case p.source == overflow.source:
+		case rc.source == overflow.source:
 			// A rule has raised the same alarm, because a runtime has more alarms than it can list.
 			overflows = true
-		case p.stored != nil:
+		case rc.stored != nil:
 			// The Alarm exists, so it needs no further room.
-			kept = append(kept, p)
-		case exempt(p.source) || stored < budgetOf(p.urgency):
-			kept = append(kept, p)
+			kept = append(kept, rc)
+		case exempt(rc.source) || stored < budgetOf(rc.urgency):
+			kept = append(kept, rc)
 			stored++
 		default:
 			overflows = true
-			for _, t := range append(p.consequences, p.track) {
-				excess.addConsequence(t)
+			for _, cond := range append(rc.consequences, rc.alarmCondition) {
+				excess.addConsequence(cond)
 			}
 		}
 	}
 	if overflows {
-		slices.SortFunc(excess.consequences, compareTracks)
+		slices.SortFunc(excess.consequences, compareConditions)
 		kept = slices.Insert(kept, 0, excess)
 	}
 	return kept

@@ -113,7 +113,7 @@ type Controller struct {
 }
 
 // rules add the alarms of one subject to a survey.
-type rules func(*survey)
+type rules func(*evaluation)
 
 // namespace is what the controller remembers about one namespace. It exists only while the namespace has something to watch.
 //
@@ -130,11 +130,11 @@ type namespace struct {
 	seen map[v1alpha1.AlarmSpec]finding
 
 	// Only the worker uses the other fields.
-	tracks tracks
+	conditions alarmConditions
 	// written is the last write of an Alarm.
 	written writeRecord
-	// restsUntil is the earliest time of the next survey. See restFactor.
-	restsUntil time.Time
+	// throttledUntil is the earliest time of the next survey. See throttleFactor.
+	throttledUntil time.Time
 }
 
 // New returns a controller.
@@ -156,11 +156,11 @@ func (c *Controller) Run(ctx context.Context) error {
 	sources := []work.Source{
 		work.OnChange(c.Alarms, func(before, after *v1alpha1.Alarm) { c.enqueue(cmp.Or(after, before).Namespace) }),
 		work.OnChange(c.Units, func(before, after *v1alpha1.Unit) { c.watchRuntime(work.Key(cmp.Or(after, before))) }),
-		watchKind(c, c.Units, isa18.KindUnit, (*survey).addUnit),
-		watchKind(c, c.Modules, isa18.KindIOModule, (*survey).addModule),
-		watchKind(c, c.Controllers, isa18.KindController, (*survey).addController),
-		watchKind(c, c.Machines, isa18.KindTalosMachine, (*survey).addMachine),
-		watchKind(c, c.Clusters, isa18.KindTalosCluster, (*survey).addCluster),
+		watchKind(c, c.Units, isa18.KindUnit, (*evaluation).addUnit),
+		watchKind(c, c.Modules, isa18.KindIOModule, (*evaluation).addModule),
+		watchKind(c, c.Controllers, isa18.KindController, (*evaluation).addController),
+		watchKind(c, c.Machines, isa18.KindTalosMachine, (*evaluation).addMachine),
+		watchKind(c, c.Clusters, isa18.KindTalosCluster, (*evaluation).addCluster),
 	}
 	objectOf := func(key types.NamespacedName) failure.Object {
 		return failure.Object{Kind: "Alarm", Namespace: key.Namespace}
@@ -173,29 +173,29 @@ func (c *Controller) Run(ctx context.Context) error {
 func watchKind[T interface {
 	comparable
 	metav1.Object
-}](c *Controller, objects caches.Cache[T], kind string, add func(*survey, T)) work.Source {
+}](c *Controller, objects caches.Cache[T], kind string, add func(*evaluation, T)) work.Source {
 	return work.OnChange(objects, func(before, after T) {
 		object := cmp.Or(after, before)
-		apply := func(s *survey) {
+		apply := func(e *evaluation) {
 			// After a deletion, after is nil and object is the last known version. A deleted object has no findings.
 			if exists := object == after; exists {
-				add(s, object)
+				add(e, object)
 			}
 		}
 		// Try the rules on this object only. Skip a healthy object, unless it is watched: its old rules must then be replaced.
-		s := newSurvey(&c.Options, object.GetNamespace(), c.Clock.Now())
-		apply(s)
+		e := newEvaluation(&c.Options, object.GetNamespace(), c.Clock.Now())
+		apply(e)
 		subject := sourceOf(kind, object.GetName(), allReasons)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		known := c.namespaces[s.namespace]
+		known := c.namespaces[e.namespace]
 		watched := known != nil && known.watched[subject] != nil
-		if s.results == 0 && !watched {
+		if e.results == 0 && !watched {
 			return
 		}
-		n := c.watchLocked(s.namespace, subject, apply)
+		n := c.watchLocked(e.namespace, subject, apply)
 		// Remember the findings that are alarms at once, because the object may change again before the next survey.
-		for source, f := range s.findings {
+		for source, f := range e.findings {
 			if f.wait == 0 {
 				n.seen[source] = f
 			}
@@ -207,7 +207,7 @@ func watchKind[T interface {
 func (c *Controller) watchRuntime(unit types.NamespacedName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.watchLocked(unit.Namespace, tagsOf(unit.Name), func(s *survey) { s.addRuntime(unit.Name) })
+	c.watchLocked(unit.Namespace, tagsOf(unit.Name), func(e *evaluation) { e.addRuntime(unit.Name) })
 }
 
 // pollProblems collects the problems that belong to no object, such as a failed backup of the store. No informer reports them.
@@ -225,8 +225,8 @@ func (c *Controller) pollProblems() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name := range found {
-		c.watchLocked(name, sourceOf(isa18.KindNamespace, name, allReasons), func(s *survey) {
-			s.addProblems((*c.polled.Load())[name])
+		c.watchLocked(name, sourceOf(isa18.KindNamespace, name, allReasons), func(e *evaluation) {
+			e.addProblems((*c.polled.Load())[name])
 		})
 	}
 }
@@ -252,7 +252,7 @@ func (c *Controller) namespace(name string) *namespace {
 func (c *Controller) namespaceLocked(name string) *namespace {
 	if c.namespaces[name] == nil {
 		c.namespaces[name] = &namespace{
-			name: name, watched: map[v1alpha1.AlarmSpec]*rules{}, seen: map[v1alpha1.AlarmSpec]finding{}, tracks: tracks{},
+			name: name, watched: map[v1alpha1.AlarmSpec]*rules{}, seen: map[v1alpha1.AlarmSpec]finding{}, conditions: alarmConditions{},
 		}
 	}
 	return c.namespaces[name]
@@ -262,7 +262,7 @@ func (c *Controller) namespaceLocked(name string) *namespace {
 func (c *Controller) forgetIfQuiet(n *namespace) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	quiet := len(n.watched) == 0 && len(n.tracks) == 0
+	quiet := len(n.watched) == 0 && len(n.conditions) == 0
 	if quiet && !c.awaitsCache(n) {
 		delete(c.namespaces, n.name)
 	}

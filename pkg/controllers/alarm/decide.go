@@ -24,8 +24,8 @@ const (
 	maxConsequences = 20
 	// maxNamedUnits is the number of held Units that an instruction names.
 	maxNamedUnits = 5
-	// maxJoinedTexts is the number of causes or alarms that one message lists.
-	maxJoinedTexts = 8
+	// maxJoinedMessages is the number of causes or alarms that one message lists.
+	maxJoinedMessages = 8
 	// orphanCleanupThreshold is the number of Alarms in a namespace above which the ended Alarms of deleted Units are removed without an
 	// acknowledgement.
 	orphanCleanupThreshold = 2 * budgetHigh
@@ -40,7 +40,7 @@ type change struct {
 	status *v1alpha1.AlarmStatus
 	// newOccurrenceOf is set if the write stores a new occurrence. It is the problem to mark as handled when the write has succeeded.
 	// absorbedBy is set if the write deletes the Alarm of a consequence. It is the problem that lists the consequence from now on.
-	newOccurrenceOf, absorbedBy *problem
+	newOccurrenceOf, absorbedBy *rootCause
 }
 
 // rank returns the priority of the Alarm as a number for sorting. A lower rank is written first.
@@ -52,11 +52,13 @@ func (c change) rank() int {
 }
 
 // decide returns the next write for each source that needs one, the most urgent first. It marks the tracks that are handled.
-func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm) []change {
+func (c *Controller) decide(
+	e *evaluation, rootCauses []*rootCause, all alarmConditions, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm,
+) []change {
 	var changes []change
-	startGraceLeft := c.startedAt.Add(startGrace).Sub(s.now)
-	for _, p := range problems {
-		changes = append(changes, c.decideProblem(s, p, startGraceLeft)...)
+	startGraceLeft := c.startedAt.Add(startGrace).Sub(e.now)
+	for _, rc := range rootCauses {
+		changes = append(changes, c.decideRootCause(e, rc, startGraceLeft)...)
 	}
 	// End or delete the stored Alarms that have no write so far, if their problem is over.
 	withoutWrite := maps.Clone(stored)
@@ -66,13 +68,13 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 	tooManyStored := len(stored) > orphanCleanupThreshold
 	for _, source := range slices.SortedFunc(maps.Keys(withoutWrite), compareSources) {
 		alarm := stored[source]
-		switch status := statusAfterEnd(alarm, all[source], s.now); {
+		switch status := statusAfterEnd(alarm, all[source], e.now); {
 		case status != nil:
 			changes = append(changes, change{source: source, stored: alarm, status: status})
 		case isa18.Normal(alarm):
 			// The Alarm no longer needs attention.
 			changes = append(changes, deletionOf(alarm))
-		case tooManyStored && s.isOrphaned(alarm):
+		case tooManyStored && e.isOrphaned(alarm):
 			// Delete the Alarm without an acknowledgement. NotSafe is exempt from the budget, so Units that are created and deleted again
 			// could otherwise fill the store.
 			changes = append(changes, deletionOf(alarm))
@@ -82,23 +84,23 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 	return changes
 }
 
-// decideProblem returns the writes for a problem and its consequences, and records whether the problem is handled.
-func (c *Controller) decideProblem(s *survey, p *problem, startGraceLeft time.Duration) []change {
+// decideRootCause returns the writes for a problem and its consequences, and records whether the problem is handled.
+func (c *Controller) decideRootCause(e *evaluation, rc *rootCause, startGraceLeft time.Duration) []change {
 	var changes []change
-	if p.needsNewOccurrence() {
+	if rc.needsNewOccurrence() {
 		// The problem counts as handled only after the write has succeeded.
-		p.handled = false
-		changes = append(changes, change{source: p.source, stored: p.stored, status: new(p.begin(c.NewID)), newOccurrenceOf: p})
+		rc.handled = false
+		changes = append(changes, change{source: rc.source, stored: rc.stored, status: new(rc.begin(c.NewID)), newOccurrenceOf: rc})
 	} else {
-		p.markHandled()
-		if status, needsWrite := p.pendingUpdate(s, startGraceLeft); needsWrite {
-			changes = append(changes, change{source: p.source, stored: p.stored, status: &status})
+		rc.markHandled()
+		if status, needsWrite := rc.pendingUpdate(e, startGraceLeft); needsWrite {
+			changes = append(changes, change{source: rc.source, stored: rc.stored, status: &status})
 		}
 	}
 	// Delete the separate Alarms of the consequences, because the Alarm of the problem lists them.
-	for _, t := range p.consequences {
-		if t.hasActiveAlarm() {
-			changes = append(changes, change{source: t.source, stored: t.stored, absorbedBy: p})
+	for _, cond := range rc.consequences {
+		if cond.hasActiveAlarm() {
+			changes = append(changes, change{source: cond.source, stored: cond.stored, absorbedBy: rc})
 		}
 	}
 	return changes
@@ -107,24 +109,24 @@ func (c *Controller) decideProblem(s *survey, p *problem, startGraceLeft time.Du
 func deletionOf(alarm *v1alpha1.Alarm) change { return change{source: alarm.Spec, stored: alarm} }
 
 // isOrphaned reports whether an Alarm has ended, and belongs to a deleted Unit.
-func (s *survey) isOrphaned(alarm *v1alpha1.Alarm) bool {
-	ofDeletedUnit := alarm.Spec.Kind == isa18.KindUnit && s.Units.Get(s.namespace, alarm.Spec.Name) == nil
+func (e *evaluation) isOrphaned(alarm *v1alpha1.Alarm) bool {
+	ofDeletedUnit := alarm.Spec.Kind == isa18.KindUnit && e.Units.Get(e.namespace, alarm.Spec.Name) == nil
 	return ofDeletedUnit && !alarm.Active()
 }
 
 // pendingUpdate returns the present status of an occurrence that is already stored, and whether to write it now.
 // startGraceLeft is positive while the controller has only just started.
-func (p *problem) pendingUpdate(s *survey, startGraceLeft time.Duration) (status v1alpha1.AlarmStatus, needsWrite bool) {
-	status = p.refresh()
+func (rc *rootCause) pendingUpdate(e *evaluation, startGraceLeft time.Duration) (status v1alpha1.AlarmStatus, needsWrite bool) {
+	status = rc.refresh()
 	switch {
-	case p.ended():
+	case rc.ended():
 		return status, false // decide writes the end, with statusAfterEnd.
-	case reflect.DeepEqual(status, p.stored.Status):
+	case reflect.DeepEqual(status, rc.stored.Status):
 		return status, false
-	case startGraceLeft > 0 && isOnlyMilder(&status, &p.stored.Status):
+	case startGraceLeft > 0 && isOnlyMilder(&status, &rc.stored.Status):
 		// Delay the write, because a new leader has not found all consequences yet. If it stored the milder status now, the Alarm would
 		// get worse again a moment later, and ask for a new acknowledgement.
-		s.recheckIn(startGraceLeft)
+		e.recheckIn(startGraceLeft)
 		return status, false
 	default:
 		return status, true
@@ -140,41 +142,41 @@ func isOnlyMilder(next, stored *v1alpha1.AlarmStatus) bool {
 }
 
 // markHandled records that a stored Alarm shows the problem, and stands for its consequences.
-func (p *problem) markHandled() {
-	p.handled = true
-	for _, t := range p.consequences {
-		t.handled = true
+func (rc *rootCause) markHandled() {
+	rc.handled = true
+	for _, cond := range rc.consequences {
+		cond.handled = true
 		// When a cause ends, its consequences need a moment to end too. Setting suppressedBy delays their own Alarms for that moment. There
 		// are two exceptions:
 		//   - TooManyAlarms is no real cause. The faults that it lists only wait for room in the budget.
 		//   - ValueLost (a device has lost a written value) is listed only after its initial wait. Until then the operator has yet to see
 		//     it, so it gets no further delay.
-		unseenLoss := t.source.Reason == v1alpha1.ReasonValueLost && !t.waitOver
-		if p.source.Reason != v1alpha1.ReasonTooManyAlarms && !unseenLoss {
-			t.suppressedBy = p.source
+		unseenLoss := cond.source.Reason == v1alpha1.ReasonValueLost && !cond.waitOver
+		if rc.source.Reason != v1alpha1.ReasonTooManyAlarms && !unseenLoss {
+			cond.suppressedBy = rc.source
 		}
 	}
 }
 
 // needsNewOccurrence reports whether the stored Alarm does not show this occurrence yet.
-func (t *track) needsNewOccurrence() bool {
-	if t.stored == nil || t.isNewOccurrence(t.stored.Status.OccurrenceID, timeOf(t.stored.Status.RaisedAt)) {
+func (cond *alarmCondition) needsNewOccurrence() bool {
+	if cond.stored == nil || cond.isNewOccurrence(cond.stored.Status.OccurrenceID, timeOf(cond.stored.Status.RaisedAt)) {
 		return true
 	}
 	// An inactive Alarm normally means that the fault has come back, which is a new occurrence. But a runtime keeps reporting an occurrence
 	// after its end. If the track has an id here, it is the stored one, so such a report is only a repetition.
-	storedAsEnded := t.ended() && t.id != ""
-	return !t.hasActiveAlarm() && !storedAsEnded
+	storedAsEnded := cond.ended() && cond.id != ""
+	return !cond.hasActiveAlarm() && !storedAsEnded
 }
 
 // statusAfterEnd returns the new status of an Alarm whose problem or shelf has ended, and otherwise nil. t is the track of the Alarm, or
 // nil if the rules no longer find its problem.
-func statusAfterEnd(alarm *v1alpha1.Alarm, t *track, now time.Time) *v1alpha1.AlarmStatus {
+func statusAfterEnd(alarm *v1alpha1.Alarm, cond *alarmCondition, now time.Time) *v1alpha1.AlarmStatus {
 	switch {
-	case alarm.Active() && t == nil:
+	case alarm.Active() && cond == nil:
 		return new(end(alarm.Status, now))
-	case alarm.Active() && t.ended():
-		return new(end(alarm.Status, t.until))
+	case alarm.Active() && cond.ended():
+		return new(end(alarm.Status, cond.until))
 	case alarm.Status.Shelf != nil && !now.Before(alarm.Status.Shelf.Until.Time):
 		return new(isa18.Expire(alarm.Status, now))
 	default:

@@ -47,18 +47,18 @@ func nodeSources(module *v1alpha1.IOModule) []v1alpha1.AlarmSpec {
 }
 
 // addModule adds what the probe reports.
-func (s *survey) addModule(module *v1alpha1.IOModule) {
+func (e *evaluation) addModule(module *v1alpha1.IOModule) {
 	status := &module.Status
-	if status.State == v1alpha1.ModuleOnline || s.outOfService(module) {
+	if status.State == v1alpha1.ModuleOnline || e.outOfService(module) {
 		return
 	}
 	explanation := explain.Module(module)
 	// Leave the Alarms as they are until the probe has a result: the status is still empty, or it shows a temporary state (Passes) while
 	// the probe has time to start.
-	starting := explanation.Passes && s.probeMayStillStart(module)
+	starting := explanation.Passes && e.probeMayStillStart(module)
 	if starting || status.Reason == "" {
-		s.leaveAsIs(deviceSource(module.Name))
-		s.leaveAsIs(probeSource(module))
+		e.leaveAsIs(deviceSource(module.Name))
+		e.leaveAsIs(probeSource(module))
 		return
 	}
 	if explanation.Passes {
@@ -66,7 +66,7 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 		explanation.Todo = cmp.Or(explanation.Todo, "Check the pod of the probe.")
 	}
 	// The details begin with the reason, so that users can look it up in the documentation.
-	f := s.deviceFinding(module, explanation, strings.TrimSuffix(status.Reason+": "+status.Message, ": "))
+	f := e.deviceFinding(module, explanation, strings.TrimSuffix(status.Reason+": "+status.Message, ": "))
 	f.since = timeOf(status.LastTransitionTime)
 	switch {
 	case status.State == v1alpha1.ModuleFault:
@@ -82,29 +82,29 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 			f.mayBeStarting = true
 		}
 		f.causes = []v1alpha1.AlarmSpec{probeSource(module)}
-		s.addProbe(module, f)
+		e.addProbe(module, f)
 	}
-	s.raise(deviceSource(module.Name), f)
+	e.raise(deviceSource(module.Name), f)
 }
 
 // probeMayStillStart reports whether the probe of an IOModule still has time to start, and asks for another survey when that time ends. The
 // time is limited because an alarm may be the only sign of a probe that never starts.
-func (s *survey) probeMayStillStart(module *v1alpha1.IOModule) bool {
+func (e *evaluation) probeMayStillStart(module *v1alpha1.IOModule) bool {
 	since := module.Status.LastTransitionTime
 	if since == nil {
 		return true
 	}
-	remaining := since.Add(startGrace).Sub(s.now)
+	remaining := since.Add(startGrace).Sub(e.now)
 	if remaining <= 0 {
 		return false
 	}
-	s.recheckIn(remaining)
+	e.recheckIn(remaining)
 	return true
 }
 
 // addProbe adds the alarm of the probe that should measure a device. It copies the times of the device's finding, so that both are due
 // together.
-func (s *survey) addProbe(module *v1alpha1.IOModule, device finding) {
+func (e *evaluation) addProbe(module *v1alpha1.IOModule, device finding) {
 	f := finding{
 		priority: v1alpha1.AlarmLow, summary: "Devices are not measured", instruction: device.instruction, details: module.Status.Reason,
 		since: device.since, wait: device.wait, mayBeStarting: device.mayBeStarting, causes: nodeSources(module),
@@ -112,15 +112,15 @@ func (s *survey) addProbe(module *v1alpha1.IOModule, device finding) {
 	if ref := module.Spec.ControllerRef; ref != nil {
 		f.summary = summarize(ref.Name, "The devices of NAME are not measured")
 	}
-	s.raise(probeSource(module), f)
+	e.raise(probeSource(module), f)
 }
 
 // addConnection raises the alarm of a device if the runtime of a Unit reports one of three failures:
 //   - The runtime has lost the connection.
 //   - An alarm or a condition of the Unit lacks a value of the device (lacksValue), even if the device answers.
 //   - The device has a problem that holds a running Unit, for example because it was exchanged.
-func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnection, lacksValue bool) {
-	module := s.Modules.Get(s.namespace, c.Name)
+func (e *evaluation) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnection, lacksValue bool) {
+	module := e.Modules.Get(e.namespace, c.Name)
 	if module == nil || string(module.UID) != c.UID {
 		return
 	}
@@ -129,16 +129,16 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 	// Known is false until the runtime has made enough requests to judge the connection, for example just after its start.
 	lost := c.Known && !reached
 	undecided := !c.Known && !lacksValue
-	if undecided && !s.outOfService(module) {
-		s.leaveAsIs(deviceSource(c.Name))
+	if undecided && !e.outOfService(module) {
+		e.leaveAsIs(deviceSource(c.Name))
 	}
 	unusable := lost || lacksValue
 	failed := unusable || c.Problem.Holds()
-	if !failed || s.outOfService(module) {
+	if !failed || e.outOfService(module) {
 		return
 	}
 	explanation := explainConnection(module, c, lost)
-	f := s.deviceFinding(module, explanation,
+	f := e.deviceFinding(module, explanation,
 		fmt.Sprintf("The runtime of %s reports: %s", unit.Name, cmp.Or(c.ProblemMessage, c.Reason, "no values")))
 	// Give the probe time to report the same failure. Its finding then replaces this one.
 	f.wait = detectionDelay
@@ -152,7 +152,7 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 			f.mayBeStarting = true
 		}
 	}
-	s.raise(deviceSource(c.Name), f)
+	e.raise(deviceSource(c.Name), f)
 }
 
 // explainConnection describes the problem that a runtime has with a device. lost is true if the runtime does not reach the device.
@@ -181,7 +181,7 @@ func probeMayBeCause(c *runtimeapi.ModuleConnection) bool {
 
 // deviceFinding returns the finding for a failed device. Its priority is Medium while a Unit in a run requires the device, and otherwise
 // Low.
-func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Explanation, details string) finding {
+func (e *evaluation) deviceFinding(module *v1alpha1.IOModule, explanation explain.Explanation, details string) finding {
 	f := finding{
 		priority: v1alpha1.AlarmLow, summary: summarize(module.Name, "NAME "+explanation.What, "NAME cannot be used"),
 		instruction: cmp.Or(explanation.Todo, "Check the device."), details: details,
@@ -190,11 +190,11 @@ func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Ex
 		f.details = strings.TrimSuffix(description, ".") + ". " + details
 	}
 	// Check again later: the priority depends on the states of the Units, which change without an event of the IOModule.
-	s.recheckIn(settleDelay)
-	units := s.Index.UnitsOf(types.NamespacedName{Namespace: s.namespace, Name: module.Name})
+	e.recheckIn(settleDelay)
+	units := e.Index.UnitsOf(types.NamespacedName{Namespace: e.namespace, Name: module.Name})
 	requiredInRun := func(key types.NamespacedName) bool {
-		unit := s.Units.ByKey(key)
-		return inRun(unit) && s.Index.Requires(unit, module.Name)
+		unit := e.Units.ByKey(key)
+		return inRun(unit) && e.Index.Requires(unit, module.Name)
 	}
 	if slices.ContainsFunc(units, requiredInRun) {
 		f.priority = v1alpha1.AlarmMedium
@@ -213,10 +213,10 @@ func gatewayGroupOf(module *v1alpha1.IOModule, reason string) string {
 }
 
 // outOfService reports whether a user has taken a device out of service, and asks for another survey when that ends.
-func (s *survey) outOfService(module *v1alpha1.IOModule) bool {
-	out := module.OutOfServiceAt(s.now)
+func (e *evaluation) outOfService(module *v1alpha1.IOModule) bool {
+	out := module.OutOfServiceAt(e.now)
 	if out != nil {
-		s.recheckIn(out.Until.Sub(s.now))
+		e.recheckIn(out.Until.Sub(e.now))
 	}
 	return out != nil
 }

@@ -86,12 +86,12 @@ func (d *drill) runtimesLose(connection runtimeapi.ModuleConnection) {
 			}
 		}
 		d.symptom(12, 8, func() { d.reportOn(site, unit, bad...) }, func() { d.reportOn(site, unit) })
-		blind := func(s *v1alpha1.UnitStatus) {
+		badQuality := func(s *v1alpha1.UnitStatus) {
 			s.Interlocks = []v1alpha1.TrippedInterlock{{Name: "a", BlindTag: "t/a"}, {Name: "b", BlindTag: "t/b"}}
 			s.Hold.Causes[0].BlindTag = d.devices[len(d.devices)-1] + "/a"
 			s.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceFailed}
 		}
-		d.symptom(8, 8, d.status(unit, heldBy(v1alpha1.HoldCauseInterlock, "a"), blind),
+		d.symptom(8, 8, d.status(unit, heldBy(v1alpha1.HoldCauseInterlock, "a"), badQuality),
 			d.status(unit, func(s *v1alpha1.UnitStatus) { s.Interlocks = nil }), unit+".held", unit+".sequence-failed")
 		d.symptom(12, 12, d.status(unit, setCondition("SafeState", "False", "SafeValuesUnreachable")),
 			d.status(unit, setCondition("SafeState", "True", "Confirmed")), unit+".not-safe")

@@ -26,17 +26,17 @@ const sameHoldWindow = 2 * time.Second
 
 // addHeld adds the alarm Held, which covers both automatic holds and tripped interlocks. The alarm can outlast the hold, because STOP and
 // ABORT end a hold, but do not clear an interlock.
-func (s *survey) addHeld(unit *v1alpha1.Unit) {
+func (e *evaluation) addHeld(unit *v1alpha1.Unit) {
 	source := ofUnit(unit, isa18.ReasonHeld)
 	hold := ptr.Deref(unit.Status.Hold, v1alpha1.UnitHold{})
-	trips := s.alarmingTrips(unit)
+	trips := e.alarmingTrips(unit)
 	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), details: describeCauses(hold.Causes)}
 	// An interlock that trips during a hold must get a new acknowledgement. So date the finding from that trip, and let a later date count
 	// as a new occurrence. Without such a trip, separateTrip and f.since are zero.
 	separateTrip := newestSeparateTrip(&hold, trips)
 	f.since = timeOf(separateTrip.TrippedAt)
 	f.laterSinceIsNew = true
-	f.causes = s.causesOfHeld(unit)
+	f.causes = e.causesOfHeld(unit)
 	switch {
 	case inAutomaticHold(unit.Status.State, &hold):
 		f.since = cmp.Or(f.since, timeOf(hold.StartedAt))
@@ -61,13 +61,13 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		f.instruction = checkSteps
 	default:
 		// The status shows no problem. Do not end an active Alarm yet if the status may only be lagging behind the runtime.
-		if s.awaitsInterlocks(unit) {
-			s.leaveAsIs(source)
-			s.recheckIn(time.Second)
+		if e.awaitsInterlocks(unit) {
+			e.leaveAsIs(source)
+			e.recheckIn(time.Second)
 		}
 		return
 	}
-	s.raise(source, f)
+	e.raise(source, f)
 }
 
 func hasAutomaticCause(hold *v1alpha1.UnitHold) bool {
@@ -84,10 +84,10 @@ func inAutomaticHold(state v1alpha1.UnitState, hold *v1alpha1.UnitHold) bool {
 
 // causesOfHeld returns the alarms that suppress the alarm Held. If only failed devices hold the Unit, the operator sees their alarms
 // instead, so that one fault has one alarm.
-func (s *survey) causesOfHeld(unit *v1alpha1.Unit) []v1alpha1.AlarmSpec {
+func (e *evaluation) causesOfHeld(unit *v1alpha1.Unit) []v1alpha1.AlarmSpec {
 	var causes []v1alpha1.AlarmSpec
-	for _, device := range s.holdingDevices(unit) {
-		if !s.lacksOnlyProbe(unit, device) {
+	for _, device := range e.holdingDevices(unit) {
+		if !e.lacksOnlyProbe(unit, device) {
 			causes = append(causes, deviceSource(device))
 		}
 	}
@@ -96,9 +96,9 @@ func (s *survey) causesOfHeld(unit *v1alpha1.Unit) []v1alpha1.AlarmSpec {
 
 // holdingDevices returns the devices that have caused a hold, by failing or by leaving a tag without a value, oldest first. It returns nil
 // if the devices do not explain the whole hold, for example because a measured value has tripped an interlock too.
-func (s *survey) holdingDevices(unit *v1alpha1.Unit) []string {
+func (e *evaluation) holdingDevices(unit *v1alpha1.Unit) []string {
 	byMeasuredValue := func(trip v1alpha1.TrippedInterlock) bool { return trip.BlindTag == "" }
-	if unit.Status.Hold == nil || slices.ContainsFunc(s.alarmingTrips(unit), byMeasuredValue) {
+	if unit.Status.Hold == nil || slices.ContainsFunc(e.alarmingTrips(unit), byMeasuredValue) {
 		return nil
 	}
 	var devices []string
@@ -107,7 +107,7 @@ func (s *survey) holdingDevices(unit *v1alpha1.Unit) []string {
 		case cause.Cause == v1alpha1.HoldCauseDevice:
 			devices = append(devices, cause.Object)
 		case cause.BlindTag != "":
-			devices = append(devices, s.Index.ModuleOfTag(work.Key(unit), cause.BlindTag))
+			devices = append(devices, e.Index.ModuleOfTag(work.Key(unit), cause.BlindTag))
 		case cause.Cause != v1alpha1.HoldCauseOperator:
 			// This fault has nothing to do with a device. An operator's HOLD is skipped, because it is no fault.
 			return nil
@@ -118,8 +118,8 @@ func (s *survey) holdingDevices(unit *v1alpha1.Unit) []string {
 
 // lacksOnlyProbe reports whether an IOModule is Unknown because no probe measures it, while the Unit's runtime gets answers from the
 // device. The operator need not repair such a device before RESTART, so its alarm must not hide the alarm Held.
-func (s *survey) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
-	module := s.Modules.Get(s.namespace, device)
+func (e *evaluation) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
+	module := e.Modules.Get(e.namespace, device)
 	if module == nil || module.Status.State != v1alpha1.ModuleUnknown {
 		return false
 	}
@@ -127,24 +127,24 @@ func (s *survey) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
 		healthy := c.Responds && c.Problem == ""
 		return c.Name == device && healthy
 	}
-	return slices.ContainsFunc(s.Contacts(work.Key(unit)), func(c runtimelink.Contact) bool {
+	return slices.ContainsFunc(e.Contacts(work.Key(unit)), func(c runtimelink.Contact) bool {
 		return hasReliableAlarms(&c, unit) && slices.ContainsFunc(c.Reported.Modules, works)
 	})
 }
 
 // alarmingTrips returns the trips that need an alarm.
-func (s *survey) alarmingTrips(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
+func (e *evaluation) alarmingTrips(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
 	return slices.DeleteFunc(slices.Clone(unit.Status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
-		return !s.tripNeedsAlarm(unit, trip)
+		return !e.tripNeedsAlarm(unit, trip)
 	})
 }
 
 // tripNeedsAlarm reports whether a trip needs an operator. It is false if the interlock was removed or is bypassed, and for a trip without
 // an effect, like an open door in Idle.
-func (s *survey) tripNeedsAlarm(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) bool {
+func (e *evaluation) tripNeedsAlarm(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) bool {
 	declared := slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool { return i.Name == trip.Name })
 	switch {
-	case !declared || unit.BypassAt(trip.Name, s.now) != nil:
+	case !declared || unit.BypassAt(trip.Name, e.now) != nil:
 		return false
 	case inUse(unit) && trip.BlindTag == "":
 		return true // A measured value has tripped the interlock while the Unit is in use.
@@ -170,7 +170,7 @@ func causesHoldOrIsTolerated(unit *v1alpha1.Unit, interlock string) bool {
 
 // awaitsInterlocks reports whether the status may lack a trip that holds the Unit or is tolerated. A new runtime may not have evaluated the
 // interlock yet, or its report may not be stored yet.
-func (s *survey) awaitsInterlocks(unit *v1alpha1.Unit) bool {
+func (e *evaluation) awaitsInterlocks(unit *v1alpha1.Unit) bool {
 	return slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
 		mayBeTripped := func(c runtimelink.Contact) bool {
 			if !c.InContact {
@@ -178,8 +178,8 @@ func (s *survey) awaitsInterlocks(unit *v1alpha1.Unit) bool {
 			}
 			return indexOfTrip(c.Reported.Interlocks, i.Name) >= 0 || slices.Contains(c.Reported.UndecidedInterlocks, i.Name)
 		}
-		relevant := unit.BypassAt(i.Name, s.now) == nil && causesHoldOrIsTolerated(unit, i.Name)
-		return relevant && slices.ContainsFunc(s.Contacts(work.Key(unit)), mayBeTripped)
+		relevant := unit.BypassAt(i.Name, e.now) == nil && causesHoldOrIsTolerated(unit, i.Name)
+		return relevant && slices.ContainsFunc(e.Contacts(work.Key(unit)), mayBeTripped)
 	})
 }
 

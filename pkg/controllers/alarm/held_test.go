@@ -16,7 +16,7 @@ import (
 
 const heldAlarm = "mixing.held"
 
-func heldBlind(tag string) func(*v1alpha1.UnitStatus) {
+func heldByBadQuality(tag string) func(*v1alpha1.UnitStatus) {
 	return func(s *v1alpha1.UnitStatus) {
 		heldBy(v1alpha1.HoldCauseInterlock, "overfill")(s)
 		s.Hold.Causes[0].BlindTag = tag
@@ -58,9 +58,10 @@ func TestHeldUnitAlwaysHasOneAlarm(t *testing.T) {
 		hold       func(*v1alpha1.UnitStatus)
 	}{
 		"lost":                    {runtimeapi.ModuleConnection{}, heldBy(v1alpha1.HoldCauseDevice, "plc")},
-		"blind before it is lost": {runtimeapi.ModuleConnection{Connected: true}, heldBlind("plc/level")},
+		"blind before it is lost": {runtimeapi.ModuleConnection{Connected: true}, heldByBadQuality("plc/level")},
 		"without values": {
-			runtimeapi.ModuleConnection{Connected: true, Responds: true, Problem: runtimeapi.DeviceWithoutValues}, heldBlind("plc/level"),
+			runtimeapi.ModuleConnection{Connected: true, Responds: true, Problem: runtimeapi.DeviceWithoutValues},
+			heldByBadQuality("plc/level"),
 		},
 	} {
 		withGateway(t, func(t *testing.T, p *plant) {
@@ -87,7 +88,7 @@ func TestHeldUnitAlwaysHasOneAlarm(t *testing.T) {
 // Req: R-07
 func TestDeviceHidesNoOtherCauseOfHold(t *testing.T) {
 	for name, event := range map[string]func(*plant){
-		"sensor of another device": func(p *plant) { p.changeUnit(heldBlind("valve/position")) },
+		"sensor of another device": func(p *plant) { p.changeUnit(heldByBadQuality("valve/position")) },
 		"shelf":                    func(p *plant) { p.act(device, shelveFor(time.Hour)) },
 		"interlock": func(p *plant) {
 			p.addInterlocks("mixing", "door")
@@ -138,7 +139,7 @@ func TestGatewaySuppressesHeldUntilItsRepair(t *testing.T) {
 func TestLostProbeHidesNoHoldOfWorkingDevice(t *testing.T) {
 	working := runtimeapi.ModuleConnection{Name: "plc", Connected: true, Responds: true}
 	for name, event := range map[string]func(*plant){
-		"broken sensor": func(p *plant) { p.changeUnit(heldBlind("plc/level")) },
+		"broken sensor": func(p *plant) { p.changeUnit(heldByBadQuality("plc/level")) },
 		"repaired device": func(p *plant) {
 			p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc"})
 			p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "plc"))
@@ -162,20 +163,20 @@ func TestLostProbeHidesNoHoldOfWorkingDevice(t *testing.T) {
 //
 // Req: R-07
 func TestHeldNamesMissingValueInsteadOfInterlock(t *testing.T) {
-	trip := func(name, blindTag string) v1alpha1.UnitHoldCause {
-		return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, BlindTag: blindTag, Simultaneous: true}
+	trip := func(name, badQualityTag string) v1alpha1.UnitHoldCause {
+		return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, BlindTag: badQualityTag, Simultaneous: true}
 	}
-	blind := trip("full", "tank/level")
+	badQuality := trip("full", "tank/level")
 	plc := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseDevice, Object: "plc"}
 	long := strings.Repeat("x", 40)
 	for want, causes := range map[string][]v1alpha1.UnitHoldCause{
-		"tank/level had no value":            {blind, trip("hot", "tank/heat"), plc},
+		"tank/level had no value":            {badQuality, trip("hot", "tank/heat"), plc},
 		"pump/dosed had no value":            {trip(v1alpha1.ObjectCompleteWhen, "pump/dosed")},
 		"level had no value":                 {trip("full", long+"/level")},
 		"a tag had no value":                 {trip("full", "tank/"+long)},
-		"tank/level had no value, then door": {blind, trip("door", "")},
-		"plc has failed":                     {plc, blind},
-		"door":                               {trip("door", ""), blind, plc},
+		"tank/level had no value, then door": {badQuality, trip("door", "")},
+		"plc has failed":                     {plc, badQuality},
+		"door":                               {trip("door", ""), badQuality, plc},
 	} {
 		unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{Hold: &v1alpha1.UnitHold{Causes: causes}}}
 		unit.Name = "mixing"

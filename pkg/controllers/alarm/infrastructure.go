@@ -16,7 +16,7 @@ import (
 
 // These rules find the alarms of nodes, machines, clusters and the server. summarize puts the name of the object in place of NAME.
 
-func (s *survey) addController(controller *v1alpha1.Controller) {
+func (e *evaluation) addController(controller *v1alpha1.Controller) {
 	if controller.Status.Phase != v1alpha1.ControllerNotReady {
 		return
 	}
@@ -32,15 +32,15 @@ func (s *survey) addController(controller *v1alpha1.Controller) {
 	if ref := controller.Spec.MachineRef; ref != nil {
 		f.causes = []v1alpha1.AlarmSpec{sourceOf(isa18.KindTalosMachine, ref.Name, isa18.ReasonUnreachable)}
 	}
-	s.raise(sourceOf(isa18.KindController, controller.Name, v1alpha1.ReasonNodeNotReady), f)
+	e.raise(sourceOf(isa18.KindController, controller.Name, v1alpha1.ReasonNodeNotReady), f)
 }
 
-func (s *survey) addMachine(machine *talos.TalosMachine) {
+func (e *evaluation) addMachine(machine *talos.TalosMachine) {
 	status := &machine.Status
 	raise := func(reason, summary string, f finding) {
 		f.priority = v1alpha1.AlarmMedium
 		f.summary = summarize(machinename.Of(machine), summary)
-		s.raise(sourceOf(isa18.KindTalosMachine, machine.Name, reason), f)
+		e.raise(sourceOf(isa18.KindTalosMachine, machine.Name, reason), f)
 	}
 	if status.Phase == talos.MachineFailed && !machine.AwaitsApproval() {
 		f := finding{instruction: "Look at the machine's own screen."}
@@ -98,20 +98,20 @@ func solveThen(namespace, command string) string {
 	return "Solve the problem, then run: kubectl fieldplane -n " + namespace + " " + command
 }
 
-func (s *survey) addCluster(cluster *talos.TalosCluster) {
+func (e *evaluation) addCluster(cluster *talos.TalosCluster) {
 	if upgrades := cluster.Status.Upgrade; upgrades != nil {
 		// Add Talos first: both upgrades share one alarm, and the first finding wins.
-		s.addFailedUpgrade(cluster, "Talos", upgrades.Talos)
-		s.addFailedUpgrade(cluster, "Kubernetes", upgrades.Kubernetes)
+		e.addFailedUpgrade(cluster, "Talos", upgrades.Talos)
+		e.addFailedUpgrade(cluster, "Kubernetes", upgrades.Kubernetes)
 	}
-	s.addFailedBackup(cluster)
+	e.addFailedBackup(cluster)
 }
 
-func (s *survey) addFailedUpgrade(cluster *talos.TalosCluster, product string, upgrade *talos.UpgradeProgress) {
+func (e *evaluation) addFailedUpgrade(cluster *talos.TalosCluster, product string, upgrade *talos.UpgradeProgress) {
 	if upgrade == nil || upgrade.Phase != talos.UpgradeFailed {
 		return
 	}
-	s.raise(sourceOf(isa18.KindTalosCluster, cluster.Name, isa18.ReasonUpgradeFailed), finding{
+	e.raise(sourceOf(isa18.KindTalosCluster, cluster.Name, isa18.ReasonUpgradeFailed), finding{
 		priority: v1alpha1.AlarmMedium, summary: summarize(cluster.Name, "The upgrade of the cluster NAME has stopped"),
 		instruction: solveThen(cluster.Namespace, "cluster resume "+cluster.Name),
 		details:     fmt.Sprintf("%s %s: %s", product, upgrade.Version, upgrade.Message), since: timeOf(upgrade.StepStartedAt),
@@ -119,24 +119,24 @@ func (s *survey) addFailedUpgrade(cluster *talos.TalosCluster, product string, u
 	})
 }
 
-func (s *survey) addFailedBackup(cluster *talos.TalosCluster) {
+func (e *evaluation) addFailedBackup(cluster *talos.TalosCluster) {
 	backup := meta.FindStatusCondition(cluster.Status.Conditions, talos.ConditionBackedUp)
 	notBackedUp := backup != nil && backup.Status == metav1.ConditionFalse
 	if notBackedUp && backup.Reason != talos.ReasonFirstBackup {
-		s.raise(sourceOf(isa18.KindTalosCluster, cluster.Name, isa18.ReasonBackupFailed), finding{
+		e.raise(sourceOf(isa18.KindTalosCluster, cluster.Name, isa18.ReasonBackupFailed), finding{
 			priority: v1alpha1.AlarmLow, summary: summarize(cluster.Name, "The backup of the cluster NAME has failed"),
 			instruction: "Check the target of the backups, and etcd.", details: backup.Message, since: backup.LastTransitionTime.Time,
 		})
 	}
 }
 
-func (s *survey) addProblems(problems []isa18.Problem) {
+func (e *evaluation) addProblems(problems []isa18.Problem) {
 	for _, p := range problems {
 		source := sourceOf(isa18.KindServer, isa18.ServerName, p.Reason)
 		if p.Namespace != "" {
 			source = sourceOf(isa18.KindNamespace, p.Namespace, p.Reason)
 		}
-		s.raise(source, finding{priority: p.Priority, summary: p.Summary, instruction: p.Instruction, details: p.Details})
-		s.recheckIn(pollPeriod)
+		e.raise(source, finding{priority: p.Priority, summary: p.Summary, instruction: p.Instruction, details: p.Details})
+		e.recheckIn(pollPeriod)
 	}
 }

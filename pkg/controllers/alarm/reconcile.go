@@ -35,8 +35,8 @@ const (
 	longestYield = 10 * time.Second
 	// longestSleep limits the sleep until a shelf (the temporary silencing of an Alarm) ends, because the system time can change meanwhile.
 	longestSleep = time.Minute
-	// restFactor keeps one namespace from using all the time of the worker: after a survey of 10 ms, the next one waits 40 ms.
-	restFactor = 4
+	// throttleFactor keeps one namespace from using all the time of the worker: after a survey of 10 ms, the next one waits 40 ms.
+	throttleFactor = 4
 )
 
 // writeRecord records a write of an Alarm. previousVersion is the resourceVersion before it, or "" for a new Alarm.
@@ -49,54 +49,54 @@ type writeRecord struct {
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	n := c.namespace(key.Namespace)
 	now := c.Clock.Now()
-	mustPause := c.yieldsToUnits() || now.Before(n.restsUntil)
+	mustPause := c.yieldsToUnits() || now.Before(n.throttledUntil)
 	if mustPause || c.awaitsCache(n) {
 		return work.After(batchDelay), nil
 	}
-	s := c.survey(ctx, n, now)
+	e := c.evaluation(ctx, n, now)
 	stored := map[v1alpha1.AlarmSpec]*v1alpha1.Alarm{}
 	for _, alarm := range c.Alarms.In(n.name) {
 		stored[alarm.Spec] = alarm
 		if shelf := alarm.Status.Shelf; shelf != nil {
-			s.recheckIn(min(shelf.Until.Sub(now), longestSleep))
+			e.recheckIn(min(shelf.Until.Sub(now), longestSleep))
 		}
 	}
-	n.tracks.update(s, stored, c.startedAt)
-	problems := n.chooseProblems(stored, now)
-	changes := c.decide(s, problems, n.tracks, stored)
-	c.dismiss(n, s.reporting)
+	n.conditions.update(e, stored, c.startedAt)
+	rootCauses := n.chooseRootCauses(stored, now)
+	changes := c.decide(e, rootCauses, n.conditions, stored)
+	c.dismiss(n, e.reporting)
 	c.announce(n, changes)
 	workTime := c.Clock.Since(now)
-	n.restsUntil = now.Add(workTime + restFactor*workTime)
+	n.throttledUntil = now.Add(workTime + throttleFactor*workTime)
 
 	attempts, err := c.writeBatch(ctx, n, changes)
 	// Alarms come first. Update the counts in the Units only if the batch was not full.
 	if attempts < writesPerBatch {
-		err = cmp.Or(err, c.storeCounts(ctx, n.name, stored, s))
+		err = cmp.Or(err, c.storeCounts(ctx, n.name, stored, e))
 	}
 	// Come back soon, because writes may be left over, and the counts must follow the Alarms that were just written.
 	if attempts > 0 || c.yieldsToUnits() {
-		s.recheckIn(batchDelay)
+		e.recheckIn(batchDelay)
 	}
 	c.forgetIfQuiet(n)
-	return work.After(s.recheck), err
+	return work.After(e.recheck), err
 }
 
-// chooseProblems returns the problems that get an Alarm. If the budget of Alarms is used up, it also adds a track for that overflow.
-func (n *namespace) chooseProblems(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, now time.Time) []*problem {
+// chooseRootCauses returns the problems that get an Alarm. If the budget of Alarms is used up, it also adds a track for that overflow.
+func (n *namespace) chooseRootCauses(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, now time.Time) []*rootCause {
 	// The alarm TooManyAlarms stands for all problems beyond the budget.
 	source, f := tooMany(n.name)
-	overflow := &track{finding: f, source: source, stored: stored[source], foundAt: now}
-	problems := withinBudget(problemsOf(n.tracks), overflow, len(stored))
+	overflow := &alarmCondition{finding: f, source: source, stored: stored[source], foundAt: now}
+	rootCauses := withinBudget(rootCausesOf(n.conditions), overflow, len(stored))
 	// withinBudget puts the overflow first if it is needed. Keep its track then, because decide ends each Alarm that has no track.
-	if len(problems) > 0 && problems[0].track == overflow {
-		n.tracks[source] = overflow
+	if len(rootCauses) > 0 && rootCauses[0].alarmCondition == overflow {
+		n.conditions[source] = overflow
 	}
-	return problems
+	return rootCauses
 }
 
-// survey applies the rules of all watched subjects, and stops watching those that are healthy.
-func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *survey {
+// evaluation applies the rules of all watched subjects, and stops watching those that are healthy.
+func (c *Controller) evaluation(ctx context.Context, n *namespace, now time.Time) *evaluation {
 	c.mu.Lock()
 	watched := maps.Clone(n.watched)
 	seen := n.seen
@@ -104,13 +104,13 @@ func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *s
 	c.mu.Unlock()
 	// Add what the event handlers have found since the last survey, because a short problem may already be gone from its object.
 	for source, f := range seen {
-		n.tracks.add(source, f, now)
+		n.conditions.add(source, f, now)
 	}
-	s := newSurvey(&c.Options, n.name, now)
+	e := newEvaluation(&c.Options, n.name, now)
 	for _, subject := range slices.SortedFunc(maps.Keys(watched), compareSources) {
-		resultsBefore := s.results
-		s.applyRules(ctx, subject, *watched[subject])
-		healthy := s.results == resultsBefore
+		resultsBefore := e.results
+		e.applyRules(ctx, subject, *watched[subject])
+		healthy := e.results == resultsBefore
 		c.mu.Lock()
 		// Keep watching if an event has replaced the rules meanwhile: the new rules have not run yet.
 		if healthy && n.watched[subject] == watched[subject] {
@@ -118,22 +118,22 @@ func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *s
 		}
 		c.mu.Unlock()
 	}
-	return s
+	return e
 }
 
 // applyRules applies the rules of one subject, and survives their panic.
-func (s *survey) applyRules(ctx context.Context, subject v1alpha1.AlarmSpec, apply func(*survey)) {
-	object := failure.Object{Kind: failure.Kind(subject.Kind), Namespace: s.namespace, Name: subject.Name}
+func (e *evaluation) applyRules(ctx context.Context, subject v1alpha1.AlarmSpec, apply func(*evaluation)) {
+	object := failure.Object{Kind: failure.Kind(subject.Kind), Namespace: e.namespace, Name: subject.Name}
 	// A Unit and its tags are two subjects of one object. Separate step names keep the success of one from clearing a panic of the other.
 	step := Name + subject.Tag
 	err := failure.Guard(ctx, step, object, func() error {
-		apply(s)
+		apply(e)
 		return nil
 	})
 	if err != nil {
 		// The rules have panicked. Leave the Alarms of the subject as they are, and try again.
-		s.leaveAsIs(subject)
-		s.recheckIn(settleDelay)
+		e.leaveAsIs(subject)
+		e.recheckIn(settleDelay)
 	}
 }
 
@@ -189,7 +189,7 @@ func (c *Controller) writeBatch(ctx context.Context, n *namespace, changes []cha
 			}
 		case apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause), apierrors.IsNotFound(err):
 			// The namespace is being deleted, or is gone, so it accepts no new Alarms.
-			clear(n.tracks)
+			clear(n.conditions)
 			return attempts, firstErr
 		default:
 			firstErr = cmp.Or(firstErr, fmt.Errorf("store Alarm %s: %w", name, err))
@@ -221,14 +221,14 @@ func (c *Controller) write(ctx context.Context, namespace, name string, next cha
 // it is dismissed, so that the server cannot miss a short alarm.
 func (c *Controller) dismiss(n *namespace, units []string) {
 	dismissed := map[string][]string{}
-	for _, t := range n.tracks {
+	for _, cond := range n.conditions {
 		// Skip occurrences that no runtime has reported, and active Alarms, which still need the write of their end.
-		if t.id == "" || t.hasActiveAlarm() {
+		if cond.id == "" || cond.hasActiveAlarm() {
 			continue
 		}
 		// Either an Alarm has shown the occurrence, or the occurrence is a mere symptom that needs no Alarm.
-		if t.handled || t.symptomOnly {
-			dismissed[t.source.Name] = append(dismissed[t.source.Name], t.id)
+		if cond.handled || cond.symptomOnly {
+			dismissed[cond.source.Name] = append(dismissed[cond.source.Name], cond.id)
 		}
 	}
 	for _, unit := range units {
@@ -241,25 +241,27 @@ func (c *Controller) dismiss(n *namespace, units []string) {
 func (c *Controller) announce(n *namespace, changes []change) {
 	began := map[string][]string{}
 	for _, next := range changes {
-		p := next.newOccurrenceOf
-		if p == nil || p.source.Tag == "" {
+		rc := next.newOccurrenceOf
+		if rc == nil || rc.source.Tag == "" {
 			continue
 		}
-		if !p.announced && !p.shelved() {
-			p.announced = true
-			began[p.source.Name] = append(began[p.source.Name], fmt.Sprintf("%s (%s)", next.status.Summary, p.source.Tag))
+		if !rc.announced && !rc.shelved() {
+			rc.announced = true
+			began[rc.source.Name] = append(began[rc.source.Name], fmt.Sprintf("%s (%s)", next.status.Summary, rc.source.Tag))
 		}
 	}
-	for name, texts := range began {
+	for name, messages := range began {
 		if unit := c.Units.Get(n.name, name); unit != nil {
 			c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), isa18.KindUnit, unit), v1alpha1.ReasonAlarmBegan,
-				notice.Bounded(shortlist.JoinWith(texts, maxJoinedTexts, "; ")))
+				notice.Bounded(shortlist.JoinWith(messages, maxJoinedMessages, "; ")))
 		}
 	}
 }
 
 // storeCounts sets status.alarmCount in one batch of Units. It counts the active Alarms of a Unit's tags that are not shelved.
-func (c *Controller) storeCounts(ctx context.Context, namespace string, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, s *survey) error {
+func (c *Controller) storeCounts(
+	ctx context.Context, namespace string, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, e *evaluation,
+) error {
 	counts := map[string]int32{}
 	for source, alarm := range stored {
 		shown := alarm.Active() && alarm.Status.Shelf == nil
@@ -281,7 +283,7 @@ func (c *Controller) storeCounts(ctx context.Context, namespace string, stored m
 		if work.IgnoreNotFound(err) != nil {
 			return err
 		}
-		s.recheckIn(batchDelay)
+		e.recheckIn(batchDelay)
 	}
 	return nil
 }

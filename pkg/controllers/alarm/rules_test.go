@@ -41,25 +41,25 @@ func conditions(kind string, status metav1.ConditionStatus, reason string, age t
 // ruleCase applies rules to an object with a name.
 type ruleCase struct {
 	name string
-	got  func(name string) *survey
+	got  func(name string) *evaluation
 	want string
 }
 
 // apply returns a function that surveys an object. Its namespace has no other objects.
-func apply[T metav1.Object](add func(*survey, T), object T, contacts ...runtimelink.Contact) func(string) *survey {
-	return func(name string) *survey {
+func apply[T metav1.Object](add func(*evaluation, T), object T, contacts ...runtimelink.Contact) func(string) *evaluation {
+	return func(name string) *evaluation {
 		object.SetName(name)
 		object.SetNamespace(site)
 		options := &Options{Index: &plant{}, Contacts: func(types.NamespacedName) []runtimelink.Contact { return contacts }}
 		options.Modules.SharedIndexInformer = cache.NewSharedIndexInformer(&cache.ListWatch{}, &v1alpha1.IOModule{}, 0, nil)
-		s := newSurvey(options, site, noon())
+		s := newEvaluation(options, site, noon())
 		add(s, object)
 		return s
 	}
 }
 
 // describe returns each finding as NAME PRIORITY <CAUSE, with † if it waits, and each unknown source as NAME?.
-func describe(s *survey) string {
+func describe(s *evaluation) string {
 	var all []string
 	for source, f := range s.findings {
 		text := isa18.Name(source) + " " + string(f.priority)
@@ -71,7 +71,7 @@ func describe(s *survey) string {
 		}
 		all = append(all, text)
 	}
-	for source := range s.unjudged {
+	for source := range s.undetermined {
 		all = append(all, isa18.Name(source)+"?")
 	}
 	slices.Sort(all)
@@ -80,15 +80,15 @@ func describe(s *survey) string {
 
 func unitCases() []ruleCase {
 	type change = func(*v1alpha1.Unit)
-	observe := func(contacts []runtimelink.Contact, changes ...change) func(string) *survey {
+	observe := func(contacts []runtimelink.Contact, changes ...change) func(string) *evaluation {
 		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}, Status: v1alpha1.UnitStatus{State: v1alpha1.UnitRunning}}
 		unit.Spec.Interlocks = []v1alpha1.Interlock{{Name: "full"}}
 		for _, change := range changes {
 			change(unit)
 		}
-		return apply((*survey).addUnit, unit, contacts...)
+		return apply((*evaluation).addUnit, unit, contacts...)
 	}
-	unit := func(changes ...change) func(string) *survey { return observe(nil, changes...) }
+	unit := func(changes ...change) func(string) *evaluation { return observe(nil, changes...) }
 	held := func(cause v1alpha1.HoldCause, object string) change {
 		return func(u *v1alpha1.Unit) { heldBy(cause, object)(&u.Status) }
 	}
@@ -108,7 +108,7 @@ func unitCases() []ruleCase {
 		u.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "m/flow"}}
 		u.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: "m/flow", Until: *ago(-time.Hour)}}
 	}
-	owes := func(stop v1alpha1.OwedStopState) change {
+	withPendingStop := func(stop v1alpha1.OwedStopState) change {
 		return func(u *v1alpha1.Unit) {
 			u.Status.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "plc", OwedStop: stop}}
 		}
@@ -119,7 +119,7 @@ func unitCases() []ruleCase {
 		}
 	}
 	undecided := []runtimelink.Contact{{InContact: true, Reported: runtimeapi.ReportedState{UndecidedInterlocks: []string{"full"}}}}
-	blind := func(u *v1alpha1.Unit) {
+	badQuality := func(u *v1alpha1.Unit) {
 		u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "full", BlindTag: "tank/level"}}
 	}
 	monitoring := func(u *v1alpha1.Unit) { u.Status = v1alpha1.UnitStatus{State: v1alpha1.UnitIdle, MonitorOnly: true} }
@@ -132,7 +132,7 @@ func unitCases() []ruleCase {
 		{"held by a device with a long name", unit(held("Device", strings.Repeat("d", 253))),
 			"x.held Medium <" + isa18.Name(deviceSource(strings.Repeat("d", 253)))},
 		{"held by an interlock", unit(held("Interlock", "full"), tripped), "x.held Medium"},
-		{"held by a blind interlock", unit(held("Interlock", "full"), blind), "x.held Medium"},
+		{"held by a blind interlock", unit(held("Interlock", "full"), badQuality), "x.held Medium"},
 		{"spoiling hold", unit(held("Sequence", "start"), urgent), "x.held High"},
 		{"held without a runtime", unit(held("System", "runtime")), "x.held Medium"},
 		{"stopped after a hold", unit(held("Device", "plc"), in("Stopped")), ""},
@@ -140,7 +140,7 @@ func unitCases() []ruleCase {
 		{"tolerated in a manual run", unit(tolerated, tripped), "x.held Medium"},
 		{"still tripped after a manual run", unit(tolerated, tripped, in("Aborted")), "x.held Medium"},
 		{"tripped after another hold", unit(held("Interlock", "door"), tripped, in("Stopped")), ""},
-		{"blind while stopping", unit(blind, in("Stopping")), ""},
+		{"blind while stopping", unit(badQuality, in("Stopping")), ""},
 		{"held by an output", unit(held("Output", "valve/open")), "x.held Medium"},
 		{"end of a manual run", unit(held("Manual", "until"), urgent), "x.held Low"},
 		{"failed stop", unit(held("Operator", "alice"), with("SafeState", "False", "StopFailed", 0)), "x.not-safe High"},
@@ -150,8 +150,8 @@ func unitCases() []ruleCase {
 		{"bypassed", unit(tripped, bypassed), "x.full.interlock-bypassed Medium"},
 		{"bypassed at rest", unit(bypassed, in("")), "x.full.interlock-bypassed Low"},
 		{"sensor bypassed", unit(sensorBypassed, with("SafeState", "Unknown", "Bypassed", time.Hour)), "x.safe-when-bypassed Medium"},
-		{"stop owed", unit(in("Idle"), owes(v1alpha1.OwedStopPending)), ""},
-		{"owed stop ignored", unit(in("Idle"), owes(v1alpha1.OwedStopOverdue)), "x.not-safe High"},
+		{"stop owed", unit(in("Idle"), withPendingStop(v1alpha1.OwedStopPending)), ""},
+		{"owed stop ignored", unit(in("Idle"), withPendingStop(v1alpha1.OwedStopOverdue)), "x.not-safe High"},
 		{"not safe at rest", unit(in("Stopped"), with("SafeState", "False", "NotReached", 0)), "x.not-safe High"},
 		{"safe values unreachable", unit(with("SafeState", "False", "SafeValuesUnreachable", 0)), "x.not-safe High"},
 		{"plan is loading", unit(with("SafeState", "False", "HoldPlanOutdated", 0)), "x.not-safe High†"},
@@ -183,33 +183,33 @@ func unitCases() []ruleCase {
 }
 
 func infrastructureCases() []ruleCase {
-	module := func(state v1alpha1.ModuleState, reason string, changes ...func(*v1alpha1.IOModule)) func(string) *survey {
+	module := func(state v1alpha1.ModuleState, reason string, changes ...func(*v1alpha1.IOModule)) func(string) *evaluation {
 		m := &v1alpha1.IOModule{Status: v1alpha1.IOModuleStatus{State: state, Reason: reason}}
 		for _, change := range changes {
 			change(m)
 		}
-		return apply((*survey).addModule, m)
+		return apply((*evaluation).addModule, m)
 	}
 	outOfService := func(m *v1alpha1.IOModule) {
 		m.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideOutOfService, Until: *ago(-time.Hour)}}
 	}
 	onRack := func(m *v1alpha1.IOModule) { m.Spec.ControllerRef = &v1alpha1.ControllerReference{Name: "rack"} }
-	controller := func(phase v1alpha1.ControllerPhase) func(string) *survey {
-		return apply((*survey).addController, &v1alpha1.Controller{
+	controller := func(phase v1alpha1.ControllerPhase) func(string) *evaluation {
+		return apply((*evaluation).addController, &v1alpha1.Controller{
 			Spec:   v1alpha1.ControllerSpec{MachineRef: &v1alpha1.MachineReference{Name: "m"}},
 			Status: v1alpha1.ControllerStatus{Phase: phase},
 		})
 	}
-	machine := func(phase talos.MachinePhase, ready string, step talos.OperationStep) func(string) *survey {
+	machine := func(phase talos.MachinePhase, ready string, step talos.OperationStep) func(string) *evaluation {
 		m := &talos.TalosMachine{Spec: talos.TalosMachineSpec{Approved: new(true)}}
 		m.Status = talos.TalosMachineStatus{Phase: phase, Conditions: conditions("Ready", "False", ready, settleDelay)}
 		if step != "" {
 			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationReboot, Step: step}
 		}
-		return apply((*survey).addMachine, m)
+		return apply((*evaluation).addMachine, m)
 	}
-	cluster := func(backup string, upgrade talos.UpgradePhase) func(string) *survey {
-		return apply((*survey).addCluster, &talos.TalosCluster{Status: talos.TalosClusterStatus{
+	cluster := func(backup string, upgrade talos.UpgradePhase) func(string) *evaluation {
+		return apply((*evaluation).addCluster, &talos.TalosCluster{Status: talos.TalosClusterStatus{
 			Conditions: conditions("BackedUp", "False", backup, 0),
 			Upgrade:    &talos.ClusterUpgradeStatus{Talos: &talos.UpgradeProgress{Phase: upgrade, MachineName: "m"}},
 		}})
@@ -236,7 +236,7 @@ func infrastructureCases() []ruleCase {
 		{"foreign certificate", machine(talos.MachineRunning, talos.ReasonUntrusted, ""), "x.unreachable Medium†"},
 		{"other machine at the address", machine(talos.MachineRunning, talos.ReasonIdentityMismatch, ""), "x.unreachable Medium†"},
 		{"wrong answer during the installation", machine(talos.MachineInstalling, talos.ReasonNodeError, ""), ""},
-		{"wiped machine", apply((*survey).addMachine, &talos.TalosMachine{Status: talos.TalosMachineStatus{
+		{"wiped machine", apply((*evaluation).addMachine, &talos.TalosMachine{Status: talos.TalosMachineStatus{
 			Phase: talos.MachineFailed, Conditions: append(conditions("Ready", "False", talos.ReasonBackInMaintenance, settleDelay),
 				conditions(talos.ConditionBackInMaintenance, "True", talos.ReasonBackInMaintenance, settleDelay)...),
 		}}), "x.unreachable Medium†"},
@@ -304,7 +304,7 @@ func TestHeldNamesItsFirstCauses(t *testing.T) {
 		unit.Status.Hold.StartedAt = ago(time.Minute)
 		unit.Status.Hold.Causes = append(unit.Status.Hold.Causes, second)
 		unit.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "door", TrippedAt: second.DetectedAt}}
-		f := apply((*survey).addUnit, unit)("mixing").findings[ofUnit(unit, isa18.ReasonHeld)]
+		f := apply((*evaluation).addUnit, unit)("mixing").findings[ofUnit(unit, isa18.ReasonHeld)]
 		assert.Equal(t, want, f.summary)
 		assert.Contains(t, f.details, "overfill failed; door is open")
 	}
@@ -318,7 +318,7 @@ func TestAlarmsHaveTheAdviceWithoutItsFallback(t *testing.T) {
 	unit.Status.Advice = &v1alpha1.UnitAdvice{
 		Steps: []v1alpha1.AdviceStep{{Message: "Look."}, {Message: "Then send STOP."}}, Fallback: &v1alpha1.AdviceStep{Message: "Bypass."},
 	}
-	findings := apply((*survey).addUnit, unit)("u").findings
+	findings := apply((*evaluation).addUnit, unit)("u").findings
 	for _, reason := range []string{isa18.ReasonHeld, v1alpha1.ReasonNotSafe} {
 		assert.Equal(t, "Look. Then send STOP.", findings[ofUnit(unit, reason)].instruction, reason)
 	}

@@ -18,87 +18,87 @@ import (
 // status lists them as soon as they have lasted long enough to be more than a glitch (waitOver).
 
 // begin returns the status for a new occurrence. If the problem was so short that it is already over, the status shows its end too.
-func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
+func (rc *rootCause) begin(newID func() string) v1alpha1.AlarmStatus {
 	var previous v1alpha1.AlarmStatus
-	if p.stored != nil {
-		previous = p.stored.Status
+	if rc.stored != nil {
+		previous = rc.stored.Status
 	}
-	if p.source.Reason == isa18.ReasonHeld {
+	if rc.source.Reason == isa18.ReasonHeld {
 		// Do not inherit the shelf (the operator's temporary silencing), because the new hold may have another cause.
 		previous.Shelf = nil
 	}
-	id, at := p.identifyOccurrence(newID, timeOf(previous.RaisedAt))
-	status := p.describe(isa18.Begin(previous, id, at))
+	id, at := rc.identifyOccurrence(newID, timeOf(previous.RaisedAt))
+	status := rc.describe(isa18.Begin(previous, id, at))
 	// The runtime numbers its occurrences. If number 4 is stored and this is number 7, two have begun and ended between the surveys. Add
 	// them to the count, which is capped far below an overflow.
-	unseen := runtimeapi.Alarm{Occurrence: p.id}.CountSince(previous.OccurrenceID) - 1
+	unseen := runtimeapi.Alarm{Occurrence: rc.id}.CountSince(previous.OccurrenceID) - 1
 	status.Count = min(status.Count+unseen, math.MaxInt32/2)
-	if p.ended() {
-		return end(status, p.until)
+	if rc.ended() {
+		return end(status, rc.until)
 	}
 	return status
 }
 
 // identifyOccurrence returns the id and the beginning of a new occurrence.
-func (p *problem) identifyOccurrence(newID func() string, previousBeganAt time.Time) (string, time.Time) {
-	at := p.beganAt()
-	if p.id != "" {
-		return p.id, at // The runtime of a Unit has reported the occurrence.
+func (rc *rootCause) identifyOccurrence(newID func() string, previousBeganAt time.Time) (string, time.Time) {
+	at := rc.beganAt()
+	if rc.id != "" {
+		return rc.id, at // The runtime of a Unit has reported the occurrence.
 	}
 	// A new occurrence must begin after the previous one. If the object's time does not, use the time when the problem was found.
 	if !at.After(previousBeganAt) {
-		at = times.Later(at, p.foundAt)
+		at = times.Later(at, rc.foundAt)
 	}
 	return newID(), at
 }
 
 // refresh returns the status of a stored occurrence with its present texts and consequences.
-func (p *problem) refresh() v1alpha1.AlarmStatus {
-	previous := p.stored.Status
-	status := p.describe(previous)
-	if p.keepsSummary {
+func (rc *rootCause) refresh() v1alpha1.AlarmStatus {
+	previous := rc.stored.Status
+	status := rc.describe(previous)
+	if rc.keepsSummary {
 		status.Summary = previous.Summary
 	}
 	// Ask for a new acknowledgement if the situation is worse than the one that the operator has seen. A lower rank is more urgent.
-	otherDanger := p.source.Reason == v1alpha1.ReasonNotSafe && status.Summary != previous.Summary
+	otherDanger := rc.source.Reason == v1alpha1.ReasonNotSafe && status.Summary != previous.Summary
 	worse := otherDanger || status.Priority.Rank() < previous.Priority.Rank()
-	if worse || p.hidesNewProblem(status.ConsequenceCount) {
+	if worse || rc.hidesNewFault(status.ConsequenceCount) {
 		return isa18.Escalate(status)
 	}
 	return status
 }
 
-// hidesNewProblem reports whether the problem has gained a consequence that may be a fault of its own, and not a mere symptom. Such a fault
+// hidesNewFault reports whether the problem has gained a consequence that may be a fault of its own, and not a mere symptom. Such a fault
 // must not vanish into an Alarm that the operator has already acknowledged. count is the present number of consequences.
-func (p *problem) hidesNewProblem(count int32) bool {
-	stored := &p.stored.Status
+func (rc *rootCause) hidesNewFault(count int32) bool {
+	stored := &rc.stored.Status
 	// If the stored list is truncated, a consequence that it lacks need not be new. Only a higher count shows a new one.
 	if stored.ConsequenceCount > maxConsequences && count <= stored.ConsequenceCount {
 		return false
 	}
-	return slices.ContainsFunc(p.consequences, func(t *track) bool {
-		isStored := func(c v1alpha1.AlarmConsequence) bool { return c.Source == t.source }
-		mayBeIndependent := t.waitOver && !t.symptomOnly
+	return slices.ContainsFunc(rc.consequences, func(cond *alarmCondition) bool {
+		isStored := func(c v1alpha1.AlarmConsequence) bool { return c.Source == cond.source }
+		mayBeIndependent := cond.waitOver && !cond.symptomOnly
 		return mayBeIndependent && !slices.ContainsFunc(stored.Consequences, isStored)
 	})
 }
 
 // describe sets the texts of a status. It limits them, because they may come from a pod that a tenant has replaced.
-func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
-	status.Priority = p.urgency
-	status.Summary = notice.Printable(p.summary, v1alpha1.MaxSummary)
-	status.Instruction = notice.Printable(p.heldUnits()+p.instruction, maxInstruction)
-	status.Details = notice.Printable(p.details, maxDetails)
+func (rc *rootCause) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
+	status.Priority = rc.urgency
+	status.Summary = notice.Printable(rc.summary, v1alpha1.MaxSummary)
+	status.Instruction = notice.Printable(rc.heldUnits()+rc.instruction, maxInstruction)
+	status.Details = notice.Printable(rc.details, maxDetails)
 	status.Consequences = nil
 	status.ConsequenceCount = 0
-	for _, t := range p.consequences {
-		if !t.waitOver {
+	for _, cond := range rc.consequences {
+		if !cond.waitOver {
 			continue
 		}
 		status.ConsequenceCount++
 		if len(status.Consequences) < maxConsequences {
 			status.Consequences = append(status.Consequences, v1alpha1.AlarmConsequence{
-				Source: t.source, Summary: notice.Printable(t.summary, v1alpha1.MaxSummary), Priority: t.priority,
+				Source: cond.source, Summary: notice.Printable(cond.summary, v1alpha1.MaxSummary), Priority: cond.priority,
 			})
 		}
 	}
@@ -106,15 +106,15 @@ func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 }
 
 // heldUnits returns a sentence that names the Units whose alarm Held the problem suppresses, or "".
-func (p *problem) heldUnits() string {
+func (rc *rootCause) heldUnits() string {
 	// An instruction that was copied from the store has the sentence already. TooManyAlarms lists holds, but has not caused them.
-	if p.fromStore || p.source.Reason == v1alpha1.ReasonTooManyAlarms {
+	if rc.fromStore || rc.source.Reason == v1alpha1.ReasonTooManyAlarms {
 		return ""
 	}
 	var names []string
-	for _, t := range p.consequences {
-		if t.source.Reason == isa18.ReasonHeld {
-			names = append(names, t.source.Name)
+	for _, cond := range rc.consequences {
+		if cond.source.Reason == isa18.ReasonHeld {
+			names = append(names, cond.source.Name)
 		}
 	}
 	if len(names) == 0 {

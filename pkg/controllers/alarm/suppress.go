@@ -28,74 +28,74 @@ const (
 	maxGroupCauses = 100
 )
 
-// problem is an alarm that the operator sees, with all that it suppresses.
-type problem struct {
-	*track
-	consequences []*track
+// rootCause is an alarm that the operator sees, with all that it suppresses.
+type rootCause struct {
+	*alarmCondition
+	consequences []*alarmCondition
 	// urgency is the priority that the Alarm gets: the highest among the track and its consequences. So a Low cause cannot hide a High
 	// consequence.
 	urgency v1alpha1.AlarmPriority
 }
 
 // addConsequence adds a consequence. A consequence that still waits may be a glitch, so it does not raise the urgency.
-func (p *problem) addConsequence(t *track) {
-	p.consequences = append(p.consequences, t)
-	if t.waitOver && t.priority.Rank() < p.urgency.Rank() {
-		p.urgency = t.priority
+func (rc *rootCause) addConsequence(cond *alarmCondition) {
+	rc.consequences = append(rc.consequences, cond)
+	if cond.waitOver && cond.priority.Rank() < rc.urgency.Rank() {
+		rc.urgency = cond.priority
 	}
 }
 
-// problemsOf returns the problems of a namespace, the most urgent first. It changes no track.
-func problemsOf(all tracks) []*problem {
-	sorted := slices.SortedFunc(maps.Values(all), compareTracks)
+// rootCausesOf returns the problems of a namespace, the most urgent first. It changes no track.
+func rootCausesOf(all alarmConditions) []*rootCause {
+	sorted := slices.SortedFunc(maps.Values(all), compareConditions)
 	parents := chooseParents(sorted, all)
 	// getsAlarm has the tracks that get an Alarm if they are the root of a tree.
-	getsAlarm := map[*track]bool{}
-	for _, t := range sorted {
-		getsAlarm[t] = t.due && all.needsAlarm(t)
+	getsAlarm := map[*alarmCondition]bool{}
+	for _, cond := range sorted {
+		getsAlarm[cond] = cond.due && all.needsAlarm(cond)
 	}
-	for _, t := range sorted {
+	for _, cond := range sorted {
 		// An immediate track, such as a hold, must be visible now, but its root may still be waiting. So choose its parent again, and give
 		// the resulting root an Alarm at once. Without a parent, the track itself is that root.
-		if t.immediate && !t.ended() {
-			parents[t] = all.visibleCause(t, parents, getsAlarm)
-			getsAlarm[rootOf(t, parents)] = true
+		if cond.immediate && !cond.ended() {
+			parents[cond] = all.visibleCause(cond, parents, getsAlarm)
+			getsAlarm[rootOf(cond, parents)] = true
 		}
 	}
-	problems := groupByRoot(sorted, parents, getsAlarm)
+	rootCauses := groupByRoot(sorted, parents, getsAlarm)
 	// The limited number of Alarms is handed out in this order. Problems that are exempt from the limit come first.
-	slices.SortStableFunc(problems, func(a, b *problem) int {
+	slices.SortStableFunc(rootCauses, func(a, b *rootCause) int {
 		return cmp.Or(trueFirst(exempt(a.source), exempt(b.source)), a.urgency.Rank()-b.urgency.Rank())
 	})
-	return problems
+	return rootCauses
 }
 
 // groupByRoot returns a problem for each root that gets an Alarm, with all other tracks of its tree as consequences. parents has the cause
 // of each track that is not a root.
-func groupByRoot(sorted []*track, parents map[*track]*track, getsAlarm map[*track]bool) []*problem {
-	byRoot := map[*track]*problem{}
-	var problems []*problem
-	for _, t := range sorted {
-		if parents[t] == nil && getsAlarm[t] {
-			byRoot[t] = &problem{track: t, urgency: t.priority}
-			problems = append(problems, byRoot[t])
+func groupByRoot(sorted []*alarmCondition, parents map[*alarmCondition]*alarmCondition, getsAlarm map[*alarmCondition]bool) []*rootCause {
+	byRoot := map[*alarmCondition]*rootCause{}
+	var rootCauses []*rootCause
+	for _, cond := range sorted {
+		if parents[cond] == nil && getsAlarm[cond] {
+			byRoot[cond] = &rootCause{alarmCondition: cond, urgency: cond.priority}
+			rootCauses = append(rootCauses, byRoot[cond])
 		}
 	}
-	for _, t := range sorted {
-		root := rootOf(t, parents)
+	for _, cond := range sorted {
+		root := rootOf(cond, parents)
 		// If the root still waits, so do its consequences.
-		if p := byRoot[root]; p != nil && root != t {
-			p.addConsequence(t)
+		if rc := byRoot[root]; rc != nil && root != cond {
+			rc.addConsequence(cond)
 		}
 	}
-	return problems
+	return rootCauses
 }
 
-func rootOf(t *track, parents map[*track]*track) *track {
-	for parents[t] != nil {
-		t = parents[t]
+func rootOf(cond *alarmCondition, parents map[*alarmCondition]*alarmCondition) *alarmCondition {
+	for parents[cond] != nil {
+		cond = parents[cond]
 	}
-	return t
+	return cond
 }
 
 // visibleCause returns the cause under which to list a track that the operator must see at once, or nil if the track needs its own Alarm.
@@ -105,42 +105,46 @@ func rootOf(t *track, parents map[*track]*track) *track {
 //     has held a Unit is no harmless glitch.
 //   - If the pump's track still waits and the hold was shown before, the hold gets its own Alarm. The pump's finding may be left over from
 //     a repair, and about to end. The same applies if the root of the tree is a mere symptom.
-func (all tracks) visibleCause(t *track, parents map[*track]*track, getsAlarm map[*track]bool) *track {
-	for _, source := range t.causes {
-		if cause := all[source]; cause.suppresses(t) && getsAlarm[rootOf(cause, parents)] {
+func (all alarmConditions) visibleCause(
+	cond *alarmCondition, parents map[*alarmCondition]*alarmCondition, getsAlarm map[*alarmCondition]bool,
+) *alarmCondition {
+	for _, source := range cond.causes {
+		if cause := all[source]; cause.suppresses(cond) && getsAlarm[rootOf(cause, parents)] {
 			return cause
 		}
 	}
-	if t.handled || rootOf(t, parents).symptomOnly {
+	if cond.handled || rootOf(cond, parents).symptomOnly {
 		return nil
 	}
-	return parents[t]
+	return parents[cond]
 }
 
 // needsAlarm reports whether a track has an Alarm, or needs one unless a cause suppresses it.
-func (all tracks) needsAlarm(t *track) bool { return t.hasActiveAlarm() || all.needsNewAlarm(t) }
+func (all alarmConditions) needsAlarm(cond *alarmCondition) bool {
+	return cond.hasActiveAlarm() || all.needsNewAlarm(cond)
+}
 
 // needsNewAlarm reports whether a track without an active Alarm needs one if nothing suppresses it.
-func (all tracks) needsNewAlarm(t *track) bool {
-	if t.ended() {
+func (all alarmConditions) needsNewAlarm(cond *alarmCondition) bool {
+	if cond.ended() {
 		// A fault that is over needs an Alarm only if the operator has never seen it.
-		return !t.handled && !t.symptomOnly
+		return !cond.handled && !cond.symptomOnly
 	}
-	if !t.symptomOnly {
+	if !cond.symptomOnly {
 		return true
 	}
 	// The track is only a symptom. It needs an Alarm while its cause lasts without suppressing it, as a shelved cause does.
 	isActive := func(source v1alpha1.AlarmSpec) bool { return all[source] != nil && !all[source].ended() }
-	return slices.ContainsFunc(t.causes, isActive)
+	return slices.ContainsFunc(cond.causes, isActive)
 }
 
 // chooseParents returns the parent of each suppressed track in its tree: the one cause under which the track is listed.
-func chooseParents(sorted []*track, all tracks) map[*track]*track {
-	parents := map[*track]*track{}
+func chooseParents(sorted []*alarmCondition, all alarmConditions) map[*alarmCondition]*alarmCondition {
+	parents := map[*alarmCondition]*alarmCondition{}
 	// The order decides which track of a group becomes the cause: tracks with an active Alarm come first, then those that still last, then
 	// the oldest. So the cause stays the same when a more urgent track joins.
 	bySeniority := slices.Clone(sorted)
-	slices.SortStableFunc(bySeniority, func(a, b *track) int {
+	slices.SortStableFunc(bySeniority, func(a, b *alarmCondition) int {
 		return cmp.Or(
 			trueFirst(a.hasActiveAlarm(), b.hasActiveAlarm()),
 			trueFirst(!a.ended(), !b.ended()),
@@ -149,23 +153,23 @@ func chooseParents(sorted []*track, all tracks) map[*track]*track {
 	})
 	// A track takes the first of its declared causes that can suppress it. Without one, it joins a track of its group (such as the devices
 	// behind one gateway) that began at about the same time. Otherwise it is added to groupCauses, for later tracks to join.
-	groupCauses := map[string][]*track{}
-	for _, t := range bySeniority {
-		explains := func(source v1alpha1.AlarmSpec) bool { return all[source].suppresses(t) }
-		beganWith := func(first *track) bool {
-			return first.suppresses(t) && first.beganAt().Sub(t.beganAt()).Abs() <= groupWindow
+	groupCauses := map[string][]*alarmCondition{}
+	for _, cond := range bySeniority {
+		explains := func(source v1alpha1.AlarmSpec) bool { return all[source].suppresses(cond) }
+		beganWith := func(first *alarmCondition) bool {
+			return first.suppresses(cond) && first.beganAt().Sub(cond.beganAt()).Abs() <= groupWindow
 		}
-		if i := slices.IndexFunc(t.causes, explains); i >= 0 {
-			parents[t] = all[t.causes[i]]
+		if i := slices.IndexFunc(cond.causes, explains); i >= 0 {
+			parents[cond] = all[cond.causes[i]]
 			continue
 		}
-		if t.group == "" || !all.needsAlarm(t) {
+		if cond.group == "" || !all.needsAlarm(cond) {
 			continue
 		}
-		if i := slices.IndexFunc(groupCauses[t.group], beganWith); i >= 0 {
-			parents[t] = groupCauses[t.group][i]
-		} else if len(groupCauses[t.group]) < maxGroupCauses {
-			groupCauses[t.group] = append(groupCauses[t.group], t)
+		if i := slices.IndexFunc(groupCauses[cond.group], beganWith); i >= 0 {
+			parents[cond] = groupCauses[cond.group][i]
+		} else if len(groupCauses[cond.group]) < maxGroupCauses {
+			groupCauses[cond.group] = append(groupCauses[cond.group], cond)
 		}
 	}
 	return parents
@@ -173,9 +177,9 @@ func chooseParents(sorted []*track, all tracks) map[*track]*track {
 
 // suppresses reports whether the track t can stand for a consequence, so that the consequence needs no Alarm. t is nil if the possible
 // cause has no finding.
-func (t *track) suppresses(consequence *track) bool {
+func (cond *alarmCondition) suppresses(consequence *alarmCondition) bool {
 	switch {
-	case t == nil, t.shelved(), consequence.shelved():
+	case cond == nil, cond.shelved(), consequence.shelved():
 		// A shelved cause would silence its consequences too. A shelved consequence would lose its shelf if its Alarm were deleted.
 		return false
 	case consequence.hasActiveAlarm() && consequence.source.Reason == isa18.ReasonHeld:
@@ -183,20 +187,20 @@ func (t *track) suppresses(consequence *track) bool {
 		return false
 	case consequence.hasActiveAlarm():
 		// The operator already sees the consequence. Replace its Alarm only with a cause that has proven to last.
-		bothActive := !t.ended() && !consequence.ended()
-		return bothActive && t.waitOver
+		bothActive := !cond.ended() && !consequence.ended()
+		return bothActive && cond.waitOver
 	case consequence.ended():
 		// An ended consequence must be shown once. A cause that has ended and was already shown gets no further write that could list it.
-		causeCanShowIt := !t.ended() || !t.handled
+		causeCanShowIt := !cond.ended() || !cond.handled
 		return causeCanShowIt && !consequence.handled
 	default:
 		// The consequence lasts and has no active Alarm. Any cause that lasts can list it.
-		return !t.ended()
+		return !cond.ended()
 	}
 }
 
-// compareTracks sorts by priority. Tags come after the alarms of whole objects.
-func compareTracks(a, b *track) int {
+// compareConditions sorts by priority. Tags come after the alarms of whole objects.
+func compareConditions(a, b *alarmCondition) int {
 	return cmp.Or(a.priority.Rank()-b.priority.Rank(), compareSources(a.source, b.source))
 }
 

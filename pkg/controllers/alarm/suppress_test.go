@@ -170,9 +170,9 @@ func TestUnusableDevicesOfAGatewayAreOneProblem(t *testing.T) {
 // Req: R-07
 func TestHeldRecursOnlyForRealTrips(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
-		trip := func(name, blindTag string) {
+		trip := func(name, badQualityTag string) {
 			p.changeUnit(func(s *v1alpha1.UnitStatus) {
-				s.Interlocks = []v1alpha1.TrippedInterlock{{Name: name, BlindTag: blindTag, TrippedAt: new(metav1.Now())}}
+				s.Interlocks = []v1alpha1.TrippedInterlock{{Name: name, BlindTag: badQualityTag, TrippedAt: new(metav1.Now())}}
 				cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, DetectedAt: new(metav1.Now())}
 				s.Hold.Causes = append(s.Hold.Causes, cause)
 			})
@@ -248,7 +248,7 @@ func TestDeletedUnitsCannotFillTheStore(t *testing.T) {
 			source := sourceOf(isa18.KindUnit, fmt.Sprint("unit-", i), v1alpha1.ReasonNotSafe)
 			stored[source] = &v1alpha1.Alarm{Spec: source, Status: isa18.End(isa18.Begin(v1alpha1.AlarmStatus{}, "a", noon()), noon())}
 		}
-		changes := p.controller.decide(newSurvey(&p.controller.Options, site, time.Now()), nil, nil, stored)
+		changes := p.controller.decide(newEvaluation(&p.controller.Options, site, time.Now()), nil, nil, stored)
 		assert.Len(t, changes, orphanCleanupThreshold)
 	})
 }

@@ -29,36 +29,36 @@ func tagsOf(unit string) v1alpha1.AlarmSpec {
 }
 
 // addRuntime adds what the active runtime of a Unit reports about tags and devices.
-func (s *survey) addRuntime(name string) {
-	key := types.NamespacedName{Namespace: s.namespace, Name: name}
-	unit := s.Units.ByKey(key)
+func (e *evaluation) addRuntime(name string) {
+	key := types.NamespacedName{Namespace: e.namespace, Name: name}
+	unit := e.Units.ByKey(key)
 	if unit == nil {
 		return
 	}
 	// Missing IOModules are checked here, because the deletion of an optional IOModule changes only the runtime's report. The Unit stays
 	// the same, so addUnit would not run.
-	s.addMissingDevices(unit)
-	contacts := s.Contacts(key)
+	e.addMissingDevices(unit)
+	contacts := e.Contacts(key)
 	active := slices.IndexFunc(contacts, func(c runtimelink.Contact) bool { return hasReliableAlarms(&c, unit) })
 	if active < 0 {
 		// No runtime has a reliable list now. Silence does not show that an alarm has ended.
-		s.leaveAsIs(tagsOf(name))
+		e.leaveAsIs(tagsOf(name))
 		return
 	}
 	reported := &contacts[active].Reported
-	s.reporting = append(s.reporting, name)
+	e.reporting = append(e.reporting, name)
 	// Each Unit may add MaxAlarms alarms, and more while the survey has room.
-	limit := max(maxFindings-len(s.findings), runtimeapi.MaxAlarms)
+	limit := max(maxFindings-len(e.findings), runtimeapi.MaxAlarms)
 	alarms := reported.Alarms[:min(len(reported.Alarms), limit)]
 	if reported.AlarmCount > len(alarms) {
 		// The list is incomplete, so an alarm that it lacks may still be active.
-		s.leaveAsIs(tagsOf(name))
-		s.raise(tooMany(s.namespace))
+		e.leaveAsIs(tagsOf(name))
+		e.raise(tooMany(e.namespace))
 	}
 	for i := range alarms {
-		s.addTag(unit, &alarms[i])
+		e.addTag(unit, &alarms[i])
 	}
-	s.addConnections(unit, reported, blamedDevices(alarms))
+	e.addConnections(unit, reported, blamedDevices(alarms))
 }
 
 // blamedDevices returns the IOModules that an active alarm names as the reason for a missing value.
@@ -73,22 +73,22 @@ func blamedDevices(alarms []runtimeapi.Alarm) map[string]bool {
 }
 
 // addConnections adds what a runtime reports about its connection to each device.
-func (s *survey) addConnections(unit *v1alpha1.Unit, reported *runtimeapi.ReportedState, blamed map[string]bool) {
-	holding := s.holdingDevices(unit)
+func (e *evaluation) addConnections(unit *v1alpha1.Unit, reported *runtimeapi.ReportedState, blamed map[string]bool) {
+	holding := e.holdingDevices(unit)
 	for i := range reported.Modules {
 		c := &reported.Modules[i]
 		// A missing value can hold the Unit a moment before its device counts as failed. Treat the device as failed already, so that its
 		// alarm can explain the hold.
-		silent := c.Known && !c.Responds
-		failing := silent || c.Problem == runtimeapi.DeviceWithoutValues
+		unresponsive := c.Known && !c.Responds
+		failing := unresponsive || c.Problem == runtimeapi.DeviceWithoutValues
 		causedHold := failing && slices.Contains(holding, c.Name)
 		lacksValue := blamed[c.Name] || causedHold
-		s.addConnection(unit, c, lacksValue)
+		e.addConnection(unit, c, lacksValue)
 	}
 }
 
 // addTag adds the alarm of a tag, unless it is invalid. The runtime may be compromised.
-func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
+func (e *evaluation) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 	source := sourceOf(isa18.KindUnit, unit.Name, a.Reason)
 	source.Tag = a.Path()
 	storableID := a.Occurrence != "" && notice.Printable(a.Occurrence, maxOccurrenceIDLength) == a.Occurrence
@@ -104,7 +104,7 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 		f.priority = v1alpha1.AlarmLow
 	}
 	if !a.Active() {
-		f.until = cmp.Or(storable(a.Until), s.now)
+		f.until = cmp.Or(storable(a.Until), e.now)
 	}
 	switch a.Reason {
 	case v1alpha1.ReasonOutsideLimits:
@@ -138,7 +138,7 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 	default:
 		return // the API has no such reason
 	}
-	s.raise(source, f)
+	e.raise(source, f)
 }
 
 // hasReliableAlarms reports whether a runtime's list of alarms can be trusted. The server must have chosen it as the active runtime, and

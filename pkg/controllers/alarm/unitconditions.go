@@ -76,7 +76,7 @@ func (r conditionRule) matches(c *metav1.Condition) bool {
 	return c.Reason != v1alpha1.ReasonRuntimeMoving
 }
 
-func (s *survey) addConditions(unit *v1alpha1.Unit) {
+func (e *evaluation) addConditions(unit *v1alpha1.Unit) {
 	for _, rule := range conditionRules() {
 		if !rule.appliesTo(unit) {
 			continue
@@ -87,18 +87,18 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 			continue
 		}
 		if c.Status == metav1.ConditionUnknown {
-			s.leaveAsIs(source)
+			e.leaveAsIs(source)
 		}
 		if rule.matches(c) {
-			s.raise(source, s.conditionFinding(unit, rule, c))
+			e.raise(source, e.conditionFinding(unit, rule, c))
 		}
 	}
 }
 
 // conditionFinding returns the finding for a condition that matches its rule. By default, the alarm has the priority Medium, and is raised
 // when the problem has lasted for settleDelay.
-func (s *survey) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c *metav1.Condition) finding {
-	devices, probesAndNodes, undeclared := s.sourcesOfDevices(unit)
+func (e *evaluation) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c *metav1.Condition) finding {
+	devices, probesAndNodes, undeclared := e.sourcesOfDevices(unit)
 	f := finding{
 		priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), rule.summary), instruction: instructionFor(c.Reason),
 		details: notice.Sentence(c.Message), since: c.LastTransitionTime.Time, wait: settleDelay,
@@ -144,9 +144,9 @@ func (s *survey) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c *me
 func awaitsNewPod(unit *v1alpha1.Unit) bool { return !inUse(unit) && unit.Status.RuntimePodUID == "" }
 
 // sourcesOfDevices returns the sources of the devices that a Unit uses, of their probes and nodes, and of the devices without IOModule.
-func (s *survey) sourcesOfDevices(unit *v1alpha1.Unit) (devices, probesAndNodes, undeclared []v1alpha1.AlarmSpec) {
-	for _, name := range s.Index.ModulesOf(work.Key(unit)) {
-		if module := s.Modules.Get(s.namespace, name); module != nil {
+func (e *evaluation) sourcesOfDevices(unit *v1alpha1.Unit) (devices, probesAndNodes, undeclared []v1alpha1.AlarmSpec) {
+	for _, name := range e.Index.ModulesOf(work.Key(unit)) {
+		if module := e.Modules.Get(e.namespace, name); module != nil {
 			devices = append(devices, deviceSource(name))
 			probesAndNodes = append(probesAndNodes, probeSource(module))
 			probesAndNodes = append(probesAndNodes, nodeSources(module)...)

@@ -28,13 +28,13 @@ import (
 const checkSteps = "The equipment may have missed steps. Check it."
 
 // addUnit adds the alarms that the status of a Unit shows.
-func (s *survey) addUnit(unit *v1alpha1.Unit) {
-	s.addHeld(unit)
-	s.addNotSafe(unit)
-	s.addSequence(unit)
-	s.addAmount(unit)
-	s.addBypasses(unit)
-	s.addConditions(unit)
+func (e *evaluation) addUnit(unit *v1alpha1.Unit) {
+	e.addHeld(unit)
+	e.addNotSafe(unit)
+	e.addSequence(unit)
+	e.addAmount(unit)
+	e.addBypasses(unit)
+	e.addConditions(unit)
 }
 
 func ofUnit(unit *v1alpha1.Unit, reason string) v1alpha1.AlarmSpec {
@@ -61,17 +61,17 @@ func inRun(unit *v1alpha1.Unit) bool {
 }
 
 // addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. Nothing suppresses it.
-func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
+func (e *evaluation) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
 	source := ofUnit(unit, v1alpha1.ReasonNotSafe)
-	if safe != nil && slices.ContainsFunc(s.Contacts(work.Key(unit)), recentlyMoved) {
+	if safe != nil && slices.ContainsFunc(e.Contacts(work.Key(unit)), recentlyMoved) {
 		// Without this off-delay, a value that swings around a limit of safeWhen would begin the alarm many times.
-		s.leaveAsIs(source)
+		e.leaveAsIs(source)
 	}
 	if safe == nil || plantconfig.NotSupervised(safe) {
 		// The Unit need not be stopped now, or the condition cannot judge some equipment, such as a device that is out of service. Neither
 		// is an alarm by itself.
-		s.addOverdueStop(unit)
+		e.addOverdueStop(unit)
 		return
 	}
 	if safe.Status == metav1.ConditionTrue {
@@ -79,10 +79,10 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	}
 	if safe.Reason == v1alpha1.ReasonPending {
 		// A stop is under way. If it repeats a stop that has failed, the Alarm must stay until the result is known.
-		s.leaveAsIs(source)
+		e.leaveAsIs(source)
 		return
 	}
-	s.raise(source, notSafeFinding(unit, safe))
+	e.raise(source, notSafeFinding(unit, safe))
 }
 
 func recentlyMoved(c runtimelink.Contact) bool { return c.InContact && c.Reported.Stop.RecentlyMoved }
@@ -126,10 +126,10 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 
 // addOverdueStop adds the alarm NotSafe for a device that has missed a stop while it was out of service, and that answers now but still
 // does not accept that stop.
-func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
+func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
 	for _, device := range unit.Status.OutOfService {
 		if device.OwedStop == v1alpha1.OwedStopOverdue {
-			s.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
+			e.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
 				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
 				details:     "The device " + device.Name + " answers, but does not take the stop that it has missed.",
 				instruction: plantconfig.MakeSafeLocally + " Then put the device back into service, and send STOP.",
@@ -150,9 +150,9 @@ func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	return nil
 }
 
-func (s *survey) addSequence(unit *v1alpha1.Unit) {
+func (e *evaluation) addSequence(unit *v1alpha1.Unit) {
 	if sequence := failedSequence(unit); sequence != nil {
-		s.raise(ofUnit(unit, v1alpha1.ReasonSequenceFailed), finding{
+		e.raise(ofUnit(unit, v1alpha1.ReasonSequenceFailed), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The "+string(sequence.Name)+" sequence of NAME has failed"),
 			instruction: checkSteps, details: notice.Sentence(sequence.Describe()), since: timeOf(sequence.ChangedAt),
 			causes: []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)},
@@ -160,17 +160,17 @@ func (s *survey) addSequence(unit *v1alpha1.Unit) {
 	}
 }
 
-func (s *survey) addBypasses(unit *v1alpha1.Unit) {
+func (e *evaluation) addBypasses(unit *v1alpha1.Unit) {
 	priority := v1alpha1.AlarmLow
 	if inRun(unit) {
 		priority = v1alpha1.AlarmMedium
 	}
 	for _, i := range unit.Spec.Interlocks {
-		if bypass := unit.BypassAt(i.Name, s.now); bypass != nil {
-			s.recheckIn(bypass.Until.Sub(s.now))
+		if bypass := unit.BypassAt(i.Name, e.now); bypass != nil {
+			e.recheckIn(bypass.Until.Sub(e.now))
 			source := ofUnit(unit, isa18.ReasonInterlockBypassed)
 			source.Interlock = i.Name
-			s.raise(source, finding{
+			e.raise(source, finding{
 				priority: priority, instruction: "Watch the equipment, and end the bypass when the work is done.",
 				summary: summarize(title(unit), "The interlock "+i.Name+" of NAME is bypassed", "An interlock of NAME is bypassed"),
 				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, bypass.Until.UTC().Format(time.RFC3339), bypass.Reason),
@@ -178,13 +178,13 @@ func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 		}
 	}
 	var sensors []string
-	for _, tag := range plantconfig.BypassedSensors(unit, s.now) {
-		until := unit.BypassAt(tag, s.now).Until
-		s.recheckIn(until.Sub(s.now))
+	for _, tag := range plantconfig.BypassedSensors(unit, e.now) {
+		until := unit.BypassAt(tag, e.now).Until
+		e.recheckIn(until.Sub(e.now))
 		sensors = append(sensors, tag+" is bypassed until "+until.UTC().Format(time.RFC3339))
 	}
 	if len(sensors) > 0 {
-		s.raise(ofUnit(unit, isa18.ReasonSafeWhenBypassed), finding{
+		e.raise(ofUnit(unit, isa18.ReasonSafeWhenBypassed), finding{
 			priority: priority, instruction: "Check each stop locally, and end the bypass when the sensor works.",
 			summary: summarize(title(unit), "A sensor of NAME is bypassed"), details: shortlist.Join(sensors, 3),
 		})
@@ -192,13 +192,13 @@ func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 }
 
 // addMissingDevices adds the devices without an IOModule, if the Unit is in use or only monitors.
-func (s *survey) addMissingDevices(unit *v1alpha1.Unit) {
+func (e *evaluation) addMissingDevices(unit *v1alpha1.Unit) {
 	if !inUse(unit) && !unit.Status.MonitorOnly {
 		return
 	}
-	for _, name := range s.Index.ModulesOf(work.Key(unit)) {
-		if s.Modules.Get(s.namespace, name) == nil {
-			s.raise(deviceSource(name), finding{
+	for _, name := range e.Index.ModulesOf(work.Key(unit)) {
+		if e.Modules.Get(e.namespace, name) == nil {
+			e.raise(deviceSource(name), finding{
 				priority: v1alpha1.AlarmMedium, summary: summarize(name, "The device NAME is not declared"), wait: detectionDelay,
 				instruction: "Create the IOModule, or correct the tags.", details: "The Unit " + unit.Name + " uses it.",
 			})

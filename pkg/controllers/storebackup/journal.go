@@ -38,7 +38,7 @@ func (c *Controller) journalJob(status *corev1.ConfigMap, installation string, n
 		},
 		Open: func(ctx context.Context) (backuploop.Source, error) {
 			member := backuploop.Member{Name: "the journal", Snapshot: c.JournalSnapshot}
-			return c.open(ctx, backup.JournalFolder(installation), journalKeep, member)
+			return c.open(ctx, backup.JournalDir(installation), journalKeep, member)
 		},
 		Record: func(ctx context.Context, result backuploop.Result) error {
 			// Record only failures. Each namespace shows these records, and the backup of the store already records a success.

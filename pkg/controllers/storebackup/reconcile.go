@@ -68,7 +68,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			return c.update(ctx, status)
 		},
 		Open: func(ctx context.Context) (backuploop.Source, error) {
-			return c.open(ctx, backup.StoreFolder(installation), c.Keep, backuploop.Member{Name: "the store", Snapshot: c.Snapshot})
+			return c.open(ctx, backup.StoreDir(installation), c.Keep, backuploop.Member{Name: "the store", Snapshot: c.Snapshot})
 		},
 		Record: func(ctx context.Context, result backuploop.Result) error {
 			// Add the result to the journal first, while the status still has the previous reason to compare with.
@@ -86,14 +86,14 @@ func (c *Controller) report(status *corev1.ConfigMap) {
 }
 
 // open returns what to back up (member), and where: the Secret describes the destination, and folder keeps the last keep backups.
-func (c *Controller) open(ctx context.Context, folder string, keep int, member backuploop.Member) (backuploop.Source, error) {
+func (c *Controller) open(ctx context.Context, dir string, keep int, member backuploop.Member) (backuploop.Source, error) {
 	secret, err := c.Secrets.Get(ctx, c.Secret, metav1.GetOptions{})
 	if err != nil {
 		message := fmt.Sprintf("--store-backup-secret=%s: %v", c.Secret, err)
 		return backuploop.Source{}, &backuploop.Failure{Reason: v1alpha1.ReasonBackupSecretInvalid, Message: message}
 	}
 	return backuploop.Source{
-		SecretName: c.Secret, SecretData: secret.Data, Folder: folder, Keep: keep, Members: []backuploop.Member{member},
+		SecretName: c.Secret, SecretData: secret.Data, Dir: dir, Keep: keep, Members: []backuploop.Member{member},
 	}, nil
 }
 

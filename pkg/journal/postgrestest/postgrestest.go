@@ -22,7 +22,7 @@ import (
 
 // Server is a PostgreSQL that listens only on a socket in its own folder.
 type Server struct {
-	programs, folder string
+	binDir, dir string
 	// account is nil unless the test runs as root, which PostgreSQL refuses.
 	account   *syscall.Credential
 	process   *exec.Cmd
@@ -35,12 +35,12 @@ func Start(t testing.TB) *Server {
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	require.NotEmpty(t, found, "PostgreSQL is missing: run hack/prerequisites.sh extended")
 	// Other users cannot enter t.TempDir, and its path may be too long for a socket.
-	folder, err := os.MkdirTemp("/tmp", "postgres")
+	dir, err := os.MkdirTemp("/tmp", "postgres")
 	require.NoError(t, err)
-	s := &Server{programs: filepath.Dir(found[len(found)-1]), folder: folder}
+	s := &Server{binDir: filepath.Dir(found[len(found)-1]), dir: dir}
 	t.Cleanup(func() {
 		s.Stop(t)
-		require.NoError(t, os.RemoveAll(folder))
+		require.NoError(t, os.RemoveAll(dir))
 	})
 	if os.Getuid() == 0 {
 		nobody, err := user.Lookup("nobody")
@@ -48,7 +48,7 @@ func Start(t testing.TB) *Server {
 		uid, _ := strconv.Atoi(nobody.Uid)
 		gid, _ := strconv.Atoi(nobody.Gid)
 		s.account = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-		require.NoError(t, os.Chown(folder, uid, gid))
+		require.NoError(t, os.Chown(dir, uid, gid))
 	}
 	s.run(t, "initdb", "--pgdata=data", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync")
 	s.Start(t)
@@ -59,8 +59,8 @@ func Start(t testing.TB) *Server {
 func (s *Server) NewDatabase(t testing.TB) string {
 	t.Helper()
 	name := fmt.Sprint("journal", s.databases.Add(1))
-	s.run(t, "createdb", "--host="+s.folder, "--username=postgres", name)
-	return "postgres://postgres@/" + name + "?host=" + url.QueryEscape(s.folder)
+	s.run(t, "createdb", "--host="+s.dir, "--username=postgres", name)
+	return "postgres://postgres@/" + name + "?host=" + url.QueryEscape(s.dir)
 }
 
 // Dump returns the tables and rows of the database at a URL as SQL.
@@ -85,10 +85,10 @@ func (s *Server) Load(t testing.TB, statements []byte) string {
 // Start starts a stopped server again.
 func (s *Server) Start(t testing.TB) {
 	t.Helper()
-	s.process = s.command("postgres", "-D", "data", "-k", s.folder, "-c", "listen_addresses=", "-c", "fsync=off")
+	s.process = s.command("postgres", "-D", "data", "-k", s.dir, "-c", "listen_addresses=", "-c", "fsync=off")
 	require.NoError(t, s.process.Start())
 	testkit.Eventually(t, "PostgreSQL accepts connections", func() bool {
-		return s.command("pg_isready", "--host="+s.folder, "--username=postgres").Run() == nil
+		return s.command("pg_isready", "--host="+s.dir, "--username=postgres").Run() == nil
 	})
 }
 
@@ -126,8 +126,8 @@ func (s *Server) signalAll(t testing.TB, signal syscall.Signal) {
 }
 
 func (s *Server) command(program string, args ...string) *exec.Cmd {
-	command := exec.Command(filepath.Join(s.programs, program), args...)
-	command.Dir = s.folder
+	command := exec.Command(filepath.Join(s.binDir, program), args...)
+	command.Dir = s.dir
 	command.SysProcAttr = &syscall.SysProcAttr{Credential: s.account}
 	return command
 }

@@ -66,7 +66,7 @@ func TestFilesStayBoundedBesideStalledExport(t *testing.T) {
 	})
 }
 
-func TestForeignReaderCannotFillTheDisk(t *testing.T) {
+func TestExternalReaderCannotFillTheDisk(t *testing.T) {
 	withFile(t, DefaultMaxBytes, func(f *fixture) {
 		f.append()
 		db, err := sql.Open("sqlite", f.options.File)

@@ -115,7 +115,7 @@ func (r *Reader) running(ctx context.Context, stored *v1alpha1.TalosMachine, sec
 	}
 	var failures error
 	for i, address := range candidates {
-		config, err := r.ask(ctx, address.String(), len(candidates)-i, stored.Spec.Identity.UUID, secrets)
+		config, err := r.readAt(ctx, address.String(), len(candidates)-i, stored.Spec.Identity.UUID, secrets)
 		if err == nil {
 			return config, nil
 		}
@@ -128,21 +128,21 @@ func (r *Reader) running(ctx context.Context, stored *v1alpha1.TalosMachine, sec
 	case errors.As(failures, &wrongMachine):
 		return nil, refuse(stored.Name, render.Redact(wrongMachine.Error(), secrets))
 	case ctx.Err() != nil:
-		return nil, silent(
+		return nil, unresponsive(
 			apierrors.NewTimeoutError(fmt.Sprintf("the machine did not send its configuration in time: %s", message), retryAfter))
 	}
-	return nil, silent(apierrors.NewServiceUnavailable(fmt.Sprintf("the machine did not send its configuration: %s", message)))
+	return nil, unresponsive(apierrors.NewServiceUnavailable(fmt.Sprintf("the machine did not send its configuration: %s", message)))
 }
 
-// silent adds the cause by which clients recognize that the machine, not the server, does not answer.
-func silent(err *apierrors.StatusError) error {
+// unresponsive adds the cause by which clients recognize that the machine, not the server, does not answer.
+func unresponsive(err *apierrors.StatusError) error {
 	err.ErrStatus.Details = cmp.Or(err.ErrStatus.Details, &metav1.StatusDetails{})
 	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes, metav1.StatusCause{Type: v1alpha1.CauseMachineSilent})
 	return err
 }
 
-// ask reads the configuration at one address. It divides the remaining time by the number of addresses that are left.
-func (r *Reader) ask(ctx context.Context, address string, remaining int, uuid string, secrets *secrets.Bundle) ([]byte, error) {
+// readAt reads the configuration at one address. It divides the remaining time by the number of addresses that are left.
+func (r *Reader) readAt(ctx context.Context, address string, remaining int, uuid string, secrets *secrets.Bundle) ([]byte, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(remaining))

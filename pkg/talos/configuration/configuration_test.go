@@ -256,8 +256,8 @@ func TestDifferenceToRunningConfiguration(t *testing.T) {
 			if err != nil {
 				require.True(t, tc.fits(err), err)
 			}
-			silent := apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err)
-			assert.Equal(t, silent, apierrors.HasStatusCause(err, v1alpha1.CauseMachineSilent),
+			unresponsive := apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err)
+			assert.Equal(t, unresponsive, apierrors.HasStatusCause(err, v1alpha1.CauseMachineSilent),
 				"want the cause MachineSilent only if the machine does not answer")
 			if err == nil && tc.says == nil {
 				assert.Empty(t, text)

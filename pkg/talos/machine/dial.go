@@ -142,7 +142,7 @@ func acceptedClass(err error) nodeerror.Class {
 	switch {
 	case apid.RefusesCertificate(err):
 		return nodeerror.Denied
-	case apid.FailureOf(err) == apid.Silent:
+	case apid.FailureOf(err) == apid.Unresponsive:
 		return nodeerror.Unreachable
 	default:
 		return nodeerror.NotTalos

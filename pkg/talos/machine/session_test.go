@@ -250,7 +250,7 @@ func TestRefusalOmitsDifference(t *testing.T) {
 }
 
 // Req: T-18a
-func TestEtcdMembersDistinguishesMissingFromSilentEtcd(t *testing.T) {
+func TestEtcdMembersDistinguishesMissingFromUnresponsiveEtcd(t *testing.T) {
 	bundle := theCluster()
 	type (
 		send  = func(*machineapi.FileInfo)

@@ -24,7 +24,7 @@ func (n *node) EtcdSnapshot(_ *machineapi.EtcdSnapshotRequest, stream snapshotSt
 }
 
 // Req: L-07
-func TestSnapshotIsLongerThanOtherAnswers(t *testing.T) {
+func TestSnapshotIsLongerThanOtherResponses(t *testing.T) {
 	const chunks, chunkSize = 17, 1 << 20
 	n := newNode(t, theCluster())
 	n.snapshot = func(stream snapshotStream) error {
@@ -47,7 +47,7 @@ func (w *slowWriter) Write(data []byte) (int, error) {
 }
 
 // Req: L-07
-func TestOnlySilenceOfTheNodeEndsSnapshot(t *testing.T) {
+func TestOnlyUnresponsiveNodeEndsSnapshot(t *testing.T) {
 	bundle := theCluster()
 	synctest.Test(t, func(t *testing.T) {
 		// The bundle's certificates are from the real time.

@@ -83,7 +83,7 @@ func handshakeClass(err error) nodeerror.Class {
 	switch apid.FailureOf(err) {
 	case apid.CertificateWanted:
 		return nodeerror.NotInMaintenance
-	case apid.Silent:
+	case apid.Unresponsive:
 		return nodeerror.Unreachable
 	default:
 		return nodeerror.NotTalos

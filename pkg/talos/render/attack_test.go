@@ -110,7 +110,7 @@ func TestNewMachineRegistersAsApproved(t *testing.T) {
 }
 
 // Req: L-13
-func TestNameOfAFileStaysInItsFolder(t *testing.T) {
+func TestFileNameStaysInItsDirectory(t *testing.T) {
 	for name, isValid := range map[string]bool{
 		"a.conf": true, "a/b..c": true, "hosts/.": false,
 		"a/../kubernetes/pki/ca.crt": false, "a/../../../../../system/state/config.yaml": false,

@@ -26,13 +26,13 @@ func machineWarnings(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 			"the machine keeps the Talos on %s, and does not run the installer. For a new installation, %s",
 			disk.Path, installdisk.HowToWipe))
 	}
-	for _, doubt := range []struct{ condition, reason, text string }{
+	for _, concern := range []struct{ condition, reason, text string }{
 		{v1alpha1.ConditionBackInMaintenance, v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"},
 		{v1alpha1.ConditionSharesHardware, v1alpha1.ReasonSharesHardware, "hardware is shared"},
 	} {
-		found := meta.FindStatusCondition(machine.Status.Conditions, doubt.condition)
+		found := meta.FindStatusCondition(machine.Status.Conditions, concern.condition)
 		if found != nil && found.Status == metav1.ConditionTrue {
-			warnings = append(warnings, warning(doubt.reason, "%s: %s", doubt.text, found.Message))
+			warnings = append(warnings, warning(concern.reason, "%s: %s", concern.text, found.Message))
 		}
 	}
 	return warnings

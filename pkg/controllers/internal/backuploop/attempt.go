@@ -20,7 +20,7 @@ type Source struct {
 	// SecretName and SecretData belong to the Secret with the target and the recipients.
 	SecretName string
 	SecretData map[string][]byte
-	Folder     string
+	Dir        string
 	// Keep is the number of backups to keep in the folder.
 	Keep int
 	// Members must not be empty. The first complete snapshot becomes the backup.
@@ -58,7 +58,7 @@ func (l *Loop) attempt(ctx context.Context, job Job, now time.Time, retries int)
 	for i := range source.Members {
 		// Each retry begins with another member, because a slow one can use all the time.
 		member := source.Members[(retries+i)%len(source.Members)]
-		saved, err := backup.Take(ctx, settings, source.Folder, now, source.Keep, member.Snapshot)
+		saved, err := backup.Take(ctx, settings, source.Dir, now, source.Keep, member.Snapshot)
 		// Try another member only if the snapshot has failed. It would not help against an error of the storage target.
 		if _, ofTarget := errors.AsType[*backup.TargetError](err); saved != nil || ofTarget {
 			return saved, err

@@ -27,8 +27,8 @@ const (
 	// NameConflictRetry is the time until the next attempt if another object has the name. Informers do not report that object.
 	NameConflictRetry = 15 * time.Second
 
-	// silenceCheck is the time until the next reconcile of an answering pod on a lost node. No event reports that it fell silent.
-	silenceCheck = 5 * time.Second
+	// responseCheck is the time until the next reconcile of an answering pod on a lost node. No event reports that it fell silent.
+	responseCheck = 5 * time.Second
 )
 
 // Action is what a controller does with a pod.
@@ -66,11 +66,11 @@ type NodeHealth struct {
 	Drain string
 }
 
-// Silence returns the time since a pod last answered this server, or since the server started to listen.
-type Silence func(pod *corev1.Pod) time.Duration
+// UnresponsiveFor returns the time since a pod last answered this server, or since the server started to listen.
+type UnresponsiveFor func(pod *corev1.Pod) time.Duration
 
 // Decide compares a pod with the wanted one. The pod is nil if it does not exist. Silent is the time since it last answered.
-func Decide(have, want *corev1.Pod, node NodeHealth, silent time.Duration, now time.Time) Decision {
+func Decide(have, want *corev1.Pod, node NodeHealth, unresponsiveFor time.Duration, now time.Time) Decision {
 	if have == nil {
 		return Decision{Action: Create, Reason: "the pod does not exist"}
 	}
@@ -78,7 +78,7 @@ func Decide(have, want *corev1.Pod, node NodeHealth, silent time.Duration, now t
 		return decideOnNode(have, want, now)
 	}
 
-	wait := timeUntilLost(node, silent, now)
+	wait := timeUntilLost(node, unresponsiveFor, now)
 	if pinnedAsWanted(have, want) {
 		// Never replace a pod that is pinned to the lost node, because its successor could not run elsewhere.
 		return decideOnNode(have, want, now).withRecheck(wait)
@@ -100,11 +100,11 @@ func (d Decision) withRecheck(wait time.Duration) Decision {
 
 // timeUntilLost returns how long to wait before a pod on a lost node is checked again. The result is 0 or negative once the pod itself
 // counts as lost: the node has been lost for NodeLostAfter, and the pod has also been silent for that long.
-func timeUntilLost(node NodeHealth, silent time.Duration, now time.Time) time.Duration {
+func timeUntilLost(node NodeHealth, unresponsiveFor time.Duration, now time.Time) time.Duration {
 	wait := NodeLostAfter - now.Sub(node.Since)
-	if remaining := NodeLostAfter - silent; remaining > 0 {
+	if remaining := NodeLostAfter - unresponsiveFor; remaining > 0 {
 		// Poll, because no event reports whether the pod still answers.
-		wait = max(wait, min(remaining, silenceCheck))
+		wait = max(wait, min(remaining, responseCheck))
 	}
 	return wait
 }

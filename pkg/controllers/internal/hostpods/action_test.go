@@ -46,9 +46,9 @@ func TestDecide(t *testing.T) {
 		name string
 		have *corev1.Pod
 		node NodeHealth
-		// silent is the time since the last response of the pod, by default one hour.
-		silent time.Duration
-		want   Action
+		// unresponsiveFor is the time since the last response of the pod, by default one hour.
+		unresponsiveFor time.Duration
+		want            Action
 		// after is the time until the next check.
 		after time.Duration
 	}{
@@ -75,37 +75,37 @@ func TestDecide(t *testing.T) {
 		{name: "new pod on a lost node",
 			have: phase(corev1.PodPending, 3*time.Second), node: lost(time.Minute), want: Keep, after: 7 * time.Second},
 		{
-			name:   "node lost for a long time, pod responds",
-			have:   pod(nil),
-			node:   lost(time.Hour),
-			silent: time.Second,
-			want:   Keep,
-			after:  silenceCheck,
+			name:            "node lost for a long time, pod responds",
+			have:            pod(nil),
+			node:            lost(time.Hour),
+			unresponsiveFor: time.Second,
+			want:            Keep,
+			after:           responseCheck,
 		},
 		{
-			name:   "node deleted, pod responds",
-			have:   pod(nil),
-			node:   NodeHealth{Lost: true, Reason: "node n is gone"},
-			silent: time.Second,
-			want:   Keep,
-			after:  silenceCheck,
+			name:            "node deleted, pod responds",
+			have:            pod(nil),
+			node:            NodeHealth{Lost: true, Reason: "node n is gone"},
+			unresponsiveFor: time.Second,
+			want:            Keep,
+			after:           responseCheck,
 		},
 		{
-			name:   "node lost, no response for 12 s",
-			have:   pod(nil),
-			node:   lost(time.Hour),
-			silent: 12 * time.Second,
-			want:   Keep,
-			after:  3 * time.Second,
+			name:            "node lost, no response for 12 s",
+			have:            pod(nil),
+			node:            lost(time.Hour),
+			unresponsiveFor: 12 * time.Second,
+			want:            Keep,
+			after:           3 * time.Second,
 		},
-		{name: "node lost, no response for 15 s", have: pod(nil), node: lost(time.Hour), silent: 15 * time.Second, want: ForceRecreate},
+		{name: "node lost, 15 s timeout", have: pod(nil), node: lost(time.Hour), unresponsiveFor: 15 * time.Second, want: ForceRecreate},
 		{
-			name:   "pod being deleted on a lost node, pod responds",
-			have:   deleting,
-			node:   lost(time.Hour),
-			silent: time.Second,
-			want:   Wait,
-			after:  silenceCheck,
+			name:            "pod being deleted on a lost node, pod responds",
+			have:            deleting,
+			node:            lost(time.Hour),
+			unresponsiveFor: time.Second,
+			want:            Wait,
+			after:           responseCheck,
 		},
 		{name: "new configuration on a node lost just now",
 			have:  pod(func(p *corev1.Pod) { p.Annotations[podspec.ConfigHashAnnotation] = "old" }),
@@ -114,7 +114,7 @@ func TestDecide(t *testing.T) {
 			after: 10 * time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := Decide(tc.have, want, tc.node, cmp.Or(tc.silent, time.Hour), now)
+			got := Decide(tc.have, want, tc.node, cmp.Or(tc.unresponsiveFor, time.Hour), now)
 			assert.Equal(t, tc.want, got.Action)
 			assert.Equal(t, tc.after, got.After)
 		})

@@ -41,7 +41,7 @@ func (o Objects) ownedByInstallation(object metav1.Object, installation string) 
 // the ConfigMap cannot be created because its namespace is being deleted.
 func (o Objects) EnsureConfigMap(
 	ctx context.Context, namespace, name string, have *corev1.ConfigMap, describe func(*corev1.ConfigMap),
-) (stored, foreign *corev1.ConfigMap, err error) {
+) (stored, unowned *corev1.ConfigMap, err error) {
 	if have == nil {
 		return o.createConfigMap(ctx, namespace, name, describe)
 	}
@@ -63,7 +63,7 @@ func (o Objects) EnsureConfigMap(
 
 func (o Objects) createConfigMap(
 	ctx context.Context, namespace, name string, describe func(*corev1.ConfigMap),
-) (stored, foreign *corev1.ConfigMap, err error) {
+) (stored, unowned *corev1.ConfigMap, err error) {
 	client := o.Host.CoreV1().ConfigMaps(namespace)
 	installation, err := o.Installation(ctx)
 	if err != nil {
@@ -109,7 +109,7 @@ func (o Objects) DeleteConfigMap(ctx context.Context, configMap *corev1.ConfigMa
 }
 
 // CreatePod creates a pod. If a pod of another owner has the name, it returns that one as foreign and does not change it.
-func (o Objects) CreatePod(ctx context.Context, want *corev1.Pod) (foreign *corev1.Pod, err error) {
+func (o Objects) CreatePod(ctx context.Context, want *corev1.Pod) (unowned *corev1.Pod, err error) {
 	installation, err := o.Installation(ctx)
 	if err != nil {
 		return nil, err

@@ -18,17 +18,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// noRoomFor is how long new pods of a program get a smaller size after one found no room.
-const noRoomFor = time.Minute
+// downsizePeriod is how long new pods of a program get a smaller size after one found no room.
+const downsizePeriod = time.Minute
 
-// Room creates pods with smaller resource requests if the wanted ones do not fit, because a small pod is better than none. The requests
+// Sizer creates pods with smaller resource requests if the wanted ones do not fit, because a small pod is better than none. The requests
 // come in sizes: xs, s, m, l and so on. A pod of size l can fail in two ways:
 //   - The API server refuses it, for example because of a quota. Create then tries m, s and xs in the same call.
 //   - It is created, but the scheduler finds no node with enough room. A later reconcile calls Withdraw, which deletes the pod and
 //     remembers its size. The next Create begins with m.
 //
 // The parameter program identifies the probe or the runtime across these attempts.
-type Room struct {
+type Sizer struct {
 	objects  Objects
 	template corev1.PodTemplateSpec
 	clock    clock.PassiveClock
@@ -43,37 +43,37 @@ type withdrawal struct {
 	at   time.Time
 }
 
-// NewRoom returns a Room for the pods that are built with a template.
-func NewRoom(objects Objects, template corev1.PodTemplateSpec, c clock.PassiveClock) *Room {
-	return &Room{objects: objects, template: template, clock: c, withdrawn: map[types.NamespacedName]withdrawal{}}
+// NewSizer returns a Room for the pods that are built with a template.
+func NewSizer(objects Objects, template corev1.PodTemplateSpec, c clock.PassiveClock) *Sizer {
+	return &Sizer{objects: objects, template: template, clock: c, withdrawn: map[types.NamespacedName]withdrawal{}}
 }
 
 // Create is like Objects.CreatePod. If there is no room, it tries smaller sizes down to minSize.
 // foreign is a pod that has the wanted name, but does not belong to fieldplane.
 // If the pod starts smaller than wanted, why has the explanation for users.
-func (r *Room) Create(
+func (r *Sizer) Create(
 	ctx context.Context, program types.NamespacedName, want *corev1.Pod, minSize podspec.Size,
-) (foreign *corev1.Pod, why string, err error) {
+) (unowned *corev1.Pod, why string, err error) {
 	wanted := podspec.SizeOf(want)
 	size := wanted
 	if last, found := r.lastWithdrawal(program); found {
 		// The scheduler found no room for the previous pod, so begin one size below it.
 		nextSmaller := max(minSize, last.size-1)
 		size = min(wanted, nextSmaller)
-		why = NoRoom(want)
+		why = NoCapacity(want)
 	}
 	// While the host cluster refuses the pod, for example because of a quota, try the next smaller size.
 	for ; ; size-- {
 		pod := r.shrunk(want, size)
-		foreign, err = r.objects.CreatePod(ctx, pod)
+		unowned, err = r.objects.CreatePod(ctx, pod)
 		trySmaller := IsRefusal(err) && r.requestsMoreThan(pod, minSize)
 		if !trySmaller {
 			break
 		}
 		why = Refused(pod, err)
 	}
-	if foreign != nil || err != nil {
-		return foreign, "", err
+	if unowned != nil || err != nil {
+		return unowned, "", err
 	}
 	if size == wanted {
 		return nil, "", nil
@@ -82,7 +82,7 @@ func (r *Room) Create(
 }
 
 // shrunk returns a copy of want with at most the given size. A smaller copy notes the wanted size in an annotation.
-func (r *Room) shrunk(want *corev1.Pod, size podspec.Size) *corev1.Pod {
+func (r *Sizer) shrunk(want *corev1.Pod, size podspec.Size) *corev1.Pod {
 	pod := want.DeepCopy()
 	if wanted := podspec.SizeOf(want); size < wanted {
 		podspec.SetSize(pod, r.template, size)
@@ -92,8 +92,8 @@ func (r *Room) shrunk(want *corev1.Pod, size podspec.Size) *corev1.Pod {
 }
 
 // Withdraw deletes a pod that finds no room, if it is larger than minSize. The next Create then tries the next smaller size.
-func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, minSize podspec.Size) error {
-	if !LacksRoom(have) || have.DeletionTimestamp != nil {
+func (r *Sizer) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, minSize podspec.Size) error {
+	if !LacksCapacity(have) || have.DeletionTimestamp != nil {
 		return nil
 	}
 	// Rebuild the pod in its present size for the comparison, because admission may have changed the requests of the stored pod.
@@ -105,18 +105,18 @@ func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have,
 	r.mu.Lock()
 	r.withdrawn[program] = withdrawal{size: podspec.SizeOf(have), at: r.clock.Now()}
 	r.mu.Unlock()
-	return r.objects.DeletePod(ctx, have, NoRoom(have))
+	return r.objects.DeletePod(ctx, have, NoCapacity(have))
 }
 
 // Outgrown reports whether a running pod should be replaced by a larger one. It compares with the size that the pod needed at its creation,
 // not with the size that it got. A pod that needed m, but found room only for s, is outgrown only when it needs l. Replacing it while it
 // still needs m would result in s again, in an endless loop.
-func (r *Room) Outgrown(have, want *corev1.Pod) bool {
+func (r *Sizer) Outgrown(have, want *corev1.Pod) bool {
 	return have.Status.Phase == corev1.PodRunning && r.requestsMoreThan(want, podspec.WantedSizeOf(have))
 }
 
 // TooSmall returns a warning if a running pod requests less than the wanted one, or "".
-func (r *Room) TooSmall(have, want *corev1.Pod) string {
+func (r *Sizer) TooSmall(have, want *corev1.Pod) string {
 	size := podspec.SizeOf(have)
 	if have.Status.Phase != corev1.PodRunning || !r.requestsMoreThan(want, size) {
 		return ""
@@ -130,28 +130,28 @@ func (r *Room) TooSmall(have, want *corev1.Pod) string {
 
 // requestsMoreThan reports whether a pod from podspec.Build requests more than it would with the given size. Comparing the sizes is not
 // enough, because the template of the administrator may fix the requests.
-func (r *Room) requestsMoreThan(pod *corev1.Pod, size podspec.Size) bool {
+func (r *Sizer) requestsMoreThan(pod *corev1.Pod, size podspec.Size) bool {
 	return size < podspec.SizeOf(pod) && !podspec.SameRequests(pod, r.template, size)
 }
 
-func (r *Room) lastWithdrawal(program types.NamespacedName) (withdrawal, bool) {
+func (r *Sizer) lastWithdrawal(program types.NamespacedName) (withdrawal, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.withdrawn, func(_ types.NamespacedName, w withdrawal) bool { return r.clock.Since(w.at) >= noRoomFor })
+	maps.DeleteFunc(r.withdrawn, func(_ types.NamespacedName, w withdrawal) bool { return r.clock.Since(w.at) >= downsizePeriod })
 	last, found := r.withdrawn[program]
 	return last, found
 }
 
-// LacksRoom reports whether a pod is unschedulable because a node lacks CPU or memory. It searches the scheduler's message, because no
+// LacksCapacity reports whether a pod is unschedulable because a node lacks CPU or memory. It searches the scheduler's message, because no
 // field has this cause.
-func LacksRoom(pod *corev1.Pod) bool {
+func LacksCapacity(pod *corev1.Pod) bool {
 	return Unschedulable(pod) && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return strings.Contains(c.Message, "Insufficient cpu") || strings.Contains(c.Message, "Insufficient memory")
 	})
 }
 
-// NoRoom explains that no node takes the requests of a pod.
-func NoRoom(pod *corev1.Pod) string {
+// NoCapacity explains that no node takes the requests of a pod.
+func NoCapacity(pod *corev1.Pod) string {
 	return "No node has room for " + podspec.DescribeSize(pod) + ": add a node, or remove other pods"
 }
 

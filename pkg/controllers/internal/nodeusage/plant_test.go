@@ -215,7 +215,7 @@ func blind(d time.Duration) change {
 	return failing(v1alpha1.ConditionEquipmentHealthy, v1alpha1.ReasonDeviceLost, d)
 }
 
-func noRoom(d time.Duration) change {
+func noCapacity(d time.Duration) change {
 	return failing(v1alpha1.ConditionRuntimeDeployed, v1alpha1.ReasonRuntimeUnschedulable, d)
 }
 
@@ -260,8 +260,8 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		},
 		"device lost just now":          {changes{blind(0)}, moving, false},
 		"device lost for long":          {changes{blind(time.Hour)}, "DeviceLost", false},
-		"no room just now":              {changes{runtimeOnOld, noRoom(0)}, moving, false},
-		"no room for long":              {changes{runtimeOnOld, noRoom(time.Minute)}, "next runtime cannot start", false},
+		"no room just now":              {changes{runtimeOnOld, noCapacity(0)}, moving, false},
+		"no room for long":              {changes{runtimeOnOld, noCapacity(time.Minute)}, "next runtime cannot start", false},
 		"standby does not start":        {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
 		"standby without devices":       {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach", false},
 		"standby awaits sequence":       {changes{runtimeOnOld, otherRuntime("new", running, time.Hour), inSequence}, moving, false},

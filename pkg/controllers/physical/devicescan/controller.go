@@ -47,11 +47,11 @@ const (
 	lastRetry  = 30 * time.Second
 )
 
-// Ask returns the progress of the scan whose pod is at address (host:port).
-type Ask func(ctx context.Context, namespace, address string) (*probeapi.Scan, error)
+// Query returns the progress of the scan whose pod is at address (host:port).
+type Query func(ctx context.Context, namespace, address string) (*probeapi.Scan, error)
 
-// AskPods asks pods over mutual TLS with the controllers' certificate. It verifies that a pod belongs to its namespace.
-func AskPods(controllers *authority.ControllerClient, dial wire.Dial, c clock.Clock) Ask {
+// QueryPods asks pods over mutual TLS with the controllers' certificate. It verifies that a pod belongs to its namespace.
+func QueryPods(controllers *authority.ControllerClient, dial wire.Dial, c clock.Clock) Query {
 	return func(ctx context.Context, namespace, address string) (*probeapi.Scan, error) {
 		return probeclient.New(address, namespace, wire.CredentialsOf(controllers, namespace), dial, c).Scan(ctx)
 	}
@@ -63,7 +63,7 @@ type Options struct {
 	// Client writes the status of scans.
 	Client physicalclient.DeviceScansGetter
 	Scans  caches.DeviceScans
-	Ask    Ask
+	Query  Query
 }
 
 // Controller runs the scans of each namespace.

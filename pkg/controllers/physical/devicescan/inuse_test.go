@@ -72,7 +72,7 @@ func (p *plant) add(module *v1alpha1.IOModule) {
 }
 
 // Req: F-08
-func TestScanDoesNotAskDevicesInUse(t *testing.T) {
+func TestScanSkipsDevicesInUse(t *testing.T) {
 	p := newPlant(t, scan("a"), modbusModule("secret", "pump", "tcp://192.0.2.7:502"))
 	p.step()
 	assert.Contains(t, p.config(), `"inUse":["192.0.2.7:502"]`)

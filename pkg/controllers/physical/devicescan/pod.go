@@ -52,8 +52,8 @@ func (c *Controller) advance(
 	// The config lists the devices that the scan must skip because IOModules use them. A pod with an older config could disturb such a
 	// device, so it is treated like a pod that does not answer.
 	upToDate := pod != nil && pod.Annotations[podspec.ConfigHashAnnotation] == want.Annotations[podspec.ConfigHashAnnotation]
-	if upToDate && canAnswer(pod) {
-		result, err := c.Ask(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(podspec.APIPort)))
+	if upToDate && canRespond(pod) {
+		result, err := c.Query(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(podspec.APIPort)))
 		if err == nil {
 			c.record(status, result, len(endpointsInUse))
 			return pollPeriod, nil
@@ -61,12 +61,12 @@ func (c *Controller) advance(
 		status.Message = notice.Bounded(fmt.Sprintf("Pod %s does not answer yet: %v", PodName, err))
 	}
 
-	return c.handleMissingAnswer(ctx, scan, status, pod, want, configMap, config)
+	return c.handleNoResponse(ctx, scan, status, pod, want, configMap, config)
 }
 
-// handleMissingAnswer handles a scan whose pod is missing (nil), outdated or silent. It waits for a pod that may still answer. Otherwise a
+// handleNoResponse handles a scan whose pod is missing (nil), outdated or silent. It waits for a pod that may still answer. Otherwise a
 // scan that has not begun gets a new pod, and a running scan fails. It returns the time until the next step.
-func (c *Controller) handleMissingAnswer(
+func (c *Controller) handleNoResponse(
 	ctx context.Context, scan *v1alpha1.DeviceScan, status *v1alpha1.DeviceScanStatus,
 	pod, want *corev1.Pod, configMap *corev1.ConfigMap, config []byte,
 ) (time.Duration, error) {
@@ -121,8 +121,8 @@ func (c *Controller) decidePod(ctx context.Context, pod, want *corev1.Pod) (host
 	}
 	// Decide gives up a pod only if its node is lost and the pod has been silent for NodeLostAfter. This controller does not measure the
 	// silence, so it passes that limit, and only the state of the node counts.
-	const silent = hostpods.NodeLostAfter
-	decision := hostpods.Decide(pod, want, node, silent, c.Clock.Now())
+	const unresponsive = hostpods.NodeLostAfter
+	decision := hostpods.Decide(pod, want, node, unresponsive, c.Clock.Now())
 	// Patch means that only the configuration differs. The pod of a scan is then replaced, not patched.
 	if decision.Action == hostpods.Patch {
 		decision.Reason = "the IOModules at its addresses changed"
@@ -130,8 +130,8 @@ func (c *Controller) decidePod(ctx context.Context, pod, want *corev1.Pod) (host
 	return decision, nil
 }
 
-// canAnswer reports whether a pod runs, has an address, and is not being deleted.
-func canAnswer(pod *corev1.Pod) bool {
+// canRespond reports whether a pod runs, has an address, and is not being deleted.
+func canRespond(pod *corev1.Pod) bool {
 	return hostpods.Running(pod) && pod.Status.PodIP != ""
 }
 
@@ -147,7 +147,7 @@ func (c *Controller) start(
 	if err := c.EnsureCertificate(ctx, scan.Namespace); err != nil {
 		return 0, err
 	}
-	_, foreignConfig, err := c.objects.EnsureConfigMap(ctx, scan.Namespace, PodName, configMap, func(configMap *corev1.ConfigMap) {
+	_, unownedConfig, err := c.objects.EnsureConfigMap(ctx, scan.Namespace, PodName, configMap, func(configMap *corev1.ConfigMap) {
 		configMap.Data = map[string]string{podspec.ConfigKey: config}
 		if configMap.Labels == nil {
 			configMap.Labels = map[string]string{}
@@ -158,14 +158,14 @@ func (c *Controller) start(
 	if err != nil {
 		return 0, err
 	}
-	if foreignConfig != nil {
+	if unownedConfig != nil {
 		return reportNameConflict(status), nil
 	}
-	foreignPod, err := c.objects.CreatePod(ctx, want)
+	unownedPod, err := c.objects.CreatePod(ctx, want)
 	if err != nil {
 		return 0, err
 	}
-	if foreignPod != nil {
+	if unownedPod != nil {
 		return reportNameConflict(status), nil
 	}
 	return 0, nil

@@ -72,7 +72,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		},
 		Client: p.ours.PhysicalV1alpha1(),
 		Scans:  caches.Of(physical.DeviceScans()),
-		Ask: func(_ context.Context, namespace, address string) (*probeapi.Scan, error) {
+		Query: func(_ context.Context, namespace, address string) (*probeapi.Scan, error) {
 			p.asked = namespace + " " + address
 			return &p.result, p.err
 		},
@@ -302,7 +302,7 @@ func TestDeletedScanLeavesNothing(t *testing.T) {
 }
 
 // Req: F-08
-func TestForeignPodIsNotChanged(t *testing.T) {
+func TestUnownedPodIsNotChanged(t *testing.T) {
 	p := newPlant(t, scan("a"))
 	foreign := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: PodName}}
 	_, err := p.host.CoreV1().Pods(ns).Create(context.Background(), foreign, metav1.CreateOptions{})
@@ -368,7 +368,7 @@ func TestFoundDevicesHaveProfileAndModule(t *testing.T) {
 }
 
 // Req: F-08, P-12
-func TestReportedTextsAreLimited(t *testing.T) {
+func TestReportedStringsAreLimited(t *testing.T) {
 	long := strings.Repeat("x", 1000) + "\x1b"
 	result := probeapi.Scan{Devices: make([]v1alpha1.FoundDevice, 2*probeapi.MaxFound)}
 	result.Devices[0] = v1alpha1.FoundDevice{

@@ -20,10 +20,10 @@ import (
 )
 
 // Req: S-15
-func TestExchangedDeviceIsReportedUntilAccepted(t *testing.T) {
+func TestReplacedDeviceIsReportedUntilAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, clock.RealClock{}, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{modbus("flow")})
-		exchanged := func() bool {
+		replaced := func() bool {
 			return meta.IsStatusConditionTrue(s.module("flow").Status.Conditions, v1alpha1.ConditionDeviceExchanged)
 		}
 		state := says("flow", true, true, probeapi.ReasonConnected)
@@ -32,14 +32,14 @@ func TestExchangedDeviceIsReportedUntilAccepted(t *testing.T) {
 		s.await("flow", v1alpha1.ModuleOnline, probeapi.ReasonConnected)
 		state.Identity = &driver.Identity{Vendor: "Other", Serial: "2"}
 		s.probe.say(state)
-		s.eventually("the condition", exchanged)
+		s.eventually("the condition", replaced)
 		s.eventually("an Event", func() bool { return len(s.events.All()) > 0 })
 		assert.Contains(t, s.events.Take()[0], "DeviceExchanged Other (serial 2) answers instead of Acme,")
 		module := s.module("flow")
 		module.Spec.AllowedIdentities = []v1alpha1.DeviceIdentity{{Serial: "2"}}
 		_, err := s.ours.PhysicalV1alpha1().IOModules(ns).Update(s.ctx, module, metav1.UpdateOptions{})
 		require.NoError(t, err)
-		s.eventually("no condition", func() bool { return !exchanged() })
+		s.eventually("no condition", func() bool { return !replaced() })
 	})
 }
 
@@ -59,7 +59,7 @@ func TestBaselineGrowsWithinLimitsAndNeverChanges(t *testing.T) {
 			}
 			entry := probeapi.ModuleState{Namespaces: &namespaces}
 			entry.Identity = &driver.Identity{Vendor: raw.Vendor, Product: raw.Product, Serial: raw.Serial}
-			e := []evidence{connected, disconnected, probeSilent}[random.IntN(3)]
+			e := []evidence{connected, disconnected, probeUnresponsive}[random.IntN(3)]
 			if e == connected && first == nil && plantconfig.NormalIdentity(raw) != (v1alpha1.DeviceIdentity{}) {
 				first = &raw
 			}
@@ -105,7 +105,7 @@ func TestReportsModeChangesOnlyWhileOnline(t *testing.T) {
 	for i, step := range []struct {
 		evidence       evidence
 		reported, want bool
-	}{{connected, true, true}, {disconnected, false, true}, {probeSilent, false, true}, {connected, false, false}} {
+	}{{connected, true, true}, {disconnected, false, true}, {probeUnresponsive, false, true}, {connected, false, false}} {
 		module.Status = nextStatus(module, conclude(step.evidence, &probeapi.ModuleState{ReportsMode: step.reported}), metav1.Now())
 		assert.Equal(t, step.want, module.Status.ReportsMode, i)
 	}

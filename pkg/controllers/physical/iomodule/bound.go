@@ -28,9 +28,9 @@ func (c *Controller) assessBound(module *v1alpha1.IOModule) (result assessment, 
 	controller := c.Controllers.Get(module.Namespace, name)
 	var e evidence
 	if module.Spec.Protocol == v1alpha1.ProtocolSimulation {
-		e, after = c.weighHeartbeat(controller, module.Status.State)
+		e, after = c.evaluateHeartbeat(controller, module.Status.State)
 	} else {
-		e = weighController(controller)
+		e = evaluateController(controller)
 	}
 	if e == probeDecides {
 		result, keepStatus = c.assessProbed(module, controller)
@@ -39,7 +39,7 @@ func (c *Controller) assessBound(module *v1alpha1.IOModule) (result assessment, 
 		result.observedGeneration = module.Generation
 		result.message = explainController(e, name)
 		// A heartbeat that was stored before this server started does not confirm that the device is Online now.
-		result.confirmed = e == heartbeatRecent && c.heartbeats.heard(controller)
+		result.confirmed = e == heartbeatRecent && c.heartbeats.witnessed(controller)
 	}
 	result.controllerFound = controllerFoundCondition(e, name, module.Namespace)
 	return result, keepStatus, after
@@ -59,9 +59,9 @@ func controllerFoundCondition(e evidence, name, namespace string) *metav1.Condit
 	}
 }
 
-// weighController returns the evidence from the Controller of a network IOModule. The probe decides even in the phase NotReady, because a
+// evaluateController returns the evidence from the Controller of a network IOModule. The probe decides even in the phase NotReady, because a
 // probe may still answer although its node sends no heartbeat.
-func weighController(controller *v1alpha1.Controller) evidence {
+func evaluateController(controller *v1alpha1.Controller) evidence {
 	// A Controller that is being deleted counts as missing, because it loses its probe.
 	if controller == nil || controller.DeletionTimestamp != nil {
 		return controllerNotFound
@@ -76,10 +76,10 @@ func weighController(controller *v1alpha1.Controller) evidence {
 	}
 }
 
-// weighHeartbeat returns the evidence from the heartbeat of a simulation Controller, and the time after which that evidence expires, or 0.
+// evaluateHeartbeat returns the evidence from the heartbeat of a simulation Controller, and the time after which that evidence expires, or 0.
 // After this server starts, a Controller gets a grace of one heartbeatTimeout, because it could store no heartbeat while the server was
 // down.
-func (c *Controller) weighHeartbeat(controller *v1alpha1.Controller, state v1alpha1.ModuleState) (evidence, time.Duration) {
+func (c *Controller) evaluateHeartbeat(controller *v1alpha1.Controller, state v1alpha1.ModuleState) (evidence, time.Duration) {
 	if controller == nil {
 		return controllerNotFound, 0
 	}

@@ -173,7 +173,7 @@ func TestStatusWithControllerSurvivesServerRestart(t *testing.T) {
 		s := newSite(t, c, []runtime.Object{edgeListing(`{"name":"flow"}`), old},
 			[]runtime.Object{edge(v1alpha1.ControllerReady, "edge-1"), module, modbus("zz")})
 		s.probe.mu.Lock()
-		s.probe.silent = true
+		s.probe.unresponsive = true
 		s.probe.mu.Unlock()
 		s.probe.breakStreams(true)
 		// When IOModule zz has a status, the controller has processed all IOModules.
@@ -181,7 +181,7 @@ func TestStatusWithControllerSurvivesServerRestart(t *testing.T) {
 		got := s.module("flow").Status
 		require.Equal(t, v1alpha1.ModuleFault, got.State, got.Reason)
 		s.eventually("silence of the probe reported", func() bool {
-			c.Step(silenceCheck)
+			c.Step(responseCheck)
 			return s.module("flow").Status.Reason == "ProbeUnavailable"
 		})
 	})
@@ -204,31 +204,31 @@ func TestAgeOfHeartbeat(t *testing.T) {
 		c.Status.LastAlive = &metav1.Time{Time: at}
 		return c
 	}
-	silent := edge(v1alpha1.ControllerSimulated, "")
-	another := silent.DeepCopy()
+	unresponsive := edge(v1alpha1.ControllerSimulated, "")
+	another := unresponsive.DeepCopy()
 	another.UID = "another"
 
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
 		h := newHeartbeats(clock.RealClock{})
-		h.observe(nil, silent)
+		h.observe(nil, unresponsive)
 		expect := func(what string, c *v1alpha1.Controller, age time.Duration, known bool) {
 			t.Helper()
 			gotAge, gotKnown := h.age(c)
 			assert.Equal(t, age, gotAge, what)
 			assert.Equal(t, known, gotKnown, what)
 		}
-		beat := beating(silent, now.Add(-2*time.Second))
-		h.observe(silent, beat)
+		beat := beating(unresponsive, now.Add(-2*time.Second))
+		h.observe(unresponsive, beat)
 		expect("heartbeat with a time in the past", beat, 2*time.Second, true)
-		future := beating(silent, now.Add(time.Hour))
+		future := beating(unresponsive, now.Add(time.Hour))
 		h.observe(beat, future)
 		expect("heartbeat with a time in the future", future, 0, true)
 		time.Sleep(40 * time.Second)
 		expect("future heartbeat after 40 seconds", future, 40*time.Second, true)
 		time.Sleep(time.Hour - 40*time.Second)
 		expect("future heartbeat after one hour", future, time.Hour, true)
-		next := beating(silent, now.Add(2*time.Hour))
+		next := beating(unresponsive, now.Add(2*time.Hour))
 		h.observe(future, next)
 		expect("next heartbeat", next, 0, true)
 

@@ -26,7 +26,7 @@ func TestOnlyNewResultsConfirmModule(t *testing.T) {
 		s := newSite(t, clocktesting.NewFakeClock(begin()), []runtime.Object{listing(`{"name":"flow"}`), old},
 			[]runtime.Object{module, modbus("zz")})
 		s.probe.mu.Lock()
-		s.probe.silent = true
+		s.probe.unresponsive = true
 		s.probe.mu.Unlock()
 		s.probe.breakStreams(true)
 		confirmed := func() bool { return s.controller.Confirmed(nn(ns, "flow"), s.module("flow").UID) }

@@ -123,7 +123,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer c.probeQueue.ShutDown()
 	return work.Run(ctx, c.queue, c.sources,
 		work.Workers{Object: failure.IOModule.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile},
-		c.followProbes, c.checkSilence)
+		c.followProbes, c.checkTimeouts)
 }
 
 // followProbes keeps a stream to each probe until ctx ends.
@@ -139,8 +139,8 @@ func (c *Controller) followProbes(ctx context.Context) {
 	}.Run(ctx, c.probeQueue)
 }
 
-func (c *Controller) checkSilence(ctx context.Context) {
-	work.Every(ctx, c.Clock, silenceCheck, c.streams.checkSilence)
+func (c *Controller) checkTimeouts(ctx context.Context) {
+	work.Every(ctx, c.Clock, responseCheck, c.streams.checkTimeouts)
 }
 
 // enqueue queues an IOModule. If its failure would hold a Unit, it goes first, and the time of the change is recorded.
@@ -165,10 +165,10 @@ func (c *Controller) started() time.Time {
 	return c.startedAt
 }
 
-// Silence returns the time since a probe last answered, or since this controller started.
-func (c *Controller) Silence(pod *corev1.Pod) time.Duration {
-	if silent, followed := c.streams.silence(work.Key(pod), pod.UID); followed {
-		return silent
+// UnresponsiveFor returns the time since a probe last answered, or since this controller started.
+func (c *Controller) UnresponsiveFor(pod *corev1.Pod) time.Duration {
+	if unresponsiveFor, followed := c.streams.timeSinceResponse(work.Key(pod), pod.UID); followed {
+		return unresponsiveFor
 	}
 	started := c.started()
 	if started.IsZero() {

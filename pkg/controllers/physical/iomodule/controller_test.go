@@ -59,13 +59,13 @@ func TestMain(m *testing.M) {
 
 // fakeProbe sends the states that a test sets, on one stream at a time. The client computes the differences.
 type fakeProbe struct {
-	mu      sync.Mutex
-	modules map[string]probeapi.ModuleState
-	streams map[string]func(probeclient.Update)
-	breaks  map[string]chan struct{}
-	opened  atomic.Int32
-	open    atomic.Int32
-	silent  bool
+	mu           sync.Mutex
+	modules      map[string]probeapi.ModuleState
+	streams      map[string]func(probeclient.Update)
+	breaks       map[string]chan struct{}
+	opened       atomic.Int32
+	open         atomic.Int32
+	unresponsive bool
 	// refuse is the error for new streams, or nil.
 	refuse error
 }
@@ -78,7 +78,7 @@ func (f *fakeProbe) follow(ctx context.Context, namespace, address string, handl
 		defer f.mu.Unlock()
 		return f.refuse
 	}
-	if f.silent {
+	if f.unresponsive {
 		f.mu.Unlock()
 		<-ctx.Done()
 		return ctx.Err()
@@ -144,10 +144,10 @@ func (f *fakeProbe) say(changed ...probeapi.ModuleState) {
 	}
 }
 
-func (f *fakeProbe) breakStreams(andFallSilent bool) {
+func (f *fakeProbe) breakStreams(andStopResponding bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.silent = andFallSilent
+	f.unresponsive = andStopResponding
 	for address, ends := range f.breaks {
 		close(ends)
 		delete(f.streams, address)
@@ -396,7 +396,7 @@ func online(t *testing.T, c clock.WithTicker) *site {
 }
 
 // Req: P-07
-func TestSilentProbeMakesModulesUnknown(t *testing.T) {
+func TestUnresponsiveProbeMakesModulesUnknown(t *testing.T) {
 	c := clocktesting.NewFakeClock(begin())
 	s := online(t, c)
 	s.probe.say(says("flow", true, false, "Timeout"))
@@ -404,7 +404,7 @@ func TestSilentProbeMakesModulesUnknown(t *testing.T) {
 
 	s.probe.breakStreams(true)
 	for range 7 {
-		c.Step(silenceCheck)
+		c.Step(responseCheck)
 	}
 	s.await("flow", v1alpha1.ModuleUnknown, "ProbeUnavailable")
 	assert.Empty(t, s.module("flow").Status.Health)
@@ -458,7 +458,7 @@ func TestNewPodStartsWithoutHistory(t *testing.T) {
 }
 
 // Req: P-08, P-12
-func TestForeignPodIsNotContacted(t *testing.T) {
+func TestUnownedPodIsNotContacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pod := running("p1")
 		pod.Labels = nil
@@ -536,7 +536,7 @@ func TestStatusSurvivesServerRestart(t *testing.T) {
 				// When IOModule zz has a status, the controller has processed all IOModules.
 				s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), p}, []runtime.Object{m, modbus("zz")})
 				s.probe.mu.Lock()
-				s.probe.silent = true
+				s.probe.unresponsive = true
 				s.probe.mu.Unlock()
 				s.probe.breakStreams(true)
 				s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
@@ -547,7 +547,7 @@ func TestStatusSurvivesServerRestart(t *testing.T) {
 				got := s.module("flow").Status
 				require.Equal(t, v1alpha1.ModuleFault, got.State, got.Reason)
 				s.eventually("silence of the probe reported", func() bool {
-					c.Step(silenceCheck)
+					c.Step(responseCheck)
 					return s.module("flow").Status.Reason == "ProbeUnavailable"
 				})
 			})
@@ -686,7 +686,7 @@ func TestThousandModulesOfOneProbe(t *testing.T) {
 			Problems:          &problems,
 			Rollout:           hostpods.NewRollout(clock.RealClock{}),
 			Controllers:       caches.Of(s.informs.Physical().V1alpha1().Controllers()),
-			Silence:           func(*corev1.Pod) time.Duration { return 0 },
+			UnresponsiveFor:   func(*corev1.Pod) time.Duration { return 0 },
 			Recorder:          &kubekit.Events{},
 		})
 		states := New(Options{

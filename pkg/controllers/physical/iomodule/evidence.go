@@ -25,8 +25,8 @@ const (
 	probeStarting
 	// carriedOver: the probe has not answered this server yet, but had reported a result to the previous one.
 	carriedOver
-	// probeSilent: the probe does not answer.
-	probeSilent
+	// probeUnresponsive: the probe does not answer.
+	probeUnresponsive
 	// probeDistrusted: the probe or the server refuses the other's certificate.
 	probeDistrusted
 	// probeNodeLost: neither the probe nor its node answers.
@@ -79,7 +79,7 @@ var consequences = [evidences]consequence{
 	probeAbsent:        {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	probeUnschedulable: {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeUnschedulable},
 	probeStarting:      {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
-	probeSilent:        {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonProbeUnavailable)},
+	probeUnresponsive:  {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonProbeUnavailable)},
 	probeEvicted:       {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	probeEnded:         {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	probeDistrusted:    {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeDistrusted},

@@ -41,7 +41,7 @@ func TestStatusForEachEvidence(t *testing.T) {
 		{"no pod", probeAbsent, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"pod not schedulable", probeUnschedulable, nil, unknown, "ProbeUnschedulable", "", metav1.ConditionUnknown},
 		{"pod starting", probeStarting, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
-		{"no response from the probe", probeSilent, nil, unknown, "ProbeUnavailable", "", metav1.ConditionUnknown},
+		{"no response from the probe", probeUnresponsive, nil, unknown, "ProbeUnavailable", "", metav1.ConditionUnknown},
 		{"probe evicted", probeEvicted, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"probe ended", probeEnded, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"certificate refused", probeDistrusted, nil, unknown, "ProbeDistrusted", "", metav1.ConditionUnknown},
@@ -119,7 +119,7 @@ func TestEveryCombinationOfFacts(t *testing.T) {
 	cells := 0
 	for _, listed := range []bool{false, true} {
 		for podName, pod := range pods {
-			for _, heard := range []streamState{awaiting, responding, silent, distrusted} {
+			for _, liveness := range []streamState{awaiting, responding, unresponsive, distrusted} {
 				for entryName, entry := range entries {
 					for variant := range 4 {
 						carried := variant%2 == 1
@@ -141,31 +141,31 @@ func TestEveryCombinationOfFacts(t *testing.T) {
 							want = probeNodeLost
 						case podName == "pending":
 							want = probeStarting
-						case heard == awaiting && carried:
+						case liveness == awaiting && carried:
 							want = carriedOver
-						case heard != responding && nodeLost != "":
+						case liveness != responding && nodeLost != "":
 							want = probeNodeLost
-						case heard == awaiting:
+						case liveness == awaiting:
 							want = probeStarting
-						case heard == silent:
-							want = probeSilent
-						case heard == distrusted:
+						case liveness == unresponsive:
+							want = probeUnresponsive
+						case liveness == distrusted:
 							want = probeDistrusted
 						default:
 							want = ofEntry[entryName]
 						}
-						got := weigh(facts{
+						got := evaluate(facts{
 							uid:             "u",
 							connectionSince: 3,
 							listed:          listed,
 							pod:             pod,
-							heard:           heard,
+							liveness:        liveness,
 							entry:           entry,
 							carried:         carried,
 							nodeLost:        nodeLost,
 						})
 						assert.Equal(t, want, got, "listed %t, pod %s, hearing %d, entry %s, carried %t, lost %q",
-							listed, podName, heard, entryName, carried, nodeLost)
+							listed, podName, liveness, entryName, carried, nodeLost)
 					}
 				}
 			}
@@ -182,7 +182,7 @@ func TestLongMessageIsCut(t *testing.T) {
 }
 
 // Req: P-12 (a user who may edit the namespace controls the probe)
-func TestTextsOfProbesAreLimited(t *testing.T) {
+func TestProbeStringsAreLimited(t *testing.T) {
 	hostile := "\x1b[2J\u202eevil\u0000\xff\n" + strings.Repeat("ä", 1<<20)
 	v := conclude(connected, &probeapi.ModuleState{
 		Found: true, Connected: true, Message: hostile, Reason: hostile, Health: driver.Health(hostile),

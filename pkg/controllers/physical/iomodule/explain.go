@@ -18,7 +18,7 @@ func (c *Controller) explain(
 	e evidence, f facts, module *v1alpha1.IOModule, controller *v1alpha1.Controller, probe types.NamespacedName,
 ) string {
 	// The controller networkprobe may know why the pod does not run.
-	podMayBeMissing := slices.Contains([]evidence{probeAbsent, probeSilent, probeEnded}, e)
+	podMayBeMissing := slices.Contains([]evidence{probeAbsent, probeUnresponsive, probeEnded}, e)
 	if problem := c.Problems.Of(probe); problem != "" && podMayBeMissing {
 		return problem
 	}
@@ -40,7 +40,7 @@ func (c *Controller) explain(
 		return explainUnschedulable(module, controller, probe.Name)
 	case probeStarting:
 		return fmt.Sprintf("probe %s is starting", probe.Name)
-	case probeSilent:
+	case probeUnresponsive:
 		return fmt.Sprintf("probe %s does not answer", probe.Name)
 	case probeEvicted:
 		return fmt.Sprintf("node %s evicted probe %s. A new one starts", f.pod.node, probe.Name)

@@ -72,14 +72,15 @@ func TestProbeMustBelongToItsNamespace(t *testing.T) {
 	})
 
 	follow := FollowProbes(authority.NewControllerClient(ca, clock.RealClock{}), listener.dial, clock.RealClock{})
-	var heard []probeclient.Update
-	hear := func(u probeclient.Update) { heard = append(heard, u) }
+	var received []probeclient.Update
+	collect := func(u probeclient.Update) { received = append(received, u) }
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	assert.Error(t, follow(ctx, "site-north", "192.0.2.1:9443", hear), "ended stream")
-	require.Len(t, heard, 1, "want one with module flow connected")
-	assert.True(t, heard[0].Modules["flow"].Connected)
+	assert.Error(t, follow(ctx, "site-north", "192.0.2.1:9443", collect), "ended stream")
+	require.Len(t, received, 1, "want one with module flow connected")
+	assert.True(t, received[0].Modules["flow"].Connected)
 	var wrongName *tls.CertificateVerificationError
-	assert.ErrorAs(t, follow(ctx, "site-south", "192.0.2.1:9443", hear), &wrongName, "probe of another namespace: want a certificate error")
-	assert.Len(t, heard, 1)
+	assert.ErrorAs(t, follow(ctx, "site-south", "192.0.2.1:9443", collect), &wrongName,
+		"probe of another namespace: want a certificate error")
+	assert.Len(t, received, 1)
 }

@@ -27,8 +27,8 @@ type lastHeartbeat struct {
 	beat time.Time
 	// seen is the time at which this process first saw beat.
 	seen time.Time
-	// heard is true if beat arrived while this process ran, and false if it was already stored.
-	heard bool
+	// witnessed is true if beat arrived while this process ran, and false if it was already stored.
+	witnessed bool
 }
 
 func newHeartbeats(c clock.PassiveClock) *heartbeats {
@@ -55,16 +55,16 @@ func (h *heartbeats) age(controller *v1alpha1.Controller) (age time.Duration, kn
 	last := h.recordLocked(controller)
 	// If the timestamp was in the future when it arrived, count from its arrival instead.
 	if last.beat.After(last.seen) {
-		return h.clock.Since(last.seen), last.heard
+		return h.clock.Since(last.seen), last.witnessed
 	}
 	return h.clock.Since(last.beat), true
 }
 
-// heard reports whether the last heartbeat arrived while this process ran.
-func (h *heartbeats) heard(controller *v1alpha1.Controller) bool {
+// witnessed reports whether the last heartbeat arrived while this process ran.
+func (h *heartbeats) witnessed(controller *v1alpha1.Controller) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.recordLocked(controller).heard
+	return h.recordLocked(controller).witnessed
 }
 
 // recordLocked records the heartbeat of a Controller if it is new, and returns the record. The caller holds mu.
@@ -80,7 +80,7 @@ func (h *heartbeats) recordLocked(controller *v1alpha1.Controller) lastHeartbeat
 		return previous
 	}
 	// If the Controller was known with another timestamp, this process has witnessed the heartbeat. The first timestamp can be of any age.
-	last := lastHeartbeat{uid: controller.UID, beat: beat, seen: h.clock.Now(), heard: sameController}
+	last := lastHeartbeat{uid: controller.UID, beat: beat, seen: h.clock.Now(), witnessed: sameController}
 	h.controllers[key] = last
 	return last
 }

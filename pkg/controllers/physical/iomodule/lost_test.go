@@ -38,7 +38,7 @@ func (f *fakeProbe) refuseStreams(why error) {
 func (s *site) passes(c *clocktesting.FakeClock, what string, done func() bool) {
 	s.t.Helper()
 	s.eventually(what, func() bool {
-		c.Step(silenceCheck)
+		c.Step(responseCheck)
 		return done()
 	})
 }
@@ -86,7 +86,7 @@ func TestEvictedAndEndedProbesAreReported(t *testing.T) {
 }
 
 // Req: P-07, P-11
-func TestSilentProbeOnLostNodeIsReported(t *testing.T) {
+func TestUnresponsiveProbeOnLostNodeIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := func(ready corev1.ConditionStatus) *corev1.Node {
 			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}, Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{

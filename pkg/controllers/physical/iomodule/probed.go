@@ -32,8 +32,8 @@ type facts struct {
 	pod              podFacts
 	// nodeLost explains why the pod's node is lost.
 	nodeLost string
-	// heard is the state of the probe's stream.
-	heard streamState
+	// liveness is the state of the probe's stream.
+	liveness streamState
 	// entry is the result of the probe, or nil.
 	entry *probeapi.ModuleState
 	// carried is true if the pod is older than this controller, and the stored status has a result of this probe. That result stays valid
@@ -62,19 +62,19 @@ const (
 	awaiting streamState = iota
 	// responding: the probe answered within three heartbeats.
 	responding
-	// silent: the probe has not answered for three heartbeats.
-	silent
+	// unresponsive: the probe has not answered for three heartbeats.
+	unresponsive
 	// distrusted: the probe is silent, and the last attempt to connect failed because of a certificate.
 	distrusted
 )
 
-// weigh returns the evidence for facts. It checks the chain from the configuration to the device and returns the first problem.
+// evaluate returns the evidence for facts. It checks the chain from the configuration to the device and returns the first problem.
 //
 // A change of the spec takes a moment to reach the probe. Until then its result is for the previous generation. It counts if the connection
 // settings are the same, because the device is the same.
-func weigh(f facts) evidence {
-	awaitsFirstAnswer := f.pod.running && f.heard == awaiting
-	answers := f.pod.running && f.heard == responding
+func evaluate(f facts) evidence {
+	awaitsFirstResponse := f.pod.running && f.liveness == awaiting
+	responds := f.pod.running && f.liveness == responding
 	switch {
 	case f.tooLarge:
 		return tooLarge
@@ -88,16 +88,16 @@ func weigh(f facts) evidence {
 		return probeEvicted
 	case f.pod.ended:
 		return probeEnded
-	case awaitsFirstAnswer && f.carried:
+	case awaitsFirstResponse && f.carried:
 		return carriedOver
 	// A lost node matters only if the probe does not answer, because a probe can keep working while its kubelet is down.
-	case f.nodeLost != "" && !answers:
+	case f.nodeLost != "" && !responds:
 		return probeNodeLost
-	case !f.pod.running || f.heard == awaiting:
+	case !f.pod.running || f.liveness == awaiting:
 		return probeStarting
-	case f.heard == silent:
-		return probeSilent
-	case f.heard == distrusted:
+	case f.liveness == unresponsive:
+		return probeUnresponsive
+	case f.liveness == distrusted:
 		return probeDistrusted
 	case !f.hasResultForDevice():
 		return notLoaded
@@ -133,13 +133,13 @@ func hasStoredResult(module *v1alpha1.IOModule, probe string, connectionSince in
 // nil. keep is true if the status stays unchanged: after a restart of the server each probe has three heartbeats to report again.
 func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha1.Controller) (result assessment, keep bool) {
 	f, probe := c.collectFacts(module, controller)
-	e := weigh(f)
+	e := evaluate(f)
 	if e == carriedOver {
 		return assessment{}, true
 	}
 	nodeNotReady := controller != nil && controller.Status.Phase == v1alpha1.ControllerNotReady
 	// Name the Controller's node as the cause, because that explains more than a silent or missing probe.
-	if nodeNotReady && f.heard != responding {
+	if nodeNotReady && f.liveness != responding {
 		e = controllerNotReady
 	}
 	result = conclude(e, f.entry)
@@ -181,7 +181,7 @@ func (c *Controller) collectFacts(module *v1alpha1.IOModule, controller *v1alpha
 		f.pod = podFacts{}
 	}
 	f.nodeLost = c.lostNode(f.pod.node)
-	f.heard, f.entry = c.streams.lastResult(probe, f.pod.uid, module.Name)
+	f.liveness, f.entry = c.streams.lastResult(probe, f.pod.uid, module.Name)
 	f.carried = f.pod.created.Before(c.started()) && hasStoredResult(module, probe.Name, f.connectionSince)
 	return f, probe
 }

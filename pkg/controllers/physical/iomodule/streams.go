@@ -27,17 +27,17 @@ import (
 //
 //	awaiting     the stream is new, and no update has arrived yet
 //	responding   an update has arrived. Any update leads to this state, from each of the others
-//	silent       no update has arrived for silenceLimit, and the results are dropped
+//	silent       no update has arrived for responseTimeout, and the results are dropped
 //	distrusted   like silent, but the last attempt to connect has failed because of a certificate
 //
 // A broken connection does not change the state by itself. The stream connects again for as long as its pod runs.
 
 const (
-	// silenceLimit is the time without answer after which the IOModules of a probe are Unknown: three heartbeats. A shorter interruption
+	// responseTimeout is the time without answer after which the IOModules of a probe are Unknown: three heartbeats. A shorter interruption
 	// has no effect.
-	silenceLimit = wire.StaleAfter
-	// silenceCheck is the interval of the checks for silent probes.
-	silenceCheck = 500 * time.Millisecond
+	responseTimeout = wire.StaleAfter
+	// responseCheck is the interval of the checks for silent probes.
+	responseCheck = 500 * time.Millisecond
 
 	// lastReconnect is the longest delay between two attempts to connect.
 	lastReconnect = 3 * time.Second
@@ -69,8 +69,8 @@ type stream struct {
 	done    chan struct{}
 
 	// The lock of streams protects the following fields.
-	modules map[string]probeapi.ModuleState
-	heard   streamState
+	modules  map[string]probeapi.ModuleState
+	liveness streamState
 	// configError is why the probe has refused its newest config file.
 	configError string
 	// last is the time of the last answer, or of the start of the stream.
@@ -161,7 +161,7 @@ func (s *streams) run(ctx context.Context, probe types.NamespacedName, st *strea
 }
 
 // failed handles a failed connection. It records whether a certificate is the cause, so that the status can name it. Until
-// silenceLimit has passed, the last results stay valid, because the stream may come back.
+// responseTimeout has passed, the last results stay valid, because the stream may come back.
 func (s *streams) failed(probe types.NamespacedName, st *stream, err error) {
 	badCertificate := wire.IsCertificateError(err)
 	if badCertificate {
@@ -177,14 +177,14 @@ func (s *streams) setDistrusted(st *stream, badCertificate bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.clock.Since(st.last) <= silenceLimit:
+	case s.clock.Since(st.last) <= responseTimeout:
 		return false
-	case badCertificate && st.heard != distrusted:
-		st.heard = distrusted
-	case !badCertificate && st.heard == distrusted:
-		st.heard = silent
+	case badCertificate && st.liveness != distrusted:
+		st.liveness = distrusted
+	case !badCertificate && st.liveness == distrusted:
+		st.liveness = unresponsive
 	default:
-		return false // checkSilence notices when a probe falls silent
+		return false // checkTimeouts notices when a probe falls silent
 	}
 	st.modules = nil
 	return true
@@ -193,16 +193,16 @@ func (s *streams) setDistrusted(st *stream, badCertificate bool) bool {
 // receive handles an update of a probe.
 func (s *streams) receive(probe types.NamespacedName, st *stream, update probeclient.Update) {
 	s.mu.Lock()
-	wasHeard := st.heard == responding
+	previousLiveness := st.liveness == responding
 	before := st.modules
 	sameError := st.configError == update.Probe.ConfigError
 	st.configError = update.Probe.ConfigError
-	st.heard = responding
+	st.liveness = responding
 	st.last = s.clock.Now()
 	st.modules = update.Modules
 	s.mu.Unlock()
 	// The status of every IOModule can show that the probe is silent or refuses its config file. So a change of either affects them all.
-	if !wasHeard || !sameError {
+	if !previousLiveness || !sameError {
 		s.changedAll(probe)
 		return
 	}
@@ -233,15 +233,15 @@ func (s *streams) reportChanges(probe types.NamespacedName, before map[string]pr
 	}
 }
 
-// checkSilence reports the IOModules of probes that fell silent.
-func (s *streams) checkSilence() {
+// checkTimeouts reports the IOModules of probes that fell silent.
+func (s *streams) checkTimeouts() {
 	now := s.clock.Now()
 	var fell []types.NamespacedName
 	s.mu.Lock()
 	for probe, st := range s.byPod {
-		alreadySilent := st.heard == silent || st.heard == distrusted
-		if !alreadySilent && now.Sub(st.last) > silenceLimit {
-			st.heard = silent
+		alreadyUnresponsive := st.liveness == unresponsive || st.liveness == distrusted
+		if !alreadyUnresponsive && now.Sub(st.last) > responseTimeout {
+			st.liveness = unresponsive
 			st.modules = nil
 			fell = append(fell, probe)
 		}
@@ -252,8 +252,8 @@ func (s *streams) checkSilence() {
 	}
 }
 
-// silence returns the time since a pod last answered, and false if there is no stream to it.
-func (s *streams) silence(probe types.NamespacedName, pod types.UID) (time.Duration, bool) {
+// timeSinceResponse returns the time since a pod last answered, and false if there is no stream to it.
+func (s *streams) timeSinceResponse(probe types.NamespacedName, pod types.UID) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.byPod[probe]
@@ -283,7 +283,7 @@ func (s *streams) lastResult(probe types.NamespacedName, pod types.UID, module s
 		return awaiting, nil
 	}
 	if entry, ok := st.modules[module]; ok {
-		return st.heard, &entry
+		return st.liveness, &entry
 	}
-	return st.heard, nil
+	return st.liveness, nil
 }

@@ -46,8 +46,8 @@ type Options struct {
 	hostpods.Dependencies
 	// Controllers have their own probes.
 	Controllers caches.Controllers
-	// Silence returns the time since a probe last answered.
-	Silence hostpods.Silence
+	// UnresponsiveFor returns the time since a probe last answered.
+	UnresponsiveFor hostpods.UnresponsiveFor
 	// CertificateErrors has the namespaces in which a peer refused a certificate. Each triggers a check of the Secrets, which no informer
 	// watches.
 	CertificateErrors *work.Topic[string]
@@ -65,7 +65,7 @@ type Controller struct {
 	Options
 	events  *hostpods.Events
 	objects hostpods.Objects
-	room    *hostpods.Room
+	sizer   *hostpods.Sizer
 
 	sources []work.Source
 	// queue has the names of namespaces.
@@ -80,7 +80,7 @@ func New(o Options) *Controller {
 		objects: hostpods.Objects{Host: o.Host, Installation: o.Installation, Ours: podspec.IsProbe, Program: "probe"},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
-	c.room = hostpods.NewRoom(c.objects, o.Template, o.Clock)
+	c.sizer = hostpods.NewSizer(c.objects, o.Template, o.Clock)
 	c.sources = []work.Source{
 		work.OnChange(o.Modules, c.moduleChanged),
 		work.OnChange(o.Pods, c.deployedChanged),

@@ -49,7 +49,7 @@ func allowedNodes(pod *corev1.Pod) (nodes []string) {
 func newDrain(t *testing.T) *plant {
 	ready := func(name string) *corev1.Node { return node(name, nil, corev1.ConditionTrue, begin()) }
 	p := newPlant(t, ready("edge-1"), ready("edge-2"), ready("edge-3"))
-	p.silent = 0
+	p.unresponsiveFor = 0
 	p.move.Devices = []string{"192.0.2.1:502"}
 	p.add(modbus("flow", nil))
 	p.settle()
@@ -171,7 +171,7 @@ func TestProbeLeavesWhenAnotherNodeHasItsImage(t *testing.T) {
 	const image = "pod network-io-probe-image"
 	mixer := types.NamespacedName{Namespace: ns, Name: "mixer"}
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
-	p.silent = 0
+	p.unresponsiveFor = 0
 	p.add(modbus("flow", nil))
 	p.settle()
 	p.start(BaseName, "edge-1")

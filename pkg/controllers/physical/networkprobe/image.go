@@ -107,13 +107,13 @@ func (c *Controller) replaceOnSameNode(
 // Any editor can add IOModules, and that must not interrupt production. So a probe grows only while the Units can do without it for a
 // moment. That is the same condition as for a move to another node, so PlanMove decides.
 func (c *Controller) checkSize(have, want *corev1.Pod) (grows bool, after time.Duration) {
-	if c.room.Outgrown(have, want) {
+	if c.sizer.Outgrown(have, want) {
 		if _, allowed := c.PlanMove(have); allowed {
 			return true, 0
 		}
 		after = growthCheck
 	}
-	if warning := c.room.TooSmall(have, want); warning != "" {
+	if warning := c.sizer.TooSmall(have, want); warning != "" {
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonPodTooSmall, warning)
 	}
 	return false, after
@@ -174,8 +174,8 @@ func (c *Controller) ensureImagePod(
 // createImagePod creates an image pod, and sends an Event if that fails. If a pod that does not belong to fieldplane has the same name, it
 // returns the error Forbidden.
 func (c *Controller) createImagePod(ctx context.Context, have, wantedImagePod *corev1.Pod) error {
-	foreign, err := c.objects.CreatePod(ctx, wantedImagePod)
-	if foreign != nil {
+	unowned, err := c.objects.CreatePod(ctx, wantedImagePod)
+	if unowned != nil {
 		err = apierrors.NewForbidden(corev1.Resource("pods"), wantedImagePod.Name, errors.New(nameConflict("Pod", wantedImagePod.Name)))
 	}
 	if err != nil {

@@ -129,9 +129,9 @@ func (c *Controller) deleteExcept(
 func (c *Controller) ensure(
 	ctx context.Context, namespace string, s shard, configMap *corev1.ConfigMap, pod *corev1.Pod,
 ) (time.Duration, error) {
-	configMap, foreign, err := c.objects.EnsureConfigMap(ctx, namespace, s.name, configMap, s.fillConfigMap)
-	if foreign != nil {
-		c.events.Warn(notice.Reference("v1", "ConfigMap", foreign), v1alpha1.ReasonNameTaken, nameConflict("ConfigMap", s.name))
+	configMap, unowned, err := c.objects.EnsureConfigMap(ctx, namespace, s.name, configMap, s.fillConfigMap)
+	if unowned != nil {
+		c.events.Warn(notice.Reference("v1", "ConfigMap", unowned), v1alpha1.ReasonNameTaken, nameConflict("ConfigMap", s.name))
 	}
 	if err != nil || configMap == nil {
 		return hostpods.NameConflictRetry, err
@@ -189,21 +189,21 @@ func (s *shard) fillConfigMap(configMap *corev1.ConfigMap) {
 // ensurePod creates, updates or deletes the pod of a probe. It returns the problem that prevents a new pod, if any.
 func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.Pod) (problem string, after time.Duration, err error) {
 	node := hostpods.NodeHealth{}
-	silent := time.Duration(0)
+	unresponsiveFor := time.Duration(0)
 	if have != nil {
 		if node, err = hostpods.NodeOf(ctx, c.Host, c.Nodes, have); err != nil {
 			return "", 0, err
 		}
-		silent = c.Silence(have)
+		unresponsiveFor = c.UnresponsiveFor(have)
 	}
-	d := hostpods.Decide(have, want, node, silent, c.Clock.Now())
+	d := hostpods.Decide(have, want, node, unresponsiveFor, c.Clock.Now())
 	switch d.Action {
 	case hostpods.Create:
 		// Ignore the explanation of a reduced size here: checkSize warns about it when the pod runs.
-		foreign, _, err := c.room.Create(ctx, work.Key(want), want, podspec.Smallest)
-		if foreign != nil {
+		unowned, _, err := c.sizer.Create(ctx, work.Key(want), want, podspec.Smallest)
+		if unowned != nil {
 			problem = nameConflict("Pod", want.Name)
-			c.events.Warn(notice.Reference("v1", "Pod", foreign), v1alpha1.ReasonNameTaken, problem)
+			c.events.Warn(notice.Reference("v1", "Pod", unowned), v1alpha1.ReasonNameTaken, problem)
 		}
 		return problem, d.After, err
 	case hostpods.Recreate:
@@ -226,7 +226,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 	case hostpods.Keep:
 	}
 	// Only Keep and Patch get here, so the pod exists.
-	c.warnIfProbeLost(s, node, silent)
+	c.warnIfProbeLost(s, node, unresponsiveFor)
 	return "", d.After, c.handleUnschedulable(ctx, s, have, want)
 }
 
@@ -238,14 +238,14 @@ func (c *Controller) handleUnschedulable(ctx context.Context, s shard, have, wan
 	}
 	why := hostpods.WhyNoNode(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
 	c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+why)
-	return c.room.Withdraw(ctx, work.Key(want), have, want, podspec.Smallest)
+	return c.sizer.Withdraw(ctx, work.Key(want), have, want, podspec.Smallest)
 }
 
 // warnIfProbeLost sends an Event if the probe of a Controller is silent on a lost node. Such a probe is not replaced, because it may run on
 // no other node.
-func (c *Controller) warnIfProbeLost(s shard, node hostpods.NodeHealth, silent time.Duration) {
+func (c *Controller) warnIfProbeLost(s shard, node hostpods.NodeHealth, unresponsiveFor time.Duration) {
 	nodeLost := node.Lost && c.Clock.Since(node.Since) >= hostpods.NodeLostAfter
-	probeLost := nodeLost && silent >= hostpods.NodeLostAfter
+	probeLost := nodeLost && unresponsiveFor >= hostpods.NodeLostAfter
 	if probeLost && s.controller != nil {
 		c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "Controller", s.controller), v1alpha1.ReasonProbeNodeLost,
 			fmt.Sprintf("%s. Probe %s cannot run on another node, so its devices are Unknown", notice.Sentence(node.Reason), s.name))

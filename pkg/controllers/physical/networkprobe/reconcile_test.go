@@ -54,8 +54,8 @@ type plant struct {
 	certificates int
 	certificate  error
 	made         int
-	// silent is the time since a probe last responded.
-	silent time.Duration
+	// unresponsiveFor is the time since a probe last responded.
+	unresponsiveFor time.Duration
 	// needed is true while the Units cannot do without their probes.
 	needed bool
 	move   Move
@@ -63,11 +63,11 @@ type plant struct {
 
 func newPlant(t testing.TB, objects ...runtime.Object) *plant {
 	p := &plant{
-		t:        t,
-		host:     fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
-		clock:    clocktesting.NewFakeClock(begin()),
-		recorder: &kubekit.Events{},
-		silent:   time.Hour,
+		t:               t,
+		host:            fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
+		clock:           clocktesting.NewFakeClock(begin()),
+		recorder:        &kubekit.Events{},
+		unresponsiveFor: time.Hour,
 	}
 	hostInformers := informers.NewSharedInformerFactory(p.host, 0)
 	ours := physicalinformers.NewSharedInformerFactory(physicalfake.NewSimpleClientset(), 0)
@@ -90,7 +90,7 @@ func newPlant(t testing.TB, objects ...runtime.Object) *plant {
 			Clock: p.clock,
 		},
 		Controllers:       caches.Of(ours.Physical().V1alpha1().Controllers()),
-		Silence:           func(*corev1.Pod) time.Duration { return p.silent },
+		UnresponsiveFor:   func(*corev1.Pod) time.Duration { return p.unresponsiveFor },
 		CertificateErrors: &work.Topic[string]{},
 		Problems:          &Problems{},
 		Rollout:           hostpods.NewRollout(p.clock),
@@ -289,7 +289,7 @@ func (p *plant) start(name, node string) {
 // Req: P-08, P-10, I-05
 func TestProbeIsReplacedWhenItsNewImageIsPulled(t *testing.T) {
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
-	p.silent = 0
+	p.unresponsiveFor = 0
 	p.add(modbus("flow", nil))
 	p.settle()
 	p.start(BaseName, "edge-1")
@@ -344,7 +344,7 @@ func TestProbeIsReplacedWhenItsNewImageIsPulled(t *testing.T) {
 // Req: I-05
 func TestImageThatChangesAgainIsPulled(t *testing.T) {
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
-	p.silent = 0
+	p.unresponsiveFor = 0
 	p.add(modbus("flow", nil))
 	p.settle()
 	p.start(BaseName, "edge-1")
@@ -425,7 +425,7 @@ func TestTooLargeModuleIsReported(t *testing.T) {
 }
 
 // Req: P-08
-func TestForeignObjectsAreNotChanged(t *testing.T) {
+func TestUnownedObjectsAreNotChanged(t *testing.T) {
 	foreign := metav1.ObjectMeta{Namespace: ns, Name: BaseName, UID: "foreign", Labels: map[string]string{"app": "theirs"}}
 	for _, tc := range []struct {
 		name    string
@@ -531,7 +531,7 @@ func TestEndedProbeIsReplaced(t *testing.T) {
 }
 
 // Req: P-11, S-11
-func TestSilentProbeLeavesLostNode(t *testing.T) {
+func TestUnresponsiveProbeLeavesLostNode(t *testing.T) {
 	p := newPlant(t, node("edge-1", map[string]string{"zone": "a"}, corev1.ConditionTrue, begin()))
 	zone := map[string]string{"zone": "a"}
 	name := baseName(zone)
@@ -550,9 +550,9 @@ func TestSilentProbeLeavesLostNode(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, work.After(hostpods.NodeLostAfter), after)
 	p.clock.Step(hostpods.NodeLostAfter)
-	p.silent = time.Second
+	p.unresponsiveFor = time.Second
 	p.expect("node lost, probe responds")
-	p.silent = time.Hour
+	p.unresponsiveFor = time.Hour
 	var forced []int64
 	p.host.PrependReactor("delete", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		if grace := action.(clienttesting.DeleteActionImpl).DeleteOptions.GracePeriodSeconds; grace != nil {

@@ -65,15 +65,15 @@ func assign(items []item, listed map[int][]string) map[string]int {
 		}
 		assigned[module.name] = n
 	}
-	// Put each remaining item into the lowest shard in which it fits. firstWithRoom is the lowest shard that may have room. It avoids a
+	// Put each remaining item into the lowest shard in which it fits. firstWithCapacity is the lowest shard that may have room. It avoids a
 	// search through all full shards for each new IOModule.
-	firstWithRoom := 1
+	firstWithCapacity := 1
 	for _, module := range unassigned {
-		n := firstWithRoom
+		n := firstWithCapacity
 		for !fillOf(n).tryAdd(module) {
 			// Skip a shard from now on only if it has MaxModules. A shard that lacks bytes may still take a smaller item.
-			if fillOf(n).count >= MaxModules && n == firstWithRoom {
-				firstWithRoom++
+			if fillOf(n).count >= MaxModules && n == firstWithCapacity {
+				firstWithCapacity++
 			}
 			n++
 		}

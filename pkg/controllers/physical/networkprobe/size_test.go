@@ -19,7 +19,7 @@ import (
 // outgrown returns a plant whose probe runs with the smallest size, and has got 100 more IOModules since the last reconcile.
 func outgrown(t *testing.T) *plant {
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()), node("edge-2", nil, corev1.ConditionTrue, begin()))
-	p.silent = 0
+	p.unresponsiveFor = 0
 	p.add(modbus("flow", nil))
 	p.settle()
 	p.start(BaseName, "edge-1")
@@ -31,8 +31,8 @@ func outgrown(t *testing.T) *plant {
 
 func (p *plant) size() string { return podspec.SizeOf(p.pod(BaseName)).String() }
 
-// findNoRoom lets the scheduler refuse the probe because of its size.
-func (p *plant) findNoRoom() {
+// findNoCapacity lets the scheduler refuse the probe because of its size.
+func (p *plant) findNoCapacity() {
 	pod := p.pod(BaseName)
 	pod.Status.Phase = corev1.PodPending
 	pod.Status.Conditions = []corev1.PodCondition{{
@@ -75,12 +75,12 @@ func TestProbeGrowsOnlyIfUnitsCanSpareIt(t *testing.T) {
 }
 
 // Req: P-10, P-11
-func TestProbeWithoutRoomIsReplacedOnce(t *testing.T) {
+func TestProbeWithoutCapacityIsReplacedOnce(t *testing.T) {
 	for refusals, want := range []string{"m", "s", "xs", "xs"} {
 		p := outgrown(t)
 		p.check("edge-1", corev1.PodSucceeded)
 		for range refusals {
-			p.findNoRoom()
+			p.findNoCapacity()
 		}
 		require.Equal(t, want, p.size(), "after %d refusals", refusals)
 		p.start(BaseName, "edge-1")

@@ -74,7 +74,7 @@ func withRuntime(t *testing.T, test func(t *testing.T, s *site, f *fakeRuntime))
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), desiredState(1, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("first desired state", func() bool { return len(f.taken()) > 0 })
 		test(t, s, f)
@@ -117,7 +117,7 @@ func TestContactHasAllAlarms(t *testing.T) {
 func TestFloodDelaysNoHold(t *testing.T) {
 	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
 		f.raise(5000, false)
-		s.c.Tell(mixer(), desiredState(2, isa88.Holding))
+		s.c.SendDesired(mixer(), desiredState(2, isa88.Holding))
 		f.say(func(r *runtimeapi.ReportedState) { r.LocalDecision = &runtimeapi.LocalDecision{ID: "l"} })
 		synctest.Wait()
 		reported := s.c.Contacts(mixer())[0].Reported

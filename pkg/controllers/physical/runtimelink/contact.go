@@ -29,9 +29,9 @@ type Contact struct {
 	Reported runtimeapi.ReportedState
 	// InContact is true while the runtime reports, and accepts the desired state.
 	InContact bool
-	// Silent is the time since the runtime last reported, not counting times in which the server itself was stalled. The reports of a
+	// UnresponsiveFor is the time since the runtime last reported, not counting times in which the server itself was stalled. The reports of a
 	// runtime that accepts no desired state do not count, because the server cannot control such a runtime.
-	Silent time.Duration
+	UnresponsiveFor time.Duration
 	// Renewing is true while the desired state grants the runtime a lease, which permits it to start equipment.
 	Renewing bool
 	// LeaseLeft is how long the runtime may still move equipment under the last lease that this server has granted.
@@ -43,9 +43,9 @@ func (c Contact) Compare(other Contact) int {
 	return cmp.Or(c.Created.Compare(other.Created), strings.Compare(c.Pod, other.Pod))
 }
 
-// Tell sends a desired state to the runtime, at once and then every runtimeapi.KeepAlive, until the next one.
+// SendDesired sends a desired state to the runtime, at once and then every runtimeapi.KeepAlive, until the next one.
 // It ignores desired states with an old revision.
-func (c *Controller) Tell(unit types.NamespacedName, desired runtimeapi.DesiredState) {
+func (c *Controller) SendDesired(unit types.NamespacedName, desired runtimeapi.DesiredState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before, ok := c.desiredStates[unit]

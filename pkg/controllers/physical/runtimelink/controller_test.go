@@ -279,7 +279,7 @@ func TestDesiredStateIsSentAndReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), desiredState(1, isa88.Idle))
+		s.c.SendDesired(mixer(), desiredState(1, isa88.Idle))
 		reported, pod, contact := s.reportedState()
 		assert.Empty(t, pod, "without a pod")
 		assert.False(t, contact, "without a pod")
@@ -294,7 +294,7 @@ func TestDesiredStateIsSentAndReported(t *testing.T) {
 			return reported.Applied && reported.Desired.Revision == 1
 		})
 		sentAt := time.Now()
-		s.c.Tell(mixer(), desiredState(2, isa88.Holding))
+		s.c.SendDesired(mixer(), desiredState(2, isa88.Holding))
 		s.await("second desired state applied", func() bool {
 			reported, _, _ := s.reportedState()
 			return reported.Desired.Revision == 2
@@ -311,18 +311,18 @@ func TestRepeatedOrOldDesiredStateIsIgnored(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), desiredState(5, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(5, isa88.Running))
 		s.await("contact", s.contact(true))
 		// After the first reported state of a stream, the desired state is repeated if the runtime does not know it.
 		s.await("desired state received", func() bool { return len(f.taken()) >= 1 })
 		time.Sleep(50 * time.Millisecond)
 		before := len(f.taken())
-		s.c.Tell(mixer(), desiredState(5, isa88.Running))
-		s.c.Tell(mixer(), desiredState(4, isa88.Idle))
+		s.c.SendDesired(mixer(), desiredState(5, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(4, isa88.Idle))
 		time.Sleep(50 * time.Millisecond)
 		assert.Len(t, f.taken(), before)
 		renewed := runtimeapi.DesiredState{UID: "another", Revision: 1, State: isa88.Idle}
-		s.c.Tell(mixer(), renewed)
+		s.c.SendDesired(mixer(), renewed)
 		s.await("desired state of the new Unit with the same name", func() bool {
 			desiredStates := f.taken()
 			return desiredStates[len(desiredStates)-1].UID == renewed.UID
@@ -339,7 +339,7 @@ func TestDesiredStateIsRepeated(t *testing.T) {
 		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 		s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), desiredState(1, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(1, isa88.Running))
 		s.await("contact", s.contact(true))
 		// settled waits until no more desired states arrive, and returns their number.
 		settled := func() int {
@@ -382,13 +382,13 @@ func TestNewDesiredStateCancelsHangingRequest(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		f.hang = true
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), desiredState(1, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("first desired state hangs", func() bool { return len(f.taken()) == 1 })
-		s.c.Tell(mixer(), desiredState(2, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(2, isa88.Running))
 		time.Sleep(20 * time.Millisecond)
 		assert.Len(t, f.taken(), 1, "want 1: a desired state that only changes the revision must not interrupt")
-		s.c.Tell(mixer(), desiredState(3, isa88.Holding))
+		s.c.SendDesired(mixer(), desiredState(3, isa88.Holding))
 		s.await("HOLD received", func() bool {
 			desiredStates := f.taken()
 			return desiredStates[len(desiredStates)-1].State == isa88.Holding
@@ -402,28 +402,28 @@ func TestRuntimeIsInContact(t *testing.T) {
 	sent := desiredState(1, isa88.Running)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	for _, tc := range []struct {
-		name         string
-		desired      *runtimeapi.DesiredState
-		uid          string
-		heard, taken time.Time
-		want         bool
+		name            string
+		desired         *runtimeapi.DesiredState
+		uid             string
+		observed, taken time.Time
+		want            bool
 	}{
 		{name: "no reported state yet", uid: "uid-of-mixer"},
-		{name: "reported state, no desired state to send", uid: "uid-of-mixer", heard: now, want: true},
-		{name: "reported state, desired state not accepted", desired: &sent, uid: "uid-of-mixer", heard: now},
-		{name: "reported state, desired state accepted", desired: &sent, uid: "uid-of-mixer", heard: now, taken: now, want: true},
-		{name: "last reported state at the limit", desired: &sent, uid: "uid-of-mixer", heard: ago(silenceLimit), taken: now, want: true},
-		{name: "last reported state too old", desired: &sent, uid: "uid-of-mixer", heard: ago(silenceLimit + 1), taken: now},
-		{name: "last acceptance at the limit", desired: &sent, uid: "uid-of-mixer", heard: now, taken: ago(maxDesiredAge), want: true},
-		{name: "last acceptance too old", desired: &sent, uid: "uid-of-mixer", heard: now, taken: ago(maxDesiredAge + 1)},
-		{name: "runtime without a configuration", desired: &sent, heard: now, taken: now},
-		{name: "runtime of a previous Unit", desired: &sent, uid: "another", heard: now, taken: now},
-		{name: "runtime of a previous Unit, no desired state", uid: "another", heard: now},
+		{name: "reported state, no desired state to send", uid: "uid-of-mixer", observed: now, want: true},
+		{name: "reported state, desired state not accepted", desired: &sent, uid: "uid-of-mixer", observed: now},
+		{name: "reported state, desired state accepted", desired: &sent, uid: "uid-of-mixer", observed: now, taken: now, want: true},
+		{name: "last report at the limit", desired: &sent, uid: "uid-of-mixer", observed: ago(responseTimeout), taken: now, want: true},
+		{name: "last reported state too old", desired: &sent, uid: "uid-of-mixer", observed: ago(responseTimeout + 1), taken: now},
+		{name: "last acceptance at the limit", desired: &sent, uid: "uid-of-mixer", observed: now, taken: ago(maxDesiredAge), want: true},
+		{name: "last acceptance too old", desired: &sent, uid: "uid-of-mixer", observed: now, taken: ago(maxDesiredAge + 1)},
+		{name: "runtime without a configuration", desired: &sent, observed: now, taken: now},
+		{name: "runtime of a previous Unit", desired: &sent, uid: "another", observed: now, taken: now},
+		{name: "runtime of a previous Unit, no desired state", uid: "another", observed: now},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newSession(clocktesting.NewFakeClock(now))
 			l.desired = tc.desired
-			l.lastReportedAt = tc.heard
+			l.lastReportedAt = tc.observed
 			l.lastAcceptedAt = tc.taken
 			l.reported.Runtime.UID = tc.uid
 			assert.Equal(t, tc.want, l.state().InContact)
@@ -438,7 +438,7 @@ func TestLostContactIsReported(t *testing.T) {
 		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 		s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), desiredState(1, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(1, isa88.Running))
 		s.await("contact", s.contact(true))
 		f.set(func() { f.refuse = io.ErrUnexpectedEOF })
 		s.await("end of the stream", func() bool { return f.now(func() int { return f.following }) == 0 })
@@ -465,7 +465,7 @@ func TestNewPodStartsWithoutHistory(t *testing.T) {
 		second := newFakeRuntime("uid-of-mixer")
 		second.reported.Runtime.BootID = "b2"
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): first, at("192.0.2.2"): second})
-		s.c.Tell(mixer(), desiredState(1, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("contact", s.contact(true))
 
@@ -491,7 +491,7 @@ func TestNewPodStartsWithoutHistory(t *testing.T) {
 }
 
 // Req: P-12
-func TestForeignPodIsNotContacted(t *testing.T) {
+func TestUnownedPodIsNotContacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
@@ -526,7 +526,7 @@ func TestRestartedRuntimeGetsDesiredStateAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), desiredState(1, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("contact", s.contact(true))
 		f.set(func() { f.refuse = io.EOF })
@@ -555,7 +555,7 @@ func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 		s := newSite(t, clock.RealClock{}, runtimes)
 		for i := range units {
 			key := types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}
-			s.c.Tell(key, runtimeapi.DesiredState{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 1, State: isa88.Idle})
+			s.c.SendDesired(key, runtimeapi.DesiredState{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 1, State: isa88.Idle})
 			s.create(podOf(key.Name, ip(i), types.UID(fmt.Sprint("p", i))))
 			// The watch of the fake client has room for only 100 events.
 			synctest.Wait()
@@ -575,7 +575,7 @@ func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 		s.await("all runtimes in contact", all(1))
 		assert.LessOrEqual(t, runtime.NumGoroutine()-before, 4*units+50)
 		for i := range units {
-			s.c.Tell(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}, runtimeapi.DesiredState{
+			s.c.SendDesired(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}, runtimeapi.DesiredState{
 				UID: fmt.Sprintf("uid-of-u%d", i), Revision: 2, State: isa88.Holding,
 			})
 		}

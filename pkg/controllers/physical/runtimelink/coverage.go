@@ -54,7 +54,7 @@ func (c *Controller) closeCoverages() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for uid, covered := range c.coverages {
-		stillReports := func(s *session) bool { return s.coverage == covered && s.state().Silent <= silenceLimit }
+		stillReports := func(s *session) bool { return s.coverage == covered && s.state().UnresponsiveFor <= responseTimeout }
 		if c.unitOf(covered.unit, uid) != nil {
 			continue // the Unit still exists
 		}

@@ -21,7 +21,7 @@ func TestRuntimeWithoutUnitHolds(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), desiredState(5, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(5, isa88.Running))
 		s.await("runtime in Running", func() bool {
 			reported, _, contact := s.reportedState()
 			return contact && reported.Desired != nil && reported.Desired.State == isa88.Running
@@ -35,7 +35,7 @@ func TestRuntimeWithoutUnitHolds(t *testing.T) {
 		require.False(t, s.c.End(mixer(), "p1"))
 		// Controllers that do not know about the end continue to send desired states.
 		s.c.Forget(mixer())
-		s.c.Tell(mixer(), desiredState(9, isa88.Running))
+		s.c.SendDesired(mixer(), desiredState(9, isa88.Running))
 		s.await("desired state Aborting", func() bool {
 			reported, _, _ := s.reportedState()
 			return reported.Desired.State == isa88.Aborting && reported.Desired.Revision > 5
@@ -52,7 +52,7 @@ func TestRuntimeAtRestMayEnd(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), desiredState(5, isa88.Idle))
+		s.c.SendDesired(mixer(), desiredState(5, isa88.Idle))
 		s.await("runtime in contact", func() bool {
 			reported, _, contact := s.reportedState()
 			return contact && reported.Desired != nil
@@ -64,7 +64,7 @@ func TestRuntimeAtRestMayEnd(t *testing.T) {
 }
 
 // Req: S-05
-func TestWaitForSilentRuntimeIsLimited(t *testing.T) {
+func TestWaitForUnresponsiveRuntimeIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 		f := newFakeRuntime("uid-of-mixer")
@@ -96,7 +96,7 @@ func TestLastDesiredStateKeepsWhatTheAbortNeeds(t *testing.T) {
 }
 
 // Req: S-05
-func TestSilentRuntimeIsAbortedUnlessIdle(t *testing.T) {
+func TestUnresponsiveRuntimeIsAbortedUnlessIdle(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		// An empty state means that none was sent or reported.

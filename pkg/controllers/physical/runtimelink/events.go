@@ -142,13 +142,13 @@ func isMarker(e runtimeapi.Event, action string) bool {
 // the clock is wrong by at least the distance to the interval, and the function shifts all times by that distance. For example, if a
 // request ends at 10:00 and the runtime answers 10:05, each time moves five minutes back.
 func clockCorrection(runtimeNow, asked, now, unitCreated time.Time) func(time.Time) time.Time {
-	// answered is the best estimate of runtimeNow on the server's clock: runtimeNow, limited to the interval of the request.
-	answered := times.Earlier(times.Later(runtimeNow, asked), now)
+	// responded is the best estimate of runtimeNow on the server's clock: runtimeNow, limited to the interval of the request.
+	responded := times.Earlier(times.Later(runtimeNow, asked), now)
 	return func(t time.Time) time.Time {
 		if t.IsZero() {
 			return t
 		}
-		shifted := answered.Add(t.Sub(runtimeNow))
+		shifted := responded.Add(t.Sub(runtimeNow))
 		// No event can be older than its Unit, or in the future.
 		return times.Earlier(times.Later(shifted, unitCreated), now)
 	}

@@ -158,7 +158,7 @@ func withPair(t *testing.T, test func(t *testing.T, p pair)) {
 func (p pair) activate(revision int64, pod string) {
 	desired := desiredState(revision, isa88.Running)
 	desired.ActiveRuntime = pod
-	p.c.Tell(mixer(), desired)
+	p.c.SendDesired(mixer(), desired)
 	synctest.Wait()
 }
 

@@ -40,11 +40,11 @@ func TestLeaseCountsFromNewestReportedState(t *testing.T) {
 	s := newSession(now)
 	s.setDesired(naming("p1", runtimeapi.PhaseSteady))
 	<-s.wakeups
-	heard := func() time.Duration {
+	observed := func() time.Duration {
 		desired, _ := s.beginSend(nil)
 		return desired.LeaseStart
 	}
-	assert.Zero(t, heard(), "before the first reported state")
+	assert.Zero(t, observed(), "before the first reported state")
 	assert.True(t, s.state().Renewing)
 	assert.Zero(t, s.state().LeaseLeft)
 
@@ -52,17 +52,17 @@ func TestLeaseCountsFromNewestReportedState(t *testing.T) {
 	assert.Len(t, s.wakeups, 1, "the lease must follow at once")
 	now.Step(time.Second)
 	s.receive(reportedAt(time.Minute - 1))
-	assert.Equal(t, time.Minute, heard(), "after an older reported state")
+	assert.Equal(t, time.Minute, observed(), "after an older reported state")
 	assert.Equal(t, FenceTime-time.Second, s.state().LeaseLeft)
 
 	s.setDesired(naming("p1", runtimeapi.PhaseFencing))
 	s.receive(reportedAt(time.Hour))
-	assert.Equal(t, time.Hour, heard())
+	assert.Equal(t, time.Hour, observed())
 	assert.False(t, s.state().Renewing)
 	assert.Equal(t, FenceTime-time.Second, s.state().LeaseLeft, "Fencing renews no lease")
 
 	now.Step(runtimeapi.Lease)
-	assert.Zero(t, heard(), "a restarted program could take an old uptime for its own")
+	assert.Zero(t, observed(), "a restarted program could take an old uptime for its own")
 }
 
 // Req: S-21
@@ -70,7 +70,7 @@ func TestDeletedRuntimeStaysUntilItsLeaseEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), naming("p1", runtimeapi.PhaseSteady))
+		s.c.SendDesired(mixer(), naming("p1", runtimeapi.PhaseSteady))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		time.Sleep(time.Minute)
 		taken := f.taken()
@@ -78,7 +78,7 @@ func TestDeletedRuntimeStaysUntilItsLeaseEnds(t *testing.T) {
 
 		require.NoError(t, s.host.CoreV1().Pods(ns).Delete(t.Context(), "unit-runtime-mixer", metav1.DeleteOptions{}))
 		synctest.Wait()
-		s.c.Tell(mixer(), naming("p1", runtimeapi.PhaseFencing))
+		s.c.SendDesired(mixer(), naming("p1", runtimeapi.PhaseFencing))
 		time.Sleep(time.Second)
 		contacts := s.c.Contacts(mixer())
 		require.Len(t, contacts, 1)
@@ -90,18 +90,18 @@ func TestDeletedRuntimeStaysUntilItsLeaseEnds(t *testing.T) {
 }
 
 // Req: S-21
-func TestSilenceLeavesOutStallsOfTheServer(t *testing.T) {
+func TestUnresponsiveTimeExcludesServerStalls(t *testing.T) {
 	now := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 	s := newSession(now)
 	s.receive(reportedAt(time.Minute))
 	now.Step(contactCheck)
-	assert.Equal(t, contactCheck, s.state().Silent)
+	assert.Equal(t, contactCheck, s.state().UnresponsiveFor)
 	now.Step(45 * time.Second)
-	assert.Equal(t, contactCheck, s.state().Silent)
+	assert.Equal(t, contactCheck, s.state().UnresponsiveFor)
 	assert.False(t, s.state().InContact, "the reported state is old all the same")
 
 	s.setDesired(naming("p1", runtimeapi.PhaseSteady))
 	now.Step(contactCheck)
 	s.receive(reportedAt(time.Hour))
-	assert.Equal(t, 2*contactCheck, s.state().Silent, "a runtime that accepts no desired state")
+	assert.Equal(t, 2*contactCheck, s.state().UnresponsiveFor, "a runtime that accepts no desired state")
 }

@@ -68,7 +68,7 @@ func (p *progresses) recordAlarms(pod podFacts, alarms []runtimeapi.Alarm, final
 		last.alarmsPod = pod.uid
 		last.alarmsChangeUntil = p.clock.Now()
 		if !final {
-			last.alarmsChangeUntil = last.alarmsChangeUntil.Add(silenceLimit)
+			last.alarmsChangeUntil = last.alarmsChangeUntil.Add(responseTimeout)
 		}
 		p.byUnit[pod.unitUID] = last
 	}

@@ -53,8 +53,8 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	}
 	s.lastReportedAt = s.clock.Now()
 	s.recordUptime(reported.Runtime)
-	if s.countsAsAnswer(&reported) {
-		s.answeredAt = s.listening.now()
+	if s.countsAsResponse(&reported) {
+		s.respondedAt = s.listening.now()
 	}
 	// Keep the progress, such as running timers, for the next runtime. Only the active runtime knows it. A replaced runtime may still
 	// believe that it is active, and must not overwrite the progress of its successor.
@@ -75,9 +75,9 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	return allowed
 }
 
-// countsAsAnswer reports whether a reported state ends the silence of the runtime. A runtime that reports but accepts no desired state
+// countsAsResponse reports whether a reported state ends the silence of the runtime. A runtime that reports but accepts no desired state
 // counts as silent, so that it gets replaced. The caller holds mu.
-func (s *session) countsAsAnswer(reported *runtimeapi.ReportedState) bool {
+func (s *session) countsAsResponse(reported *runtimeapi.ReportedState) bool {
 	if s.desired == nil || s.acceptsDesired() {
 		return true
 	}

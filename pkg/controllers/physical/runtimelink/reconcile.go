@@ -74,7 +74,7 @@ func (c *Controller) startSessions(
 			pod:         pod,
 			clock:       c.Clock,
 			listening:   c.listening,
-			answeredAt:  c.listening.now(),
+			respondedAt: c.listening.now(),
 			terminating: deleting[uid],
 			progresses:  c.progresses,
 			changed:     c.Changed,

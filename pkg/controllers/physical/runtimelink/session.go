@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// silenceLimit is the time without a reported state after which contact is lost: three heartbeats. A shorter interruption has no
+	// responseTimeout is the time without a reported state after which contact is lost: three heartbeats. A shorter interruption has no
 	// effect.
-	silenceLimit = wire.StaleAfter
+	responseTimeout = wire.StaleAfter
 	// maxDesiredAge is the maximum age of the last desired state that the runtime accepted. After that the runtime assumes that the server
 	// is lost.
 	maxDesiredAge = runtimeapi.ContactTimeout
@@ -97,9 +97,9 @@ type session struct {
 	alarms    alarmList
 	// lastReportedAt is the time of the last reported state, lastAcceptedAt that of the last desired state that the runtime accepted.
 	lastReportedAt, lastAcceptedAt time.Time
-	// answeredAt is when the runtime last showed that it works. Contact.Silent counts from then. It is a reading of the listening clock,
+	// respondedAt is when the runtime last showed that it works. Contact.Silent counts from then. It is a reading of the listening clock,
 	// which stands still while the server stalls, so that a stall of the server causes no failover.
-	answeredAt time.Duration
+	respondedAt time.Duration
 	// hadContact is the last result of hasContact. It serves only to detect a change.
 	hadContact bool
 	// terminating is true while the pod is being deleted.
@@ -130,7 +130,7 @@ func (s *session) stop() {
 // recordUptime records the uptime that the runtime has reported. A lease counts from such an uptime, so it cannot be renewed while the last
 // one is too old. If that was the case, recordUptime wakes the sender to renew the lease at once. The caller holds mu.
 func (s *session) recordUptime(info runtimeapi.RuntimeInfo) {
-	if s.lease.hear(info, s.clock.Now()) && s.grantsLease(s.desired) {
+	if s.lease.observe(info, s.clock.Now()) && s.grantsLease(s.desired) {
 		s.wake()
 	}
 }
@@ -164,7 +164,7 @@ func (s *session) updateContact() bool {
 func (s *session) hasContact() bool {
 	now := s.clock.Now()
 	switch {
-	case s.lastReportedAt.IsZero() || now.Sub(s.lastReportedAt) > silenceLimit:
+	case s.lastReportedAt.IsZero() || now.Sub(s.lastReportedAt) > responseTimeout:
 		return false
 	case s.pod.unitUID != "" && s.reported.Runtime.UID != string(s.pod.unitUID):
 		// It has no configuration yet, or belongs to a deleted Unit of this name.
@@ -200,14 +200,14 @@ func (s *session) state() Contact {
 	reported.Alarms = s.alarms.Alarms
 	reported.AlarmCount = s.alarms.Count
 	return Contact{
-		Pod:         s.pod.name,
-		UID:         s.pod.uid,
-		Created:     s.pod.created,
-		Terminating: s.terminating,
-		Reported:    reported,
-		InContact:   s.hasContact(),
-		Silent:      s.listening.now() - s.answeredAt,
-		Renewing:    s.grantsLease(s.desired),
-		LeaseLeft:   max(s.lease.endsAt.Sub(s.clock.Now()), 0),
+		Pod:             s.pod.name,
+		UID:             s.pod.uid,
+		Created:         s.pod.created,
+		Terminating:     s.terminating,
+		Reported:        reported,
+		InContact:       s.hasContact(),
+		UnresponsiveFor: s.listening.now() - s.respondedAt,
+		Renewing:        s.grantsLease(s.desired),
+		LeaseLeft:       max(s.lease.endsAt.Sub(s.clock.Now()), 0),
 	}
 }

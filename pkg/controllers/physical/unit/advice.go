@@ -57,7 +57,7 @@ func (a advisor) adviceRules() []adviceRule {
 
 // advisor has the input of the rules. The rules do not change the status.
 type advisor struct {
-	*draft
+	*statusBuilder
 	// command is the next command towards a running Unit: START, RESTART or RESET, or "" if the state allows none of them. Its automatic
 	// form executes the Unit's sequence, and its manual form does not.
 	command v1alpha1.UnitCommandName
@@ -68,20 +68,20 @@ type advisor struct {
 }
 
 // advise returns the blockers of the next command, and the advice.
-func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
-	a := advisor{draft: d, command: nextCommand(d.state())}
+func (b *statusBuilder) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
+	a := advisor{statusBuilder: b, command: nextCommand(b.state())}
 	if a.command != "" {
-		a.blocked = d.predictedBlockers(a.command, automaticForm)
+		a.blocked = b.predictedBlockers(a.command, automaticForm)
 		a.offer(a.command, automaticForm, a.blocked)
-		a.offer(a.command, manualForm, d.predictedBlockers(a.command, manualForm))
+		a.offer(a.command, manualForm, b.predictedBlockers(a.command, manualForm))
 	}
 	// A state that allows RESET also allows a manual START.
 	if a.command == v1alpha1.CommandReset {
-		a.offer(v1alpha1.CommandStart, manualForm, d.predictedBlockers(v1alpha1.CommandStart, manualForm))
+		a.offer(v1alpha1.CommandStart, manualForm, b.predictedBlockers(v1alpha1.CommandStart, manualForm))
 	}
 	// Give no advice to a Unit that is not meant to start: it only monitors its equipment, or is being deleted.
-	monitoring := d.monitorOnly && d.state() == isa88.Idle
-	if monitoring || d.unit.DeletionTimestamp != nil {
+	monitoring := b.monitorOnly && b.state() == isa88.Idle
+	if monitoring || b.unit.DeletionTimestamp != nil {
 		return a.blocked, nil
 	}
 	for _, rule := range a.adviceRules() {
@@ -101,7 +101,7 @@ func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 
 // offer adds a command to the available commands if it has no blockers, or if an override would ignore them all.
 func (a *advisor) offer(command v1alpha1.UnitCommandName, manual bool, blockers []v1alpha1.UnitBlocker) {
-	alwaysRefuses := func(b v1alpha1.UnitBlocker) bool { return !b.Overridable }
+	alwaysRefuses := func(blocker v1alpha1.UnitBlocker) bool { return !blocker.Overridable }
 	if !slices.ContainsFunc(blockers, alwaysRefuses) {
 		a.available = append(a.available, v1alpha1.AvailableCommand{Command: command, Manual: manual, Override: len(blockers) > 0})
 	}

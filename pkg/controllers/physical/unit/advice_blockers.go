@@ -74,7 +74,7 @@ func (a advisor) clearByHand() *v1alpha1.UnitAdvice {
 		command = v1alpha1.CommandRestart
 	}
 	// Leave out the blind interlocks, because moving equipment does not repair a sensor.
-	tripped := slices.DeleteFunc(a.blockingInterlocks(), func(i *v1alpha1.Interlock) bool { return a.blindTagOfInterlock(i) != "" })
+	tripped := slices.DeleteFunc(a.blockingInterlocks(), func(i *v1alpha1.Interlock) bool { return a.badTagOfInterlock(i) != "" })
 	if len(tripped) == 0 || !a.acceptsManual(command) {
 		return nil
 	}
@@ -155,14 +155,14 @@ func (a advisor) checkOfBypasses() []v1alpha1.AdviceStep {
 // repairSensor applies if a condition or a step of the command has no good value.
 func (a advisor) repairSensor() *v1alpha1.UnitAdvice {
 	for _, interlock := range a.blockingInterlocks() {
-		if tag := a.blindTagOfInterlock(interlock); tag != "" {
+		if tag := a.badTagOfInterlock(interlock); tag != "" {
 			return a.adviseOnSensor(tag, a.interlockFallback(interlock))
 		}
 	}
 	if tag := a.supervisedTag(a.outlook().BadQualityTags); tag != "" {
 		return a.adviseOnSensor(tag, bypassStep(tag))
 	}
-	if tag := a.blindTagOfCommand(a.command); tag != "" && a.acceptsManual(a.command) {
+	if tag := a.badTagOfCommand(a.command); tag != "" && a.acceptsManual(a.command) {
 		return a.adviseOnSensor(tag, a.manualFallback())
 	}
 	return nil
@@ -177,15 +177,15 @@ func (a advisor) adviseOnSensor(tag string, fallback *v1alpha1.AdviceStep) *v1al
 	return adviseRepair(tag, "Repair the sensor of "+tag+".", fallback)
 }
 
-// blindTagOfCommand returns a tag without a good value that only the automatic form of a command needs, or "".
-func (a advisor) blindTagOfCommand(command v1alpha1.UnitCommandName) string {
+// badTagOfCommand returns a tag without a good value that only the automatic form of a command needs, or "".
+func (a advisor) badTagOfCommand(command v1alpha1.UnitCommandName) string {
 	switch command {
 	case v1alpha1.CommandStart:
-		return cmp.Or(a.blindTagOfCompletion(), a.blindTagOfSteps(v1alpha1.SequenceStart))
+		return cmp.Or(a.badTagOfCompletion(), a.badTagOfSteps(v1alpha1.SequenceStart))
 	case v1alpha1.CommandRestart:
-		return cmp.Or(a.blindTagOfCompletion(), a.blindTagOfSteps(v1alpha1.SequenceRestart))
+		return cmp.Or(a.badTagOfCompletion(), a.badTagOfSteps(v1alpha1.SequenceRestart))
 	default:
-		return a.blindTagOfSteps(v1alpha1.SequenceReset)
+		return a.badTagOfSteps(v1alpha1.SequenceReset)
 	}
 }
 

@@ -87,11 +87,11 @@ func (a advisor) clearTripByReset() *v1alpha1.UnitAdvice {
 // It advises a new run, because the reset sequence usually clears that condition. If that sequence lacks a good value or does not exist, it
 // advises a repair.
 func (a advisor) clearCompletion() *v1alpha1.UnitAdvice {
-	switch blind := a.blindTagOfSteps(v1alpha1.SequenceReset); {
+	switch badQuality := a.badTagOfSteps(v1alpha1.SequenceReset); {
 	case !a.blockedBy(v1alpha1.ReasonAlreadyComplete):
 		return nil
-	case blind != "":
-		return a.adviseOnSensor(blind, a.manualFallback())
+	case badQuality != "":
+		return a.adviseOnSensor(badQuality, a.manualFallback())
 	case !plantconfig.HasSteps(a.unit, isa88.Resetting):
 		return adviseRepair(v1alpha1.ObjectCompleteWhen, "Clear the condition of completeWhen at its device.", a.manualFallback())
 	}

@@ -20,7 +20,7 @@ func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
 	blockers := a.predictedBlockers(v1alpha1.CommandRestart, automaticForm)
 	// Work by hand does not remove these two blockers, and does not repair a tag that has no good value (a blind tag).
 	lasting := findBlocker(blockers, v1alpha1.ReasonNoRunToContinue, v1alpha1.ReasonModuleOutOfService)
-	if lasting != nil || a.blindTagOfCommand(v1alpha1.CommandRestart) != "" {
+	if lasting != nil || a.badTagOfCommand(v1alpha1.CommandRestart) != "" {
 		return a.newRun(a.resetStep(), finish)
 	}
 	return adviceOf(finish, commandStep(v1alpha1.CommandHold, noRemark), commandStep(v1alpha1.CommandRestart, " to continue the run"))

@@ -63,7 +63,7 @@ func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 	}
 	if advice := a.adviseOnDevices(); advice != nil {
 		// A device that answers may refuse its stop only because its watchdog is not fed. CLEAR makes the runtime feed it again.
-		mayNeedWatchdog := a.moduleNamed(advice.Next().Object).connection.answers && !a.status.FailedStop.Latched()
+		mayNeedWatchdog := a.moduleNamed(advice.Next().Object).connection.responds && !a.status.FailedStop.Latched()
 		if mayNeedWatchdog && a.clearAcceptance() == v1alpha1.ClearAllowed {
 			advice.Fallback = onlyIf("it needs its watchdog first", commandStep(v1alpha1.CommandClear, noRemark))
 		}

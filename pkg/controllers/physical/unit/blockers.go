@@ -50,22 +50,22 @@ func nextCommand(state isa88.State) v1alpha1.UnitCommandName {
 // blockers returns the problems that refuse START, RESTART or RESET, with the overridable problems last. fromReadings has the blockers that
 // come from readings of the equipment. The caller supplies them, because a real command uses fresh readings, and a prediction uses the last
 // known readings.
-func (d *draft) blockers(c *v1alpha1.UnitCommandRecord, fromReadings []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
-	all := d.failedStopBlockers()
+func (b *statusBuilder) blockers(c *v1alpha1.UnitCommandRecord, fromReadings []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
+	all := b.failedStopBlockers()
 	// RESET and a manual START can leave a state in which the runtime keeps the equipment stopped, so they need the safe state. A latched
 	// failed stop already has its own blocker for that.
-	endsStop := c.Command != v1alpha1.CommandRestart && isa88.Holds(d.state())
+	endsStop := c.Command != v1alpha1.CommandRestart && isa88.Holds(b.state())
 	switch {
 	case c.Command == v1alpha1.CommandRestart && c.ManualFor == nil:
 		// An automatic RESTART needs a run that it can continue.
-		all = append(all, d.runBlockers()...)
-	case endsStop && !d.status.FailedStop.Latched():
-		all = append(all, d.safeStateBlockers()...)
+		all = append(all, b.runBlockers()...)
+	case endsStop && !b.status.FailedStop.Latched():
+		all = append(all, b.safeStateBlockers()...)
 	}
-	if setsInMotion(d.unit, c) {
-		devices := append(d.serviceBlockers(c), d.moduleBlockers()...)
+	if setsInMotion(b.unit, c) {
+		devices := append(b.serviceBlockers(c), b.moduleBlockers()...)
 		// d.outages has the blockers for operations of machines, and d.invalid those for errors in the configuration.
-		all = slices.Concat(all, d.unitBlockers(), d.outages, devices, d.runtimeBlockers(), d.invalid, fromReadings)
+		all = slices.Concat(all, b.unitBlockers(), b.outages, devices, b.runtimeBlockers(), b.invalid, fromReadings)
 	}
 	return overridableLast(all)
 }
@@ -90,30 +90,30 @@ func overridableLast(all []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 }
 
 // commandBlockers returns the blockers of the pending command, according to the newest readings.
-func (d *draft) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
-	return d.blockers(c, append(d.blockersFromReadings(c), d.unconfirmedModules()...))
+func (b *statusBuilder) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
+	return b.blockers(c, append(b.blockersFromReadings(c), b.unconfirmedModules()...))
 }
 
 // blockersFromReadings returns the blockers of the pending command that come from readings of the equipment.
-func (d *draft) blockersFromReadings(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
-	trips := d.tripped()
+func (b *statusBuilder) blockersFromReadings(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
+	trips := b.tripped()
 	if c.ManualFor != nil {
-		trips = d.withoutExcused(trips, d.toleratedBy(c))
+		trips = b.withoutExcused(trips, b.toleratedBy(c))
 	}
-	byTrips := d.interlockBlockers(trips)
+	byTrips := b.interlockBlockers(trips)
 	// Prefer the permissive, because it has fresh readings. It is not needed if a trip already refuses the command.
-	if permissive := d.permissive(); permissive != nil && len(byTrips) == 0 {
+	if permissive := b.permissive(); permissive != nil && len(byTrips) == 0 {
 		return reportedBlockers(permissive.Blockers)
 	}
 	// If an automatic command asks for no permissive, use the last readings instead.
-	if permissiveRequestOf(d.unit) == nil && c.ManualFor == nil {
-		return append(byTrips, d.unexpectedValueBlockers()...)
+	if permissiveRequestOf(b.unit) == nil && c.ManualFor == nil {
+		return append(byTrips, b.unexpectedValueBlockers()...)
 	}
 	return byTrips
 }
 
 // predictedBlockers returns the blockers that a command would get now, according to the last readings.
-func (d *draft) predictedBlockers(command v1alpha1.UnitCommandName, manual bool) []v1alpha1.UnitBlocker {
+func (b *statusBuilder) predictedBlockers(command v1alpha1.UnitCommandName, manual bool) []v1alpha1.UnitBlocker {
 	c := &v1alpha1.UnitCommandRecord{Command: command, Manual: manual}
 	if manual && beginsRun(command) {
 		c.ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
@@ -121,50 +121,50 @@ func (d *draft) predictedBlockers(command v1alpha1.UnitCommandName, manual bool)
 	// Take the trips from the status, where their messages are stable. In the runtime's report, a message can change with each reading, and
 	// each change would cause a write. But the status keeps a trip for a moment after its end, so leave out the trips that the runtime no
 	// longer reports.
-	current := d.tripped()
-	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
-		excused := manual && d.excusedInManual(trip.Name)
+	current := b.tripped()
+	trips := slices.DeleteFunc(slices.Clone(b.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
+		excused := manual && b.excusedInManual(trip.Name)
 		return excused || indexOfTrip(current, trip.Name) < 0
 	})
-	fromReadings := d.interlockBlockers(trips)
+	fromReadings := b.interlockBlockers(trips)
 	if beginsRun(command) {
-		fromReadings = append(fromReadings, d.expectedPermissive(manual)...)
+		fromReadings = append(fromReadings, b.expectedPermissive(manual)...)
 	}
 	if !manual {
-		fromReadings = append(fromReadings, d.unexpectedValueBlockers()...)
+		fromReadings = append(fromReadings, b.unexpectedValueBlockers()...)
 	}
-	return d.blockers(c, fromReadings)
+	return b.blockers(c, fromReadings)
 }
 
 // excusedInManual reports whether a manual run can begin despite the trip of an interlock, according to the last readings.
-func (d *draft) excusedInManual(name string) bool {
-	interlock := d.interlock(name)
-	return plantconfig.ExcusedInManual(interlock, d.blindTagOfInterlock(interlock) != "")
+func (b *statusBuilder) excusedInManual(name string) bool {
+	interlock := b.interlock(name)
+	return plantconfig.ExcusedInManual(interlock, b.badTagOfInterlock(interlock) != "")
 }
 
 // setBlockers sets status.blockers and status.advice. Call it last, because both depend on the rest of the new status.
-func (d *draft) setBlockers() {
+func (b *statusBuilder) setBlockers() {
 	// Keep the stored blockers while an IOModule or the first report of the runtime is missing, and while a stop command must be stored
 	// quickly. After a change of state they cannot stay, because they belong to a command of the previous state.
-	incomplete := d.moduleNotCached || d.keepsUntilReported(v1alpha1.ConditionRuntimeReady)
-	deferred := incomplete || d.stopPending()
-	if deferred && !d.stateChanged {
+	incomplete := b.moduleNotCached || b.keepsUntilReported(v1alpha1.ConditionRuntimeReady)
+	deferred := incomplete || b.stopPending()
+	if deferred && !b.stateChanged {
 		return // a later decision updates the blockers
 	}
-	blockers, advice := d.advise()
+	blockers, advice := b.advise()
 	listed, count := storableBlockers(blockers)
-	sameBlockers := count == d.status.BlockerCount && slices.Equal(listed, d.status.Blockers)
-	if sameBlockers && equality.Semantic.DeepEqual(advice, d.status.Advice) {
+	sameBlockers := count == b.status.BlockerCount && slices.Equal(listed, b.status.Blockers)
+	if sameBlockers && equality.Semantic.DeepEqual(advice, b.status.Advice) {
 		return
 	}
 	// If nothing else in the status changes, delay the write until blockerPause has passed.
-	if d.blockersPausedFor > 0 && equality.Semantic.DeepEqual(d.status, d.unit.Status) {
-		d.recheckIn(d.blockersPausedFor)
+	if b.blockersPausedFor > 0 && equality.Semantic.DeepEqual(b.status, b.unit.Status) {
+		b.recheckIn(b.blockersPausedFor)
 		return
 	}
-	d.status.Blockers = listed
-	d.status.BlockerCount = count
-	d.status.Advice = advice
+	b.status.Blockers = listed
+	b.status.BlockerCount = count
+	b.status.Advice = advice
 }
 
 // storableBlockers returns the first MaxBlockers blockers, and the total number. It limits the characters and the length of their texts,
@@ -189,16 +189,16 @@ func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
 
 // safeStateBlockers returns a blocker unless the equipment has reached its safe state. RESET and a manual START must wait for that,
 // because afterwards the runtime no longer tries to stop the equipment.
-func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
+func (b *statusBuilder) safeStateBlockers() []v1alpha1.UnitBlocker {
 	// AtGoal means that the equipment has stopped, apart from parts that the Unit ignores, such as a device that is out of service. The
 	// hold plan is empty if the Unit has no safe values and no logic.
-	hasCurrentReport := d.runtime.inContact && d.reportsOnStop()
-	atGoal := hasCurrentReport && d.runtime.reported.AtGoal()
-	nothingToStop := d.holdPlan == ""
+	hasCurrentReport := b.runtime.inContact && b.reportsOnStop()
+	atGoal := hasCurrentReport && b.runtime.reported.AtGoal()
+	nothingToStop := b.holdPlan == ""
 	if atGoal || nothingToStop {
 		return nil
 	}
-	status, _, message := d.safeState()
+	status, _, message := b.safeState()
 	blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonSafeStateUnknown, Overridable: true, Message: notice.Cut(message, notice.Max/2)}
 	if status == metav1.ConditionFalse {
 		blocker.Reason = v1alpha1.ReasonNotSafe
@@ -207,39 +207,39 @@ func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
 }
 
 // unitBlockers returns the blockers in the state of the Unit itself. No override ignores them.
-func (d *draft) unitBlockers() []v1alpha1.UnitBlocker {
+func (b *statusBuilder) unitBlockers() []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
 	add := func(reason, message string) {
 		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Message: message})
 	}
-	if d.unsupervised != "" {
+	if b.unsupervised != "" {
 		// Refuse the command, because the server sends no desired state for a running Unit that it cannot supervise.
-		add(v1alpha1.ConditionReconcileFailed, d.unsupervised)
+		add(v1alpha1.ConditionReconcileFailed, b.unsupervised)
 	}
-	if d.unit.DeletionTimestamp != nil {
+	if b.unit.DeletionTimestamp != nil {
 		add(v1alpha1.ReasonUnitDeleted, "the Unit is being deleted")
 	}
-	if latch := d.runtime.latch(d.unit); latch != nil {
-		cause := cmp.Or(joinSome(messagesOfCauses(latchCauses(latch))), "the runtime has completed the run")
+	if localDecision := b.runtime.localDecision(b.unit); localDecision != nil {
+		cause := cmp.Or(joinSome(messagesOfCauses(localDecisionCauses(localDecision))), "the runtime has completed the run")
 		add(v1alpha1.ReasonRuntimeHolds, cause)
 	}
 	return all
 }
 
 // runtimeBlockers returns the blockers that concern the Unit's runtime.
-func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
+func (b *statusBuilder) runtimeBlockers() []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
-	reason, message := d.runtime.problem(d.unit)
+	reason, message := b.runtime.problem(b.unit)
 	if reason == "" {
-		reason, message = d.planProblem()
+		reason, message = b.planProblem()
 	}
 	if reason != "" {
 		// Allow an override only for a Unit without conditions and sequences, because these need a runtime with the current configuration.
-		withoutLogic := !plantconfig.LogicOf(&d.unit.Spec).HasConditions() && d.unit.Spec.Sequences == nil
-		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: d.runtime.pod, Overridable: withoutLogic, Message: message})
+		withoutLogic := !plantconfig.LogicOf(&b.unit.Spec).HasConditions() && b.unit.Spec.Sequences == nil
+		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: b.runtime.pod, Overridable: withoutLogic, Message: message})
 	}
-	if d.runtime.reportsOn(d.unit) {
-		for _, write := range d.runtime.reported.OutOfRange {
+	if b.runtime.reportsOn(b.unit) {
+		for _, write := range b.runtime.reported.OutOfRange {
 			all = append(all, outOfRangeBlocker(write))
 		}
 	}
@@ -260,10 +260,10 @@ func outOfRangeBlocker(write runtimeapi.HoldWrite) v1alpha1.UnitBlocker {
 }
 
 // interlockBlockers returns a blocker for each trip of an interlock that is in effect.
-func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.UnitBlocker {
+func (b *statusBuilder) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
 	for _, trip := range trips {
-		if !d.inEffect(trip.Name) {
+		if !b.inEffect(trip.Name) {
 			continue
 		}
 		message := "interlock " + trip.Name + " is tripped: " + trip.Message
@@ -277,11 +277,11 @@ func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.
 
 // unexpectedValueBlockers returns the blockers of an automatic START or RESTART for wrong values in the runtime's last readings: a Setpoint
 // that has lost its value, an Output with an unexpected value, or a completeWhen that is already true.
-func (d *draft) unexpectedValueBlockers() []v1alpha1.UnitBlocker {
-	if !beginsRun(nextCommand(d.state())) || !d.runtimeReports() {
+func (b *statusBuilder) unexpectedValueBlockers() []v1alpha1.UnitBlocker {
+	if !beginsRun(nextCommand(b.state())) || !b.runtimeReports() {
 		return nil
 	}
-	return reportedBlockers(d.runtime.reported.Blockers)
+	return reportedBlockers(b.runtime.reported.Blockers)
 }
 
 // reportedBlockers returns a safe copy of the blockers that a runtime has reported. The runtime may be compromised, so none of them is

@@ -228,7 +228,7 @@ func TestReadyWaitsUntilDevicesAreMeasured(t *testing.T) {
 }
 
 // Req: A-14
-func TestServerStartMakesNoBlindUnitReady(t *testing.T) {
+func TestBadQualityKeepsUnitUnreadyAfterServerStart(t *testing.T) {
 	f := factsOf(unitIn(isa88.Idle), moduleIn("pump", v1alpha1.ModuleOnline))
 	f.unit.Spec.Interlocks = []v1alpha1.Interlock{{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "tank/level"}}}
 	f.runtime.reported.MissingValues.Overdue = []string{"tank/level"}

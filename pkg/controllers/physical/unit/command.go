@@ -30,7 +30,7 @@ import (
 const commandLifetime = 10 * time.Second
 
 // pending returns the command that is not executed yet, or nil.
-func (d *draft) pending() *v1alpha1.UnitCommandRecord { return pendingCommand(&d.status) }
+func (b *statusBuilder) pending() *v1alpha1.UnitCommandRecord { return pendingCommand(&b.status) }
 
 // pendingCommand returns the command of a status that is accepted and not executed yet, or nil.
 func pendingCommand(status *v1alpha1.UnitStatus) *v1alpha1.UnitCommandRecord {
@@ -42,120 +42,120 @@ func pendingCommand(status *v1alpha1.UnitStatus) *v1alpha1.UnitCommandRecord {
 
 // executeNonMovingCommand executes a pending non-moving command. A late stop is still wanted, so these commands do not expire. CLEAR is the
 // exception, because it restarts the watchdogs of equipment that has failed to stop.
-func (d *draft) executeNonMovingCommand() {
-	c := d.pending()
-	if c == nil || setsInMotion(d.unit, c) {
+func (b *statusBuilder) executeNonMovingCommand() {
+	c := b.pending()
+	if c == nil || setsInMotion(b.unit, c) {
 		return // executeMovingCommand executes these, after the check for faults
 	}
-	before := d.state()
-	next, ok := d.admitCommand(c)
+	before := b.state()
+	next, ok := b.admitCommand(c)
 	if !ok {
 		return // admitCommand has finished the command
 	}
 	switch {
-	case c.Command == v1alpha1.CommandClear && d.expired(c):
-		d.expire(c)
+	case c.Command == v1alpha1.CommandClear && b.expired(c):
+		b.expire(c)
 	case c.Command == v1alpha1.CommandClear:
-		d.executeClear(c)
+		b.executeClear(c)
 	case c.Command == v1alpha1.CommandReset:
 		const runtimeBusy = false // this RESET has no steps, so it needs nothing of the runtime
-		if overridden, ok := d.checkBlockers(c, runtimeBusy); ok {
-			d.execute(c, next, overridden)
+		if overridden, ok := b.checkBlockers(c, runtimeBusy); ok {
+			b.execute(c, next, overridden)
 		}
 	case before == isa88.Idle:
 		// The command is STOP or ABORT.
-		d.stopFromIdle(c, next)
-	case c.Command == v1alpha1.CommandHold && plantconfig.StoppedFromIdle(d.unit):
+		b.stopFromIdle(c, next)
+	case c.Command == v1alpha1.CommandHold && plantconfig.StoppedFromIdle(b.unit):
 		// The Unit was stopped without having run. Such a stop leaves out the outputs that other tags write, because a running Unit may use
 		// them. Refuse HOLD, because it would write those outputs too.
-		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the safe values")
+		b.refuseCommand(c, "the Unit has not been started. Send STOP to write the safe values")
 	case c.Command == v1alpha1.CommandHold:
-		d.executeHold(c, next)
+		b.executeHold(c, next)
 	case next == before:
 		// A repeated STOP or ABORT changes no state.
-		d.finishCommand(v1alpha1.CommandDone, "%s", transition(before, before))
+		b.finishCommand(v1alpha1.CommandDone, "%s", transition(before, before))
 	default:
-		d.changeState(next, describeCommand(string(c.Command), c))
-		d.finishCommand(v1alpha1.CommandDone, "%s", transition(before, next))
+		b.changeState(next, describeCommand(string(c.Command), c))
+		b.finishCommand(v1alpha1.CommandDone, "%s", transition(before, next))
 	}
 }
 
 // executeHold executes an operator's HOLD. If the Unit is already held, the command becomes a further cause of that hold.
-func (d *draft) executeHold(c *v1alpha1.UnitCommandRecord, next isa88.State) {
-	before := d.state()
+func (b *statusBuilder) executeHold(c *v1alpha1.UnitCommandRecord, next isa88.State) {
+	before := b.state()
 	cause := v1alpha1.UnitHoldCause{
 		Cause: v1alpha1.HoldCauseOperator, DetectedAt: storedTime(c.RequestedAt), Object: c.Actor, Message: describeCommand("HOLD", c),
 	}
 	if next == before {
-		d.addCause(cause)
+		b.addCause(cause)
 	} else {
-		d.beginHold([]v1alpha1.UnitHoldCause{cause}, corev1.EventTypeNormal)
+		b.beginHold([]v1alpha1.UnitHoldCause{cause}, corev1.EventTypeNormal)
 	}
-	d.finishCommand(v1alpha1.CommandDone, "%s", transition(before, d.state()))
+	b.finishCommand(v1alpha1.CommandDone, "%s", transition(before, b.state()))
 }
 
 // executeMovingCommand executes a pending command that moves equipment, unless this decision already changed the state.
-func (d *draft) executeMovingCommand() {
-	c := d.pending()
-	if c == nil || !setsInMotion(d.unit, c) {
+func (b *statusBuilder) executeMovingCommand() {
+	c := b.pending()
+	if c == nil || !setsInMotion(b.unit, c) {
 		return
 	}
-	if d.stateChanged {
-		if d.state() == isa88.Holding {
-			d.finishCommand(v1alpha1.CommandSuperseded, "the Unit was held first")
+	if b.stateChanged {
+		if b.state() == isa88.Holding {
+			b.finishCommand(v1alpha1.CommandSuperseded, "the Unit was held first")
 		}
 		return // otherwise the next decision executes it
 	}
-	if d.expired(c) {
-		d.expire(c)
+	if b.expired(c) {
+		b.expire(c)
 		return
 	}
-	next, ok := d.admitCommand(c)
+	next, ok := b.admitCommand(c)
 	if !ok {
 		return
 	}
-	if errs := plantconfig.CheckRunParameters(d.unit, c); len(errs) > 0 && beginsRun(c.Command) {
+	if errs := plantconfig.CheckRunParameters(b.unit, c); len(errs) > 0 && beginsRun(c.Command) {
 		// The spec has changed since the server accepted the command.
-		d.refuseCommand(c, "%s", joinSome(plantconfig.Messages(errs)))
+		b.refuseCommand(c, "%s", joinSome(plantconfig.Messages(errs)))
 		return
 	}
 	// Without a start sequence, the runtime has nothing to do in Starting.
-	if next == isa88.Starting && !plantconfig.HasSteps(d.unit, next) {
+	if next == isa88.Starting && !plantconfig.HasSteps(b.unit, next) {
 		next = isa88.Running
 	}
 	// Caches may be out of date, so ask for another decision with live facts. Skip that if the Unit is unsupervised, which means that the
 	// server may miss its faults: the command is refused anyway, and the store may be what has failed.
-	if !d.live && d.unsupervised == "" {
-		d.readLive = true
+	if !b.live && b.unsupervised == "" {
+		b.readLive = true
 		return
 	}
 	// The runtime may still have to load its configuration, to read the Unit's conditions for this command (the "permissive"), or to learn
 	// that a device is back in service.
-	runtimeBusy := d.awaitsRuntime(next) || d.awaitsPermissive()
-	overridden, ok := d.checkBlockers(c, runtimeBusy || d.awaitsReturnToService())
+	runtimeBusy := b.awaitsRuntime(next) || b.awaitsPermissive()
+	overridden, ok := b.checkBlockers(c, runtimeBusy || b.awaitsReturnToService())
 	if !ok {
 		return
 	}
-	d.beginMotion(c, next, overridden)
+	b.beginMotion(c, next, overridden)
 }
 
 // beginMotion updates the status for a moving command that has passed all checks. overridden has the blockers that the command ignores.
-func (d *draft) beginMotion(c *v1alpha1.UnitCommandRecord, next isa88.State, overridden []v1alpha1.UnitBlocker) {
+func (b *statusBuilder) beginMotion(c *v1alpha1.UnitCommandRecord, next isa88.State, overridden []v1alpha1.UnitBlocker) {
 	if next == isa88.Resetting {
 		// Forget the previous hold. If the Unit was stopped from Idle, it then no longer leaves out the outputs that other tags write. That
 		// is safe, because this RESET has passed the same checks as a START.
-		d.status.Hold = nil
+		b.status.Hold = nil
 	} else {
-		c.Warnings = d.warnings(c)
-		d.status.Run = d.nextRun(c)
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionRunFinished)
+		c.Warnings = b.warnings(c)
+		b.status.Run = b.nextRun(c)
+		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionRunFinished)
 		// A manual run must not show the result of an earlier sequence.
-		d.status.Sequence = nil
+		b.status.Sequence = nil
 	}
 	// Record the devices whose problems the user has overridden, so that they do not hold the Unit right after its start.
-	overriddenDevices := d.newOverrides()
-	d.execute(c, next, overridden)
-	d.status.Overridden = overriddenDevices
+	overriddenDevices := b.newOverrides()
+	b.execute(c, next, overridden)
+	b.status.Overridden = overriddenDevices
 }
 
 // checkBlockers decides between three results for a command:
@@ -165,26 +165,26 @@ func (d *draft) beginMotion(c *v1alpha1.UnitCommandRecord, next isa88.State, ove
 //
 // runtimeBusy is true if the runtime is still preparing for the command. The command then waits, even if an interlock is tripped, because
 // new readings may clear that interlock. Most other blockers refuse the command at once.
-func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (overridden []v1alpha1.UnitBlocker, ok bool) {
+func (b *statusBuilder) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (overridden []v1alpha1.UnitBlocker, ok bool) {
 	// Also wait until the runtime has received an earlier CLEAR. This command could remove the CLEAR from the desired state.
-	clearUnderWay := d.awaitsClear() && !d.expired(c)
+	clearUnderWay := b.awaitsClear() && !b.expired(c)
 	mustWait := runtimeBusy || clearUnderWay
 	var refusing []v1alpha1.UnitBlocker
-	for _, blocker := range d.commandBlockers(c) {
+	for _, blocker := range b.commandBlockers(c) {
 		if c.Override && blocker.Overridable {
 			overridden = append(overridden, blocker)
 		} else {
 			refusing = append(refusing, blocker)
 		}
 	}
-	refuses := func(blocker v1alpha1.UnitBlocker) bool { return d.refusesNow(blocker, c, mustWait) }
+	refuses := func(blocker v1alpha1.UnitBlocker) bool { return b.refusesNow(blocker, c, mustWait) }
 	switch {
 	case slices.ContainsFunc(refusing, refuses):
-		d.refuseForBlockers(c, refusing, mustWait)
+		b.refuseForBlockers(c, refusing, mustWait)
 		return nil, false
 	case len(refusing) > 0 || mustWait:
 		// Let the command wait for the runtime. It expires or is refused after commandLifetime.
-		d.recheckIn(confirmationPause)
+		b.recheckIn(confirmationPause)
 		return nil, false
 	default:
 		return overridden, true
@@ -194,10 +194,10 @@ func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (
 // refusesNow reports whether a blocker refuses a command now, because waiting for the runtime's next report cannot remove it.
 // mustWait is true while the command waits for the runtime. An unknown safe state may still become known, so it refuses the command only
 // when the command has expired.
-func (d *draft) refusesNow(blocker v1alpha1.UnitBlocker, c *v1alpha1.UnitCommandRecord, mustWait bool) bool {
+func (b *statusBuilder) refusesNow(blocker v1alpha1.UnitBlocker, c *v1alpha1.UnitCommandRecord, mustWait bool) bool {
 	switch blocker.Reason {
 	case v1alpha1.ReasonSafeStateUnknown:
-		return d.expired(c)
+		return b.expired(c)
 	case v1alpha1.ReasonInterlockTripped, v1alpha1.ReasonPermissiveNotMet:
 		return !mustWait
 	default:
@@ -206,66 +206,66 @@ func (d *draft) refusesNow(blocker v1alpha1.UnitBlocker, c *v1alpha1.UnitCommand
 }
 
 // refuseForBlockers refuses a command, and lists the blockers in its record.
-func (d *draft) refuseForBlockers(c *v1alpha1.UnitCommandRecord, refusing []v1alpha1.UnitBlocker, mustWait bool) {
+func (b *statusBuilder) refuseForBlockers(c *v1alpha1.UnitCommandRecord, refusing []v1alpha1.UnitBlocker, mustWait bool) {
 	if c.ManualFor != nil && mustWait {
 		// Do not list the trips that a manual run would tolerate: they are blockers only because the runtime has not answered yet.
-		refusing = slices.DeleteFunc(refusing, func(b v1alpha1.UnitBlocker) bool {
-			return b.Reason == v1alpha1.ReasonInterlockTripped && d.excusedInManual(b.Object)
+		refusing = slices.DeleteFunc(refusing, func(blocker v1alpha1.UnitBlocker) bool {
+			return blocker.Reason == v1alpha1.ReasonInterlockTripped && b.excusedInManual(blocker.Object)
 		})
 	}
 	c.Blockers, c.BlockerCount = storableBlockers(refusing)
-	d.refuseCommand(c, "%s", describeBlockers(refusing))
+	b.refuseCommand(c, "%s", describeBlockers(refusing))
 }
 
 // execute changes the state for START, RESTART or RESET, and records the blockers that the command has ignored.
-func (d *draft) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overridden []v1alpha1.UnitBlocker) {
+func (b *statusBuilder) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overridden []v1alpha1.UnitBlocker) {
 	ignored := ""
 	if len(overridden) > 0 {
 		ignored = "; overridden: " + describeBlockers(overridden)
 	}
 	c.Blockers, c.BlockerCount = storableBlockers(overridden)
-	d.finishCommand(v1alpha1.CommandDone, "%s%s", transition(d.state(), next), ignored)
-	d.changeState(next, describeCommand(string(c.Command), c)+ignored)
+	b.finishCommand(v1alpha1.CommandDone, "%s%s", transition(b.state(), next), ignored)
+	b.changeState(next, describeCommand(string(c.Command), c)+ignored)
 }
 
 // admitCommand returns the state that a command leads to. If the present state does not allow the command, it gives the command its final
 // outcome and returns false.
-func (d *draft) admitCommand(c *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
-	next, ok := plantconfig.NextState(d.state(), c)
+func (b *statusBuilder) admitCommand(c *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
+	next, ok := plantconfig.NextState(b.state(), c)
 	if ok {
 		return next, true
 	}
 	// The state has changed since the server accepted the command. If a hold has caused that, the command counts as superseded.
-	if d.state() == isa88.Holding || d.state() == isa88.Held {
-		d.finishCommand(v1alpha1.CommandSuperseded, "the Unit was held first, and %s does not allow %s", d.state(), c.Command)
+	if b.state() == isa88.Holding || b.state() == isa88.Held {
+		b.finishCommand(v1alpha1.CommandSuperseded, "the Unit was held first, and %s does not allow %s", b.state(), c.Command)
 	} else {
-		d.finishCommand(v1alpha1.CommandRefused, "%s does not allow %s", d.state(), c.Command)
+		b.finishCommand(v1alpha1.CommandRefused, "%s does not allow %s", b.state(), c.Command)
 	}
 	return "", false
 }
 
-func (d *draft) refuseCommand(c *v1alpha1.UnitCommandRecord, format string, args ...any) {
+func (b *statusBuilder) refuseCommand(c *v1alpha1.UnitCommandRecord, format string, args ...any) {
 	message := notice.Bounded(fmt.Sprintf(format, args...))
-	d.finishCommand(v1alpha1.CommandRefused, "%s", message)
-	d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandRefused, "%s: %s", describeCommand(string(c.Command), c), message)
+	b.finishCommand(v1alpha1.CommandRefused, "%s", message)
+	b.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandRefused, "%s: %s", describeCommand(string(c.Command), c), message)
 }
 
-func (d *draft) expire(c *v1alpha1.UnitCommandRecord) {
-	d.finishCommand(v1alpha1.CommandExpired, "not executed within %s. Send it again if you still want it", commandLifetime)
-	d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandExpired, "%s", describeCommand(string(c.Command), c))
+func (b *statusBuilder) expire(c *v1alpha1.UnitCommandRecord) {
+	b.finishCommand(v1alpha1.CommandExpired, "not executed within %s. Send it again if you still want it", commandLifetime)
+	b.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandExpired, "%s", describeCommand(string(c.Command), c))
 }
 
-func (d *draft) finishCommand(outcome v1alpha1.CommandOutcome, format string, args ...any) {
-	d.status.LastCommand.Outcome = outcome
-	d.status.LastCommand.Message = notice.Bounded(fmt.Sprintf(format, args...))
+func (b *statusBuilder) finishCommand(outcome v1alpha1.CommandOutcome, format string, args ...any) {
+	b.status.LastCommand.Outcome = outcome
+	b.status.LastCommand.Message = notice.Bounded(fmt.Sprintf(format, args...))
 }
 
 // expired reports whether a command is too old, or comes from too far in the future.
-func (d *draft) expired(c *v1alpha1.UnitCommandRecord) bool {
+func (b *statusBuilder) expired(c *v1alpha1.UnitCommandRecord) bool {
 	if c.RequestedAt == nil {
 		return true
 	}
-	age := d.now.Sub(c.RequestedAt.Time)
+	age := b.now.Sub(c.RequestedAt.Time)
 	// Allow one more second, because the stored time is rounded down to whole seconds.
 	return age >= commandLifetime+time.Second || age <= -commandLifetime
 }

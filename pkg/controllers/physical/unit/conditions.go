@@ -18,15 +18,15 @@ import (
 // and TransientStateTimeout.
 
 // setCondition sets a condition. It returns the previous one, nil if there was none, and whether status or reason changed.
-func (d *draft) setCondition(
+func (b *statusBuilder) setCondition(
 	condition string, status metav1.ConditionStatus, reason, message string,
 ) (previous *metav1.Condition, changed bool) {
-	if before := meta.FindStatusCondition(d.status.Conditions, condition); before != nil {
+	if before := meta.FindStatusCondition(b.status.Conditions, condition); before != nil {
 		previous = new(*before)
 	}
-	meta.SetStatusCondition(&d.status.Conditions, metav1.Condition{
+	meta.SetStatusCondition(&b.status.Conditions, metav1.Condition{
 		Type: condition, Status: status, Reason: reason, Message: notice.Bounded(message),
-		ObservedGeneration: d.unit.Generation, LastTransitionTime: d.now,
+		ObservedGeneration: b.unit.Generation, LastTransitionTime: b.now,
 	})
 	if previous == nil {
 		return nil, true
@@ -36,11 +36,11 @@ func (d *draft) setCondition(
 
 // keepsUntilReported reports whether to leave a True condition as it is, and then asks for a later decision. Just after a start of the
 // server, no runtime has reported yet. Without this grace period, each restart would make all Units look unhealthy for a moment.
-func (d *draft) keepsUntilReported(condition string) bool {
-	if !d.runtime.awaited || !meta.IsStatusConditionTrue(d.status.Conditions, condition) {
+func (b *statusBuilder) keepsUntilReported(condition string) bool {
+	if !b.runtime.awaited || !meta.IsStatusConditionTrue(b.status.Conditions, condition) {
 		return false
 	}
-	d.recheckIn(awaitLimit)
+	b.recheckIn(awaitLimit)
 	return true
 }
 
@@ -62,58 +62,58 @@ func (r runtime) problem(unit *v1alpha1.Unit) (reason, message string) {
 }
 
 // setRuntimeConditions sets RuntimeReady and WatchdogFailed.
-func (d *draft) setRuntimeConditions() {
-	if d.keepsUntilReported(v1alpha1.ConditionRuntimeReady) {
+func (b *statusBuilder) setRuntimeConditions() {
+	if b.keepsUntilReported(v1alpha1.ConditionRuntimeReady) {
 		return
 	}
-	d.setRuntimeReady()
-	d.setWatchdogFailed()
+	b.setRuntimeReady()
+	b.setWatchdogFailed()
 }
 
-func (d *draft) setRuntimeReady() {
-	reason, message := d.runtime.problem(d.unit)
+func (b *statusBuilder) setRuntimeReady() {
+	reason, message := b.runtime.problem(b.unit)
 	if reason == "" {
-		d.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
-			fmt.Sprintf("the runtime %s answers", d.runtime.pod))
+		b.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
+			fmt.Sprintf("the runtime %s answers", b.runtime.pod))
 		return
 	}
-	previous, changed := d.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse, reason, message)
+	previous, changed := b.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse, reason, message)
 	if !changed {
 		return
 	}
 	// Reset the time even if only the reason has changed, because spec.unknownHoldAfter must count from the loss of the runtime.
-	meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady).LastTransitionTime = d.now
-	if previous != nil && isa88.Active(d.state()) {
-		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", notice.Bounded(message), d.state())
+	meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeReady).LastTransitionTime = b.now
+	if previous != nil && isa88.Active(b.state()) {
+		b.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", notice.Bounded(message), b.state())
 	}
 }
 
 // setWatchdogFailed sets or removes the condition WatchdogFailed. A watchdog is a tag that the runtime writes periodically, so that the
 // device notices when the runtime is gone. While the runtime is silent, the condition stays as it is.
-func (d *draft) setWatchdogFailed() {
-	if !d.runtimeReports() {
+func (b *statusBuilder) setWatchdogFailed() {
+	if !b.runtimeReports() {
 		return
 	}
 	var failed []string
-	for _, w := range d.runtime.reported.Watchdogs {
+	for _, w := range b.runtime.reported.Watchdogs {
 		failed = append(failed, fmt.Sprintf("%s/%s of %s (%s)", w.ControlModule, w.Name, w.IOModule, w.Reason))
 	}
 	if len(failed) == 0 {
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionWatchdogFailed)
+		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionWatchdogFailed)
 		return
 	}
 	message := "devices refuse their watchdog values and may go to their safe state: " + joinSome(failed)
-	_, changed := d.setCondition(v1alpha1.ConditionWatchdogFailed, metav1.ConditionTrue, v1alpha1.ReasonWatchdogRefused, message)
+	_, changed := b.setCondition(v1alpha1.ConditionWatchdogFailed, metav1.ConditionTrue, v1alpha1.ReasonWatchdogRefused, message)
 	if changed {
-		d.event(corev1.EventTypeWarning, v1alpha1.ReasonWatchdogRefused, "%s; the Unit is %s", message, d.state())
+		b.event(corev1.EventTypeWarning, v1alpha1.ReasonWatchdogRefused, "%s; the Unit is %s", message, b.state())
 	}
 }
 
 // setReady sets the condition Ready. It copies the first other condition that keeps the Unit from running. A Unit can run although values
 // arrive too slowly or a device is out of service, so these two reasons do not count.
-func (d *draft) setReady() {
-	if d.unsupervised != "" {
-		d.setCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ConditionReconcileFailed, d.unsupervised)
+func (b *statusBuilder) setReady() {
+	if b.unsupervised != "" {
+		b.setCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ConditionReconcileFailed, b.unsupervised)
 		return
 	}
 	// The controller unitruntime sets the first two.
@@ -121,74 +121,74 @@ func (d *draft) setReady() {
 		v1alpha1.ConditionReferencesResolved, v1alpha1.ConditionRuntimeDeployed, v1alpha1.ConditionRuntimeReady,
 		v1alpha1.ConditionEquipmentHealthy,
 	} {
-		c := meta.FindStatusCondition(d.status.Conditions, kind)
+		c := meta.FindStatusCondition(b.status.Conditions, kind)
 		if c == nil {
 			continue
 		}
 		unitCanRun := c.Reason == v1alpha1.ReasonModuleOutOfService || c.Reason == v1alpha1.ReasonValuesTooOld
 		if c.Status != metav1.ConditionTrue && !unitCanRun {
-			d.setCondition(v1alpha1.ConditionReady, c.Status, c.Reason, c.Message)
+			b.setCondition(v1alpha1.ConditionReady, c.Status, c.Reason, c.Message)
 			return
 		}
 	}
 	// A device can be healthy, and still refuse a START until it is measured.
-	for _, blocker := range d.moduleBlockers() {
+	for _, blocker := range b.moduleBlockers() {
 		if blocker.Reason == v1alpha1.ReasonModuleNotMeasured {
-			d.setCondition(v1alpha1.ConditionReady, metav1.ConditionUnknown, blocker.Reason, blocker.Message)
+			b.setCondition(v1alpha1.ConditionReady, metav1.ConditionUnknown, blocker.Reason, blocker.Message)
 			return
 		}
 	}
-	if c := d.missingValue(); c != nil {
-		d.setCondition(v1alpha1.ConditionReady, c.Status, c.Reason, c.Message)
+	if c := b.missingValue(); c != nil {
+		b.setCondition(v1alpha1.ConditionReady, c.Status, c.Reason, c.Message)
 		return
 	}
-	d.setCondition(v1alpha1.ConditionReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
+	b.setCondition(v1alpha1.ConditionReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
 		"the runtime answers, and every required device is Online or out of service")
 }
 
 // checkTimeout sets the condition TransientStateTimeout if a state such as Starting or Holding takes too long. The condition raises an
 // alarm, and does not end the state.
-func (d *draft) checkTimeout() {
-	state := d.state()
+func (b *statusBuilder) checkTimeout() {
+	state := b.state()
 	if !isa88.Transient(state) {
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
+		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
 		return
 	}
-	limit := d.timeLimitOfState()
-	d.pollUntilSequenceBegins()
-	if d.stateChanged {
+	limit := b.timeLimitOfState()
+	b.pollUntilSequenceBegins()
+	if b.stateChanged {
 		// The state has just begun, so a stored timeout belongs to the previous state.
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
-		d.recheckIn(limit)
+		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
+		b.recheckIn(limit)
 		return
 	}
-	alreadySet := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout) != nil
-	if alreadySet || !d.elapsed(limit, d.inState, d.status.LastTransitionTime) {
+	alreadySet := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionTransientStateTimeout) != nil
+	if alreadySet || !b.elapsed(limit, b.inState, b.status.LastTransitionTime) {
 		return
 	}
 	message := fmt.Sprintf("the Unit has been %s for longer than %s", state, limit)
-	if reason, trouble := d.runtime.problem(d.unit); reason != "" {
+	if reason, trouble := b.runtime.problem(b.unit); reason != "" {
 		message += ": " + trouble
 	}
-	d.setCondition(v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue, v1alpha1.ReasonStateTooLong, message)
-	d.event(corev1.EventTypeWarning, v1alpha1.ReasonStateTooLong, "%s", message)
+	b.setCondition(v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue, v1alpha1.ReasonStateTooLong, message)
+	b.event(corev1.EventTypeWarning, v1alpha1.ReasonStateTooLong, "%s", message)
 }
 
 // timeLimitOfState returns how long the present transient state may last: transientTimeout, plus the waits that its sequences declare,
 // plus the time to stop if the state stops the equipment.
-func (d *draft) timeLimitOfState() time.Duration {
-	limit := transientTimeout + d.declaredWaits()
-	if isa88.Holds(d.state()) {
-		limit += plantconfig.LogicOf(&d.unit.Spec).TimeToStop()
+func (b *statusBuilder) timeLimitOfState() time.Duration {
+	limit := transientTimeout + b.declaredWaits()
+	if isa88.Holds(b.state()) {
+		limit += plantconfig.LogicOf(&b.unit.Spec).TimeToStop()
 	}
 	return limit
 }
 
 // pollUntilSequenceBegins asks for frequent decisions while a sequence that starts equipment has not begun. Such a sequence expires, and
 // the server must then forbid it promptly.
-func (d *draft) pollUntilSequenceBegins() {
-	mayStillBegin := d.status.Sequence == nil && !d.runtime.stepsExpired
-	if hasStartingSteps(d.unit, d.state()) && mayStillBegin {
-		d.recheckIn(confirmationPause)
+func (b *statusBuilder) pollUntilSequenceBegins() {
+	mayStillBegin := b.status.Sequence == nil && !b.runtime.stepsExpired
+	if hasStartingSteps(b.unit, b.state()) && mayStillBegin {
+		b.recheckIn(confirmationPause)
 	}
 }

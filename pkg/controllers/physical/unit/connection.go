@@ -24,9 +24,9 @@ const (
 // measures. The runtime can lose a device that the probe still reaches, and that holds the Unit too.
 type connection struct {
 	state connectionState
-	// answers is whether the device answered the last request. The state lags behind it: a lost device must answer for some seconds before
+	// responds is whether the device answered the last request. The state lags behind it: a lost device must answer for some seconds before
 	// its connection is established again.
-	answers bool
+	responds bool
 	// reason is why the runtime cannot reach the device, such as Timeout.
 	reason string
 	// throughProbe: the runtime shares the connection of the probe.
@@ -49,14 +49,14 @@ func (c connection) advice() string {
 }
 
 // unreachable reports whether the runtime cannot reach the device now.
-func (c connection) unreachable() bool { return c.state == connectionLost && !c.answers }
+func (c connection) unreachable() bool { return c.state == connectionLost && !c.responds }
 
 // usable reports whether the connection is established and the device has no problem.
 func (c connection) usable() bool { return c.state == connectionEstablished && c.problem == "" }
 
-// exchanged reports whether a different device now answers at the address. No override covers an exchange, because the user may have meant
+// replaced reports whether a different device now answers at the address. No override covers an exchange, because the user may have meant
 // the override for the previous device.
-func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceReplaced }
+func (c connection) replaced() bool { return c.problem == runtimeapi.DeviceReplaced }
 
 // halted reports whether the device reports a failure or a stopped program.
 func (c connection) halted() bool { return c.problem == runtimeapi.DeviceHalted }
@@ -73,7 +73,7 @@ func (c connection) failed() bool { return c.unreachable() || c.problem != "" }
 // describe returns a text about a device that has failed.
 func (c connection) describe(module string) string {
 	switch {
-	case c.exchanged():
+	case c.replaced():
 		return fmt.Sprintf("%s: %s. If it is the right one, run: kubectl fieldplane device accept %[1]s", module, c.detail)
 	case c.halted(), c.unproven():
 		return module + ": " + c.detail
@@ -120,7 +120,7 @@ func connectionOf(reported runtimeapi.ModuleConnection) connection {
 	}
 	return connection{
 		state:          state,
-		answers:        reported.Responds,
+		responds:       reported.Responds,
 		reason:         reported.Reason,
 		throughProbe:   reported.Via != "",
 		problem:        reported.Problem,

@@ -13,10 +13,10 @@ import (
 
 // Links from the runtime to the device flow.
 var (
-	reached      = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Connected: true, Responds: true}
-	notReached   = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Reason: "Timeout"}
-	answersAgain = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Responds: true}
-	otherLost    = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-another", Known: true, Reason: "Timeout"}
+	reached       = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Connected: true, Responds: true}
+	notReached    = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Reason: "Timeout"}
+	respondsAgain = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Responds: true}
+	otherLost     = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-another", Known: true, Reason: "Timeout"}
 )
 
 // connection changes the connection of the reactor's runtime to flow.
@@ -42,7 +42,7 @@ func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 		steps []step
 	}{
 		{"device lost", []step{{notReached, online, 0, isa88.Held}}},
-		{"unstable device", []step{{answersAgain, online, 2 * time.Second, isa88.Running}, {notReached, online, 0, isa88.Held}}},
+		{"unstable device", []step{{respondsAgain, online, 2 * time.Second, isa88.Running}, {notReached, online, 0, isa88.Held}}},
 		{"device and probe lost", []step{{notReached, unknown, 0, isa88.Held}}},
 		{"previous module with the same name", []step{{otherLost, online, time.Minute, isa88.Running}}},
 	} {
@@ -101,7 +101,7 @@ func TestUnreachableDeviceRefusesStart(t *testing.T) {
 		// RESTART has the same rule.
 		p.send("reactor", v1alpha1.CommandRestart, false)
 		assert.Equal(t, v1alpha1.CommandRefused, p.want("reactor", isa88.Held).Status.LastCommand.Outcome)
-		p.connection(answersAgain)
+		p.connection(respondsAgain)
 		p.send("reactor", v1alpha1.CommandRestart, false)
 		p.want("reactor", isa88.Running)
 	})

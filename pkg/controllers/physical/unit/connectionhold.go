@@ -11,10 +11,10 @@ import (
 // of service, or has accepted ("overridden") the failure when starting the Unit.
 
 // lostDevices returns a cause for each device that is lost, unreadable, halted or exchanged.
-func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
+func (b *statusBuilder) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
-	for _, m := range d.modules {
-		if d.connectionCausesHold(m) {
+	for _, m := range b.modules {
+		if b.connectionCausesHold(m) {
 			causes = append(causes, v1alpha1.UnitHoldCause{
 				Cause: v1alpha1.HoldCauseDevice, Object: m.name, Message: notice.Bounded(m.connection.describe(m.name)),
 			})
@@ -24,11 +24,11 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 }
 
 // connectionCausesHold reports whether the runtime's connection to a device is a cause of a hold.
-func (d *draft) connectionCausesHold(m module) bool {
-	if !m.connection.failed() || d.outOfService(m) {
+func (b *statusBuilder) connectionCausesHold(m module) bool {
+	if !m.connection.failed() || b.outOfService(m) {
 		return false
 	}
-	if d.lossOverridden(m) && !m.connection.exchanged() {
+	if b.lossOverridden(m) && !m.connection.replaced() {
 		return false
 	}
 	// An IOModule in Fault or Offline is a cause because of that state, so do not list it twice.
@@ -40,8 +40,8 @@ func (d *draft) connectionCausesHold(m module) bool {
 }
 
 // lossOverridden reports whether a user has started the Unit with an override that covers the failed connection to the device.
-func (d *draft) lossOverridden(m module) bool {
-	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
+func (b *statusBuilder) lossOverridden(m module) bool {
+	return slices.ContainsFunc(b.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
 		if o.Name != m.name || !overrideApplies(o, m) {
 			return false
 		}

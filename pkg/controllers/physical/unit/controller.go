@@ -140,7 +140,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer c.delayedEvents.sendAll()
 	return work.Run(ctx, c.queue, c.sources,
 		work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.supervise},
-		c.timers.start, c.runPatrols)
+		c.timers.start, c.runStorePolls)
 }
 
 // UrgentWaits reports whether a Unit waits for a hold or a command. Callers postpone less important work while it is true.

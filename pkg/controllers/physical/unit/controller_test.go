@@ -649,7 +649,7 @@ func TestManyUnitsAndManyModulesAreHeld(t *testing.T) {
 }
 
 // Req: P-16b
-func TestSilentRuntimeKeepsUnitHoldingAndAlarms(t *testing.T) {
+func TestUnresponsiveRuntimeKeepsUnitHoldingAndAlarms(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.module("flow", v1alpha1.ModuleOnline)
 		p.unit("reactor", isa88.Running, "flow")
@@ -684,7 +684,7 @@ func TestSilentRuntimeKeepsUnitHoldingAndAlarms(t *testing.T) {
 }
 
 // Req: P-16b
-func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
+func TestLocalDecisionIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.module("flow", v1alpha1.ModuleOnline)
 		p.unit("reactor", isa88.Running, "flow")
@@ -692,7 +692,7 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		p.want("reactor", isa88.Running)
 		l.crash()
 		p.runtimes.set("reactor", func(u *fakeRuntime) {
-			u.reported.LocalDecision = deviceLatch("flow")
+			u.reported.LocalDecision = deviceDecision("flow")
 		})
 		p.lead()
 		unit := p.want("reactor", isa88.Held)
@@ -727,7 +727,7 @@ func TestDeletedUnitIsForgotten(t *testing.T) {
 }
 
 // Req: P-16
-func TestPatrolHoldsUnitWhenWatchIsDead(t *testing.T) {
+func TestStorePollHoldsUnitWhenWatchIsDead(t *testing.T) {
 	for _, dead := range []string{"iomodules", "units"} {
 		t.Run(dead, func(t *testing.T) {
 			inPlant(t, func(t *testing.T, p *plant) {
@@ -747,7 +747,7 @@ func TestPatrolHoldsUnitWhenWatchIsDead(t *testing.T) {
 					p.change("reactor", func(u *v1alpha1.Unit) { u.Status.State = v1alpha1.UnitRunning })
 				}
 				p.want("reactor", isa88.Running)
-				time.Sleep(patrolPeriod)
+				time.Sleep(storePollPeriod)
 				got := p.settle("reactor")
 				assert.False(t, isa88.Holdable(got), "have state %s", got)
 			})

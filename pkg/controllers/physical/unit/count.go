@@ -16,18 +16,18 @@ import (
 // count in status.run, so that it outlives the runtime.
 
 // setCount stores what the active runtime has counted in the run.
-func (d *draft) setCount() {
-	reported := &d.runtime.reported
-	sameRun := d.status.Run != nil && d.status.Run.ID == reported.Count.RunID
-	if d.activeRuntimeReports() && sameRun {
-		d.storeCount(d.status.Run, reported.Count)
+func (b *statusBuilder) setCount() {
+	reported := &b.runtime.reported
+	sameRun := b.status.Run != nil && b.status.Run.ID == reported.Count.RunID
+	if b.activeRuntimeReports() && sameRun {
+		b.storeCount(b.status.Run, reported.Count)
 	}
 }
 
 // storeCount copies a reported count into a run, if the count is newer. It validates the count, because the runtime may be compromised.
-func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
+func (b *statusBuilder) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	phases := []v1alpha1.CountPhase{v1alpha1.CountCounting, v1alpha1.CountPaused, v1alpha1.CountFinal}
-	when := d.unit.Spec.CompleteWhen
+	when := b.unit.Spec.CompleteWhen
 	declared := when != nil && when.Tag == count.Tag
 	// The sum is not finite if either number is NaN or infinite, which JSON cannot encode.
 	storable := slices.Contains(phases, count.Phase) && driver.Finite(count.Base+count.Amount)
@@ -41,12 +41,12 @@ func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 
 // countCauses returns a further cause for an existing hold if the counter has fallen or jumped, so that the amount is uncertain. The
 // operator must then measure the batch. Without this cause, the command "restart --held-by-devices" would restart the Unit unchecked.
-func (d *draft) countCauses() []v1alpha1.UnitHoldCause {
-	if d.canBeHeldByFault() {
+func (b *statusBuilder) countCauses() []v1alpha1.UnitHoldCause {
+	if b.canBeHeldByFault() {
 		// The Unit is not held yet. A cause would begin a hold now, and an uncertain count must only add to an existing one.
 		return nil
 	}
-	count := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Count
+	count := ptr.Deref(b.status.Run, v1alpha1.UnitRun{}).Count
 	if count == nil {
 		return nil
 	}

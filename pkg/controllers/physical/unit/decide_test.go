@@ -327,8 +327,8 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 			want:    "no such tag",
 		},
 		{
-			name:    "latch",
-			runtime: func(r *runtime) { r.reported.LocalDecision = deviceLatch("flow") },
+			name:    "decision",
+			runtime: func(r *runtime) { r.reported.LocalDecision = deviceDecision("flow") },
 			never:   true,
 			want:    "failed while the server was away",
 		},
@@ -584,8 +584,8 @@ func TestHoldLimitsItsCauses(t *testing.T) {
 	assert.Equal(t, got, again.status.Hold)
 	assert.NotContains(t, reasons(again), v1alpha1.ReasonHoldCauseAdded)
 	// A latch is acknowledged even if the hold has no room for its causes.
-	f.runtime.reported.LocalDecision = deviceLatch("m000")
-	assert.Equal(t, "latch", desiredStateOf(f.unit, f.runtime).AcknowledgedDecision)
+	f.runtime.reported.LocalDecision = deviceDecision("m000")
+	assert.Equal(t, "decision", desiredStateOf(f.unit, f.runtime).AcknowledgedDecision)
 }
 
 // Req: P-16c
@@ -793,10 +793,10 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 }
 
 // Req: P-16b
-func TestLatchBecomesHold(t *testing.T) {
+func TestLocalDecisionBecomesHold(t *testing.T) {
 	for _, state := range isa88.States() {
 		f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.reported.LocalDecision = deviceLatch("flow", "level")
+		f.runtime.reported.LocalDecision = deviceDecision("flow", "level")
 		before := desiredStateOf(f.unit, f.runtime).AcknowledgedDecision
 		d := decide(f)
 		f = storedFacts(f, d)
@@ -807,23 +807,23 @@ func TestLatchBecomesHold(t *testing.T) {
 			assert.Equal(t, v1alpha1.HoldCauseDevice, d.status.Hold.Cause(), state)
 			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules(), state)
 			assert.Empty(t, before, state)
-			assert.Equal(t, "latch", after.AcknowledgedDecision, state)
+			assert.Equal(t, "decision", after.AcknowledgedDecision, state)
 			assert.Equal(t, d.status.Hold.Episode, after.Episode, state)
 			assert.Equal(t, isa88.Holding, after.State, state)
 		case isa88.Holding, isa88.Held:
 			assert.Equal(t, state, isa88.State(d.status.State))
 			assert.Len(t, d.status.Hold.Causes, 3, state)
 			assert.Empty(t, before, state)
-			assert.Equal(t, "latch", after.AcknowledgedDecision, state)
+			assert.Equal(t, "decision", after.AcknowledgedDecision, state)
 		default:
 			assert.Equal(t, state, isa88.State(d.status.State))
-			assert.Equal(t, "latch", before, state)
+			assert.Equal(t, "decision", before, state)
 		}
 		f = factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.reported.LocalDecision = &runtimeapi.LocalDecision{ID: "latch"}
+		f.runtime.reported.LocalDecision = &runtimeapi.LocalDecision{ID: "decision"}
 		f.runtime.reported.Runtime.UID = "another"
 		assert.Equal(t, state, isa88.State(decide(f).status.State))
-		assert.Empty(t, desiredStateOf(f.unit, f.runtime).AcknowledgedDecision, "latch of another Unit in %s", state)
+		assert.Empty(t, desiredStateOf(f.unit, f.runtime).AcknowledgedDecision, "local decision of another Unit in %s", state)
 	}
 }
 
@@ -946,7 +946,7 @@ func TestSafeStateCondition(t *testing.T) {
 // Req: P-16b
 func TestConditionsFollowRuntimeAndDevice(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline), moduleIn("level", v1alpha1.ModuleOnline))
-	f.modules[0].connection = connection{state: connectionEstablished, answers: true}
+	f.modules[0].connection = connection{state: connectionEstablished, responds: true}
 	d := decide(f)
 	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionEquipmentHealthy))
 	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionRuntimeReady))

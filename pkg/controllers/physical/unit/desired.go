@@ -61,8 +61,8 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 			desired.Cause = runtimeapi.HoldCause{Cause: first.Cause, Object: first.Object, Message: first.Message, BlindTag: first.BlindTag}
 		}
 	}
-	if latch := r.latch(unit); latch != nil && storesLatch(unit, latch) {
-		desired.AcknowledgedDecision = latch.ID
+	if localDecision := r.localDecision(unit); localDecision != nil && storesLocalDecision(unit, localDecision) {
+		desired.AcknowledgedDecision = localDecision.ID
 	}
 	return desired
 }
@@ -102,16 +102,16 @@ func (s *desiredStates) forget(unit types.NamespacedName) {
 	delete(s.last, unit)
 }
 
-// storesLatch reports whether the stored status reflects a latch, so that the server may acknowledge it. A latch is the runtime's own
+// storesLocalDecision reports whether the stored status reflects a latch, so that the server may acknowledge it. A latch is the runtime's own
 // decision to hold the Unit (latch.Holds) or to complete its run. The runtime keeps reporting the latch until it is acknowledged, so its
 // causes cannot get lost.
-func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.LocalDecision) bool {
+func storesLocalDecision(unit *v1alpha1.Unit, localDecision *runtimeapi.LocalDecision) bool {
 	switch state := stateOf(unit); state {
 	case isa88.Holding, isa88.Held:
-		return listsLatch(unit.Status.Hold, latch)
+		return listsLocalDecision(unit.Status.Hold, localDecision)
 	case isa88.Completing, isa88.Resetting:
 		// A hold interrupts these states only if they have a sequence. Otherwise there is nothing to store.
-		mustBecomeHolding := latch.Holds() && plantconfig.HasSteps(unit, state)
+		mustBecomeHolding := localDecision.Holds() && plantconfig.HasSteps(unit, state)
 		return !mustBecomeHolding
 	default:
 		// A Unit that can still be held, such as a Running one, does not show the latch yet. In the other states the run is over, so the
@@ -120,16 +120,16 @@ func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.LocalDecision) bool {
 	}
 }
 
-// listsLatch reports whether the causes of a hold include the runtime's latch.
+// listsLocalDecision reports whether the causes of a hold include the runtime's latch.
 // A full list counts as complete, because no further cause can be added.
-func listsLatch(hold *v1alpha1.UnitHold, latch *runtimeapi.LocalDecision) bool {
+func listsLocalDecision(hold *v1alpha1.UnitHold, localDecision *runtimeapi.LocalDecision) bool {
 	if hold == nil {
 		return false
 	}
 	if len(hold.Causes) >= v1alpha1.MaxHoldCauses {
 		return true
 	}
-	for _, cause := range latchCauses(latch) {
+	for _, cause := range localDecisionCauses(localDecision) {
 		if !slices.ContainsFunc(hold.Causes, cause.SameAs) {
 			return false
 		}

@@ -8,12 +8,12 @@ import (
 // programs observe each device: module.state is what the probe measures, and module.connection is what the Unit's runtime reports.
 
 // moduleBlockers returns a blocker for each required device that is in service and has a problem.
-func (d *draft) moduleBlockers() []v1alpha1.UnitBlocker {
+func (b *statusBuilder) moduleBlockers() []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
-	for _, m := range d.modules {
-		if reason, message := m.problem(); reason != "" && !d.outOfService(m) {
+	for _, m := range b.modules {
+		if reason, message := m.problem(); reason != "" && !b.outOfService(m) {
 			all = append(all, v1alpha1.UnitBlocker{
-				Reason: reason, Object: m.name, Overridable: !m.connection.exchanged(), Message: message,
+				Reason: reason, Object: m.name, Overridable: !m.connection.replaced(), Message: message,
 			})
 		}
 	}
@@ -25,7 +25,7 @@ func (m module) problem() (reason, message string) {
 	switch {
 	case !m.found:
 		return v1alpha1.ReasonModuleMissing, m.describe()
-	case m.connection.exchanged():
+	case m.connection.replaced():
 		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
 	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
 		return v1alpha1.ReasonModuleFault, m.describe()
@@ -56,15 +56,15 @@ func (m module) ready() bool {
 // unconfirmedModules returns a blocker for each IOModule whose state Online was stored before this server started, and was not measured
 // again since. Only real commands get these blockers. They end within seconds, so showing them in the status would only cost two writes for
 // each Unit at each start of the server.
-func (d *draft) unconfirmedModules() []v1alpha1.UnitBlocker {
-	if !d.live {
+func (b *statusBuilder) unconfirmedModules() []v1alpha1.UnitBlocker {
+	if !b.live {
 		return nil
 	}
 	var all []v1alpha1.UnitBlocker
-	for _, m := range d.modules {
+	for _, m := range b.modules {
 		reason, _ := m.problem()
 		onlyUnconfirmed := reason == "" && !m.confirmed
-		if onlyUnconfirmed && !d.outOfService(m) {
+		if onlyUnconfirmed && !b.outOfService(m) {
 			all = append(all, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonModuleNotMeasured, Object: m.name, Overridable: true,
 				Message: m.name + " was not measured after the server started",

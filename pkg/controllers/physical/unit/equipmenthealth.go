@@ -19,42 +19,42 @@ import (
 
 // setEquipmentHealthy sets the condition EquipmentHealthy, and adds an Event if it changes during a run.
 // The condition shows the states of the devices, whether they hold the Unit or not.
-func (d *draft) setEquipmentHealthy() {
-	if d.moduleNotCached {
+func (b *statusBuilder) setEquipmentHealthy() {
+	if b.moduleNotCached {
 		return // the next decision reads the store
 	}
-	status, reason, message := d.equipmentHealth()
-	if reason == v1alpha1.ReasonRuntimeUnreachable && d.keepsUntilReported(v1alpha1.ConditionEquipmentHealthy) {
+	status, reason, message := b.equipmentHealth()
+	if reason == v1alpha1.ReasonRuntimeUnreachable && b.keepsUntilReported(v1alpha1.ConditionEquipmentHealthy) {
 		return
 	}
-	previous, changed := d.setCondition(v1alpha1.ConditionEquipmentHealthy, status, reason, message)
+	previous, changed := b.setCondition(v1alpha1.ConditionEquipmentHealthy, status, reason, message)
 	// If the runtime is unreachable, the condition RuntimeReady has the Event.
 	if !changed || reason == v1alpha1.ReasonRuntimeUnreachable {
 		return
 	}
-	if !d.wantsHealthEvents() {
+	if !b.wantsHealthEvents() {
 		return
 	}
 	switch {
 	case status == metav1.ConditionTrue:
 		if showsDeviceProblem(previous) {
-			d.event(corev1.EventTypeNormal, v1alpha1.ReasonEquipmentRecovered, "%s; the Unit stays %s", message, d.state())
+			b.event(corev1.EventTypeNormal, v1alpha1.ReasonEquipmentRecovered, "%s; the Unit stays %s", message, b.state())
 		}
-	case status == metav1.ConditionFalse && isa88.HoldOf(d.state()) == isa88.Held:
+	case status == metav1.ConditionFalse && isa88.HoldOf(b.state()) == isa88.Held:
 		// A device that fails during a hold gets its Event as a further cause of that hold.
 	default:
-		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, d.state())
+		b.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, b.state())
 	}
 }
 
 // wantsHealthEvents reports whether a change of EquipmentHealthy deserves an Event in the present state.
-func (d *draft) wantsHealthEvents() bool {
-	switch d.state() {
+func (b *statusBuilder) wantsHealthEvents() bool {
+	switch b.state() {
 	case isa88.Starting, isa88.Restarting, isa88.Running, isa88.Completing:
 		return true
 	case isa88.Holding, isa88.Held:
 		// Send no Event for a hold that begins in this decision, because the hold's own Event names the devices.
-		return !d.stateChanged
+		return !b.stateChanged
 	default:
 		return false
 	}
@@ -69,52 +69,52 @@ func showsDeviceProblem(condition *metav1.Condition) bool {
 }
 
 // equipmentHealth returns the status, reason and message of the condition EquipmentHealthy.
-func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
-	reason, problems := d.deviceProblems()
-	unreliable := d.unreliableSubscriptions()
+func (b *statusBuilder) equipmentHealth() (metav1.ConditionStatus, string, string) {
+	reason, problems := b.deviceProblems()
+	unreliable := b.unreliableSubscriptions()
 	switch {
 	case reason == v1alpha1.ReasonModuleUnknown:
 		return metav1.ConditionUnknown, reason, joinSome(problems)
 	case reason != "":
 		return metav1.ConditionFalse, reason, joinSome(problems)
-	case len(d.modules) == 0:
+	case len(b.modules) == 0:
 		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "the Unit requires no device"
-	case !d.runtimeReports():
+	case !b.runtimeReports():
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so no tag has a current value"
 	case len(unreliable) > 0:
-		message := "all required devices are Online" + d.unreadableTags() + "; " + joinSome(unreliable)
+		message := "all required devices are Online" + b.unreadableTags() + "; " + joinSome(unreliable)
 		return metav1.ConditionTrue, v1alpha1.ReasonSubscriptionUnreliable, message
-	case slices.ContainsFunc(d.modules, module.measuredByRuntime):
-		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "a probe is missing, and the runtime reads its devices" + d.unreadableTags()
-	case len(d.modules) == 1:
-		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "the required device is Online" + d.unreadableTags()
+	case slices.ContainsFunc(b.modules, module.measuredByRuntime):
+		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "a probe is missing, and the runtime reads its devices" + b.unreadableTags()
+	case len(b.modules) == 1:
+		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "the required device is Online" + b.unreadableTags()
 	default:
 		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, fmt.Sprintf("all %d required devices are Online%s",
-			len(d.modules), d.unreadableTags())
+			len(b.modules), b.unreadableTags())
 	}
 }
 
 // deviceProblems describes each unhealthy device, and returns the reason of the most severe problem, or "".
-func (d *draft) deviceProblems() (worstReason string, problems []string) {
+func (b *statusBuilder) deviceProblems() (worstReason string, problems []string) {
 	// texts has the descriptions of the devices by the reason of their problem. Healthy devices land under "", which is never read.
 	texts := map[string][]string{}
-	for _, m := range d.modules {
-		reason, text := d.healthOf(m)
-		if d.overridden(m) {
+	for _, m := range b.modules {
+		reason, text := b.healthOf(m)
+		if b.overridden(m) {
 			text += ", overridden"
 		}
 		texts[reason] = append(texts[reason], text)
 	}
-	texts[v1alpha1.ReasonValuesTooOld] = append(texts[v1alpha1.ReasonValuesTooOld], d.slowMonitoredDevices()...)
+	texts[v1alpha1.ReasonValuesTooOld] = append(texts[v1alpha1.ReasonValuesTooOld], b.slowMonitoredDevices()...)
 	return mostSevere(texts, v1alpha1.ReasonModuleMissing, v1alpha1.ReasonModuleFault,
 		v1alpha1.ReasonDeviceExchanged, v1alpha1.ReasonDeviceHalted, v1alpha1.ReasonDeviceLost, v1alpha1.ReasonDeviceUnreadable,
 		v1alpha1.ReasonModuleUnknown, v1alpha1.ReasonValuesTooOld, v1alpha1.ReasonModuleOutOfService)
 }
 
 // unreliableSubscriptions describes each device whose subscription the runtime no longer trusts.
-func (d *draft) unreliableSubscriptions() []string {
+func (b *statusBuilder) unreliableSubscriptions() []string {
 	var unreliable []string
-	for _, m := range d.modules {
+	for _, m := range b.modules {
 		if m.connection.subscription != "" {
 			unreliable = append(unreliable, m.name+": "+m.connection.subscription)
 		}
@@ -123,11 +123,11 @@ func (d *draft) unreliableSubscriptions() []string {
 }
 
 // healthOf returns the reason why a device is not healthy and a text, or "".
-func (d *draft) healthOf(m module) (reason, text string) {
+func (b *statusBuilder) healthOf(m module) (reason, text string) {
 	switch {
 	case !m.found:
 		return v1alpha1.ReasonModuleMissing, m.describe()
-	case d.outOfService(m):
+	case b.outOfService(m):
 		return v1alpha1.ReasonModuleOutOfService, m.describe() + ", out of service until " +
 			time.Unix(m.outOfServiceUntil, 0).UTC().Format(time.RFC3339)
 	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
@@ -150,12 +150,12 @@ func (d *draft) healthOf(m module) (reason, text string) {
 }
 
 // slowMonitoredDevices describes the devices with old values that the Unit does not require. Their IOModules do not show that problem.
-func (d *draft) slowMonitoredDevices() []string {
-	if !d.runtimeReports() {
+func (b *statusBuilder) slowMonitoredDevices() []string {
+	if !b.runtimeReports() {
 		return nil
 	}
 	var texts []string
-	for _, reported := range d.runtime.reported.Modules {
+	for _, reported := range b.runtime.reported.Modules {
 		if reported.MonitorOnly && reported.OldTags != "" {
 			texts = append(texts, connectionOf(reported).describeOldTags(notice.Printable(reported.Name, maxReportedName)))
 		}
@@ -168,9 +168,9 @@ func (c connection) describeOldTags(module string) string {
 }
 
 // unreadableTags returns the end of a message that names the tags whose reads keep failing, or "".
-func (d *draft) unreadableTags() string {
+func (b *statusBuilder) unreadableTags() string {
 	var names []string
-	for _, m := range d.modules {
+	for _, m := range b.modules {
 		if m.connection.unreadableTags != "" {
 			names = append(names, m.connection.unreadableTags)
 		}

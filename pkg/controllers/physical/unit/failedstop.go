@@ -24,87 +24,87 @@ import (
 // spec.safeWithin with the watchdogs running.
 
 // reportedFailedStop returns the latch that the runtime has now, in a form that a status can store, or nil. The runtime may be compromised.
-func (d *draft) reportedFailedStop() *v1alpha1.FailedStop {
-	reported := d.runtime.reported.FailedStop
-	if reported == nil || !d.runtimeReports() {
+func (b *statusBuilder) reportedFailedStop() *v1alpha1.FailedStop {
+	reported := b.runtime.reported.FailedStop
+	if reported == nil || !b.runtimeReports() {
 		return nil
 	}
 	return &v1alpha1.FailedStop{
-		ID: cmp.Or(notice.Printable(reported.ID, maxReportedName), "unknown"), DetectedAt: d.now,
+		ID: cmp.Or(notice.Printable(reported.ID, maxReportedName), "unknown"), DetectedAt: b.now,
 		Tag: notice.Printable(reported.Tag, maxReportedText), Message: notice.Printable(reported.Message, maxReportedText),
 	}
 }
 
 // setFailedStop makes the transitions in the diagram above that follow from a report of the runtime. executeClear makes the transition for
 // CLEAR.
-func (d *draft) setFailedStop() {
-	stored := d.status.FailedStop
-	reported := d.reportedFailedStop()
+func (b *statusBuilder) setFailedStop() {
+	stored := b.status.FailedStop
+	reported := b.reportedFailedStop()
 	switch {
 	case stored.Latched():
 		// Only CLEAR changes a latched stop.
 	case reported != nil:
 		// Ignore a report with the id of the cleared stop, because the runtime has sent it before it got the CLEAR.
 		if stored == nil || reported.ID != stored.ID {
-			d.status.FailedStop = reported
+			b.status.FailedStop = reported
 		}
-	case stored != nil && d.runtimeProves(stored):
-		d.status.FailedStop = nil
-		d.event(corev1.EventTypeNormal, v1alpha1.ReasonStopProven, "the equipment has stayed stopped since CLEAR")
+	case stored != nil && b.runtimeProves(stored):
+		b.status.FailedStop = nil
+		b.event(corev1.EventTypeNormal, v1alpha1.ReasonStopProven, "the equipment has stayed stopped since CLEAR")
 	}
 }
 
 // runtimeProves reports whether the runtime has seen the equipment stay stopped since the CLEAR of a failed stop.
-func (d *draft) runtimeProves(stop *v1alpha1.FailedStop) bool {
-	return d.runtimeReports() && d.runtime.reported.ProvenStop == stop.ID
+func (b *statusBuilder) runtimeProves(stop *v1alpha1.FailedStop) bool {
+	return b.runtimeReports() && b.runtime.reported.ProvenStop == stop.ID
 }
 
 // executeClear executes or refuses CLEAR.
-func (d *draft) executeClear(c *v1alpha1.UnitCommandRecord) {
+func (b *statusBuilder) executeClear(c *v1alpha1.UnitCommandRecord) {
 	// Bring status.stop up to date first, because its field Clear decides about the command.
-	d.setStop()
-	stop := d.status.Stop
+	b.setStop()
+	stop := b.status.Stop
 	switch {
-	case !d.runtimeReports():
+	case !b.runtimeReports():
 		// Refuse, because the CLEAR would otherwise restart the watchdogs at an unknown later time, when a runtime returns.
-		d.refuseCommand(c, "the runtime does not answer")
+		b.refuseCommand(c, "the runtime does not answer")
 		return
 	case stop == nil || stop.Clear == "":
-		d.refuseCommand(c, "no failed stop is latched, and no watchdog pauses")
+		b.refuseCommand(c, "no failed stop is latched, and no watchdog pauses")
 		return
 	case stop.Clear == v1alpha1.ClearNeedsOverride:
 		blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonNotSafe, Overridable: true, Message: stop.Message}
 		c.Blockers, c.BlockerCount = storableBlockers([]v1alpha1.UnitBlocker{blocker})
 		if !c.Override {
-			d.refuseCommand(c, "%s, so CLEAR needs override", stop.Message)
+			b.refuseCommand(c, "%s, so CLEAR needs override", stop.Message)
 			return
 		}
 	}
 	stop.ClearUnconfirmed = true
-	if failed := d.status.FailedStop; failed.Latched() {
-		failed.ClearedAt = new(d.now)
+	if failed := b.status.FailedStop; failed.Latched() {
+		failed.ClearedAt = new(b.now)
 		// Clear the latch under the id that the runtime uses: a new runtime may have latched by itself before it got the stored latch.
-		if reported := d.reportedFailedStop(); reported != nil {
+		if reported := b.reportedFailedStop(); reported != nil {
 			failed.ID = reported.ID
 		}
 	}
 	c.Warnings = []v1alpha1.CommandWarning{{
 		Reason: v1alpha1.ReasonEquipmentMayMove, Message: "the watchdogs run again, so equipment that ignores its stop may move",
 	}}
-	d.finishCommand(v1alpha1.CommandDone, "the stop is sent again, and the Unit stays %s", d.state())
-	d.event(corev1.EventTypeWarning, v1alpha1.ReasonEquipmentMayMove, "%s", describeCommand(string(c.Command), c))
+	b.finishCommand(v1alpha1.CommandDone, "the stop is sent again, and the Unit stays %s", b.state())
+	b.event(corev1.EventTypeWarning, v1alpha1.ReasonEquipmentMayMove, "%s", describeCommand(string(c.Command), c))
 }
 
 // awaitsClear reports whether the status shows a failed stop as cleared, while the runtime still reports a latch. The runtime learns of the
 // CLEAR from the cleared entry, so no command may remove that entry yet.
-func (d *draft) awaitsClear() bool {
-	cleared := d.status.FailedStop != nil && !d.status.FailedStop.Latched()
-	return cleared && d.reportedFailedStop() != nil
+func (b *statusBuilder) awaitsClear() bool {
+	cleared := b.status.FailedStop != nil && !b.status.FailedStop.Latched()
+	return cleared && b.reportedFailedStop() != nil
 }
 
 // failedStopBlockers returns the blocker of a stop that has failed, or that is not proven after its CLEAR.
-func (d *draft) failedStopBlockers() []v1alpha1.UnitBlocker {
-	stop := d.status.FailedStop
+func (b *statusBuilder) failedStopBlockers() []v1alpha1.UnitBlocker {
+	stop := b.status.FailedStop
 	switch {
 	case stop == nil:
 		return nil
@@ -114,16 +114,16 @@ func (d *draft) failedStopBlockers() []v1alpha1.UnitBlocker {
 	default:
 		return []v1alpha1.UnitBlocker{{
 			Reason: v1alpha1.ReasonStopUnproven, Object: stop.Tag, Overridable: true,
-			Message: fmt.Sprintf("after CLEAR, the equipment must stay stopped for %s", plantconfig.LogicOf(&d.unit.Spec).TimeToStop()),
+			Message: fmt.Sprintf("after CLEAR, the equipment must stay stopped for %s", plantconfig.LogicOf(&b.unit.Spec).TimeToStop()),
 		}}
 	}
 }
 
 // failedStopCauses returns a cause that holds the Unit again if a failed stop is latched outside a hold. That happens if the report of the
 // failure arrives only after a command has ended the hold.
-func (d *draft) failedStopCauses() []v1alpha1.UnitHoldCause {
-	stop := d.status.FailedStop
-	if !stop.Latched() || isa88.Holds(d.state()) {
+func (b *statusBuilder) failedStopCauses() []v1alpha1.UnitHoldCause {
+	stop := b.status.FailedStop
+	if !stop.Latched() || isa88.Holds(b.state()) {
 		return nil
 	}
 	return systemCause(v1alpha1.ObjectOutputs, storedTime(&stop.DetectedAt), describeFailedStop(stop))

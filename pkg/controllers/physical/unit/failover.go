@@ -24,13 +24,13 @@ func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 		inContact:   active.InContact && !active.Reported.SteppedDown,
 		awaited:     inGracePeriod && !active.InContact,
 	}
-	r.adoptLatch()
+	r.adoptLocalDecision()
 	return r
 }
 
-// adoptLatch copies the latch of another runtime of the Unit if the active runtime has none. A latch is a runtime's own decision to hold
+// adoptLocalDecision copies the latch of another runtime of the Unit if the active runtime has none. A latch is a runtime's own decision to hold
 // or complete the Unit. That decision must not get lost when one runtime replaces another.
-func (r *runtime) adoptLatch() {
+func (r *runtime) adoptLocalDecision() {
 	for _, other := range r.plan.Contacts {
 		if r.reported.LocalDecision != nil {
 			return
@@ -57,37 +57,37 @@ func unitUIDOf(reported *runtimeapi.ReportedState) string { return reported.Runt
 //
 // The time counts from the loss of the runtime or from the Unit's last change of state, whichever is later. For example, with a limit of
 // one minute, a Unit that loses its runtime at 10:00 and is started with override at 10:05 is held at 10:06.
-func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
-	if !d.canBeHeldByFault() || d.runtime.inContact {
+func (b *statusBuilder) runtimeCauses() []v1alpha1.UnitHoldCause {
+	if !b.canBeHeldByFault() || b.runtime.inContact {
 		return nil
 	}
-	if d.runtime.awaited {
-		d.recheckIn(awaitLimit)
+	if b.runtime.awaited {
+		b.recheckIn(awaitLimit)
 		return nil
 	}
-	limit := d.unknownHoldAfter()
+	limit := b.unknownHoldAfter()
 	if limit <= 0 {
 		return nil // the spec allows the runtime to be silent forever
 	}
 	// The silence is measured twice: by this process, and by the stored times, which survive a restart of the server. The Unit is held as
 	// soon as either measurement reaches the limit.
-	silentInThisState := min(d.runtime.lostFor, d.inState)
-	since := d.storedStartOfSilence()
-	if !d.elapsed(limit, silentInThisState, since) {
+	unresponsiveInState := min(b.runtime.lostFor, b.inState)
+	since := b.storedUnresponsiveSince()
+	if !b.elapsed(limit, unresponsiveInState, since) {
 		return nil
 	}
 	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit answered for %s", limit))
 }
 
-// storedStartOfSilence returns the later of two stored times: the loss of the runtime, and the Unit's last change of state.
+// storedUnresponsiveSince returns the later of two stored times: the loss of the runtime, and the Unit's last change of state.
 // It returns nil if the status does not show the loss yet.
-func (d *draft) storedStartOfSilence() *metav1.Time {
-	ready := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady)
+func (b *statusBuilder) storedUnresponsiveSince() *metav1.Time {
+	ready := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeReady)
 	if ready == nil || ready.Reason != v1alpha1.ReasonRuntimeUnreachable {
 		return nil
 	}
 	lostAt := &ready.LastTransitionTime
-	stateChangedAt := d.status.LastTransitionTime
+	stateChangedAt := b.status.LastTransitionTime
 	if stateChangedAt == nil || stateChangedAt.Before(lostAt) {
 		return lostAt
 	}

@@ -485,7 +485,7 @@ func newRuntimes() *runtimes {
 	return &runtimes{away: map[string]bool{}, slow: map[string]bool{}, units: map[string]*fakeRuntime{}}
 }
 
-func (r *runtimes) Tell(unit types.NamespacedName, desired runtimeapi.DesiredState) {
+func (r *runtimes) SendDesired(unit types.NamespacedName, desired runtimeapi.DesiredState) {
 	r.mu.Lock()
 	u := r.of(unit.Name)
 	if desired.Revision < u.desired.Revision {
@@ -520,7 +520,7 @@ func (r *runtimes) do(name string) {
 	if desired.Check != nil {
 		u.reported.Permissive = &runtimeapi.Permissive{Check: desired.Check.ID}
 	}
-	if latch := u.reported.LocalDecision; latch != nil && desired.AcknowledgedDecision == latch.ID && !isa88.Holdable(desired.State) {
+	if local := u.reported.LocalDecision; local != nil && desired.AcknowledgedDecision == local.ID && !isa88.Holdable(desired.State) {
 		u.reported.LocalDecision = nil
 	}
 }

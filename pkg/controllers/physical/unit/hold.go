@@ -29,57 +29,57 @@ const (
 
 // checkHold holds the Unit if there is a cause, or adds new causes to its hold. It looks at current facts, not at changes, so a missed
 // change does no harm.
-func (d *draft) checkHold() {
-	d.dropOverridden()
-	causes := d.collectCauses()
-	state := d.state()
+func (b *statusBuilder) checkHold() {
+	b.dropOverridden()
+	causes := b.collectCauses()
+	state := b.state()
 	switch {
-	case d.canBeHeldByFault() && !d.stateChanged:
+	case b.canBeHeldByFault() && !b.stateChanged:
 		if len(causes) > 0 {
-			d.beginHold(causes, corev1.EventTypeWarning)
+			b.beginHold(causes, corev1.EventTypeWarning)
 		}
 	case state == isa88.Holding || state == isa88.Held:
 		for _, cause := range causes {
-			added := d.addCause(cause)
+			added := b.addCause(cause)
 			if added {
-				d.event(corev1.EventTypeWarning, v1alpha1.ReasonHoldCauseAdded, "%s; episode %s", cause.Message, d.status.Hold.Episode)
+				b.event(corev1.EventTypeWarning, v1alpha1.ReasonHoldCauseAdded, "%s; episode %s", cause.Message, b.status.Hold.Episode)
 			}
 		}
 	}
 }
 
 // beginHold changes the state to Holding. The hold gets a new episode, which is the name by which Events and the journal refer to it.
-func (d *draft) beginHold(causes []v1alpha1.UnitHoldCause, eventType string) {
-	d.status.Hold = &v1alpha1.UnitHold{StartedAt: new(d.now), PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode()}
-	if latch := d.runtime.latch(d.unit); latch.Holds() {
+func (b *statusBuilder) beginHold(causes []v1alpha1.UnitHoldCause, eventType string) {
+	b.status.Hold = &v1alpha1.UnitHold{StartedAt: new(b.now), PreviousState: v1alpha1.UnitState(b.state()), Episode: b.newEpisode()}
+	if localDecision := b.runtime.localDecision(b.unit); localDecision.Holds() {
 		// The runtime has held the Unit by itself, maybe while the server was away.
 		// Use its time if that is plausible: after the last change of state, and before now.
-		if at := reportedTime(latch.At); at.Before(&d.now) && d.status.LastTransitionTime.Before(at) {
-			d.status.Hold.StartedAt = at
+		if at := reportedTime(localDecision.At); at.Before(&b.now) && b.status.LastTransitionTime.Before(at) {
+			b.status.Hold.StartedAt = at
 		}
 	}
 	var why []string
 	for _, cause := range causes {
-		added := d.addCause(cause)
+		added := b.addCause(cause)
 		// The Event leaves out duplicates, but includes the causes for which the status has no room.
-		listFull := len(d.status.Hold.Causes) >= v1alpha1.MaxHoldCauses
+		listFull := len(b.status.Hold.Causes) >= v1alpha1.MaxHoldCauses
 		if added || listFull {
 			why = append(why, cause.Message)
 		}
 	}
-	d.event(eventType, v1alpha1.ReasonHeld, "%s → Holding: %s; episode %s", d.state(), joinSome(why), d.status.Hold.Episode)
-	d.setState(isa88.Holding)
+	b.event(eventType, v1alpha1.ReasonHeld, "%s → Holding: %s; episode %s", b.state(), joinSome(why), b.status.Hold.Episode)
+	b.setState(isa88.Holding)
 }
 
 // addCause adds a cause to the hold, and reports whether the list of causes has grown. A full list takes no further cause.
-func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
-	if d.status.Hold == nil {
+func (b *statusBuilder) addCause(cause v1alpha1.UnitHoldCause) bool {
+	if b.status.Hold == nil {
 		// Another client stored the state without a hold.
-		d.status.Hold = &v1alpha1.UnitHold{StartedAt: new(d.now), Episode: d.newEpisode()}
+		b.status.Hold = &v1alpha1.UnitHold{StartedAt: new(b.now), Episode: b.newEpisode()}
 	}
-	hold := d.status.Hold
+	hold := b.status.Hold
 	if hold.Episode == "" {
-		hold.Episode = d.newEpisode()
+		hold.Episode = b.newEpisode()
 	}
 	if i := slices.IndexFunc(hold.Causes, cause.SameAs); i >= 0 {
 		updateRepeatedCause(hold, i, cause)
@@ -89,7 +89,7 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 		return false
 	}
 	if cause.DetectedAt == nil {
-		cause.DetectedAt = new(d.now)
+		cause.DetectedAt = new(b.now)
 	}
 	hold.Causes = append(slices.Clone(hold.Causes), cause)
 	return true
@@ -116,15 +116,15 @@ func updateRepeatedCause(hold *v1alpha1.UnitHold, i int, repeated v1alpha1.UnitH
 // It uses the longer of two measurements, because each can be too short. seen is how long this process has observed the situation, and
 // begins again at 0 when the server restarts. since is the stored beginning, or nil. It survives a restart, but users can set the wall
 // clock back.
-func (d *draft) elapsed(limit, seen time.Duration, since *metav1.Time) bool {
+func (b *statusBuilder) elapsed(limit, seen time.Duration, since *metav1.Time) bool {
 	passed := seen
 	if since != nil {
-		passed = max(passed, d.now.Sub(since.Time))
+		passed = max(passed, b.now.Sub(since.Time))
 	}
 	if passed >= limit {
 		return true
 	}
-	d.recheckIn(limit - passed)
+	b.recheckIn(limit - passed)
 	return false
 }
 

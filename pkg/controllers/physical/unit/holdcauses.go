@@ -20,30 +20,30 @@ import (
 
 // collectCauses returns everything that holds the Unit now, and asks for another decision about what is still uncertain. Each cause has the
 // time of its event, so that a second decision on the same facts has the same result.
-func (d *draft) collectCauses() []v1alpha1.UnitHoldCause {
+func (b *statusBuilder) collectCauses() []v1alpha1.UnitHoldCause {
 	// The causes of the runtime's own hold (its latch) come first, because the runtime has acted before the server could.
-	ofLatch := latchCauses(d.runtime.latch(d.unit))
-	return slices.Concat(ofLatch, d.moduleStateCauses(), d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.manualCauses(),
-		d.countCauses(), d.failedStopCauses(), d.runtimeCauses())
+	localCauses := localDecisionCauses(b.runtime.localDecision(b.unit))
+	return slices.Concat(localCauses, b.moduleStateCauses(), b.lostDevices(), b.removedOutputs(), b.interlockCauses(), b.manualCauses(),
+		b.countCauses(), b.failedStopCauses(), b.runtimeCauses())
 }
 
 // moduleStateCauses returns a cause for each required IOModule that is missing, has failed, or has been Unknown for too long.
-func (d *draft) moduleStateCauses() []v1alpha1.UnitHoldCause {
+func (b *statusBuilder) moduleStateCauses() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
-	for _, m := range d.modules {
-		if d.overridden(m) || d.outOfService(m) {
+	for _, m := range b.modules {
+		if b.overridden(m) || b.outOfService(m) {
 			continue
 		}
 		switch {
 		case !m.found:
 			// Hold the Unit only if the store confirms the absence, because the cache may lack a new IOModule.
-			if d.live {
+			if b.live {
 				causes = append(causes, m.cause())
 			} else {
-				d.moduleNotCached = true
+				b.moduleNotCached = true
 			}
 		case m.unknown():
-			if d.unknownTooLong(m) {
+			if b.unknownTooLong(m) {
 				causes = append(causes, m.cause())
 			}
 		case holdsAtOnce(m.state):
@@ -65,15 +65,15 @@ func systemCause(object string, at *metav1.Time, message string) []v1alpha1.Unit
 	return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: object, DetectedAt: at, Message: notice.Bounded(message)}}
 }
 
-// latchCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
-func latchCauses(latch *runtimeapi.LocalDecision) []v1alpha1.UnitHoldCause {
-	if !latch.Holds() {
+// localDecisionCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
+func localDecisionCauses(localDecision *runtimeapi.LocalDecision) []v1alpha1.UnitHoldCause {
+	if !localDecision.Holds() {
 		return nil
 	}
 	var causes []v1alpha1.UnitHoldCause
-	for _, cause := range latch.Causes {
+	for _, cause := range localDecision.Causes {
 		// If the reported time is invalid, addCause uses the current time.
-		causes = append(causes, holdCause(cause, reportedTime(latch.At)))
+		causes = append(causes, holdCause(cause, reportedTime(localDecision.At)))
 	}
 	return causes
 }
@@ -99,20 +99,20 @@ func holdsAtOnce(state v1alpha1.ModuleState) bool {
 }
 
 // unknownHoldAfter returns how long an IOModule may be Unknown, or the runtime silent; 0 means forever.
-func (d *draft) unknownHoldAfter() time.Duration {
-	if after := d.unit.Spec.UnknownHoldAfter; after != nil {
+func (b *statusBuilder) unknownHoldAfter() time.Duration {
+	if after := b.unit.Spec.UnknownHoldAfter; after != nil {
 		return after.Duration
 	}
 	return defaultUnknownHoldAfter
 }
 
 // outOfService reports whether the device is out of service, and asks for another decision when that ends.
-func (d *draft) outOfService(m module) bool {
-	remaining := time.Unix(m.outOfServiceUntil, 0).Sub(d.now.Time)
+func (b *statusBuilder) outOfService(m module) bool {
+	remaining := time.Unix(m.outOfServiceUntil, 0).Sub(b.now.Time)
 	if m.outOfServiceUntil == 0 || remaining <= 0 {
 		return false
 	}
-	d.recheckIn(remaining)
+	b.recheckIn(remaining)
 	return true
 }
 

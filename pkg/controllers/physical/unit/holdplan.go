@@ -13,29 +13,29 @@ import (
 
 // planProblem returns a problem that keeps the runtime from getting the expected hold plan until a user corrects it. The reason is empty if
 // there is no such problem.
-func (d *draft) planProblem() (reason, message string) {
+func (b *statusBuilder) planProblem() (reason, message string) {
 	lasting := []string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonNameTaken}
-	deployed := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
+	deployed := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if deployed != nil && slices.Contains(lasting, deployed.Reason) {
 		return deployed.Reason, deployed.Message
 	}
-	if refusal := d.runtime.reported.Runtime.ConfigError; refusal != "" {
+	if refusal := b.runtime.reported.Runtime.ConfigError; refusal != "" {
 		return v1alpha1.ReasonRuntimeConfigRefused, refusal
 	}
 	return "", ""
 }
 
 // awaitsPlan reports whether the runtime has another hold plan than expected, and is about to get the right one.
-func (d *draft) awaitsPlan() bool {
-	reason, _ := d.planProblem()
-	return d.runtime.reported.HoldPlan != d.holdPlan && reason == ""
+func (b *statusBuilder) awaitsPlan() bool {
+	reason, _ := b.planProblem()
+	return b.runtime.reported.HoldPlan != b.holdPlan && reason == ""
 }
 
 // removedOutputs returns a cause of a hold if an edit removes outputs from a Unit in use. These outputs would otherwise stay on, with no
 // runtime to switch them off. The controller unitruntime reports such an edit, and keeps the outputs in the runtime's configuration until
 // the Unit is held.
-func (d *draft) removedOutputs() []v1alpha1.UnitHoldCause {
-	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
+func (b *statusBuilder) removedOutputs() []v1alpha1.UnitHoldCause {
+	c := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if c == nil || c.Reason != v1alpha1.ReasonOutputsLeaving {
 		return nil
 	}

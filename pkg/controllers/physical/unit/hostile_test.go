@@ -20,15 +20,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// statusRoom is the space that package object reserves for the status of a Unit. etcd refuses larger objects.
-const statusRoom = 1 << 20
+// statusCapacity is the space that package object reserves for the status of a Unit. etcd refuses larger objects.
+const statusCapacity = 1 << 20
 
 // storable fails if the decision cannot be stored and read again.
 func storable(t *testing.T, f facts, d decision) {
 	t.Helper()
 	unit := f.unit.DeepCopy()
 	unit.Status = d.status
-	assert.LessOrEqual(t, unit.Size(), statusRoom/2)
+	assert.LessOrEqual(t, unit.Size(), statusCapacity/2)
 	text, err := json.Marshal(unit)
 	if err == nil {
 		err = json.Unmarshal(text, &v1alpha1.Unit{})
@@ -49,24 +49,24 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 		names[i] = fmt.Sprintf("m%d", i)
 	}
 	// A text of this size is too large for storable.
-	huge := testkit.Cases(statusRoom/2, 3<<20)
+	huge := testkit.Cases(statusCapacity/2, 3<<20)
 	longName := strings.Repeat("c", 1000)
 	east := time.FixedZone("far west", -23*3600)
 	const device = v1alpha1.HoldCauseDevice
-	flow := deviceLatch("flow").Causes
-	for name, latch := range map[string]runtimeapi.LocalDecision{
-		"latch with 400,000 modules":  *deviceLatch(names...),
-		"latch with huge texts":       *latchOf(device, strings.Repeat("\xff<", huge/3), strings.Repeat("\x00<", huge/3), "../flow", ""),
-		"latch with an unknown cause": *latchOf("Dance", "", "flow"),
-		"latch without a cause":       {ID: "l", At: begin()},
-		"latch without a time":        {ID: "l", Causes: flow},
-		"latch in the year 10000":     {ID: "l", At: time.Date(9999, 12, 31, 23, 59, 59, 0, east), Causes: flow},
-		"latch with a very long ID":   {ID: strings.Repeat("l", huge), At: begin(), Causes: flow},
+	flow := deviceDecision("flow").Causes
+	for name, localDecision := range map[string]runtimeapi.LocalDecision{
+		"400,000 modules":   *deviceDecision(names...),
+		"huge texts":        *localDecisionOf(device, strings.Repeat("\xff<", huge/3), strings.Repeat("\x00<", huge/3), "../flow", ""),
+		"an unknown cause":  *localDecisionOf("Dance", "", "flow"),
+		"without a cause":   {ID: "l", At: begin()},
+		"without a time":    {ID: "l", Causes: flow},
+		"in the year 10000": {ID: "l", At: time.Date(9999, 12, 31, 23, 59, 59, 0, east), Causes: flow},
+		"a very long ID":    {ID: strings.Repeat("l", huge), At: begin(), Causes: flow},
 	} {
 		for _, state := range []isa88.State{isa88.Running, isa88.Held} {
 			t.Run(fmt.Sprintf("%s, %s", name, state), func(t *testing.T) {
 				f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleFault))
-				f.runtime.reported.LocalDecision = &latch
+				f.runtime.reported.LocalDecision = &localDecision
 				f.runtime.reported.Runtime.ConfigError = strings.Repeat("c", 1<<20)
 				text := strings.Repeat("\x00<", huge/2)
 				f.runtime.reported.FailedStop = &v1alpha1.FailedStop{ID: text, Tag: text, Message: text, ClearedAt: at(0)}
@@ -92,7 +92,7 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 				d = decide(f)
 				assert.LessOrEqual(t, len(d.status.Hold.Causes), v1alpha1.MaxHoldCauses)
 				storable(t, f, d)
-				assert.Equal(t, latch.ID, desiredStateOf(f.unit, f.runtime).AcknowledgedDecision)
+				assert.Equal(t, localDecision.ID, desiredStateOf(f.unit, f.runtime).AcknowledgedDecision)
 			})
 		}
 	}
@@ -207,7 +207,7 @@ func TestUnstoredFaultWithholdsDesiredState(t *testing.T) {
 		synctest.Wait()
 		// Another reconcile changes nothing.
 		p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.Runtime.BootID = "another" })
-		time.Sleep(2 * patrolPeriod)
+		time.Sleep(2 * storePollPeriod)
 		reactor := state("reactor")
 		tank := state("tank")
 		idle := state("idle")
@@ -239,9 +239,9 @@ func TestRefusedHoldWithholdsDesiredState(t *testing.T) {
 		then  isa88.State
 	}{
 		"hold refused":               {fails: "update units", fault: true, wait: time.Second, then: isa88.Held},
-		"no response from the store": {fails: "", wait: 2 * patrolPeriod, then: isa88.Running},
-		"modules not readable":       {fails: "list iomodules", wait: 2 * patrolPeriod, then: isa88.Running},
-		"every write refused":        {fails: "update units", fault: true, wait: 2 * patrolPeriod, then: isa88.Held},
+		"no response from the store": {fails: "", wait: 2 * storePollPeriod, then: isa88.Running},
+		"modules not readable":       {fails: "list iomodules", wait: 2 * storePollPeriod, then: isa88.Running},
+		"every write refused":        {fails: "update units", fault: true, wait: 2 * storePollPeriod, then: isa88.Held},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPlant(t, func(t *testing.T, p *plant) {
@@ -267,7 +267,7 @@ func TestRefusedHoldWithholdsDesiredState(t *testing.T) {
 				got := desired(p)
 				assert.False(t, isa88.Holdable(got.State), "have desired state %+v", got)
 				p.hook(nil, nil)
-				time.Sleep(patrolPeriod)
+				time.Sleep(storePollPeriod)
 				p.want("reactor", test.then)
 				assert.Equal(t, test.then, desired(p).State)
 			})
@@ -275,8 +275,8 @@ func TestRefusedHoldWithholdsDesiredState(t *testing.T) {
 	}
 }
 
-func TestLatchWithUnknownCauseHoldsTheUnit(t *testing.T) {
+func TestLocalDecisionWithUnknownCauseHoldsTheUnit(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running))
-	f.runtime.reported.LocalDecision = latchOf("Dance", "", "flow")
+	f.runtime.reported.LocalDecision = localDecisionOf("Dance", "", "flow")
 	assert.Equal(t, v1alpha1.HoldCauseSystem, decide(f).status.Hold.Cause())
 }

@@ -25,13 +25,13 @@ const (
 )
 
 // tripped returns the declared interlocks that the runtime reports as tripped now, including bypassed ones.
-func (d *draft) tripped() []v1alpha1.TrippedInterlock {
-	if !d.runtimeReports() {
+func (b *statusBuilder) tripped() []v1alpha1.TrippedInterlock {
+	if !b.runtimeReports() {
 		return nil
 	}
 	var all []v1alpha1.TrippedInterlock
-	for _, trip := range d.runtime.reported.Interlocks {
-		if d.interlock(trip.Name) != nil && indexOfTrip(all, trip.Name) < 0 {
+	for _, trip := range b.runtime.reported.Interlocks {
+		if b.interlock(trip.Name) != nil && indexOfTrip(all, trip.Name) < 0 {
 			all = append(all, storableTrip(trip))
 		}
 	}
@@ -56,8 +56,8 @@ func indexOfTrip(trips []v1alpha1.TrippedInterlock, name string) int {
 }
 
 // interlock returns an interlock of the spec, or nil.
-func (d *draft) interlock(name string) *v1alpha1.Interlock {
-	all := d.unit.Spec.Interlocks
+func (b *statusBuilder) interlock(name string) *v1alpha1.Interlock {
+	all := b.unit.Spec.Interlocks
 	if i := slices.IndexFunc(all, func(i v1alpha1.Interlock) bool { return i.Name == name }); i >= 0 {
 		return &all[i]
 	}
@@ -65,19 +65,19 @@ func (d *draft) interlock(name string) *v1alpha1.Interlock {
 }
 
 // inEffect reports whether an interlock is declared and not bypassed.
-func (d *draft) inEffect(name string) bool {
-	return d.interlock(name) != nil && d.unit.BypassAt(name, d.now.Time) == nil
+func (b *statusBuilder) inEffect(name string) bool {
+	return b.interlock(name) != nil && b.unit.BypassAt(name, b.now.Time) == nil
 }
 
 // interlockCauses returns a cause for each tripped interlock that is in effect.
-func (d *draft) interlockCauses() []v1alpha1.UnitHoldCause {
+func (b *statusBuilder) interlockCauses() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
-	trips := d.tripped()
-	if manual := d.manual(); manual != nil {
-		trips = d.withoutExcused(trips, manual.Tolerated)
+	trips := b.tripped()
+	if manual := b.manual(); manual != nil {
+		trips = b.withoutExcused(trips, manual.Tolerated)
 	}
 	for _, trip := range trips {
-		if d.inEffect(trip.Name) {
+		if b.inEffect(trip.Name) {
 			causes = append(causes, causeOfTrip(trip))
 		}
 	}
@@ -89,11 +89,11 @@ func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
 }
 
 // setInterlocks sets status.interlocks. It first decides which stored trips stay, and then appends the new trips.
-func (d *draft) setInterlocks() {
-	current := d.tripped()
+func (b *statusBuilder) setInterlocks() {
+	current := b.tripped()
 	var next []v1alpha1.TrippedInterlock
-	for _, stored := range d.status.Interlocks {
-		if trip, stays := d.updatedTrip(stored, current); stays {
+	for _, stored := range b.status.Interlocks {
+		if trip, stays := b.updatedTrip(stored, current); stays {
 			next = append(next, trip)
 		}
 	}
@@ -102,19 +102,21 @@ func (d *draft) setInterlocks() {
 			next = append(next, trip)
 		}
 	}
-	d.status.Interlocks = next
-	d.addIdleActivity(current)
+	b.status.Interlocks = next
+	b.addIdleActivity(current)
 }
 
 // updatedTrip returns the next version of a stored trip, and whether it stays in the status. current has the trips of the last report.
-func (d *draft) updatedTrip(stored v1alpha1.TrippedInterlock, current []v1alpha1.TrippedInterlock) (v1alpha1.TrippedInterlock, bool) {
-	if d.interlock(stored.Name) == nil {
+func (b *statusBuilder) updatedTrip(
+	stored v1alpha1.TrippedInterlock, current []v1alpha1.TrippedInterlock) (v1alpha1.TrippedInterlock, bool,
+) {
+	if b.interlock(stored.Name) == nil {
 		return stored, false // The spec no longer has the interlock.
 	}
 	i := indexOfTrip(current, stored.Name)
 	if i < 0 {
 		// The trip is not reported. If the runtime is silent, that does not show that the trip has ended.
-		return stored, !d.runtime.inContact || d.inOffDelay(stored)
+		return stored, !b.runtime.inContact || b.inOffDelay(stored)
 	}
 	if stored.BlindTag != "" && current[i].BlindTag == "" {
 		// The stored trip blames a tag without a good value, but now the value itself trips the interlock.
@@ -126,40 +128,40 @@ func (d *draft) updatedTrip(stored v1alpha1.TrippedInterlock, current []v1alpha1
 
 // addIdleActivity notes in each trip by a measured value that equipment runs although the Unit is Idle. A trip in Idle raises an alarm only
 // with this note. The note stays until the trip ends, so that the alarm does not come and go with the equipment.
-func (d *draft) addIdleActivity(current []v1alpha1.TrippedInterlock) {
-	if d.state() != isa88.Idle {
+func (b *statusBuilder) addIdleActivity(current []v1alpha1.TrippedInterlock) {
+	if b.state() != isa88.Idle {
 		return
 	}
 	for _, trip := range current {
-		stored := &d.status.Interlocks[indexOfTrip(d.status.Interlocks, trip.Name)]
+		stored := &b.status.Interlocks[indexOfTrip(b.status.Interlocks, trip.Name)]
 		if trip.BlindTag == "" && stored.IdleActivity == "" {
-			stored.IdleActivity = notice.Printable(d.runtime.reported.IdleActivity, maxReportedText)
+			stored.IdleActivity = notice.Printable(b.runtime.reported.IdleActivity, maxReportedText)
 		}
 	}
 }
 
 // inOffDelay reports whether a trip that has ended stays in the status for a few more seconds. Otherwise a value that hovers at its limit
 // would repeat the alarm and flood the store.
-func (d *draft) inOffDelay(trip v1alpha1.TrippedInterlock) bool {
-	runBegins := d.stateChanged && d.canBeHeldByFault()
-	manual := d.manual()
+func (b *statusBuilder) inOffDelay(trip v1alpha1.TrippedInterlock) bool {
+	runBegins := b.stateChanged && b.canBeHeldByFault()
+	manual := b.manual()
 	tolerated := manual != nil && slices.Contains(manual.Tolerated, trip.Name)
 	if runBegins && !tolerated {
 		// Drop the ended trip at once, because a trip in the status of a running Unit raises an alarm.
 		return false
 	}
 	// The runtime measures the delay: it lists the interlock in RecentlyTrue until the delay is over.
-	return trip.BlindTag == "" && slices.Contains(d.runtime.reported.RecentlyTrue, trip.Name)
+	return trip.BlindTag == "" && slices.Contains(b.runtime.reported.RecentlyTrue, trip.Name)
 }
 
 // expireTimedOverrides removes the entries of status.timedOverrides, such as bypasses, whose time is over. It asks for another decision
 // when the next entry ends.
-func (d *draft) expireTimedOverrides() {
-	d.status.TimedOverrides = slices.DeleteFunc(d.status.TimedOverrides, func(o v1alpha1.TimedOverride) bool {
-		return !o.ActiveAt(d.now.Time)
+func (b *statusBuilder) expireTimedOverrides() {
+	b.status.TimedOverrides = slices.DeleteFunc(b.status.TimedOverrides, func(o v1alpha1.TimedOverride) bool {
+		return !o.ActiveAt(b.now.Time)
 	})
-	for _, o := range d.status.TimedOverrides {
-		d.recheckIn(o.Until.Sub(d.now.Time))
+	for _, o := range b.status.TimedOverrides {
+		b.recheckIn(o.Until.Sub(b.now.Time))
 	}
 }
 

@@ -24,41 +24,41 @@ import (
 
 // toleratedBy returns the conditions that the manual run of a command will tolerate. The runtime proposes them in its permissive. It may be
 // compromised, so only completeWhen and the interlocks that the spec lets an operator clear (with "allows") are accepted.
-func (d *draft) toleratedBy(c *v1alpha1.UnitCommandRecord) []string {
-	permissive := d.permissive()
+func (b *statusBuilder) toleratedBy(c *v1alpha1.UnitCommandRecord) []string {
+	permissive := b.permissive()
 	if c.ManualFor == nil || permissive == nil {
 		return nil
 	}
 	var names []string
-	for _, interlock := range d.unit.Spec.Interlocks {
+	for _, interlock := range b.unit.Spec.Interlocks {
 		if len(interlock.Allows) > 0 && slices.Contains(permissive.Tolerated, interlock.Name) {
 			names = append(names, interlock.Name)
 		}
 	}
-	if d.unit.Spec.CompleteWhen != nil && slices.Contains(permissive.Tolerated, v1alpha1.ObjectCompleteWhen) {
+	if b.unit.Spec.CompleteWhen != nil && slices.Contains(permissive.Tolerated, v1alpha1.ObjectCompleteWhen) {
 		names = append(names, v1alpha1.ObjectCompleteWhen)
 	}
 	return names
 }
 
 // manual returns the manual run while the Unit is Running in one, and otherwise nil.
-func (d *draft) manual() *v1alpha1.ManualRun { return plantconfig.ManualRun(&d.status) }
+func (b *statusBuilder) manual() *v1alpha1.ManualRun { return plantconfig.ManualRun(&b.status) }
 
 // withoutExcused removes the trips that do not hold a manual run: those of tolerated interlocks, and of interlocks that manual runs ignore.
 // It need not check whether a tolerated interlock has lost its sensor, because the runtime holds the Unit by itself then.
-func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []string) []v1alpha1.TrippedInterlock {
+func (b *statusBuilder) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []string) []v1alpha1.TrippedInterlock {
 	return slices.DeleteFunc(trips, func(trip v1alpha1.TrippedInterlock) bool {
-		return slices.Contains(tolerated, trip.Name) || d.interlock(trip.Name).Manual == v1alpha1.ManualIgnore
+		return slices.Contains(tolerated, trip.Name) || b.interlock(trip.Name).Manual == v1alpha1.ManualIgnore
 	})
 }
 
 // dropTolerated ends the toleration of the conditions that have cleared, which are those that the runtime no longer lists. It trusts that
 // list only while the runtime executes this very manual run. Before the runtime has received the run, or after it has held the Unit by
 // itself (LocalDecision), a missing name proves nothing.
-func (d *draft) dropTolerated() {
-	manual := d.manual()
-	reported := &d.runtime.reported
-	if manual == nil || !d.activeRuntimeReports() {
+func (b *statusBuilder) dropTolerated() {
+	manual := b.manual()
+	reported := &b.runtime.reported
+	if manual == nil || !b.activeRuntimeReports() {
 		return
 	}
 	if reported.Desired == nil || reported.LocalDecision != nil {
@@ -71,19 +71,19 @@ func (d *draft) dropTolerated() {
 
 // manualCauses returns a cause of a hold when a manual run must end. The runtime watches the time limit too, but the server does not rely
 // on that, because the runtime's clock may be slow.
-func (d *draft) manualCauses() []v1alpha1.UnitHoldCause {
-	manual := d.manual()
+func (b *statusBuilder) manualCauses() []v1alpha1.UnitHoldCause {
+	manual := b.manual()
 	if manual == nil {
 		return nil
 	}
-	if latch := d.runtime.latch(d.unit); latch != nil && !latch.Holds() {
+	if local := b.runtime.localDecision(b.unit); local != nil && !local.Holds() {
 		// The runtime has found completeWhen true. That holds a manual run instead of completing it.
-		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseManual, Object: v1alpha1.ObjectCompleteWhen, Message: latch.Completion}}
+		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseManual, Object: v1alpha1.ObjectCompleteWhen, Message: local.Completion}}
 	}
 	// Convert the deadline into a duration since the Unit became Running. elapsed also measures that duration with a monotonic clock, so
 	// setting the wall clock back cannot extend the run.
-	began := cmp.Or(d.status.LastTransitionTime, &d.status.Run.StartedAt)
-	if !d.elapsed(manual.Until.Sub(began.Time), d.inState, began) {
+	began := cmp.Or(b.status.LastTransitionTime, &b.status.Run.StartedAt)
+	if !b.elapsed(manual.Until.Sub(began.Time), b.inState, began) {
 		return nil
 	}
 	return []v1alpha1.UnitHoldCause{{
@@ -92,20 +92,20 @@ func (d *draft) manualCauses() []v1alpha1.UnitHoldCause {
 }
 
 // setManualRun sets or removes the condition ManualRun.
-func (d *draft) setManualRun() {
-	manual := d.manual()
+func (b *statusBuilder) setManualRun() {
+	manual := b.manual()
 	if manual == nil {
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionManualRun)
+		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionManualRun)
 		return
 	}
 	message := "the operator moves the equipment by hand until " + manual.Until.UTC().Format(time.RFC3339)
 	if len(manual.Tolerated) > 0 {
 		message += "; tolerated until they clear: " + strings.Join(manual.Tolerated, ", ")
 	}
-	if _, changed := d.setCondition(v1alpha1.ConditionManualRun, metav1.ConditionTrue, v1alpha1.ReasonManual, message); changed {
-		d.event(corev1.EventTypeNormal, v1alpha1.ReasonManual, "%s", message)
+	if _, changed := b.setCondition(v1alpha1.ConditionManualRun, metav1.ConditionTrue, v1alpha1.ReasonManual, message); changed {
+		b.event(corev1.EventTypeNormal, v1alpha1.ReasonManual, "%s", message)
 	}
-	if remaining := manual.Until.Sub(d.now.Time); remaining > 0 {
-		d.recheckIn(remaining)
+	if remaining := manual.Until.Sub(b.now.Time); remaining > 0 {
+		b.recheckIn(remaining)
 	}
 }

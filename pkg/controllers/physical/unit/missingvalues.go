@@ -13,33 +13,33 @@ import (
 // no hold and no command depends on Ready.
 
 // missingValue returns the condition Ready for a Unit that lacks such a value, and otherwise nil.
-func (d *draft) missingValue() *metav1.Condition {
-	if !d.runtimeReports() {
+func (b *statusBuilder) missingValue() *metav1.Condition {
+	if !b.runtimeReports() {
 		// The server has just started. That does not repair a sensor.
-		stored := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionReady)
+		stored := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionReady)
 		if stored != nil && stored.Reason == v1alpha1.ReasonBadMeasurement {
 			return stored
 		}
 		return nil
 	}
-	missing := d.runtime.reported.MissingValues
+	missing := b.runtime.reported.MissingValues
 	overdue := slices.Clone(missing.Overdue)
-	for _, trip := range d.tripped() {
+	for _, trip := range b.tripped() {
 		if trip.BlindTag != "" {
 			overdue = append(overdue, trip.BlindTag)
 		}
 	}
-	if use := d.firstUse(overdue); use != "" {
+	if use := b.firstUse(overdue); use != "" {
 		return &metav1.Condition{
 			Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonBadMeasurement,
 			Message: use + " has no good value; check its address and its sensor",
 		}
 	}
 	// A Unit stays Ready in a tolerated gap. But it does not become Ready, because the address of a new tag may be wrong.
-	if meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionReady) {
+	if meta.IsStatusConditionTrue(b.status.Conditions, v1alpha1.ConditionReady) {
 		return nil
 	}
-	if use := d.firstUse(missing.Awaited); use != "" {
+	if use := b.firstUse(missing.Awaited); use != "" {
 		return &metav1.Condition{
 			Status: metav1.ConditionUnknown, Reason: v1alpha1.ReasonModuleNotMeasured, Message: use + " has no good value yet",
 		}
@@ -48,29 +48,29 @@ func (d *draft) missingValue() *metav1.Condition {
 }
 
 // firstUse returns where the Unit relies on one of the tags, such as "interlock overfill: tank/level", or "".
-func (d *draft) firstUse(tags []string) string {
+func (b *statusBuilder) firstUse(tags []string) string {
 	if len(tags) == 0 {
 		return ""
 	}
-	for _, interlock := range d.unit.Spec.Interlocks {
-		if tag := firstTagIn(&interlock.TagCondition, tags); tag != "" && d.inEffect(interlock.Name) {
+	for _, interlock := range b.unit.Spec.Interlocks {
+		if tag := firstTagIn(&interlock.TagCondition, tags); tag != "" && b.inEffect(interlock.Name) {
 			return "interlock " + interlock.Name + ": " + tag
 		}
 	}
-	if when := d.unit.Spec.CompleteWhen; when != nil {
+	if when := b.unit.Spec.CompleteWhen; when != nil {
 		if tag := firstTagIn(&when.TagCondition, tags); tag != "" {
 			return "completeWhen: " + tag
 		}
 	}
-	if tag := d.supervisedTag(tags); tag != "" {
+	if tag := b.supervisedTag(tags); tag != "" {
 		return "safeWhen: " + tag
 	}
 	for _, name := range v1alpha1.SequenceNames() {
-		for _, step := range d.unit.Spec.Sequences.Declared(name) {
+		for _, step := range b.unit.Spec.Sequences.Declared(name) {
 			if step.Until == nil {
 				continue
 			}
-			if tag := firstTagIn(&step.Until.TagCondition, tags); tag != "" && !d.tagOutOfService(tag) {
+			if tag := firstTagIn(&step.Until.TagCondition, tags); tag != "" && !b.tagOutOfService(tag) {
 				return string(name) + " sequence: " + tag
 			}
 		}

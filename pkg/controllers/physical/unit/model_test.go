@@ -60,7 +60,7 @@ const (
 
 // modelLink returns the connection as a fact.
 func modelLink(is uint8) connection {
-	return [...]connection{{state: connectionEstablished, answers: true}, {state: connectionLost}}[is]
+	return [...]connection{{state: connectionEstablished, responds: true}, {state: connectionLost}}[is]
 }
 
 func everyState() []uint8 {
@@ -138,16 +138,16 @@ type world struct {
 	previous    decided
 	hasPrevious bool
 
-	// The runtime: whether it answers, its last desired state, the last one that it applied, its latch, and the latch that it has reported.
+	// The runtime: whether it answers, its last desired state, the last one that it applied, its latch, and the local decision that it has reported.
 	contact bool
-	// silent: it has not answered for longer than unknownHoldAfter.
-	silent                      bool
-	desiredUnitState, doneState uint8
-	desiredVersion              uint8
-	doneVersion                 uint8
-	received, done, applied     bool
-	acknowledged                bool
-	latched, heardLatch         bool
+	// unresponsive: it has not answered for longer than unknownHoldAfter.
+	unresponsive                     bool
+	desiredUnitState, doneState      uint8
+	desiredVersion                   uint8
+	doneVersion                      uint8
+	received, done, applied          bool
+	acknowledged                     bool
+	decidedLocally, decisionReported bool
 	// connection is its connection to the device of the first IOModule.
 	connection uint8
 
@@ -177,18 +177,18 @@ type model struct {
 
 // question has all inputs of decide that differ in the model, modelResult has the result.
 type question struct {
-	unit       modelUnit
-	modules    [mostModules]modelModule
-	confirmed  [mostModules]bool
-	live       bool
-	contact    bool
-	silent     bool
-	hasDesired bool
-	desired    uint8
-	current    bool // the desired state has the version of this Unit
-	applied    bool
-	latch      bool
-	connection uint8
+	unit          modelUnit
+	modules       [mostModules]modelModule
+	confirmed     [mostModules]bool
+	live          bool
+	contact       bool
+	unresponsive  bool
+	hasDesired    bool
+	desired       uint8
+	current       bool // the desired state has the version of this Unit
+	applied       bool
+	localDecision bool
+	connection    uint8
 }
 
 type modelResult struct {
@@ -256,7 +256,7 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 	if u.episode != 0 {
 		unit.Status.Hold = &v1alpha1.UnitHold{Episode: strconv.Itoa(int(u.episode))}
 		if u.listed {
-			unit.Status.Hold.Causes = latchCauses(modelLatch())
+			unit.Status.Hold.Causes = localDecisionCauses(modelLocalDecision())
 		}
 	}
 	for i, o := range u.overridden {
@@ -270,8 +270,8 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 	return unit
 }
 
-func modelLatch() *runtimeapi.LocalDecision {
-	return deviceLatch("m0")
+func modelLocalDecision() *runtimeapi.LocalDecision {
+	return deviceDecision("m0")
 }
 
 // abstract returns the Unit of the model for a real status.
@@ -285,7 +285,7 @@ func (m *model) abstract(status v1alpha1.UnitStatus, was modelUnit) modelUnit {
 	if status.Hold != nil {
 		episode, _ := strconv.Atoi(status.Hold.Episode)
 		is.episode = uint8(episode)
-		is.listed = listsLatch(status.Hold, modelLatch())
+		is.listed = listsLocalDecision(status.Hold, modelLocalDecision())
 	}
 	for _, o := range status.Overridden {
 		i, _ := strconv.Atoi(strings.TrimPrefix(o.Name, "m"))
@@ -320,15 +320,15 @@ func (w *world) runtimeFacts(m *model, unit modelUnit) runtime {
 		}
 		r.reported.Applied = w.applied
 	}
-	if w.heardLatch {
-		r.reported.LocalDecision = modelLatch()
+	if w.decisionReported {
+		r.reported.LocalDecision = modelLocalDecision()
 	}
 	return r
 }
 
 // about returns the part of a question that describes the Unit and the reported state of its runtime.
 func (w *world) about(unit modelUnit) question {
-	q := question{unit: unit, contact: w.contact, latch: w.heardLatch}
+	q := question{unit: unit, contact: w.contact, localDecision: w.decisionReported}
 	if w.done {
 		q.hasDesired = true
 		q.desired = w.doneState
@@ -343,7 +343,7 @@ func (m *model) ask(w *world, unit modelUnit, modules [mostModules]modelModule, 
 	q := w.about(unit)
 	q.modules = modules
 	q.live = live
-	q.silent = w.silent
+	q.unresponsive = w.unresponsive
 	q.unit.version = 0
 	if live {
 		q.confirmed = w.confirmed
@@ -357,7 +357,7 @@ func (m *model) ask(w *world, unit modelUnit, modules [mostModules]modelModule, 
 	}
 	f := facts{unit: m.object(unit), live: live, now: *at(0), inState: time.Second, runtime: w.runtimeFacts(m, unit),
 		newEpisode: func() string { return strconv.Itoa(int(unit.episode) + 1) }}
-	if w.silent {
+	if w.unresponsive {
 		f.inState = time.Hour
 		f.runtime.lostFor = time.Hour
 	}
@@ -411,10 +411,10 @@ func (m *model) endangered(w *world) string {
 	if w.contact && w.connection == linkLost && !w.unit.lossPassed(0, w.modules[0]) {
 		return "the device that the runtime lost"
 	}
-	if w.heardLatch {
-		return "the latch"
+	if w.decisionReported {
+		return "the local decision"
 	}
-	if w.silent {
+	if w.unresponsive {
 		return "the silence of its runtime"
 	}
 	return ""
@@ -543,7 +543,7 @@ func (m *model) tell(w *world, unit modelUnit) {
 	w.acknowledged = desired.AcknowledgedDecision != ""
 	if w.acknowledged && unit.version == w.unit.version &&
 		(isa88.Holdable(unit.isa()) || ((unit.isa() == isa88.Holding || unit.isa() == isa88.Held) && !unit.listed)) {
-		m.fail(*w, "a latch is acknowledged in %s before it is stored", unit.isa())
+		m.fail(*w, "a local decision is acknowledged in %s before it is stored", unit.isa())
 	}
 }
 
@@ -612,8 +612,8 @@ func (m *model) otherSteps(w world, add func(world)) {
 		n.doneVersion = w.desiredVersion
 		n.applied = true
 		if w.acknowledged && !isa88.Holdable(modelStates[w.desiredUnitState]) {
-			n.latched = false
-			n.heardLatch = false
+			n.decidedLocally = false
+			n.decisionReported = false
 			n.acknowledged = false
 		}
 		n.queued = true
@@ -695,7 +695,7 @@ func (m *model) otherSteps(w world, add func(world)) {
 	crashed.moduleNews = [mostModules]bool{}
 	crashed.confirmed = [mostModules]bool{}
 	crashed.queued = true
-	crashed.silent = false
+	crashed.unresponsive = false
 	crashed.contact = false
 	crashed.received = false
 	crashed.desiredUnitState = 0
@@ -705,7 +705,7 @@ func (m *model) otherSteps(w world, add func(world)) {
 	crashed.doneState = 0
 	crashed.doneVersion = 0
 	crashed.applied = false
-	crashed.heardLatch = false
+	crashed.decisionReported = false
 	add(crashed)
 	if w.step == writing && !w.hasPrevious {
 		n := crashed
@@ -725,10 +725,10 @@ func (m *model) otherSteps(w world, add func(world)) {
 	// The runtime becomes silent or answers again. While it is silent, it may hold the Unit by itself.
 	n := w
 	n.contact = !w.contact
-	n.silent = false
+	n.unresponsive = false
 	n.queued = true
 	if n.contact {
-		n.heardLatch = w.latched
+		n.decisionReported = w.decidedLocally
 	}
 	add(n)
 	if w.contact {
@@ -738,14 +738,14 @@ func (m *model) otherSteps(w world, add func(world)) {
 		n.queued = true
 		add(n)
 	}
-	if !w.contact && !w.latched {
+	if !w.contact && !w.decidedLocally {
 		n := w
-		n.latched = true
+		n.decidedLocally = true
 		add(n)
 	}
-	if !w.contact && !w.silent {
+	if !w.contact && !w.unresponsive {
 		n := w
-		n.silent = true
+		n.unresponsive = true
 		n.queued = true
 		add(n)
 	}
@@ -847,15 +847,15 @@ func (m *model) begins(left uint8, add func(world)) {
 		}
 		for _, u := range units {
 			for _, contact := range []bool{false, true} {
-				for _, latched := range []bool{false, true} {
-					if m.alone && (contact || latched) {
+				for _, decidedLocally := range []bool{false, true} {
+					if m.alone && (contact || decidedLocally) {
 						continue
 					}
 					n := w
 					n.unit = u
 					n.contact = contact
-					n.latched = latched
-					n.heardLatch = latched && contact
+					n.decidedLocally = decidedLocally
+					n.decisionReported = decidedLocally && contact
 					modules(0, n)
 					if contact {
 						n.connection = linkLost
@@ -992,7 +992,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			}
 			return decide(f)
 		}},
-		{name: "the latch is ignored", want: "despite the latch", decide: func(f facts) decision {
+		{name: "the local decision is ignored", want: "despite the latch", decide: func(f facts) decision {
 			f.runtime.reported.LocalDecision = nil
 			return decide(f)
 		}},
@@ -1109,13 +1109,13 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			if d.status.State == v1alpha1.UnitHeld && d.status.Hold != nil {
 				d.status.Hold.Causes = nil
 				if f.unit.Status.Hold != nil && len(f.unit.Status.Hold.Causes) == 0 {
-					d.status.Hold.Causes = latchCauses(modelLatch())
+					d.status.Hold.Causes = localDecisionCauses(modelLocalDecision())
 				}
 			}
 			return d
 		}},
 		{
-			name: "a latch is acknowledged before it is stored",
+			name: "a local decision is acknowledged before it is stored",
 			want: "acknowledged",
 			desired: func(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 				desired := desiredStateOf(unit, r)

@@ -12,16 +12,16 @@ import (
 // blockers before any command, so this file predicts the permissive from the outlook: the runtime's summary of its last readings.
 // A tag is blind if it has no good value. Names in the results come from the spec, because the runtime may be compromised.
 
-func (d *draft) outlook() runtimeapi.Outlook {
-	if !d.runtimeReports() {
+func (b *statusBuilder) outlook() runtimeapi.Outlook {
+	if !b.runtimeReports() {
 		return runtimeapi.Outlook{}
 	}
-	return d.runtime.reported.Outlook
+	return b.runtime.reported.Outlook
 }
 
-// blindTag returns the first tag of a condition that has no good value, or "".
-func (d *draft) blindTag(condition *v1alpha1.TagCondition) string {
-	return firstTagIn(condition, d.outlook().BadQualityTags)
+// badQualityTag returns the first tag of a condition that has no good value, or "".
+func (b *statusBuilder) badQualityTag(condition *v1alpha1.TagCondition) string {
+	return firstTagIn(condition, b.outlook().BadQualityTags)
 }
 
 // firstTagIn returns the first tag of a condition that is in a list, or "".
@@ -36,31 +36,31 @@ func firstTagIn(condition *v1alpha1.TagCondition, list []string) string {
 	return ""
 }
 
-// blindTagOfInterlock returns a tag of an interlock that has no good value, or "". It prefers the tag that the interlock's trip names,
+// badTagOfInterlock returns a tag of an interlock that has no good value, or "". It prefers the tag that the interlock's trip names,
 // because a value that is merely too old can trip an interlock without being blind in the outlook.
-func (d *draft) blindTagOfInterlock(interlock *v1alpha1.Interlock) string {
-	trips := d.tripped()
+func (b *statusBuilder) badTagOfInterlock(interlock *v1alpha1.Interlock) string {
+	trips := b.tripped()
 	if i := indexOfTrip(trips, interlock.Name); i >= 0 && trips[i].BlindTag != "" {
 		return trips[i].BlindTag
 	}
-	return d.blindTag(&interlock.TagCondition)
+	return b.badQualityTag(&interlock.TagCondition)
 }
 
-// blindTagOfCompletion returns the first tag of completeWhen that has no good value, or "".
-func (d *draft) blindTagOfCompletion() string {
-	if when := d.unit.Spec.CompleteWhen; when != nil {
-		return d.blindTag(&when.TagCondition)
+// badTagOfCompletion returns the first tag of completeWhen that has no good value, or "".
+func (b *statusBuilder) badTagOfCompletion() string {
+	if when := b.unit.Spec.CompleteWhen; when != nil {
+		return b.badQualityTag(&when.TagCondition)
 	}
 	return ""
 }
 
-// blindTagOfSteps returns the first tag of an until step that has no good value, or "".
-func (d *draft) blindTagOfSteps(name v1alpha1.SequenceName) string {
-	for _, step := range d.unit.Spec.Sequences.Steps(name) {
+// badTagOfSteps returns the first tag of an until step that has no good value, or "".
+func (b *statusBuilder) badTagOfSteps(name v1alpha1.SequenceName) string {
+	for _, step := range b.unit.Spec.Sequences.Steps(name) {
 		if step.Until == nil {
 			continue
 		}
-		if tag := d.blindTag(&step.Until.TagCondition); tag != "" {
+		if tag := b.badQualityTag(&step.Until.TagCondition); tag != "" {
 			return tag
 		}
 	}
@@ -69,64 +69,64 @@ func (d *draft) blindTagOfSteps(name v1alpha1.SequenceName) string {
 
 // supervisedTag returns the first tag of spec.safeWhen (the sensors that confirm a stop) that is in a list, or "". It skips the tags that
 // are bypassed or whose device is out of service, because the Unit does not rely on them.
-func (d *draft) supervisedTag(list []string) string {
-	for _, tag := range d.unit.SafeWhenTags() {
-		if !slices.Contains(list, tag) || d.unit.BypassAt(tag, d.now.Time) != nil {
+func (b *statusBuilder) supervisedTag(list []string) string {
+	for _, tag := range b.unit.SafeWhenTags() {
+		if !slices.Contains(list, tag) || b.unit.BypassAt(tag, b.now.Time) != nil {
 			continue
 		}
-		if !d.tagOutOfService(tag) {
+		if !b.tagOutOfService(tag) {
 			return tag
 		}
 	}
 	return ""
 }
 
-func (d *draft) tagOutOfService(tag string) bool {
-	return d.outOfService(d.moduleNamed(d.tagOf(tag).IOModuleRef.Name))
+func (b *statusBuilder) tagOutOfService(tag string) bool {
+	return b.outOfService(b.moduleNamed(b.tagOf(tag).IOModuleRef.Name))
 }
 
 // moduleNamed returns a required IOModule, or the zero value.
-func (d *draft) moduleNamed(name string) module {
-	if i := slices.IndexFunc(d.modules, func(m module) bool { return m.name == name }); i >= 0 {
-		return d.modules[i]
+func (b *statusBuilder) moduleNamed(name string) module {
+	if i := slices.IndexFunc(b.modules, func(m module) bool { return m.name == name }); i >= 0 {
+		return b.modules[i]
 	}
 	return module{}
 }
 
 // isTrue reports whether the condition of an interlock is true now, and the interlock is not bypassed. The interlock need not have tripped:
 // its delay may still run, or it may not apply in the present state.
-func (d *draft) isTrue(interlock string) bool {
-	return slices.Contains(d.outlook().TrueInterlocks, interlock) && d.inEffect(interlock)
+func (b *statusBuilder) isTrue(interlock string) bool {
+	return slices.Contains(b.outlook().TrueInterlocks, interlock) && b.inEffect(interlock)
 }
 
 // expectedPermissive returns the blockers that the permissive of START or RESTART would add to the tripped interlocks.
-func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
+func (b *statusBuilder) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
 	add := func(object, message string) {
 		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonPermissiveNotMet, Object: object, Message: message})
 	}
 	const noValue = " has no good value"
-	trips := d.tripped()
-	for _, interlock := range d.unit.Spec.Interlocks {
+	trips := b.tripped()
+	for _, interlock := range b.unit.Spec.Interlocks {
 		name := interlock.Name
-		blind := d.blindTag(&interlock.TagCondition)
-		reading := plantconfig.InterlockReading{BadQuality: blind != "", True: d.isTrue(name)}
+		badQuality := b.badQualityTag(&interlock.TagCondition)
+		reading := plantconfig.InterlockReading{BadQuality: badQuality != "", True: b.isTrue(name)}
 		switch {
-		case !d.inEffect(name), indexOfTrip(trips, name) >= 0:
+		case !b.inEffect(name), indexOfTrip(trips, name) >= 0:
 		// The interlock is bypassed, or its trip is already a blocker.
 		case !plantconfig.RefusesStart(&interlock, reading, manual):
 			// The interlock allows the command.
 		case reading.BadQuality:
-			add(name, "interlock "+name+": "+blind+noValue)
+			add(name, "interlock "+name+": "+badQuality+noValue)
 		default:
 			add(name, "interlock "+name+": its condition is true")
 		}
 	}
-	if blind := d.blindTagOfCompletion(); blind != "" && !manual {
-		add(v1alpha1.ObjectCompleteWhen, "completeWhen: "+blind+noValue)
+	if badQuality := b.badTagOfCompletion(); badQuality != "" && !manual {
+		add(v1alpha1.ObjectCompleteWhen, "completeWhen: "+badQuality+noValue)
 	}
-	if blind := d.supervisedTag(d.outlook().BadQualityTags); blind != "" {
-		add("safeWhen", "safeWhen: "+blind+noValue)
+	if badQuality := b.supervisedTag(b.outlook().BadQualityTags); badQuality != "" {
+		add("safeWhen", "safeWhen: "+badQuality+noValue)
 	}
 	return all
 }

@@ -23,23 +23,23 @@ import (
 
 // setOutOfService sets status.outOfService from the runtime's list, or from the stored list while no runtime reports. Call it before the
 // state changes, because it must still see that the Unit is held or stopped if a command in this decision ends that state.
-func (d *draft) setOutOfService() {
-	latest := d.status.OutOfService
-	if d.activeRuntimeReports() {
-		latest = d.runtime.reported.OutOfService
+func (b *statusBuilder) setOutOfService() {
+	latest := b.status.OutOfService
+	if b.activeRuntimeReports() {
+		latest = b.runtime.reported.OutOfService
 	}
 	var all []v1alpha1.DeviceOutOfService
-	for _, m := range d.modules {
-		if entry, needed := d.outOfServiceEntry(m, latest); needed {
+	for _, m := range b.modules {
+		if entry, needed := b.outOfServiceEntry(m, latest); needed {
 			all = append(all, entry)
 		}
 	}
-	d.status.OutOfService = all
+	b.status.OutOfService = all
 }
 
 // outOfServiceEntry returns the entry of a device in status.outOfService, and whether the device needs one.
 // latest is the runtime's list, or else the stored list.
-func (d *draft) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutOfService) (v1alpha1.DeviceOutOfService, bool) {
+func (b *statusBuilder) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutOfService) (v1alpha1.DeviceOutOfService, bool) {
 	entry, inLatest := findDevice(latest, m.name)
 	if entry.OwedStop != "" {
 		// Store only valid values, because a compromised runtime could report anything.
@@ -49,13 +49,13 @@ func (d *draft) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutOfService
 		return entry, true
 	}
 	// No stop is known to be owed, so only a device that is out of service can need an entry.
-	if !d.outOfService(m) {
+	if !b.outOfService(m) {
 		return entry, false
 	}
 	if inLatest {
 		return entry, true
 	}
-	if d.stopIsUnconfirmed() && !d.activeRuntimeReports() {
+	if b.stopIsUnconfirmed() && !b.activeRuntimeReports() {
 		// No runtime can report whether the device got its stop, so assume that it did not. A command with override could otherwise end
 		// the hold, and the next runtime would never learn of the stop.
 		entry.OwedStop = v1alpha1.OwedStopPending
@@ -66,8 +66,8 @@ func (d *draft) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutOfService
 }
 
 // stopIsUnconfirmed reports whether the equipment must be stopped now, and no runtime has confirmed that it is.
-func (d *draft) stopIsUnconfirmed() bool {
-	return isa88.Holds(d.state()) && plantconfig.StopOf(d.unit).State != v1alpha1.StopConfirmed
+func (b *statusBuilder) stopIsUnconfirmed() bool {
+	return isa88.Holds(b.state()) && plantconfig.StopOf(b.unit).State != v1alpha1.StopConfirmed
 }
 
 func findDevice(devices []v1alpha1.DeviceOutOfService, name string) (entry v1alpha1.DeviceOutOfService, listed bool) {
@@ -81,33 +81,33 @@ func findDevice(devices []v1alpha1.DeviceOutOfService, name string) (entry v1alp
 
 // awaitsReturnToService reports whether a device is back in service, but the runtime still lists it as out of service. A command must wait
 // then, because the runtime would refuse to write to the device.
-func (d *draft) awaitsReturnToService() bool {
-	return d.runtimeReports() && slices.ContainsFunc(d.modules, func(m module) bool {
-		entry, listed := findDevice(d.runtime.reported.OutOfService, m.name)
+func (b *statusBuilder) awaitsReturnToService() bool {
+	return b.runtimeReports() && slices.ContainsFunc(b.modules, func(m module) bool {
+		entry, listed := findDevice(b.runtime.reported.OutOfService, m.name)
 		listedAsOutOfService := listed && entry.OwedStop == ""
-		return listedAsOutOfService && !d.outOfService(m)
+		return listedAsOutOfService && !b.outOfService(m)
 	})
 }
 
 // serviceBlockers returns a blocker for each device that the sequences of a command could start, although the device is out of service or
 // is owed a stop.
-func (d *draft) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
-	owed := d.status.OwedStops()
+func (b *statusBuilder) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
+	pendingStops := b.status.OwedStops()
 	var all []v1alpha1.UnitBlocker
-	for _, m := range d.modules {
+	for _, m := range b.modules {
 		var reason, problem string
 		switch {
-		case d.outOfService(m):
+		case b.outOfService(m):
 			reason = v1alpha1.ReasonModuleOutOfService
 			problem = "is out of service"
-		case slices.Contains(owed, m.name):
+		case slices.Contains(pendingStops, m.name):
 			reason = v1alpha1.ReasonStopOwed
 			problem = "has not taken the stop that it missed"
 		default:
 			continue
 		}
 		for _, sequence := range sequencesOf(c) {
-			if tag := d.tagThatStartsEquipment(sequence, m.name); tag != "" {
+			if tag := b.tagThatStartsEquipment(sequence, m.name); tag != "" {
 				message := fmt.Sprintf("%s %s, and the %s sequence writes %s", m.name, problem, sequence, tag)
 				all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: m.name, Message: message})
 				break
@@ -133,13 +133,13 @@ func sequencesOf(c *v1alpha1.UnitCommandRecord) []v1alpha1.SequenceName {
 }
 
 // tagThatStartsEquipment returns the first tag of a device with which a sequence can start equipment, or "".
-func (d *draft) tagThatStartsEquipment(sequence v1alpha1.SequenceName, module string) string {
-	for _, step := range d.unit.Spec.Sequences.Declared(sequence) {
-		if step.Write == nil || d.tagOf(step.Write.Tag).IOModuleRef.Name != module {
+func (b *statusBuilder) tagThatStartsEquipment(sequence v1alpha1.SequenceName, module string) string {
+	for _, step := range b.unit.Spec.Sequences.Declared(sequence) {
+		if step.Write == nil || b.tagOf(step.Write.Tag).IOModuleRef.Name != module {
 			continue
 		}
 		// In the complete sequence, a write that stops equipment does not count. In the other sequences, each write counts.
-		if sequence != v1alpha1.SequenceComplete || !d.stops(step.Write) {
+		if sequence != v1alpha1.SequenceComplete || !b.stops(step.Write) {
 			return step.Write.Tag
 		}
 	}
@@ -148,11 +148,11 @@ func (d *draft) tagThatStartsEquipment(sequence v1alpha1.SequenceName, module st
 
 // stops reports whether a write is known to stop equipment. For a tag with a safe value, the write must have that value. For another tag,
 // the stop sequence must contain the same write.
-func (d *draft) stops(write *v1alpha1.WriteStep) bool {
-	if safeValue := d.tagOf(write.Tag).SafeValue; safeValue != nil {
+func (b *statusBuilder) stops(write *v1alpha1.WriteStep) bool {
+	if safeValue := b.tagOf(write.Tag).SafeValue; safeValue != nil {
 		return plantconfig.SameValue(write.Value, *safeValue)
 	}
-	return slices.ContainsFunc(d.unit.Spec.Sequences.Declared(v1alpha1.SequenceStop), func(step v1alpha1.Step) bool {
+	return slices.ContainsFunc(b.unit.Spec.Sequences.Declared(v1alpha1.SequenceStop), func(step v1alpha1.Step) bool {
 		return step.Write != nil && *step.Write == *write
 	})
 }

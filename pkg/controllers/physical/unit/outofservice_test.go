@@ -105,8 +105,8 @@ func TestStepsAtDeviceOutOfServiceBlockCommand(t *testing.T) {
 }
 
 // Req: E-13
-func TestOwedStopIsStoredUntilRuntimeDeliversIt(t *testing.T) {
-	owed := []v1alpha1.DeviceOutOfService{{Name: "press", OwedStop: v1alpha1.OwedStopPending}}
+func TestPendingStopIsStoredUntilRuntimeDeliversIt(t *testing.T) {
+	pendingStops := []v1alpha1.DeviceOutOfService{{Name: "press", OwedStop: v1alpha1.OwedStopPending}}
 	press := moduleIn("press", v1alpha1.ModuleFault)
 	press.outOfServiceUntil = begin().Add(time.Minute).Unix()
 	f := factsOf(unitIn(isa88.Stopped), press)
@@ -116,13 +116,13 @@ func TestOwedStopIsStoredUntilRuntimeDeliversIt(t *testing.T) {
 	f.unit.Status.LastCommand.Override = true
 	f = storedFacts(f, decide(f))
 	require.Equal(t, v1alpha1.UnitIdle, f.unit.Status.State)
-	assert.Equal(t, owed, desiredStateOf(f.unit, f.runtime).OutOfService, "no runtime has seen the stop")
+	assert.Equal(t, pendingStops, desiredStateOf(f.unit, f.runtime).OutOfService, "no runtime has seen the stop")
 
 	f.now = *at(time.Hour)
-	assert.Equal(t, owed, decide(f).status.OutOfService, "back in service")
+	assert.Equal(t, pendingStops, decide(f).status.OutOfService, "back in service")
 	f.runtime.inContact = true
 	f.runtime.reported.IsActiveRuntime = false
-	assert.Equal(t, owed, decide(f).status.OutOfService, "a new runtime has not taken over yet")
+	assert.Equal(t, pendingStops, decide(f).status.OutOfService, "a new runtime has not taken over yet")
 	f.runtime.reported.IsActiveRuntime = true
 	assert.Empty(t, decide(f).status.OutOfService)
 }

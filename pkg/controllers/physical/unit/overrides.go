@@ -12,10 +12,10 @@ import (
 
 // newOverrides returns status.overridden for a command that has passed its checks. Each device that still has a problem at this point
 // was overridden by the user. The list keeps these problems from holding the Unit right after its start.
-func (d *draft) newOverrides() []v1alpha1.OverriddenObject {
+func (b *statusBuilder) newOverrides() []v1alpha1.OverriddenObject {
 	var all []v1alpha1.OverriddenObject
-	for _, m := range d.modules {
-		if m.ready() || d.outOfService(m) {
+	for _, m := range b.modules {
+		if m.ready() || b.outOfService(m) {
 			continue
 		}
 		o := v1alpha1.OverriddenObject{Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since)}
@@ -30,8 +30,8 @@ func (d *draft) newOverrides() []v1alpha1.OverriddenObject {
 }
 
 // overridden reports whether an override covers the device in its current state.
-func (d *draft) overridden(m module) bool {
-	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
+func (b *statusBuilder) overridden(m module) bool {
+	return slices.ContainsFunc(b.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
 		return o.Name == m.name && overrideApplies(o, m)
 	})
 }
@@ -63,19 +63,19 @@ func isForFailedConnection(o v1alpha1.OverriddenObject) bool {
 }
 
 // dropOverridden removes the overrides that no longer apply, so that they cannot cover a later problem of the same device.
-func (d *draft) dropOverridden() {
-	d.status.Overridden = slices.DeleteFunc(slices.Clone(d.status.Overridden), func(o v1alpha1.OverriddenObject) bool {
-		i := slices.IndexFunc(d.modules, func(m module) bool { return o.Name == m.name })
+func (b *statusBuilder) dropOverridden() {
+	b.status.Overridden = slices.DeleteFunc(slices.Clone(b.status.Overridden), func(o v1alpha1.OverriddenObject) bool {
+		i := slices.IndexFunc(b.modules, func(m module) bool { return o.Name == m.name })
 		if i < 0 {
 			return false
 		}
-		if m := d.modules[i]; m.found || d.live {
+		if m := b.modules[i]; m.found || b.live {
 			return !overrideApplies(o, m)
 		}
 		// Keep the override until the store confirms the absence, because the cache may lack a new IOModule.
 		return false
 	})
-	if len(d.status.Overridden) == 0 {
-		d.status.Overridden = nil
+	if len(b.status.Overridden) == 0 {
+		b.status.Overridden = nil
 	}
 }

@@ -25,12 +25,12 @@ func permissiveRequestOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 }
 
 // permissive returns what the runtime has read for the pending command, or nil.
-func (d *draft) permissive() *runtimeapi.Permissive {
-	check := permissiveRequestOf(d.unit)
+func (b *statusBuilder) permissive() *runtimeapi.Permissive {
+	check := permissiveRequestOf(b.unit)
 	if check == nil {
 		return nil
 	}
-	if result := d.runtime.reported.Permissive; result != nil && result.Check == check.ID {
+	if result := b.runtime.reported.Permissive; result != nil && result.Check == check.ID {
 		return result
 	}
 	return nil
@@ -38,7 +38,7 @@ func (d *draft) permissive() *runtimeapi.Permissive {
 
 // awaitsPermissive reports whether the pending command must wait for the runtime's fresh reading. It does not wait for a silent runtime.
 // That is safe, because a silent runtime refuses the command elsewhere (runtimeBlockers), even with override if the Unit has conditions.
-func (d *draft) awaitsPermissive() bool {
-	unanswered := permissiveRequestOf(d.unit) != nil && d.permissive() == nil
-	return unanswered && d.runtimeReports()
+func (b *statusBuilder) awaitsPermissive() bool {
+	unanswered := permissiveRequestOf(b.unit) != nil && b.permissive() == nil
+	return unanswered && b.runtimeReports()
 }

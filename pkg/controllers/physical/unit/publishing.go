@@ -21,20 +21,20 @@ func publishingFailures() []string {
 
 // setPublishing sets or removes the condition Publishing, which shows the runtime's connection to the MQTT broker of spec.publish.
 // The condition affects no state and no command.
-func (d *draft) setPublishing() {
+func (b *statusBuilder) setPublishing() {
 	set := func(status metav1.ConditionStatus, reason, message string) {
-		d.setCondition(v1alpha1.ConditionPublishing, status, reason, message)
+		b.setCondition(v1alpha1.ConditionPublishing, status, reason, message)
 	}
-	switch reported := d.runtime.reported.Publishing; {
-	case d.unit.Spec.Publish == nil:
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionPublishing)
-	case d.moduleAtBroker != "":
-		set(metav1.ConditionFalse, v1alpha1.ReasonBrokerUnreachable, "spec.publish.broker is the address of IOModule "+d.moduleAtBroker)
-	case d.runtime.awaited:
+	switch reported := b.runtime.reported.Publishing; {
+	case b.unit.Spec.Publish == nil:
+		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionPublishing)
+	case b.moduleAtBroker != "":
+		set(metav1.ConditionFalse, v1alpha1.ReasonBrokerUnreachable, "spec.publish.broker is the address of IOModule "+b.moduleAtBroker)
+	case b.runtime.awaited:
 		// Keep the condition until the runtime has had time to report to the new controllers.
-	case !d.runtimeReports():
+	case !b.runtimeReports():
 		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer")
-	case reported == nil || isOtherBroker(d.unit.Spec.Publish, reported.Broker):
+	case reported == nil || isOtherBroker(b.unit.Spec.Publish, reported.Broker):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonBrokerConnecting, "the runtime has not loaded spec.publish yet")
 	case reported.Reason == v1alpha1.ReasonBrokerConnected:
 		set(metav1.ConditionTrue, reported.Reason, reported.Message)

@@ -86,7 +86,7 @@ func (c *Controller) sendDesired(key types.NamespacedName, stored *v1alpha1.Unit
 		// Stop sending the desired state, so that the runtime holds the Unit by itself if it loses a device.
 		c.Runtimes.Forget(key)
 	} else {
-		c.Runtimes.Tell(key, desired)
+		c.Runtimes.SendDesired(key, desired)
 	}
 }
 

@@ -26,25 +26,25 @@ func (f facts) activeRuntimeReports() bool {
 	return f.runtimeReports() && f.runtime.reported.IsActiveRuntime
 }
 
-// latch returns the runtime's own decision to hold the Unit or to complete its run, or nil.
+// localDecision returns the runtime's own decision to hold the Unit or to complete its run, or nil.
 //
 // The result is a cleaned copy, because the runtime is not trusted: users who may edit the namespace can replace its pod. An invalid cause
 // or a huge text would make the store refuse the status, and then no hold of the Unit could be stored. A runtime also must not claim that
 // an operator has sent HOLD.
-func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.LocalDecision {
+func (r runtime) localDecision(unit *v1alpha1.Unit) *runtimeapi.LocalDecision {
 	if !r.reportsOn(unit) || r.reported.LocalDecision == nil {
 		return nil
 	}
-	latch := *r.reported.LocalDecision
-	latch.Causes = storableCauses(latch.Causes)
-	latch.Completion = notice.Printable(latch.Completion, maxReportedText)
-	if latch.Holds() && len(latch.Causes) == 0 {
+	localDecision := *r.reported.LocalDecision
+	localDecision.Causes = storableCauses(localDecision.Causes)
+	localDecision.Completion = notice.Printable(localDecision.Completion, maxReportedText)
+	if localDecision.Holds() && len(localDecision.Causes) == 0 {
 		// Use a general cause if no reported one is known, as with a newer runtime. Without a cause, the status would stay Running.
-		latch.Causes = []runtimeapi.HoldCause{{
+		localDecision.Causes = []runtimeapi.HoldCause{{
 			Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectRuntime, Message: "the runtime has held the Unit for an unknown cause",
 		}}
 	}
-	return &latch
+	return &localDecision
 }
 
 // storableCauses returns cleaned copies of the first reported causes. It drops the kinds that a runtime may not report.

@@ -9,9 +9,9 @@ import (
 
 // Runtimes connects the controller to the runtimes of all Units. Its methods do not wait for the network.
 type Runtimes interface {
-	// Tell sends a desired state to the Unit's runtime, and repeats it every runtimeapi.KeepAlive until the next one.
+	// SendDesired sends a desired state to the Unit's runtime, and repeats it every runtimeapi.KeepAlive until the next one.
 	// It drops a desired state with a lower revision than the last one.
-	Tell(unit types.NamespacedName, desired runtimeapi.DesiredState)
+	SendDesired(unit types.NamespacedName, desired runtimeapi.DesiredState)
 	// Forget stops repeating the desired state, because the Unit is deleted or the store may lack a fault.
 	// After runtimeapi.ContactTimeout the runtime treats the server as away.
 	Forget(unit types.NamespacedName)

@@ -29,68 +29,68 @@ import (
 
 // setSafeState sets the condition to what the runtime observes now, while the Unit holds or has a latched failed stop. Otherwise it removes
 // the condition.
-func (d *draft) setSafeState() {
-	if !isa88.Holds(d.state()) && !d.status.FailedStop.Latched() {
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionSafeState)
+func (b *statusBuilder) setSafeState() {
+	if !isa88.Holds(b.state()) && !b.status.FailedStop.Latched() {
+		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionSafeState)
 		return
 	}
-	if d.runtime.awaited && d.storedSafeStateApplies() {
+	if b.runtime.awaited && b.storedSafeStateApplies() {
 		// The controllers have just started, so keep the condition until the runtime has had time to report.
-		d.recheckIn(awaitLimit)
+		b.recheckIn(awaitLimit)
 		return
 	}
-	status, reason, message := d.safeState()
-	_, changed := d.setCondition(v1alpha1.ConditionSafeState, status, reason, message)
+	status, reason, message := b.safeState()
+	_, changed := b.setCondition(v1alpha1.ConditionSafeState, status, reason, message)
 	if changed && status == metav1.ConditionFalse {
-		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, d.state())
+		b.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, b.state())
 	}
 }
 
 // storedSafeStateApplies reports whether the status has a condition SafeState that is about the present hold.
 // d.unit.Status is the stored status, and d.status includes the command that this decision has executed.
-func (d *draft) storedSafeStateApplies() bool {
-	if d.stateChanged || d.status.FailedStop.Latched() {
+func (b *statusBuilder) storedSafeStateApplies() bool {
+	if b.stateChanged || b.status.FailedStop.Latched() {
 		return false
 	}
-	sameCommand := lastStopCommand(&d.status).ID == lastStopCommand(&d.unit.Status).ID
-	return sameCommand && meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState) != nil
+	sameCommand := lastStopCommand(&b.status).ID == lastStopCommand(&b.unit.Status).ID
+	return sameCommand && meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionSafeState) != nil
 }
 
 // safeState returns the content of the condition. The first case that applies decides.
-func (d *draft) safeState() (status metav1.ConditionStatus, reason, message string) {
+func (b *statusBuilder) safeState() (status metav1.ConditionStatus, reason, message string) {
 	switch {
-	case d.status.FailedStop.Latched():
+	case b.status.FailedStop.Latched():
 		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed,
-			describeFailedStop(d.status.FailedStop) + ". The watchdogs stay stopped until CLEAR"
-	case !d.runtime.inContact:
+			describeFailedStop(b.status.FailedStop) + ". The watchdogs stay stopped until CLEAR"
+	case !b.runtime.inContact:
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
-	case !d.reportsOnStop() || d.awaitsClear():
+	case !b.reportsOnStop() || b.awaitsClear():
 		// The report is from before the present stop or the last CLEAR, so it proves nothing.
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
 	default:
-		return d.safeStateFromReport()
+		return b.safeStateFromReport()
 	}
 }
 
 // safeStateFromReport returns the content of the condition for a report about the present stop. The first case that applies decides.
-func (d *draft) safeStateFromReport() (status metav1.ConditionStatus, reason, message string) {
-	reported := &d.runtime.reported
+func (b *statusBuilder) safeStateFromReport() (status metav1.ConditionStatus, reason, message string) {
+	reported := &b.runtime.reported
 	outstanding := outstandingByReason(reported)
 	equipment := ptr.Deref(reported.Equipment, runtimeapi.Equipment{})
 	equipment.Message = notice.Printable(equipment.Message, notice.Max)
-	bypassed := plantconfig.BypassedSensors(d.unit, d.now.Time)
+	bypassed := plantconfig.BypassedSensors(b.unit, b.now.Time)
 	switch observed := reported.SafeState(); {
-	case d.sequenceKeepsSafeStatePending(observed):
+	case b.sequenceKeepsSafeStatePending(observed):
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
-	case observed == metav1.ConditionFalse && d.failureIsConclusive(outstanding, equipment):
+	case observed == metav1.ConditionFalse && b.failureIsConclusive(outstanding, equipment):
 		reason, message = describeNotSafe(outstanding, equipment)
 		return metav1.ConditionFalse, reason, message
 	case !reported.Applied || reported.BeforeSafeValues:
 		// The runtime has not finished the stop, or has not even begun to write the safe values.
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment.Message, "the runtime is stopping the equipment")
-	case reported.HoldPlan != d.holdPlan:
+	case reported.HoldPlan != b.holdPlan:
 		// The runtime has finished, but after an edit it may have written the wrong values or missed an output.
-		_, problem := d.planProblem()
+		_, problem := b.planProblem()
 		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
 			"the runtime holds with a previous configuration: " + cmp.Or(problem, "it is loading the new one")
 	case len(bypassed) > 0 && reported.AtGoal():
@@ -100,9 +100,9 @@ func (d *draft) safeStateFromReport() (status metav1.ConditionStatus, reason, me
 		// The runtime has finished, but cannot confirm the stop of some equipment.
 		return metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised, describeNotSupervised(outstanding, equipment, reported.AtGoal())
 	}
-	reason, message = describeSafe(reported, len(d.unit.Spec.SafeWhen) > 0)
-	for _, m := range d.modules {
-		if d.outOfService(m) {
+	reason, message = describeSafe(reported, len(b.unit.Spec.SafeWhen) > 0)
+	for _, m := range b.modules {
+		if b.outOfService(m) {
 			message += fmt.Sprintf("; %s is out of service and not supervised", m.name)
 		}
 	}
@@ -111,33 +111,33 @@ func (d *draft) safeStateFromReport() (status metav1.ConditionStatus, reason, me
 
 // failureIsConclusive reports whether the runtime's result "not safe" is complete enough for the status. outstanding describes the
 // outstanding outputs by reason.
-func (d *draft) failureIsConclusive(outstanding map[string][]string, equipment runtimeapi.Equipment) bool {
+func (b *statusBuilder) failureIsConclusive(outstanding map[string][]string, equipment runtimeapi.Equipment) bool {
 	if equipment.State == runtimeapi.EquipmentNotSafe {
 		return true // A sensor shows unsafe equipment.
 	}
 	// Wait until the runtime has tried each output once, so that the first result names all failures.
-	stillTrying := len(outstanding[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
+	stillTrying := len(outstanding[v1alpha1.ReasonPending]) > 0 && isa88.Transient(b.state())
 	return !stillTrying
 }
 
 // reportsOnStop reports whether the runtime's report is about the present stop, and not about an earlier stop. Each report echoes the
 // desired state that the runtime works on. That state must lead to the same final state (Holding and Held count as equal), and have the
 // same episode (the id of a hold) and the same last command.
-func (d *draft) reportsOnStop() bool {
-	desired := d.runtime.reported.Desired
-	if desired == nil || desired.UID != string(d.unit.UID) {
+func (b *statusBuilder) reportsOnStop() bool {
+	desired := b.runtime.reported.Desired
+	if desired == nil || desired.UID != string(b.unit.UID) {
 		return false
 	}
-	wanted := isa88.HoldOf(d.state())
+	wanted := isa88.HoldOf(b.state())
 	if isa88.HoldOf(desired.State) != wanted {
 		return false
 	}
-	hasEpisode := wanted == isa88.Held && d.status.Hold != nil
-	if hasEpisode && desired.Episode != d.status.Hold.Episode {
+	hasEpisode := wanted == isa88.Held && b.status.Hold != nil
+	if hasEpisode && desired.Episode != b.status.Hold.Episode {
 		return false
 	}
 	// A stop that no user has commanded, such as a hold after a fault, has no command to compare.
-	command := lastStopCommand(&d.status).ID
+	command := lastStopCommand(&b.status).ID
 	return command == "" || desired.Command == command
 }
 

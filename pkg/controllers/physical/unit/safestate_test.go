@@ -53,7 +53,7 @@ func TestStuckHoldPlanIsNeverSafe(t *testing.T) {
 }
 
 // Req: S-15
-func TestOverriddenDeviceHoldsWhenExchanged(t *testing.T) {
+func TestOverriddenDeviceHoldsWhenReplaced(t *testing.T) {
 	m := moduleIn("flow", v1alpha1.ModuleOnline)
 	m.connection = connection{state: connectionLost}
 	f := factsOf(unitIn(isa88.Idle), m)
@@ -61,7 +61,7 @@ func TestOverriddenDeviceHoldsWhenExchanged(t *testing.T) {
 	f.unit.Status.LastCommand.Override = true
 	f = storedFacts(f, decide(f))
 	require.Equal(t, v1alpha1.UnitRunning, f.unit.Status.State)
-	f.modules[0].connection = connection{answers: true, problem: runtimeapi.DeviceReplaced}
+	f.modules[0].connection = connection{responds: true, problem: runtimeapi.DeviceReplaced}
 	assert.Equal(t, v1alpha1.UnitHolding, decide(f).status.State)
 }
 

@@ -47,7 +47,7 @@ func logicEvents() []phrase[eventFunc] {
 			}
 			reported.UndecidedInterlocks = nil
 			if isa88.Holdable(stateOf(s.unit)) {
-				reported.LocalDecision = latchOf(v1alpha1.HoldCauseInterlock, reported.Interlocks[0].Message, "overfill")
+				reported.LocalDecision = localDecisionOf(v1alpha1.HoldCauseInterlock, reported.Interlocks[0].Message, "overfill")
 			}
 		}},
 		{"interlock has no value", func(s *scene, _ []string) {
@@ -90,10 +90,11 @@ func logicEvents() []phrase[eventFunc] {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicInvalid, Message: "tank/level does not exist"}}
 		}},
 		{"completeWhen true", func(s *scene, _ []string) {
-			s.activeRuntime().Reported.LocalDecision = &runtimeapi.LocalDecision{ID: "latch", Completion: "tank/level is 93, above 90"}
+			s.activeRuntime().Reported.LocalDecision = &runtimeapi.LocalDecision{ID: "decision", Completion: "tank/level is 93, above 90"}
 		}},
 		{"completeWhen has no value", func(s *scene, _ []string) {
-			s.activeRuntime().Reported.LocalDecision = latchOf(v1alpha1.HoldCauseInterlock, "no good value for 4s", v1alpha1.ObjectCompleteWhen)
+			s.activeRuntime().Reported.LocalDecision = localDecisionOf(v1alpha1.HoldCauseInterlock,
+				"no good value for 4s", v1alpha1.ObjectCompleteWhen)
 		}},
 		{"has safeWhen", func(s *scene, _ []string) {
 			s.unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"11"}}}
@@ -114,7 +115,8 @@ func logicEvents() []phrase[eventFunc] {
 		{"steps done, but not the safe values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},
 		{"step fails", func(s *scene, _ []string) {
 			if reported := progress(s, v1alpha1.SequenceFailed); !reported.Sequence.Name.EndsWithSafeValues() {
-				reported.LocalDecision = latchOf(v1alpha1.HoldCauseSequence, reported.Sequence.Describe(), string(reported.Sequence.Name))
+				reported.LocalDecision = localDecisionOf(v1alpha1.HoldCauseSequence,
+					reported.Sequence.Describe(), string(reported.Sequence.Name))
 			}
 		}},
 	}

@@ -13,18 +13,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// latchOf returns a hold of the runtime with one cause for each object.
-func latchOf(cause v1alpha1.HoldCause, message string, objects ...string) *runtimeapi.LocalDecision {
-	latch := &runtimeapi.LocalDecision{ID: "latch", At: begin()}
+// localDecisionOf returns a hold of the runtime with one cause for each object.
+func localDecisionOf(cause v1alpha1.HoldCause, message string, objects ...string) *runtimeapi.LocalDecision {
+	localDecision := &runtimeapi.LocalDecision{ID: "decision", At: begin()}
 	for _, object := range objects {
-		latch.Causes = append(latch.Causes, runtimeapi.HoldCause{Cause: cause, Object: object, Message: message})
+		localDecision.Causes = append(localDecision.Causes, runtimeapi.HoldCause{Cause: cause, Object: object, Message: message})
 	}
-	return latch
+	return localDecision
 }
 
-// deviceLatch returns the hold of a runtime that has lost devices while the server was away.
-func deviceLatch(modules ...string) *runtimeapi.LocalDecision {
-	return latchOf(v1alpha1.HoldCauseDevice, "the runtime held the Unit: a device failed while the server was away", modules...)
+// deviceDecision returns the hold of a runtime that has lost devices while the server was away.
+func deviceDecision(modules ...string) *runtimeapi.LocalDecision {
+	return localDecisionOf(v1alpha1.HoldCauseDevice, "the runtime held the Unit: a device failed while the server was away", modules...)
 }
 
 // send stores a command, and returns it.
@@ -67,7 +67,7 @@ func runEvents() []phrase[eventFunc] {
 			s.runtime().Reported.Equipment = &runtimeapi.Equipment{State: runtimeapi.EquipmentUnobserved}
 		}},
 		{"output lost", func(s *scene, _ []string) {
-			s.runtime().Reported.LocalDecision = latchOf(v1alpha1.HoldCauseOutput, "valve/open has lost its value", "valve/open")
+			s.runtime().Reported.LocalDecision = localDecisionOf(v1alpha1.HoldCauseOutput, "valve/open has lost its value", "valve/open")
 		}},
 		{"setpoint lost", blocks(v1alpha1.ReasonValueLost, "pump/limit")},
 		{"counter begins at TEXT", func(s *scene, args []string) {

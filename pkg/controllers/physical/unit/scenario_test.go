@@ -32,7 +32,7 @@ import (
 // The scenarios in testdata/scenarios describe the rules for Units in plain words. README.md there explains the format. Each line changes
 // facts, and then the real decide and desiredStateOf run until nothing changes.
 
-const scenarioFolder = "testdata/scenarios"
+const scenarioDir = "testdata/scenarios"
 
 // Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, E-13, S-19
 func TestScenarios(t *testing.T) {
@@ -49,14 +49,14 @@ func TestScenarios(t *testing.T) {
 
 func scenarioFiles(t *testing.T) []string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(scenarioFolder, "*.txt"))
-	require.NoError(t, err, "no scenarios in %s", scenarioFolder)
-	require.NotEmpty(t, files, "no scenarios in %s", scenarioFolder)
+	files, err := filepath.Glob(filepath.Join(scenarioDir, "*.txt"))
+	require.NoError(t, err, "no scenarios in %s", scenarioDir)
+	require.NotEmpty(t, files, "no scenarios in %s", scenarioDir)
 	return files
 }
 
 func TestScenarioReadmeListsEveryPhrase(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join(scenarioFolder, "README.md"))
+	readme, err := os.ReadFile(filepath.Join(scenarioDir, "README.md"))
 	require.NoError(t, err)
 	var all []string
 	for _, e := range scenarioEvents() {
@@ -178,7 +178,7 @@ func newScene(state isa88.State) *scene {
 	s := &scene{unit: unitIn(state), devices: []module{moduleIn("pump", v1alpha1.ModuleOnline), moduleIn("valve", v1alpha1.ModuleOnline)}}
 	for i := range s.devices {
 		s.devices[i].reason = ""
-		s.devices[i].connection = connection{state: connectionEstablished, answers: true}
+		s.devices[i].connection = connection{state: connectionEstablished, responds: true}
 	}
 	s.unit.Status.LastTransitionTime = at(0)
 	s.permissive = &runtimeapi.Permissive{}
@@ -248,7 +248,7 @@ func (s *scene) settle() bool {
 				}
 			}
 		}
-		if !s.tellRuntimes(desiredStateOf(s.unit, f.runtime)) && !changed {
+		if !s.sendToRuntimes(desiredStateOf(s.unit, f.runtime)) && !changed {
 			return true
 		}
 	}
@@ -280,8 +280,8 @@ func (s *scene) facts(live bool) facts {
 	return f
 }
 
-// tellRuntimes sends a desired state to the runtimes that answer, and reports whether that changed anything.
-func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
+// sendToRuntimes sends a desired state to the runtimes that answer, and reports whether that changed anything.
+func (s *scene) sendToRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 	for i := range s.runtimes {
 		r := &s.runtimes[i]
 		if desired.Check == nil {
@@ -311,7 +311,7 @@ func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 		if previous != nil && previous.State != desired.State && desired.State != isa88.HoldOf(previous.State) {
 			r.Reported.Sequence = nil
 		}
-		if latch := r.Reported.LocalDecision; latch != nil && latch.ID == desired.AcknowledgedDecision {
+		if localDecision := r.Reported.LocalDecision; localDecision != nil && localDecision.ID == desired.AcknowledgedDecision {
 			r.Reported.LocalDecision = nil
 		}
 	}
@@ -336,16 +336,16 @@ func (s *scene) pass(d time.Duration) {
 			m.unknownFor += d
 		}
 	}
-	answers := false
+	responds := false
 	for i := range s.runtimes {
 		r := &s.runtimes[i]
-		answers = answers || r.InContact
+		responds = responds || r.InContact
 		if !r.InContact {
-			r.Silent += d
+			r.UnresponsiveFor += d
 			r.LeaseLeft = max(r.LeaseLeft-d, 0)
 		}
 	}
-	if !answers {
+	if !responds {
 		s.runtimeLostFor += d
 	}
 }
@@ -462,10 +462,10 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"DEVICE refuses its safe value", outstanding(runtimeapi.HoldWrite{Reason: "IllegalAddress"})},
 		{"DEVICE does not get its safe value", outstanding(runtimeapi.HoldWrite{Unreachable: true, Reason: "Timeout"})},
 		{"DEVICE halted", func(s *scene, args []string) {
-			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceHalted, detail: "the program is stopped"}
+			s.device(args[0]).connection = connection{responds: true, problem: runtimeapi.DeviceHalted, detail: "the program is stopped"}
 		}},
 		{"DEVICE exchanged", func(s *scene, args []string) {
-			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceReplaced, detail: "another device answers"}
+			s.device(args[0]).connection = connection{responds: true, problem: runtimeapi.DeviceReplaced, detail: "another device answers"}
 		}},
 		{"DEVICE too slow", func(s *scene, args []string) { s.device(args[0]).connection.oldTags = "tank/level" }},
 		{"DEVICE misses a change", func(s *scene, args []string) { s.device(args[0]).connection.subscription = "missed" }},
@@ -474,17 +474,17 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"runtime silent", func(s *scene, _ []string) { s.runtime().InContact = false }},
 		{"runtime answers", func(s *scene, _ []string) {
 			s.runtime().InContact = true
-			s.runtime().Silent = 0
+			s.runtime().UnresponsiveFor = 0
 			s.runtimeLostFor = 0
 		}},
 		{"runtime loses DEVICE", func(s *scene, args []string) {
 			s.device(args[0]).connection = connection{state: connectionLost, reason: "Timeout"}
 		}},
 		{"runtime reaches DEVICE", func(s *scene, args []string) {
-			s.device(args[0]).connection = connection{state: connectionEstablished, answers: true}
+			s.device(args[0]).connection = connection{state: connectionEstablished, responds: true}
 		}},
 		{"runtime held the Unit because of DEVICE", func(s *scene, args []string) {
-			s.runtime().Reported.LocalDecision = deviceLatch(args...)
+			s.runtime().Reported.LocalDecision = deviceDecision(args...)
 		}},
 		{"runtime has no configuration yet", func(s *scene, _ []string) { s.runtime().Reported.Runtime.UID = "" }},
 		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Reported.Runtime.ConfigError = "no such tag" }},
@@ -492,7 +492,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("runtime-2") }},
 		{"previous runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
 		{"previous runtime wrote safe values", func(s *scene, _ []string) {
-			s.runtime().Reported.LocalDecision = latchOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectOutputs)
+			s.runtime().Reported.LocalDecision = localDecisionOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectOutputs)
 		}},
 
 		{"server restarts", func(s *scene, _ []string) {

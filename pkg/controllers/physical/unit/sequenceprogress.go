@@ -14,12 +14,12 @@ import (
 // runtime's report into status.sequence.
 
 // setSequence copies the progress of the sequence from the reported state. Call it before the state changes.
-func (d *draft) setSequence() {
-	if !d.reportsOnSequence() {
+func (b *statusBuilder) setSequence() {
+	if !b.reportsOnSequence() {
 		return
 	}
-	stored := d.status.Sequence
-	next := d.reportedProgress()
+	stored := b.status.Sequence
+	next := b.reportedProgress()
 	if next == nil {
 		return
 	}
@@ -31,7 +31,7 @@ func (d *draft) setSequence() {
 		}
 		next.Step = stored.Step
 	}
-	d.status.Sequence = next
+	b.status.Sequence = next
 
 	failedBefore := sameSequence && stored.Phase == v1alpha1.SequenceFailed
 	if next.Phase != v1alpha1.SequenceFailed || failedBefore {
@@ -40,32 +40,32 @@ func (d *draft) setSequence() {
 	// Only a sequence that brings the Unit to rest needs this Event. The failure of another sequence holds the Unit, which has its own
 	// Event.
 	if next.Name.EndsWithSafeValues() {
-		d.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Safe values and stop commands follow at once", next.Describe())
+		b.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Safe values and stop commands follow at once", next.Describe())
 	}
 }
 
 // reportsOnSequence reports whether the report of the active runtime is about the sequence of the present state.
-func (d *draft) reportsOnSequence() bool {
-	reported := &d.runtime.reported
-	if !d.activeRuntimeReports() || reported.Desired == nil {
+func (b *statusBuilder) reportsOnSequence() bool {
+	reported := &b.runtime.reported
+	if !b.activeRuntimeReports() || reported.Desired == nil {
 		return false
 	}
-	if reported.Desired.State == d.state() {
+	if reported.Desired.State == b.state() {
 		return true
 	}
 	// Also accept the complete sequence with an older desired state, because the runtime begins that sequence by itself.
 	completes := reported.Sequence != nil && reported.Sequence.Name == v1alpha1.SequenceComplete
-	return completes && d.state() == isa88.Completing
+	return completes && b.state() == isa88.Completing
 }
 
 // reportedProgress returns the progress that follows from the runtime's report, or nil if the report shows none.
-func (d *draft) reportedProgress() *v1alpha1.SequenceStatus {
-	if reported := storableSequence(d.runtime.reported.Sequence); reported != nil {
+func (b *statusBuilder) reportedProgress() *v1alpha1.SequenceStatus {
+	if reported := storableSequence(b.runtime.reported.Sequence); reported != nil {
 		return reported
 	}
-	stored := d.status.Sequence
+	stored := b.status.Sequence
 	wasRunning := stored != nil && stored.Phase == v1alpha1.SequenceRunning
-	if wasRunning && d.runtime.reported.Applied {
+	if wasRunning && b.runtime.reported.Applied {
 		// The runtime has done all its work, but does not know the sequence. So it has replaced the runtime that executed the sequence.
 		return &v1alpha1.SequenceStatus{
 			Name: stored.Name, Phase: v1alpha1.SequenceFailed, Steps: stored.Steps, Message: "the runtime ended",

@@ -30,18 +30,18 @@ func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
 
 // canBeHeldByFault reports whether a fault would hold the Unit in its present state. It does not check whether there is a fault. In
 // Completing and Resetting, a fault holds the Unit only if there is a sequence to interrupt.
-func (d *draft) canBeHeldByFault() bool {
-	state := d.state()
+func (b *statusBuilder) canBeHeldByFault() bool {
+	state := b.state()
 	if state != isa88.Completing && state != isa88.Resetting {
 		return isa88.Holdable(state)
 	}
-	if !plantconfig.HasSteps(d.unit, state) {
+	if !plantconfig.HasSteps(b.unit, state) {
 		return false
 	}
-	ended := d.status.Sequence != nil && d.status.Sequence.Phase != v1alpha1.SequenceRunning
+	ended := b.status.Sequence != nil && b.status.Sequence.Phase != v1alpha1.SequenceRunning
 	// After the last step, there is nothing left to interrupt. But if the runtime has already held the Unit by itself, for example because
 	// a step has failed, the status must follow.
-	return !ended || d.runtime.latch(d.unit).Holds()
+	return !ended || b.runtime.localDecision(b.unit).Holds()
 }
 
 // hasStartingSteps reports whether the Unit executes a start, restart or reset sequence in a state.
@@ -90,10 +90,10 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 }
 
 // declaredWaits returns how long the steps that can run in the present state may wait in total, according to the spec.
-func (d *draft) declaredWaits() time.Duration {
-	sequences := d.unit.Spec.Sequences
-	total := sequences.TotalWait(d.status.State.Sequence())
-	switch d.state() {
+func (b *statusBuilder) declaredWaits() time.Duration {
+	sequences := b.unit.Spec.Sequences
+	total := sequences.TotalWait(b.status.State.Sequence())
+	switch b.state() {
 	case isa88.Stopping:
 		// If STOP arrives during the hold sequence, the runtime finishes that sequence first.
 		return total + sequences.TotalWait(v1alpha1.SequenceHold)
@@ -108,41 +108,41 @@ func (d *draft) declaredWaits() time.Duration {
 // sequenceKeepsSafeStatePending reports whether the condition SafeState stays pending because a sequence still runs. observed is the safe
 // state that the runtime sees now. "Not safe" is normal during a short sequence. A long sequence would hide a missing safe value for too
 // long, so then "not safe" is shown at once.
-func (d *draft) sequenceKeepsSafeStatePending(observed metav1.ConditionStatus) bool {
-	sequence := d.runtime.reported.Sequence
+func (b *statusBuilder) sequenceKeepsSafeStatePending(observed metav1.ConditionStatus) bool {
+	sequence := b.runtime.reported.Sequence
 	if sequence == nil || sequence.Phase != v1alpha1.SequenceRunning {
 		return false
 	}
 	if observed != metav1.ConditionFalse {
 		return true
 	}
-	return d.unit.Spec.Sequences.TotalWait(sequence.Name) <= physicalrules.MaxStopTime
+	return b.unit.Spec.Sequences.TotalWait(sequence.Name) <= physicalrules.MaxStopTime
 }
 
 // checkCompletion ends the run if the runtime has found completeWhen true. It leaves a manual run to manualCauses, which holds the Unit
 // instead.
-func (d *draft) checkCompletion() {
-	if d.manual() != nil || d.stateChanged {
+func (b *statusBuilder) checkCompletion() {
+	if b.manual() != nil || b.stateChanged {
 		return
 	}
-	latch := d.runtime.latch(d.unit)
-	completed := latch != nil && !latch.Holds()
-	if completed && isa88.Holdable(d.state()) {
-		d.changeState(isa88.Completing, latch.Completion)
+	localDecision := b.runtime.localDecision(b.unit)
+	completed := localDecision != nil && !localDecision.Holds()
+	if completed && isa88.Holdable(b.state()) {
+		b.changeState(isa88.Completing, localDecision.Completion)
 	}
 }
 
 // awaitsRuntime reports whether a command that leads to the state next must wait until the runtime is prepared. It does not wait for a
 // silent runtime, because that is a blocker, which refuses the command.
-func (d *draft) awaitsRuntime(next isa88.State) bool {
-	if !d.runtime.inContact {
+func (b *statusBuilder) awaitsRuntime(next isa88.State) bool {
+	if !b.runtime.inContact {
 		return false
 	}
-	if plantconfig.HasSteps(d.unit, next) && !d.runtime.mayExecuteSteps() {
+	if plantconfig.HasSteps(b.unit, next) && !b.runtime.mayExecuteSteps() {
 		return true
 	}
 	// Wait until the runtime has loaded the current safe values, and has evaluated each interlock that is not bypassed.
-	return d.awaitsPlan() || slices.ContainsFunc(d.runtime.reported.UndecidedInterlocks, d.inEffect)
+	return b.awaitsPlan() || slices.ContainsFunc(b.runtime.reported.UndecidedInterlocks, b.inEffect)
 }
 
 // mayExecuteSteps reports whether the runtime can begin and finish a sequence. It needs the lease for that: the server's permission to

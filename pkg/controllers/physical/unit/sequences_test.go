@@ -16,7 +16,7 @@ func TestFaultAfterCompleteSequenceHoldsNothing(t *testing.T) {
 	s := newScene(isa88.Running)
 	require.Empty(t, s.apply([]string{"has sequences", "has completeWhen", "has an interlock"}))
 	reported := &s.runtime().Reported
-	reported.LocalDecision = &runtimeapi.LocalDecision{ID: "latch", Completion: "tank/level is 93, above 90"}
+	reported.LocalDecision = &runtimeapi.LocalDecision{ID: "decision", Completion: "tank/level is 93, above 90"}
 	reported.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceComplete, Phase: v1alpha1.SequenceDone, Step: 1, Steps: 1}
 	reported.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill"}}
 	// The runtime does not have the desired state for Completing yet.

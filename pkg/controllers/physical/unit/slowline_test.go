@@ -19,7 +19,7 @@ func TestMessagesOfSlowLineNameBothPeriods(t *testing.T) {
 		reported.OldTags = "tank/level"
 		m := module{name: "meter", found: true, state: v1alpha1.ModuleOnline}
 		m.connection = connectionOf(reported)
-		have, text := new(draft).healthOf(m)
+		have, text := new(statusBuilder).healthOf(m)
 		assert.Equal(t, reason, have)
 		assert.Contains(t, text, "tags' period and spec.probe.period")
 	}

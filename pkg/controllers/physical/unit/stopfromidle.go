@@ -27,19 +27,19 @@ const maxSkippedBytes = 256 << 10
 
 // stopFromIdle executes STOP or ABORT in Idle. It creates status.hold with the previous state Idle, by which plantconfig.StoppedFromIdle
 // later recognizes such a stop.
-func (d *draft) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
+func (b *statusBuilder) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
 	// Refuse the command if the skipped tags do not fit into a desired state. Encoding strings never fails.
-	if text, _ := json.Marshal(d.runtime.skipped); len(text) > maxSkippedBytes {
-		d.refuseCommand(c, "too many outputs belong to other tags. Correct the ControlModules that have the condition OutputTaken")
+	if text, _ := json.Marshal(b.runtime.skipped); len(text) > maxSkippedBytes {
+		b.refuseCommand(c, "too many outputs belong to other tags. Correct the ControlModules that have the condition OutputTaken")
 		return
 	}
 	why := describeCommand(string(c.Command), c)
-	d.addCause(v1alpha1.UnitHoldCause{
+	b.addCause(v1alpha1.UnitHoldCause{
 		Cause: v1alpha1.HoldCauseOperator, DetectedAt: storedTime(c.RequestedAt), Object: c.Actor, Message: why,
 	})
-	d.status.Hold.PreviousState = v1alpha1.UnitIdle
-	d.changeState(next, why)
-	d.finishCommand(v1alpha1.CommandDone, "%s", transition(isa88.Idle, next))
+	b.status.Hold.PreviousState = v1alpha1.UnitIdle
+	b.changeState(next, why)
+	b.finishCommand(v1alpha1.CommandDone, "%s", transition(isa88.Idle, next))
 }
 
 // stopPendingInIdle reports whether the Unit is about to leave Idle by STOP or ABORT.

@@ -15,25 +15,25 @@ import (
 // only pauses them, or "latches" the failure (see failedstop.go). CLEAR makes the runtime feed the watchdogs again.
 
 // setStop sets status.stop, which shows whether the present stop is confirmed, and whether the server would accept CLEAR.
-func (d *draft) setStop() {
-	stop := ptr.Deref(d.status.Stop, v1alpha1.UnitStop{})
+func (b *statusBuilder) setStop() {
+	stop := ptr.Deref(b.status.Stop, v1alpha1.UnitStop{})
 	switch {
-	case d.activeRuntimeReports() && d.reportsOnStop():
-		d.copyReportedStop(&stop)
-	case d.beginsNewStop() && stop.State == v1alpha1.StopConfirmed:
+	case b.activeRuntimeReports() && b.reportsOnStop():
+		b.copyReportedStop(&stop)
+	case b.beginsNewStop() && stop.State == v1alpha1.StopConfirmed:
 		// The confirmation was for the previous stop. The runtime must confirm the new one.
 		stop.State = ""
 	}
-	stop.Clear, stop.Message = d.clearAcceptance(stop.ClearUnconfirmed)
-	d.status.Stop = nil
-	if isa88.Holds(d.state()) && stop != (v1alpha1.UnitStop{}) {
-		d.status.Stop = &stop
+	stop.Clear, stop.Message = b.clearAcceptance(stop.ClearUnconfirmed)
+	b.status.Stop = nil
+	if isa88.Holds(b.state()) && stop != (v1alpha1.UnitStop{}) {
+		b.status.Stop = &stop
 	}
 }
 
 // copyReportedStop updates stop from a report of the runtime that is about the present stop.
-func (d *draft) copyReportedStop(stop *v1alpha1.UnitStop) {
-	reported := d.runtime.reported.Stop
+func (b *statusBuilder) copyReportedStop(stop *v1alpha1.UnitStop) {
+	reported := b.runtime.reported.Stop
 	// The empty state means that there is no result yet.
 	stop.State = ""
 	// Accept only known values, because the runtime may be compromised.
@@ -47,25 +47,25 @@ func (d *draft) copyReportedStop(stop *v1alpha1.UnitStop) {
 }
 
 // beginsNewStop reports whether this decision has begun a transient state, or has executed a command such as a repeated STOP.
-func (d *draft) beginsNewStop() bool {
-	if d.stateChanged && isa88.Transient(d.state()) {
+func (b *statusBuilder) beginsNewStop() bool {
+	if b.stateChanged && isa88.Transient(b.state()) {
 		return true
 	}
-	stored := &d.unit.Status
-	return lastStopCommand(&d.status).ID != lastStopCommand(stored).ID
+	stored := &b.unit.Status
+	return lastStopCommand(&b.status).ID != lastStopCommand(stored).ID
 }
 
 // clearAcceptance returns whether CLEAR is allowed now, needs override, or is not possible (""). The message explains why it needs
 // override. unconfirmed is true if the equipment has not shown its safe state since an earlier CLEAR.
-func (d *draft) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, message string) {
-	reported := d.runtime.reported.Stop
+func (b *statusBuilder) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, message string) {
+	reported := b.runtime.reported.Stop
 	// CLEAR also applies without a latch, if the runtime has paused the watchdogs. Ignore a pause in a report from before the last CLEAR,
 	// because that CLEAR is about to end the pause.
-	outdated := unconfirmed && !d.reportsOnStop()
+	outdated := unconfirmed && !b.reportsOnStop()
 	paused := reported.Paused && !outdated
-	needsClear := paused || d.status.FailedStop.Latched()
+	needsClear := paused || b.status.FailedStop.Latched()
 	switch {
-	case !d.runtimeReports() || !needsClear:
+	case !b.runtimeReports() || !needsClear:
 		return "", ""
 	case reported.Contradiction != "":
 		return v1alpha1.ClearNeedsOverride, "the equipment has not stopped: " + notice.Printable(reported.Contradiction, maxReportedText)

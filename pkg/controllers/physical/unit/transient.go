@@ -15,58 +15,58 @@ const confirmationPause = 500 * time.Millisecond
 
 // endTransientState ends a transient state when the runtime reports that its work is done. For example, Holding becomes Held, and Starting
 // becomes Running. No timeout ends such a state, because the status would then claim something that has not happened.
-func (d *draft) endTransientState() {
-	if d.stateChanged || !isa88.Transient(d.state()) {
+func (b *statusBuilder) endTransientState() {
+	if b.stateChanged || !isa88.Transient(b.state()) {
 		return
 	}
-	if !d.runtime.applied(d.unit) {
+	if !b.runtime.applied(b.unit) {
 		return
 	}
-	next, ok := isa88.Completed(d.state())
+	next, ok := isa88.Completed(b.state())
 	if !ok {
 		return
 	}
 	stopsEquipment := isa88.Holds(next)
-	if stopsEquipment && !d.mayComeToRest() {
+	if stopsEquipment && !b.mayComeToRest() {
 		return
 	}
-	if next == isa88.Running && !d.mayRun() {
+	if next == isa88.Running && !b.mayRun() {
 		return
 	}
-	d.changeState(next, "the runtime is done")
+	b.changeState(next, "the runtime is done")
 }
 
 // mayComeToRest reports whether a state that stops the equipment, such as Holding, may end.
-func (d *draft) mayComeToRest() bool {
+func (b *statusBuilder) mayComeToRest() bool {
 	// After an edit, the runtime needs some time to load the current safe values (its "plan"). Wait for that only until the state is
 	// overdue, because the Unit might otherwise never come to rest. The condition SafeState then stays False.
-	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
-	if d.awaitsPlan() && !overdue {
+	overdue := meta.IsStatusConditionTrue(b.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
+	if b.awaitsPlan() && !overdue {
 		return false
 	}
-	return d.reportsOnStop()
+	return b.reportsOnStop()
 }
 
 // mayRun reports whether a Unit may go from Starting or Restarting to Running. The Unit waits while its runtime is silent or has outdated
 // safe values, and while a device is in doubt. mayRun only delays: if a doubt turns out to be a fault, checkHold holds the Unit.
 // Whenever it returns false, it also asks for another decision.
-func (d *draft) mayRun() bool {
-	if !d.live {
+func (b *statusBuilder) mayRun() bool {
+	if !b.live {
 		// A cache may lack a new fault. Ask for another decision with facts from the store.
-		d.readLive = true
+		b.readLive = true
 		return false
 	}
-	runtimeReady := d.runtime.inContact && !d.awaitsPlan()
-	if runtimeReady && !slices.ContainsFunc(d.modules, d.deviceInDoubt) {
+	runtimeReady := b.runtime.inContact && !b.awaitsPlan()
+	if runtimeReady && !slices.ContainsFunc(b.modules, b.hasUncertainDevice) {
 		return true
 	}
-	d.recheckIn(confirmationPause)
+	b.recheckIn(confirmationPause)
 	return false
 }
 
-// deviceInDoubt reports whether the Unit relies on a device whose state Online is not confirmed, or whose connection has failed.
-func (d *draft) deviceInDoubt(m module) bool {
-	if d.overridden(m) || d.outOfService(m) {
+// hasUncertainDevice reports whether the Unit relies on a device whose state Online is not confirmed, or whose connection has failed.
+func (b *statusBuilder) hasUncertainDevice(m module) bool {
+	if b.overridden(m) || b.outOfService(m) {
 		return false
 	}
 	unconfirmed := m.state == v1alpha1.ModuleOnline && !m.ready()

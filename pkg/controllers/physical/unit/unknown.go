@@ -34,16 +34,16 @@ func (m module) measuredByRuntime() bool {
 func (m module) unknown() bool { return m.state == v1alpha1.ModuleUnknown && !m.measuredByRuntime() }
 
 // unknownTooLong reports whether a device has been unknown for so long that it holds the Unit.
-func (d *draft) unknownTooLong(m module) bool {
-	limit := d.unknownHoldAfter()
-	return limit > 0 && d.elapsed(limit, m.unknownFor, d.unknownSince(m))
+func (b *statusBuilder) unknownTooLong(m module) bool {
+	limit := b.unknownHoldAfter()
+	return limit > 0 && b.elapsed(limit, m.unknownFor, b.unknownSince(m))
 }
 
 // unknownSince returns the stored time since which neither a probe nor the runtime has measured a device, or nil if no stored time shows
 // that. The IOModule's own time can be too early, because the runtime may have read the device for longer than the probe. So the time of
 // the Unit's condition EquipmentHealthy counts if it is later.
-func (d *draft) unknownSince(m module) *metav1.Time {
-	healthy := meta.FindStatusCondition(d.unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
+func (b *statusBuilder) unknownSince(m module) *metav1.Time {
+	healthy := meta.FindStatusCondition(b.unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
 	switch {
 	case !m.probed:
 		// The runtime cannot have stood in for the probe, so the time of the IOModule is right.
@@ -51,7 +51,7 @@ func (d *draft) unknownSince(m module) *metav1.Time {
 	case healthy == nil || healthy.Reason != v1alpha1.ReasonModuleUnknown:
 		// The condition is not about an unknown device, so its time means something else.
 		return nil
-	case len(d.unit.Status.Overridden) > 0:
+	case len(b.unit.Status.Overridden) > 0:
 		// Do not use the time of the condition, because an overridden device may have caused it.
 		return nil
 	case m.since.Before(&healthy.LastTransitionTime):

@@ -21,15 +21,15 @@ const (
 )
 
 // warnings returns the warnings of a START or RESTART that is about to be executed.
-func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
-	alarms, unlistedAlarms := d.activeAlarms()
-	all, otherBypasses := d.bypassWarnings()
+func (b *statusBuilder) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
+	alarms, unlistedAlarms := b.activeAlarms()
+	all, otherBypasses := b.bypassWarnings()
 	add := func(reason, problem string, names []string, unlisted int) {
 		if len(names) > 0 {
 			all = append(all, v1alpha1.CommandWarning{Reason: reason, Message: problem + ": " + listNames(names, unlisted)})
 		}
 	}
-	heldInStart := d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitStarting
+	heldInStart := b.status.Hold != nil && b.status.Hold.PreviousState == v1alpha1.UnitStarting
 	automaticRestart := c.Command == v1alpha1.CommandRestart && c.ManualFor == nil
 	if heldInStart && automaticRestart {
 		all = append(all, v1alpha1.CommandWarning{
@@ -39,14 +39,14 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, unlistedAlarms)
 	add(v1alpha1.ReasonBypassed, "bypassed", otherBypasses, 0)
 	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",
-		qualifiedNames(d.writtenElsewhere), 0)
+		qualifiedNames(b.writtenElsewhere), 0)
 	return all
 }
 
 // bypassWarnings returns a warning with the values of each bypassed interlock whose condition is true, and the names of the other bypasses.
-func (d *draft) bypassWarnings() (warnings []v1alpha1.CommandWarning, others []string) {
-	stillTrue := ptr.Deref(d.permissive(), runtimeapi.Permissive{}).StillTrue
-	for _, name := range d.unit.BypassedAt(d.now.Time) {
+func (b *statusBuilder) bypassWarnings() (warnings []v1alpha1.CommandWarning, others []string) {
+	stillTrue := ptr.Deref(b.permissive(), runtimeapi.Permissive{}).StillTrue
+	for _, name := range b.unit.BypassedAt(b.now.Time) {
 		if stillTrue[name] == "" || len(warnings) == maxTrueBypasses {
 			others = append(others, name)
 			continue
@@ -59,9 +59,9 @@ func (d *draft) bypassWarnings() (warnings []v1alpha1.CommandWarning, others []s
 
 // activeAlarms returns the summaries of the first active alarms, and the number of further ones. It leaves out alarms that only follow
 // from another problem.
-func (d *draft) activeAlarms() (summaries []string, unlisted int) {
+func (b *statusBuilder) activeAlarms() (summaries []string, unlisted int) {
 	// The runtime sorts ended alarms and consequences to the end of its list, so cut the list at the first of them.
-	alarms := d.runtime.reported.Alarms
+	alarms := b.runtime.reported.Alarms
 	if end := slices.IndexFunc(alarms, func(a runtimeapi.Alarm) bool { return !a.Active() || a.IsConsequence() }); end >= 0 {
 		alarms = alarms[:end]
 	}

@@ -55,7 +55,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 func TestWarningsAreShort(t *testing.T) {
 	for length := 1; length < 254; length++ {
 		name := strings.Repeat("n", length)
-		d := &draft{facts: factsOf(unitIn(isa88.Idle))}
+		d := &statusBuilder{facts: factsOf(unitIn(isa88.Idle))}
 		d.unit.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: name, Until: *at(time.Hour)}}
 		for range 100 {
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, v1alpha1.Interlock{Name: name})
@@ -72,7 +72,7 @@ func TestWarningsAreShort(t *testing.T) {
 
 // Req: S-13
 func TestWarningHasValueOfBypassedInterlock(t *testing.T) {
-	d := &draft{facts: factsOf(unitIn(isa88.Idle))}
+	d := &statusBuilder{facts: factsOf(unitIn(isa88.Idle))}
 	start := command(v1alpha1.CommandStart)
 	d.unit.Status.LastCommand = start
 	stillTrue := map[string]string{"undeclared": "tank/level was 95"}
@@ -89,6 +89,6 @@ func TestWarningHasValueOfBypassedInterlock(t *testing.T) {
 		assert.Equal(t, v1alpha1.ReasonBypassed, warning.Reason)
 		golden.Record(t, warning.Message)
 	}
-	a := advisor{draft: d, available: []v1alpha1.AvailableCommand{{Command: v1alpha1.CommandStart}}}
+	a := advisor{statusBuilder: d, available: []v1alpha1.AvailableCommand{{Command: v1alpha1.CommandStart}}}
 	assert.Len(t, a.checkOfBypasses(), 2, "more steps would not fit into the status")
 }

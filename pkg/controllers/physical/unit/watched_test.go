@@ -20,10 +20,10 @@ func (p *plant) unwatched(name string) bool {
 	return all[len(all)-1].Phase == runtimeapi.PhaseUnwatched
 }
 
-func (p *plant) reportActive(name string, active bool, latch *runtimeapi.LocalDecision) {
+func (p *plant) reportActive(name string, active bool, localDecision *runtimeapi.LocalDecision) {
 	p.runtimes.set(name, func(r *fakeRuntime) {
 		r.reported.IsActiveRuntime = active
-		r.reported.LocalDecision = latch
+		r.reported.LocalDecision = localDecision
 	})
 }
 
@@ -82,7 +82,7 @@ func TestUnwatchedRunIsHeldDespiteAnotherCrash(t *testing.T) {
 		require.True(t, p.unwatched("mixer"))
 
 		p.hook(func(string, int) error { return errCrashed }, nil)
-		p.reportActive("mixer", true, latchOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectSupervision))
+		p.reportActive("mixer", true, localDecisionOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectSupervision))
 		p.want("mixer", isa88.Running)
 		leader.crash()
 		p.hook(nil, nil)

@@ -23,16 +23,16 @@ import (
 
 // setWrites sets status.writes for the present state. decide calls it twice: before a change of state, to record the last steps of the
 // sequence that ends, and afterwards, to remove the entries that do not apply in the new state.
-func (d *draft) setWrites() {
-	writes := d.withSequenceWrites(d.status.Writes)
+func (b *statusBuilder) setWrites() {
+	writes := b.withSequenceWrites(b.status.Writes)
 	// KeptWrites limits the size of the list.
-	d.status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(writes, d.writeIsObsolete))
+	b.status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(writes, b.writeIsObsolete))
 }
 
 // writeIsObsolete reports whether an entry of status.writes no longer applies in the present state.
-func (d *draft) writeIsObsolete(write v1alpha1.TagWriteRecord) bool {
-	notOperating := isa88.Holds(d.state()) || d.state() == isa88.Idle
-	switch tag := d.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.SafeValue) {
+func (b *statusBuilder) writeIsObsolete(write v1alpha1.TagWriteRecord) bool {
+	notOperating := isa88.Holds(b.state()) || b.state() == isa88.Idle
+	switch tag := b.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.SafeValue) {
 	case v1alpha1.TagRoleSetpoint:
 		return false
 	case v1alpha1.TagRoleOutput:
@@ -52,26 +52,26 @@ func (d *draft) writeIsObsolete(write v1alpha1.TagWriteRecord) bool {
 //
 // status.sequence lags behind the runtime, so a step that has not ended there may or may not have written its tag. The value of such a tag
 // is unknown, and its entry is removed. The tag gets a new entry when the last step that writes it has ended.
-func (d *draft) withSequenceWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
-	name := d.status.State.Sequence()
-	sequence := d.status.Sequence
+func (b *statusBuilder) withSequenceWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
+	name := b.status.State.Sequence()
+	sequence := b.status.Sequence
 	// The writes of the hold, stop and abort sequences are not recorded.
-	if name.Stops() || !plantconfig.HasSteps(d.unit, d.status.State) {
+	if name.Stops() || !plantconfig.HasSteps(b.unit, b.status.State) {
 		return writes
 	}
 	// Ignore the progress of another sequence. A runtime that has held the Unit by itself already reports the sequence of that hold.
 	if sequence != nil && sequence.Name != name {
 		return writes
 	}
-	parameters := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Parameters
-	steps := plantconfig.LogicOf(&d.unit.Spec).With(parameters).Sequences.Steps(name)
+	parameters := ptr.Deref(b.status.Run, v1alpha1.UnitRun{}).Parameters
+	steps := plantconfig.LogicOf(&b.unit.Spec).With(parameters).Sequences.Steps(name)
 	for i, step := range steps {
 		// Only the last step that writes a tag counts.
 		if step.Write == nil || plantconfig.WritesTag(steps[i+1:], step.Write.Tag) {
 			continue
 		}
 		if stepEnded(sequence, i) {
-			writes = d.withFinishedWrite(writes, step.Write)
+			writes = b.withFinishedWrite(writes, step.Write)
 		} else {
 			writes = slices.DeleteFunc(writes, isWriteOf(step.Write.Tag))
 		}
@@ -80,14 +80,14 @@ func (d *draft) withSequenceWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.
 }
 
 // withFinishedWrite replaces the entries of a tag by the write of a step, unless the newest entry already has that value.
-func (d *draft) withFinishedWrite(writes []v1alpha1.TagWriteRecord, step *v1alpha1.WriteStep) []v1alpha1.TagWriteRecord {
+func (b *statusBuilder) withFinishedWrite(writes []v1alpha1.TagWriteRecord, step *v1alpha1.WriteStep) []v1alpha1.TagWriteRecord {
 	if i := slices.IndexFunc(writes, isWriteOf(step.Tag)); i >= 0 && writes[i].Value == step.Value {
 		return writes
 	}
 	writes = slices.DeleteFunc(writes, isWriteOf(step.Tag))
 	return slices.Insert(writes, 0, v1alpha1.TagWriteRecord{
 		Tag: step.Tag, Value: step.Value, Outcome: v1alpha1.WriteDone,
-		RequestedAt: &metav1.MicroTime{Time: d.now.Truncate(time.Microsecond)},
+		RequestedAt: &metav1.MicroTime{Time: b.now.Truncate(time.Microsecond)},
 	})
 }
 
@@ -106,9 +106,9 @@ func stepEnded(sequence *v1alpha1.SequenceStatus, index int) bool {
 
 // unwrittenBlockers returns a blocker for each Setpoint that an interrupted start sequence may not have written, and that the restart
 // sequence does not write. Its device may still have the value of the previous run.
-func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
-	start := d.unit.Spec.Sequences.Steps(v1alpha1.SequenceStart)
-	restart := d.unit.Spec.Sequences.Steps(v1alpha1.SequenceRestart)
+func (b *statusBuilder) unwrittenBlockers() []v1alpha1.UnitBlocker {
+	start := b.unit.Spec.Sequences.Steps(v1alpha1.SequenceStart)
+	restart := b.unit.Spec.Sequences.Steps(v1alpha1.SequenceRestart)
 	var all []v1alpha1.UnitBlocker
 	for i, step := range start {
 		// Check each tag once, at its last step. Skip the tags that the restart sequence will write anyway.
@@ -116,7 +116,7 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 			continue
 		}
 		path := step.Write.Tag
-		if d.lacksSetpointWrite(path) {
+		if b.lacksSetpointWrite(path) {
 			all = append(all, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonValueLost, Object: path,
 				Message: "the start sequence may not have written " + path + ", and the restart sequence does not",
@@ -128,9 +128,9 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 
 // lacksSetpointWrite reports whether a tag is a Setpoint that must keep its written value, but has no entry in status.writes.
 // The tags of a device that is out of service do not count.
-func (d *draft) lacksSetpointWrite(path string) bool {
-	tag := d.tagOf(path)
-	if slices.ContainsFunc(d.modules, func(m module) bool { return m.name == tag.IOModuleRef.Name && d.outOfService(m) }) {
+func (b *statusBuilder) lacksSetpointWrite(path string) bool {
+	tag := b.tagOf(path)
+	if slices.ContainsFunc(b.modules, func(m module) bool { return m.name == tag.IOModuleRef.Name && b.outOfService(m) }) {
 		return false
 	}
 	// Only the policy Rewrite demands that the device keeps the written value.
@@ -138,7 +138,7 @@ func (d *draft) lacksSetpointWrite(path string) bool {
 	if tag.Role != v1alpha1.TagRoleSetpoint || policy != v1alpha1.DifferenceRewrite {
 		return false
 	}
-	return !slices.ContainsFunc(d.status.Writes, isWriteOf(path))
+	return !slices.ContainsFunc(b.status.Writes, isWriteOf(path))
 }
 
 // writtenOf returns the last value of each tag in status.writes, unless its write is still pending.

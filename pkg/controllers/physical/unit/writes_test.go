@@ -119,7 +119,7 @@ func TestHoldByRuntimeKeepsValuesOfEndedSteps(t *testing.T) {
 	f.runtime.reported.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceStart, Phase: v1alpha1.SequenceRunning, Step: 2}
 	f = storedFacts(f, decide(f))
 
-	f.runtime.reported.LocalDecision = latchOf(v1alpha1.HoldCauseSequence, "step 2 timed out", "start")
+	f.runtime.reported.LocalDecision = localDecisionOf(v1alpha1.HoldCauseSequence, "step 2 timed out", "start")
 	f.runtime.reported.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceRunning, Step: 1}
 	require.Equal(t, v1alpha1.UnitHolding, decide(f).status.State)
 	assert.Equal(t, []string{"Setpoint/size=40"}, written(f))

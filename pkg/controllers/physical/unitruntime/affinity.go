@@ -10,14 +10,14 @@ import (
 // excludedNodeAnnotation marks a pod that must not run on the node of a slow standby runtime. Its value is that node.
 const excludedNodeAnnotation = "fieldplane.dev/excluded-node"
 
-// avoidSilentNodes keeps a new pod away from the nodes on which runtime pods have stopped answering. These nodes may be down, and the
+// avoidUnresponsiveNodes keeps a new pod away from the nodes on which runtime pods have stopped answering. These nodes may be down, and the
 // scheduler would notice that only after about a minute. This is only a preference, because there may be no other node.
-func (s podPlan) avoidSilentNodes(pod *corev1.Pod) {
-	if len(s.Silent) == 0 {
+func (s podPlan) avoidUnresponsiveNodes(pod *corev1.Pod) {
+	if len(s.Unresponsive) == 0 {
 		return
 	}
 	var nodes []string
-	for _, uid := range s.Silent {
+	for _, uid := range s.Unresponsive {
 		nodes = append(nodes, s.pod(uid).Spec.NodeName)
 	}
 	hostpods.Prefer(pod, hostpods.NotOn(nodes...))

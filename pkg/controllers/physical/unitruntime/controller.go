@@ -72,8 +72,8 @@ type Options struct {
 type Controller struct {
 	Options
 	objects hostpods.Objects
-	// room creates pods, and falls back to a smaller size if the wanted one does not fit.
-	room         *hostpods.Room
+	// sizer creates pods, and falls back to a smaller size if the wanted one does not fit.
+	sizer        *hostpods.Sizer
 	events       *hostpods.Events
 	certificates *certificates
 	podsByUnit   func(types.NamespacedName) []*corev1.Pod
@@ -99,7 +99,7 @@ func New(o Options) *Controller {
 		podsByUnit:   hostpods.PodsByUnit(o.Pods),
 		queue:        work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
-	c.room = hostpods.NewRoom(c.objects, o.Template, o.Clock)
+	c.sizer = hostpods.NewSizer(c.objects, o.Template, o.Clock)
 	c.wake = c.enqueue
 	c.sources = []work.Source{
 		work.OnChange(o.Units, c.unitChanged),

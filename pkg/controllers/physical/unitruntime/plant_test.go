@@ -69,8 +69,8 @@ type plant struct {
 	made      int
 	// writing: the runtime of a deleted Unit still writes safe values.
 	writing bool
-	// silent is the time since a runtime last responded.
-	silent time.Duration
+	// unresponsiveFor is the time since a runtime last responded.
+	unresponsiveFor time.Duration
 	// contact completes the contact of a running pod. Without it, all have silent.
 	contact func(*runtimelink.Contact)
 }
@@ -147,11 +147,11 @@ func (p *plant) contacts(unit types.NamespacedName) (all []runtimelink.Contact) 
 		if pod.Status.Phase != corev1.PodRunning {
 			continue
 		}
-		c := runtimelink.Contact{Pod: pod.Name, UID: pod.UID, Created: pod.CreationTimestamp.Time, Silent: p.silent}
+		c := runtimelink.Contact{Pod: pod.Name, UID: pod.UID, Created: pod.CreationTimestamp.Time, UnresponsiveFor: p.unresponsiveFor}
 		if p.contact != nil {
 			p.contact(&c)
 		}
-		c.InContact = c.Silent <= quiet
+		c.InContact = c.UnresponsiveFor <= quiet
 		all = append(all, c)
 	}
 	return all

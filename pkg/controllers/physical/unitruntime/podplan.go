@@ -135,7 +135,7 @@ func (c *Controller) planMove(unit *v1alpha1.Unit, pod *observedPod, want *corev
 		pod.moveReason = fmt.Sprintf("pod %s has another image or other settings than the Unit needs", pod.Name)
 	case pod.node.Drain != "":
 		return c.planMoveOffDrainedNode(unit, pod)
-	case mayGrowNow && c.room.Outgrown(pod.Pod, want):
+	case mayGrowNow && c.sizer.Outgrown(pod.Pod, want):
 		pod.moveReason = fmt.Sprintf("pod %s is too small for the Unit", pod.Name)
 	}
 	return 0

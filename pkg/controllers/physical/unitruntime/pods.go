@@ -34,7 +34,7 @@ func (c *Controller) ensurePods(
 	if replaced != nil {
 		// The new pod needs its own name, because both pods exist at the same time.
 		want.Name = podspec.StandbyName(unit.Name, replaced.UID)
-		plan.avoidSilentNodes(want)
+		plan.avoidUnresponsiveNodes(want)
 	}
 	// A move away from a drained node is pointless if it ends on a node in maintenance, so forbid these nodes. In all other cases they
 	// remain a last resort, because the Unit needs a runtime.
@@ -72,8 +72,8 @@ func (c *Controller) ensureNextPod(
 		hostpods.KeepSpec(have, want)
 	}
 	// Pass a healthy node and no silence, because the failover plan has handled lost nodes already.
-	const noSilence = 0
-	decision := hostpods.Decide(have, want, hostpods.NodeHealth{}, noSilence, c.Clock.Now())
+	const responsive = 0
+	decision := hostpods.Decide(have, want, hostpods.NodeHealth{}, responsive, c.Clock.Now())
 	switch decision.Action {
 	case hostpods.Create:
 		return c.createPod(ctx, unit, plan, want)
@@ -89,12 +89,12 @@ func (c *Controller) ensureNextPod(
 	}
 	problem := c.schedulingProblem(have, want)
 	// Do not warn about a small pod that is about to be replaced by a larger one, as happens while the Unit is Idle.
-	growsSoon := isIdle(unit) && c.room.Outgrown(have, want)
-	if warning := c.room.TooSmall(have, want); warning != "" && !growsSoon {
+	growsSoon := isIdle(unit) && c.sizer.Outgrown(have, want)
+	if warning := c.sizer.TooSmall(have, want); warning != "" && !growsSoon {
 		c.events.Warn(unitReference(unit), v1alpha1.ReasonPodTooSmall, warning)
 	}
 	// If the pod finds no node with enough room, Withdraw deletes it, so that the next reconcile can try a smaller size.
-	return decision.After, problem, c.room.Withdraw(ctx, work.Key(unit), have, want, plan.leastSize())
+	return decision.After, problem, c.sizer.Withdraw(ctx, work.Key(unit), have, want, plan.leastSize())
 }
 
 // createPod creates a runtime pod. If there is no room for the wanted size, it creates a smaller pod and sends a warning.
@@ -105,9 +105,9 @@ func (c *Controller) createPod(
 	if plan.Replaced != "" {
 		problem = plan.replacementProblem()
 	}
-	foreign, sizeWarning, err := c.room.Create(ctx, work.Key(unit), want, plan.leastSize())
+	unowned, sizeWarning, err := c.sizer.Create(ctx, work.Key(unit), want, plan.leastSize())
 	switch {
-	case foreign != nil:
+	case unowned != nil:
 		return hostpods.NameConflictRetry, nameConflict("Pod", want.Name), err
 	case hostpods.IsRefusal(err):
 		problem = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hostpods.Refused(want, err)}
@@ -124,8 +124,8 @@ func (c *Controller) createPod(
 // schedulingProblem returns why the scheduler finds no node for a pod, or no problem.
 func (c *Controller) schedulingProblem(have, want *corev1.Pod) deployProblem {
 	switch {
-	case hostpods.LacksRoom(have):
-		return deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hostpods.NoRoom(have)}
+	case hostpods.LacksCapacity(have):
+		return deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hostpods.NoCapacity(have)}
 	case hostpods.Unschedulable(have):
 		why := hostpods.WhyNoNode(c.Nodes, want.Spec.NodeSelector, notPinned)
 		return deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + why}

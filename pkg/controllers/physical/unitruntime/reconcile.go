@@ -108,10 +108,10 @@ func (c *Controller) ensureRuntime(
 		// The runtime continues with its last configuration.
 		config.file = c.previousFile(unit, configMap, plan.twoRuntimes)
 	}
-	written, foreign, err := c.objects.EnsureConfigMap(ctx, unit.Namespace, name, configMap, func(configMap *corev1.ConfigMap) {
+	written, unowned, err := c.objects.EnsureConfigMap(ctx, unit.Namespace, name, configMap, func(configMap *corev1.ConfigMap) {
 		fillConfigMap(configMap, unit, config.file)
 	})
-	if foreign != nil {
+	if unowned != nil {
 		problem = nameConflict("ConfigMap", name)
 		return hostpods.NameConflictRetry, &problem, nil
 	}

@@ -422,7 +422,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 		reason string
 	}{
 		{"node lost", corev1.ConditionUnknown, hostpods.NodeLostAfter, "RuntimeReplaced Node edge-1 is unreachable"},
-		{"no response", corev1.ConditionTrue, failover.SilentLimit, "RuntimeReplaced Pod unit-runtime-mixer does not answer"},
+		{"no response", corev1.ConditionTrue, failover.ResponseTimeout, "RuntimeReplaced Pod unit-runtime-mixer does not answer"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
@@ -441,20 +441,20 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 			require.NoError(t, err)
 			p.clock.Step(time.Hour)
 			p.expect("runtime that responds", "mixer")
-			p.silent = tc.after - time.Second
+			p.unresponsiveFor = tc.after - time.Second
 			p.expect("short silence", "mixer")
 
-			p.silent = tc.after
+			p.unresponsiveFor = tc.after
 			standby := podspec.StandbyName("mixer", pod.UID)
 			p.expect("silence at the time limit", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
 			assert.Equal(t, 1, strings.Count(p.events(), tc.reason+". A new runtime starts"))
 			assert.Equal(t, "unit-runtime-mixer", p.pod(standby).Spec.Volumes[0].ConfigMap.Name)
 
-			p.silent = 0
+			p.unresponsiveFor = 0
 			p.expect("response from the previous runtime", "mixer", "delete pod "+standby)
-			p.silent = tc.after
+			p.unresponsiveFor = tc.after
 			p.expect("second silence", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
-			p.silent = 0
+			p.unresponsiveFor = 0
 			p.runs(mixer, p.started(standby))
 			want := []string{"delete pod unit-runtime-mixer"}
 			got := slices.DeleteFunc(p.settle("mixer"), func(write string) bool { return !strings.HasPrefix(write, "delete") })
@@ -468,7 +468,7 @@ func TestRuntimeThatSteppedDownIsReplaced(t *testing.T) {
 	c := newCluster(t, v1alpha1.UnitRunning, "a")
 	first := c.pods()[0]
 	c.contact = func(contact *runtimelink.Contact) {
-		contact.Silent = 0
+		contact.UnresponsiveFor = 0
 		contact.Reported.SteppedDown = contact.UID == first.UID
 	}
 	assert.Subset(t, c.settle("mixer"), []string{"delete pod " + first.Name, "create pod " + podspec.StandbyName("mixer", first.UID)})
@@ -567,7 +567,7 @@ func TestUnschedulableRuntimeIsReported(t *testing.T) {
 }
 
 // Req: P-16 (a thousand Units without a node do not occupy the server)
-func TestOnlyPodsOnNodesArePolledForSilence(t *testing.T) {
+func TestOnlyScheduledPodsArePolledForTimeouts(t *testing.T) {
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
 	p.put(unitNamed("mixer"))
 	p.settle("mixer")

@@ -118,7 +118,7 @@ func TestStandbyGetsTheSizeOfItsOwnConfig(t *testing.T) {
 	c.hang()
 	c.become(v1alpha1.UnitHolding)
 	c.run(quiet + 2*switchover)
-	require.True(t, c.activeRuntimeAnswers())
+	require.True(t, c.activeRuntimeResponds())
 	assert.Equal(t, "s", c.activeRuntimeSize())
 }
 
@@ -138,8 +138,8 @@ func TestStartCancelsOnlyStandbyWithoutNode(t *testing.T) {
 }
 
 // Req: P-15, S-17
-func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
-	const noRoom = "No node has room for size l (250m CPU, 256Mi memory)"
+func TestSizeWithoutCapacityLeavesTheUnitARuntime(t *testing.T) {
+	const noCapacity = "No node has room for size l (250m CPU, 256Mi memory)"
 	t.Run("a hold does not wait for room", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitRunning)
 		c.maxSize = new(podspec.Smallest)
@@ -148,8 +148,8 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.run(quiet + tick)
 		c.become(v1alpha1.UnitStopping)
 		c.run(2 * switchover)
-		assert.True(t, c.activeRuntimeAnswers())
-		assert.Contains(t, c.sent, "PodTooSmall The pod starts with size xs. "+noRoom)
+		assert.True(t, c.activeRuntimeResponds())
+		assert.Contains(t, c.sent, "PodTooSmall The pod starts with size xs. "+noCapacity)
 	})
 	t.Run("a runtime grows as far as it can, once", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
@@ -194,7 +194,7 @@ func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
 			c.queue(100)
 			c.hang()
 			c.run(quiet + switchover)
-			assert.True(t, c.activeRuntimeAnswers())
+			assert.True(t, c.activeRuntimeResponds())
 			assert.Contains(t, c.sent, refusal.Error())
 		})
 	}
@@ -207,7 +207,7 @@ func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 	c.c.Template.Spec.Containers = []corev1.Container{
 		{Name: podspec.RuntimeContainerName, Resources: corev1.ResourceRequirements{Requests: requests}},
 	}
-	c.c.room = hostpods.NewRoom(c.c.objects, c.c.Template, c.clock)
+	c.c.sizer = hostpods.NewSizer(c.c.objects, c.c.Template, c.clock)
 	c.run(switchover)
 	active := c.unit.Status.RuntimePodUID
 	c.queue(100)
@@ -236,7 +236,7 @@ func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 					c.hang()
 					c.become(v1alpha1.UnitHolding)
 					c.run(quiet + 2*switchover)
-					require.True(t, c.activeRuntimeAnswers())
+					require.True(t, c.activeRuntimeResponds())
 					// Early standby runtimes have a quota.
 					c.c.quota.used = nil
 				case 1, 2:

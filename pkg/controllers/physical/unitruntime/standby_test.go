@@ -48,7 +48,7 @@ func newCluster(t *testing.T, state v1alpha1.UnitState, nodes ...string) *cluste
 	for _, name := range nodes {
 		require.NoError(t, c.host.Tracker().Add(node(name, nil, corev1.ConditionTrue, begin())))
 	}
-	c.contact = func(contact *runtimelink.Contact) { contact.Silent = c.clock.Since(c.heard[contact.UID]) }
+	c.contact = func(contact *runtimelink.Contact) { contact.UnresponsiveFor = c.clock.Since(c.heard[contact.UID]) }
 	c.unit.Status.State = state
 	c.put(c.unit)
 	c.run(2 * time.Second)
@@ -89,7 +89,7 @@ func (c *cluster) schedule(pod *corev1.Pod) {
 	}
 }
 
-func (c *cluster) activeRuntimeAnswers() bool {
+func (c *cluster) activeRuntimeResponds() bool {
 	return c.clock.Since(c.heard[c.unit.Status.RuntimePodUID]) <= quiet
 }
 
@@ -108,7 +108,7 @@ func (c *cluster) run(duration time.Duration) {
 			if started && !c.dead[pod.Spec.NodeName] && !c.hangs[pod.UID] {
 				pod.Status.Phase = corev1.PodRunning
 				c.heard[pod.UID] = c.clock.Now()
-				if !c.activeRuntimeAnswers() || (c.switchesOver && pod.CreationTimestamp.After(c.activeRuntimeCreated())) {
+				if !c.activeRuntimeResponds() || (c.switchesOver && pod.CreationTimestamp.After(c.activeRuntimeCreated())) {
 					c.unit = c.runs(c.unit, pod)
 				}
 			}
@@ -124,7 +124,7 @@ func (c *cluster) hang() { c.hangs[c.unit.Status.RuntimePodUID] = true }
 func (c *cluster) wantOneRuntime() {
 	c.t.Helper()
 	pods := c.pods()
-	require.True(c.t, c.activeRuntimeAnswers(), "want one pod that answers")
+	require.True(c.t, c.activeRuntimeResponds(), "want one pod that answers")
 	require.Len(c.t, pods, 1)
 }
 
@@ -137,12 +137,12 @@ func TestOnlyUnitsThatHoldGetEarlyStandbys(t *testing.T) {
 		c := newCluster(t, v1alpha1.UnitState(state), "a")
 		c.hang()
 		c.run(5 * time.Second)
-		assert.Equal(t, slices.Contains(holds, state), c.activeRuntimeAnswers(), state)
+		assert.Equal(t, slices.Contains(holds, state), c.activeRuntimeResponds(), state)
 	}
 }
 
 // Req: E-06
-func TestConditionsAreBlindForFiveSeconds(t *testing.T) {
+func TestConditionsAreUnmonitoredForFiveSeconds(t *testing.T) {
 	for name, tc := range map[string]struct {
 		state v1alpha1.UnitState
 		spec  v1alpha1.UnitSpec
@@ -162,7 +162,7 @@ func TestConditionsAreBlindForFiveSeconds(t *testing.T) {
 		c.run(5 * time.Second)
 		assert.Len(t, c.pods(), 1, name)
 		c.run(2 * time.Second)
-		assert.Equal(t, tc.early, c.activeRuntimeAnswers(), name)
+		assert.Equal(t, tc.early, c.activeRuntimeResponds(), name)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestRandomLossesEndWithOneRuntime(t *testing.T) {
 				c.run(time.Duration(1+random.IntN(8)) * time.Second)
 			}
 			clear(c.dead)
-			c.run(failover.SilentLimit + 5*time.Second)
+			c.run(failover.ResponseTimeout + 5*time.Second)
 			c.wantOneRuntime()
 		})
 	}
@@ -234,7 +234,7 @@ func TestRuntimesThatKeepHangingCauseFewPods(t *testing.T) {
 	assert.Equal(t, unitQuota, c.made-before)
 }
 
-func TestQuotaLeavesRoomForUrgentHolds(t *testing.T) {
+func TestQuotaReservesCapacityForUrgentHolds(t *testing.T) {
 	var q quota
 	for _, step := range []struct {
 		namespace string

@@ -14,7 +14,7 @@ import (
 // The required machines are the approved control planes that may have got a configuration. Each of them must deny that it has an etcd. All
 // checks lead to waiting, so their order only selects the message: problems that a user must solve come first.
 func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decision, bool) {
-	required := xslices.Filter(reports, func(report etcdReport) bool { return report.policy == answerRequired })
+	required := xslices.Filter(reports, func(report etcdReport) bool { return report.policy == responseRequired })
 	requiredIn := func(state etcdState) []etcdReport {
 		return xslices.Filter(required, func(report etcdReport) bool { return report.state == state })
 	}
@@ -41,7 +41,7 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 			"control plane %s is in maintenance mode again at %s: it was wiped, or its installation failed. Approve it again",
 			found[0].title, found[0].address), true
 	}
-	if found := xslices.Filter(requiredIn(silent), shouldRun); len(found) > 0 {
+	if found := xslices.Filter(requiredIn(unresponsive), shouldRun); len(found) > 0 {
 		return wait(v1alpha1.ReasonUnreachable,
 			"control plane %s does not answer and may have an etcd. Repair it, or withdraw its approval if it is lost", names(found)), true
 	}

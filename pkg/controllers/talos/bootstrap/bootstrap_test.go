@@ -878,7 +878,7 @@ func TestStoppedControllerStoresResultOfRequest(t *testing.T) {
 }
 
 // Req: A-02, T-18
-func TestLastAnswerOnSameConnectionCounts(t *testing.T) {
+func TestLastResponseOnSameConnectionCounts(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		op     machine.Op

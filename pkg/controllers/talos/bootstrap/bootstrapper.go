@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// askTimeout is the time that a machine gets to report its etcd. The shorter askOnceTimeout is for machines that should have no etcd,
+	// queryTimeout is the time that a machine gets to report its etcd. The shorter queryOnceTimeout is for machines that should have no etcd,
 	// and are only asked once as a precaution.
-	askTimeout     = 40 * time.Second
-	askOnceTimeout = 3 * time.Second
+	queryTimeout     = 40 * time.Second
+	queryOnceTimeout = 3 * time.Second
 	// connectTimeout bounds one address of a machine.
 	connectTimeout = 7 * time.Second
-	// parallelAsks and parallelAskOnce are the numbers of machines that are asked at the same time.
-	parallelAsks    = 8
-	parallelAskOnce = 32
+	// parallelQueries and parallelQueryOnce are the numbers of machines that are asked at the same time.
+	parallelQueries   = 8
+	parallelQueryOnce = 32
 	// sendWindow is how long after storing the intent the server may still send the request. A process that was suspended for longer sends
 	// nothing, because another process may have become the leader. sendTimeout bounds the request itself.
 	sendWindow  = 20 * time.Second
@@ -59,8 +59,8 @@ type Bootstrapper struct {
 	// failedIntents has, by cluster, the time of the last bootstrap request that certainly had no effect. Such a request may be repeated
 	// before settleTime has passed. After a restart the map is empty, so the server waits.
 	failedIntents sync.Map
-	// askedAll has the clusters whose machines were all asked since this process started.
-	askedAll sync.Map
+	// queriedAll has the clusters whose machines were all asked since this process started.
+	queriedAll sync.Map
 }
 
 // New returns a Bootstrapper.
@@ -71,5 +71,5 @@ func New(o Options) *Bootstrapper {
 // Forget removes the data of a deleted cluster.
 func (b *Bootstrapper) Forget(cluster types.UID) {
 	b.failedIntents.Delete(cluster)
-	b.askedAll.Delete(cluster)
+	b.queriedAll.Delete(cluster)
 }

@@ -17,23 +17,23 @@ import (
 // kinds returns all possible relations of a machine to the bootstrap.
 func kinds() map[string]subject {
 	return map[string]subject{
-		"configured":              {approved: true, configured: true, policy: answerRequired},
-		"installing":              {approved: true, configured: true, policy: answerRequired, installing: true},
-		"perhaps configured":      {approved: true, policy: answerRequired},
-		"to be configured":        {approved: true, policy: askOnce},
-		"adopted":                 {approved: true, configured: true, policy: answerRequired, adopted: true},
+		"configured":              {approved: true, configured: true, policy: responseRequired},
+		"installing":              {approved: true, configured: true, policy: responseRequired, installing: true},
+		"perhaps configured":      {approved: true, policy: responseRequired},
+		"to be configured":        {approved: true, policy: queryOnce},
+		"adopted":                 {approved: true, configured: true, policy: responseRequired, adopted: true},
 		"un-approved":             {configured: true},
-		"pending":                 {policy: askOnce},
-		"recorded":                {approved: true, configured: true, policy: answerRequired, recorded: true},
-		"recorded, unconfigured":  {approved: true, policy: answerRequired, recorded: true},
-		"recorded, now a worker":  {configured: true, policy: answerRequired, recorded: true},
-		"recorded, un-approved":   {configured: true, recorded: true, policy: answerOptional},
-		"recorded, of old bundle": {approved: true, configured: true, policy: answerRequired, recorded: true, bundleHash: "previous"},
+		"pending":                 {policy: queryOnce},
+		"recorded":                {approved: true, configured: true, policy: responseRequired, recorded: true},
+		"recorded, unconfigured":  {approved: true, policy: responseRequired, recorded: true},
+		"recorded, now a worker":  {configured: true, policy: responseRequired, recorded: true},
+		"recorded, un-approved":   {configured: true, recorded: true, policy: responseOptional},
+		"recorded, of old bundle": {approved: true, configured: true, policy: responseRequired, recorded: true, bundleHash: "previous"},
 	}
 }
 
 // Req: A-02, A-06 (every pair of machines, with every relation to the bootstrap and every response)
-func TestNoAnswersCauseSecondEtcd(t *testing.T) {
+func TestNoResponsesCauseSecondEtcd(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	targets := 0
 	check := func(recorded *v1alpha1.ClusterBootstrap, answers []etcdReport, vain bool) {
@@ -66,7 +66,7 @@ func TestNoAnswersCauseSecondEtcd(t *testing.T) {
 			switch {
 			case a.state == etcdMember, a.state == etcdUnknown, a.adopted:
 				t.Errorf("%s: have a bootstrap although %s may have an etcd", describe(), a.name)
-			case a.policy == answerRequired && a.state != noEtcd && a.state != notControlPlane:
+			case a.policy == responseRequired && a.state != noEtcd && a.state != notControlPlane:
 				t.Errorf("%s: have a bootstrap although %s has not reported that it has no etcd", describe(), a.name)
 			case a.recorded && a.approved && got.target.name != a.name:
 				t.Errorf("%s: have another target than the recorded one", describe())
@@ -87,8 +87,8 @@ func TestNoAnswersCauseSecondEtcd(t *testing.T) {
 			if second.recorded {
 				continue
 			}
-			for firstSays := silent; firstSays <= etcdMember; firstSays++ {
-				for secondSays := silent; secondSays <= etcdMember; secondSays++ {
+			for firstSays := unresponsive; firstSays <= etcdMember; firstSays++ {
+				for secondSays := unresponsive; secondSays <= etcdMember; secondSays++ {
 					first.name = "a"
 					second.name = "b"
 					answers := []etcdReport{

@@ -33,7 +33,7 @@ type attempt struct {
 // send opens a connection, verifies that the machine is the right one and has no etcd, records the planned bootstrap, and sends the request
 // on the same connection.
 func (b *Bootstrapper) send(ctx context.Context, a attempt) (progress, error) {
-	connectCtx, cancel := context.WithTimeout(ctx, askTimeout)
+	connectCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	session, report := b.connect(connectCtx, a.target.subject, a.target.address, machine.Access{Bundle: a.secrets, Role: machine.RoleAdmin})
 	if session != nil {

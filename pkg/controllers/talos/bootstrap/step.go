@@ -86,7 +86,7 @@ func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosClust
 		return progress{}, err
 	}
 
-	decided, err := b.askAndDecide(ctx, cluster, all, keys, hash)
+	decided, err := b.queryAndDecide(ctx, cluster, all, keys, hash)
 	if err != nil || decided.target == nil {
 		return decided.progress, err
 	}
@@ -113,13 +113,13 @@ func (b *Bootstrapper) checkControlPlanesUnchanged(ctx context.Context, cluster 
 	return nil
 }
 
-// askAndDecide asks the machines for their etcd, and decides from their answers. It fails only if ctx has ended, because interrupted
+// queryAndDecide asks the machines for their etcd, and decides from their answers. It fails only if ctx has ended, because interrupted
 // calls would make the machines look silent.
-func (b *Bootstrapper) askAndDecide(
+func (b *Bootstrapper) queryAndDecide(
 	ctx context.Context, cluster *v1alpha1.TalosCluster, all []subject, keys *secrets.Bundle, hash string,
 ) (decision, error) {
 	askedAlways, askedOnce := split(all)
-	reports := b.ask(ctx, askedAlways, keys, parallelAsks, askTimeout)
+	reports := b.query(ctx, askedAlways, keys, parallelQueries, queryTimeout)
 	if ctx.Err() != nil {
 		return decision{}, ctx.Err()
 	}
@@ -127,19 +127,19 @@ func (b *Bootstrapper) askAndDecide(
 	if decided.target == nil {
 		return decided, nil
 	}
-	if _, askedAll := b.askedAll.Load(cluster.UID); askedAll && intended(cluster.Status.Bootstrap) {
+	if _, queriedAll := b.queriedAll.Load(cluster.UID); queriedAll && intended(cluster.Status.Bootstrap) {
 		return decided, nil // The remaining machines were asked for an earlier request.
 	}
 
 	// This is the first request for the cluster, or the first since this process started. Ask the remaining machines too, because the
 	// server's store may have been restored from an old backup, in which a running control plane still looks unconfigured.
-	reports = append(reports, b.ask(ctx, askedOnce, keys, parallelAskOnce, askOnceTimeout)...)
+	reports = append(reports, b.query(ctx, askedOnce, keys, parallelQueryOnce, queryOnceTimeout)...)
 	if ctx.Err() != nil {
 		return decision{}, ctx.Err()
 	}
 	decided = b.decideNow(cluster, reports, hash)
 	if decided.target != nil {
-		b.askedAll.Store(cluster.UID, true)
+		b.queriedAll.Store(cluster.UID, true)
 	}
 	return decided, nil
 }
@@ -158,16 +158,16 @@ func (b *Bootstrapper) decideNow(cluster *v1alpha1.TalosCluster, reports []etcdR
 
 // split separates the machines that are asked each time from those that are asked once.
 func split(all []subject) (askedAlways, askedOnce []subject) {
-	askedAlways = xslices.Filter(all, func(s subject) bool { return s.policy != askOnce })
-	return askedAlways, xslices.Filter(all, func(s subject) bool { return s.policy == askOnce })
+	askedAlways = xslices.Filter(all, func(s subject) bool { return s.policy != queryOnce })
+	return askedAlways, xslices.Filter(all, func(s subject) bool { return s.policy == queryOnce })
 }
 
 // candidateBlocker returns true, with the progress to report, if the cluster has no candidate for the bootstrap. No machine needs to be
-// asked then. A candidate is an approved control plane that may have got its configuration. The policy answerRequired marks the candidates.
+// asked then. A candidate is an approved control plane that may have got its configuration. The policy responseRequired marks the candidates.
 func candidateBlocker(all []subject) (progress, bool) {
 	var approved []etcdReport
 	for _, s := range all {
-		if s.policy == answerRequired {
+		if s.policy == responseRequired {
 			return progress{}, false
 		}
 		if s.approved {

@@ -17,26 +17,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
-// askPolicy defines when the server asks a machine for its etcd, and whether the bootstrap waits for an answer.
-type askPolicy int
+// queryPolicy defines when the server asks a machine for its etcd, and whether the bootstrap waits for an answer.
+type queryPolicy int
 
 const (
-	// answerOptional is for a control plane that may have an etcd, but was deleted or has lost its approval. The server asks it in every
+	// responseOptional is for a control plane that may have an etcd, but was deleted or has lost its approval. The server asks it in every
 	// step, and goes on if it is silent. So users can give up a lost machine by withdrawing its approval.
-	answerOptional askPolicy = iota
-	// answerRequired is for an approved control plane that may have an etcd. The bootstrap waits for its answer.
-	answerRequired
-	// askOnce is for a machine that should have no etcd. The server still asks it once before the bootstrap, because a store that was
+	responseOptional queryPolicy = iota
+	// responseRequired is for an approved control plane that may have an etcd. The bootstrap waits for its answer.
+	responseRequired
+	// queryOnce is for a machine that should have no etcd. The server still asks it once before the bootstrap, because a store that was
 	// restored from a backup may not know that the machine was approved and configured.
-	askOnce
+	queryOnce
 )
 
 // policyForPossibleMember returns the policy for a machine that may have an etcd.
-func policyForPossibleMember(m *v1alpha1.TalosMachine) askPolicy {
+func policyForPossibleMember(m *v1alpha1.TalosMachine) queryPolicy {
 	if machines.Approved(m) {
-		return answerRequired
+		return responseRequired
 	}
-	return answerOptional
+	return responseOptional
 }
 
 // subject is a machine that the server asks for its etcd before a bootstrap. The server compares subjects to notice edits during that
@@ -49,7 +49,7 @@ type subject struct {
 	uuid  string
 	// addresses are the possible addresses, the most probable one first.
 	addresses []netip.Addr
-	policy    askPolicy
+	policy    queryPolicy
 	// approved is true for an approved control plane.
 	approved bool
 	// adopted is true for an approved control plane that was taken over from a running cluster.
@@ -79,7 +79,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 		if m.Spec.ClusterRef.Name != cluster.Name {
 			continue
 		}
-		s, mustAsk := subjectOf(m)
+		s, mustQuery := subjectOf(m)
 		// The recorded machine may have been bootstrapped, so ask it whatever its role and state are now.
 		if recorded != nil && recorded.MachineName == m.Name {
 			recordedExists = true
@@ -87,7 +87,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 			s.policy = policyForPossibleMember(m)
 			s.addresses = appendAddress(s.addresses, recorded.Endpoint)
 		}
-		if mustAsk || s.recorded {
+		if mustQuery || s.recorded {
 			out = append(out, s)
 		}
 	}
@@ -97,7 +97,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 	if recordedIsDeleted && identity.ValidUUID(recorded.MachineName) {
 		out = append(out, subject{
 			name: recorded.MachineName, title: recorded.MachineName, uuid: recorded.MachineName,
-			addresses: appendAddress(nil, recorded.Endpoint), recorded: true, policy: answerOptional,
+			addresses: appendAddress(nil, recorded.Endpoint), recorded: true, policy: responseOptional,
 		})
 	}
 	slices.SortFunc(out, func(a, b subject) int { return cmp.Compare(a.name, b.name) })
@@ -132,7 +132,7 @@ func subjectOf(m *v1alpha1.TalosMachine) (subject, bool) {
 	case machines.Approved(m) && !controlPlane:
 		return s, false // a worker has no etcd
 	default:
-		s.policy = askOnce
+		s.policy = queryOnce
 	}
 	return s, true
 }

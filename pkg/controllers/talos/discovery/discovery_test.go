@@ -575,7 +575,7 @@ func TestBackInMaintenanceEndsWithNewApproval(t *testing.T) {
 
 // Discovery may store a response long after the machine sent it, even after the machine was configured.
 // Req: T-18
-func TestOldAnswerDoesNotMeanBackInMaintenance(t *testing.T) {
+func TestOldResponseDoesNotMeanBackInMaintenance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fixture{t: t, api: fakeapi.New(), plant: newPlant(), events: &kubekit.Events{}}
 		s := w.unstarted().newSweep(clusterOf("c", addresses("192.0.2.7")), nil, false)

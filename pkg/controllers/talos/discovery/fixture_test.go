@@ -275,26 +275,26 @@ func (w *fixture) machines() []v1alpha1.TalosMachine {
 	return list.Items
 }
 
-// ask requests a sweep for a user. Like the API server, it records the time in whole seconds.
-func (w *fixture) ask(name string) time.Time {
+// query requests a sweep for a user. Like the API server, it records the time in whole seconds.
+func (w *fixture) query(name string) time.Time {
 	w.t.Helper()
-	asked := time.Now().Truncate(time.Second)
-	if asked.Before(time.Now()) {
-		asked = asked.Add(time.Second)
+	queried := time.Now().Truncate(time.Second)
+	if queried.Before(time.Now()) {
+		queried = queried.Add(time.Second)
 	}
 	w.retried(func() error {
 		cluster := w.cluster(name)
 		if cluster.Status.Discovery == nil {
 			cluster.Status.Discovery = &v1alpha1.DiscoveryStatus{}
 		}
-		if last := cluster.Status.Discovery.RequestedAt; last != nil && !asked.After(last.Time) {
-			asked = last.Add(time.Second)
+		if last := cluster.Status.Discovery.RequestedAt; last != nil && !queried.After(last.Time) {
+			queried = last.Add(time.Second)
 		}
-		cluster.Status.Discovery.RequestedAt = &metav1.Time{Time: asked}
+		cluster.Status.Discovery.RequestedAt = &metav1.Time{Time: queried}
 		_, err := w.api.Fake.TalosV1alpha1().TalosClusters(namespace).UpdateStatus(context.Background(), cluster, metav1.UpdateOptions{})
 		return err
 	})
-	return asked
+	return queried
 }
 
 // register creates a machine for a user.

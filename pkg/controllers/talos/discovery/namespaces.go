@@ -67,28 +67,28 @@ func (s *sweep) existsInOtherNamespace(ctx context.Context, uuid string) (bool, 
 		return true, nil
 	}
 	select {
-	case s.foreignNames.lock <- struct{}{}:
-		defer func() { <-s.foreignNames.lock }()
+	case s.otherNames.lock <- struct{}{}:
+		defer func() { <-s.otherNames.lock }()
 	case <-ctx.Done():
 		return false, fmt.Errorf("names of all machines: %w", ctx.Err())
 	}
-	if s.foreignNames.names == nil {
-		names, err := s.listForeignNames(ctx)
+	if s.otherNames.names == nil {
+		names, err := s.listOtherNames(ctx)
 		if err != nil {
 			return false, fmt.Errorf("names of all machines: %w", err)
 		}
-		s.foreignNames.names = names
+		s.otherNames.names = names
 	}
-	return s.foreignNames.names[uuid], nil
+	return s.otherNames.names[uuid], nil
 }
 
 // cachedInOtherNamespace reports whether the informer has a machine with that UUID in another namespace.
 func (s *sweep) cachedInOtherNamespace(uuid string) bool {
-	isForeign := func(machine *v1alpha1.TalosMachine) bool { return machine.Namespace != s.cluster.Namespace }
-	return slices.ContainsFunc(s.indexed(byName, uuid), isForeign)
+	inOtherNamespace := func(machine *v1alpha1.TalosMachine) bool { return machine.Namespace != s.cluster.Namespace }
+	return slices.ContainsFunc(s.indexed(byName, uuid), inOtherNamespace)
 }
 
-func (s *sweep) listForeignNames(ctx context.Context) (map[string]bool, error) {
+func (s *sweep) listOtherNames(ctx context.Context) (map[string]bool, error) {
 	names := make(map[string]bool)
 	options := metav1.ListOptions{Limit: namesPage}
 	for {

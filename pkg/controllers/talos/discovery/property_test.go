@@ -191,7 +191,7 @@ func live(t *testing.T, c chance) *life {
 				delete(w.byHand, gone.Namespace+"/"+gone.Name)
 			}
 		case 7:
-			w.ask(one(c, "c", "d"))
+			w.query(one(c, "c", "d"))
 		case 8:
 			w.change(one(c, "c", "d"), func(cluster *v1alpha1.TalosCluster) {
 				from := c.IntN(8)

@@ -61,7 +61,7 @@ func (c *Controller) sweep(ctx context.Context, j *job) (suspended *sweep, sched
 		return nil, false // Stopped. A change of the cluster has requested the next sweep.
 	}
 	if !done {
-		logger.V(2).Info("Sweep suspended", "asked", s.asked.Load(), "candidates", s.candidates)
+		logger.V(2).Info("Sweep suspended", "asked", s.queried.Load(), "candidates", s.candidates)
 		return s, false
 	}
 

@@ -177,7 +177,7 @@ func TestRepeatedRequestsDoNotBlockOthers(t *testing.T) {
 		ended := map[string]map[time.Time]bool{"b": {}, "d": {}}
 		for n := range 6000 { // ten minutes
 			if n%7 == 0 && n > 50 {
-				w.ask("a")
+				w.query("a")
 			}
 			w.pass(100 * time.Millisecond)
 			for name, at := range ended {
@@ -211,11 +211,11 @@ func TestRequestedSweepStartsAfterItsRequest(t *testing.T) {
 				w := start(t, p, silentNet("c", "192.0.2"))
 				w.pass(250*time.Millisecond + after)
 				_, before := p.askedIn("192.0.2")
-				asked := w.ask("c")
+				queried := w.query("c")
 				at := time.Now()
 				answered := func() bool {
 					found := w.found("c")
-					return found.CompletedAt != nil && !found.StartedAt.Time.Before(asked) && !found.CompletedAt.Before(found.StartedAt)
+					return found.CompletedAt != nil && !found.StartedAt.Time.Before(queried) && !found.CompletedAt.Before(found.StartedAt)
 				}
 				for !answered() {
 					require.LessOrEqual(t, time.Since(at), 10*time.Second, "request has no completed sweep")
@@ -262,13 +262,13 @@ func TestRequestSurvivesRestart(t *testing.T) {
 		w := start(t, newPlant(), silentNet("a", "192.0.2"), silentNet("b", "198.51.100"), silentNet("c", "203.0.113"))
 		w.pass(30 * time.Second)
 		w.stop()
-		asked := w.ask("c")
+		queried := w.query("c")
 		w.run()
 		w.pass(noRouteAfter)
 		// The requested sweep runs before the others, which are due too.
 		found := w.found("c")
 		require.Nil(t, found.CompletedAt)
-		assert.False(t, found.StartedAt.Time.Before(asked), found)
+		assert.False(t, found.StartedAt.Time.Before(queried), found)
 		w.pass(5 * time.Second)
 		assert.NotNil(t, w.found("c").CompletedAt)
 	})
@@ -281,18 +281,18 @@ func TestRequestedSweepShowsProgress(t *testing.T) {
 		w.pass(90 * time.Second)                                    // the second sweep is at 13 s
 		w.pass(10 * time.Second)
 		type sample struct {
-			at    time.Duration
-			asked int32
+			at      time.Duration
+			queried int32
 		}
 
 		began := time.Now()
-		w.ask("c")
+		w.query("c")
 		var steps []sample
 		written := len(w.api.Writes())
 		for range 400 {
 			w.pass(50 * time.Millisecond)
 			found := w.found("c")
-			if len(steps) == 0 || steps[len(steps)-1].asked != found.Asked {
+			if len(steps) == 0 || steps[len(steps)-1].queried != found.Asked {
 				steps = append(steps, sample{time.Since(began), found.Asked})
 			}
 			assert.Equal(t, time.Since(began) < 17*time.Second, found.CompletedAt == nil)
@@ -302,10 +302,10 @@ func TestRequestedSweepShowsProgress(t *testing.T) {
 
 		last := steps[len(steps)-1]
 		require.GreaterOrEqual(t, len(steps), 8)
-		assert.Zero(t, last.asked)
-		assert.LessOrEqual(t, steps[len(steps)-2].asked, int32(1088))
+		assert.Zero(t, last.queried)
+		assert.LessOrEqual(t, steps[len(steps)-2].queried, int32(1088))
 		for i := 1; i < len(steps)-1; i++ {
-			assert.Greater(t, steps[i].asked, steps[i-1].asked)
+			assert.Greater(t, steps[i].queried, steps[i-1].queried)
 			assert.GreaterOrEqual(t, steps[i].at-steps[i-1].at, progressInterval-100*time.Millisecond)
 		}
 
@@ -324,7 +324,7 @@ func TestProgressHasCountsOfCurrentSweep(t *testing.T) {
 		require.NotNil(t, found.CompletedAt, "first sweep")
 		require.EqualValues(t, 1, found.Answered, "first sweep")
 		require.EqualValues(t, 1, found.Registered, "first sweep")
-		w.ask("c")
+		w.query("c")
 		w.settle()
 		found = w.found("c")
 		require.Nil(t, found.CompletedAt, "running sweep")

@@ -113,7 +113,7 @@ func (c *Controller) writeProgress(ctx context.Context, s *sweep) {
 		discovery.StartedAt = new(metav1.NewTime(s.startTime))
 		discovery.CompletedAt = nil
 		discovery.Candidates = int32(s.candidates)
-		discovery.Asked = s.asked.Load()
+		discovery.Asked = s.queried.Load()
 		// Replace the counts of the previous sweep already now, because users who requested this sweep watch them.
 		discovery.Answered = counts.Answered
 		discovery.Registered = counts.Registered

@@ -59,13 +59,13 @@ type sweep struct {
 	// startTime is the start time for the status. candidates is the number of addresses, asked the number of those that were asked.
 	startTime  time.Time
 	candidates int
-	asked      atomic.Int32
-	// unasked has the candidates that were not asked yet.
-	unasked []netip.Addr
+	queried    atomic.Int32
+	// unqueried has the candidates that were not asked yet.
+	unqueried []netip.Addr
 	// retries has the responses that the current round stores again. rounds counts the rounds that have begun.
-	retries      []response
-	rounds       int
-	foreignNames *nameCache
+	retries    []response
+	rounds     int
+	otherNames *nameCache
 
 	mu sync.Mutex
 	sweepMachines
@@ -114,7 +114,7 @@ func (c *Controller) newSweep(cluster *v1alpha1.TalosCluster, candidates []netip
 		urgent:     urgent,
 		startTime:  startOf(cluster, c.Clock.Now()),
 		candidates: len(candidates),
-		unasked:    candidates,
+		unqueried:  candidates,
 		sweepMachines: sweepMachines{
 			storedMachines:   make(map[string]*v1alpha1.TalosMachine),
 			byPart:           make(map[string][]string),
@@ -130,12 +130,12 @@ func (c *Controller) newSweep(cluster *v1alpha1.TalosCluster, candidates []netip
 // sweep is done.
 func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
 	// Read the names in other namespaces again. Another sweep may have just registered machines that the informer does not have yet.
-	s.foreignNames = newNameCache()
-	s.unasked = forEach(ctx, suspend, s.unasked, func(ctx context.Context, addr netip.Addr) {
-		s.ask(ctx, addr)
-		s.asked.Add(1)
+	s.otherNames = newNameCache()
+	s.unqueried = forEach(ctx, suspend, s.unqueried, func(ctx context.Context, addr netip.Addr) {
+		s.query(ctx, addr)
+		s.queried.Add(1)
 	})
-	if len(s.unasked) > 0 {
+	if len(s.unqueried) > 0 {
 		return false
 	}
 	if finished := s.storePostponed(ctx, suspend); !finished {
@@ -145,8 +145,8 @@ func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
 	return true
 }
 
-// ask handles one candidate: dial, identity and result.
-func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
+// query handles one candidate: dial, identity and result.
+func (s *sweep) query(ctx context.Context, addr netip.Addr) {
 	if !s.urgent && s.addresses.skip(addr, s.Clock.Now()) {
 		return
 	}

@@ -303,7 +303,7 @@ func TestChangeStartsSweepAtOnce(t *testing.T) {
 		w.settle()
 		dialed("192.0.2.8", 2)
 		// A user requests a sweep.
-		w.ask("c")
+		w.query("c")
 		w.settle()
 		dialed("192.0.2.8", 3)
 		found := w.found("c")
@@ -346,14 +346,14 @@ func TestChangedRangesEndRunningSweep(t *testing.T) {
 					}
 					return n
 				}
-				asked := ofOldRange()
-				require.NotZero(t, asked)
-				require.Less(t, asked, 256)
+				queried := ofOldRange()
+				require.NotZero(t, queried)
+				require.Less(t, queried, 256)
 				if name == "other ranges" {
 					assert.Equal(t, 1, w.plant.dials["198.51.100.1"])
 				}
 				w.pass(50 * time.Second)
-				assert.Equal(t, asked, ofOldRange())
+				assert.Equal(t, queried, ofOldRange())
 			})
 		})
 	}
@@ -477,8 +477,8 @@ func TestRunReturnsAfterRunningSweep(t *testing.T) {
 		before := time.Now()
 		w.stop() // waits for Run; synctest fails the test when a goroutine is left
 		assert.LessOrEqual(t, time.Since(before), time.Duration(0))
-		asked := len(w.plant.dials)
+		queried := len(w.plant.dials)
 		w.pass(10 * time.Minute)
-		assert.Len(t, w.plant.dials, asked)
+		assert.Len(t, w.plant.dials, queried)
 	})
 }

@@ -90,10 +90,10 @@ func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster, o
 		return source, &backuploop.Failure{Reason: v1alpha1.ReasonBundleInvalid, Message: err.Error()}
 	}
 	source.SecretData = data
-	source.Folder = backup.ClusterFolder(cluster.Namespace, cluster.Name, hash)
+	source.Dir = backup.ClusterDir(cluster.Namespace, cluster.Name, hash)
 	if onRequest {
 		// Keep requested backups in their own folder, with their own limit. Otherwise many requests would push out all scheduled backups.
-		source.Folder = backup.RequestedFolder(source.Folder)
+		source.Dir = backup.RequestedDir(source.Dir)
 		source.Keep = keepRequested
 	}
 	source.Members = c.members(cluster, keys)

@@ -248,7 +248,7 @@ func TestLastAliveIsNotChanged(t *testing.T) {
 }
 
 // Req: P-03
-func TestForeignStatusChangeIsCorrected(t *testing.T) {
+func TestExternalStatusChangeIsCorrected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, controller(onNode("n1")))
 		wrong := w.controller()

@@ -56,7 +56,7 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 // rebootBlocker returns why a machine cannot take the request to reboot, or nil.
 func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
 	switch {
-	case !m.answers():
+	case !m.responds():
 		return new(newBlocker(v1alpha1.ReasonUnreachable, m.BlockerObject(), "waits until the machine answers"))
 	case !m.isUp():
 		return new(newBlocker(v1alpha1.ReasonMachineBusy, m.BlockerObject(), "waits until the machine runs: its stage is "+m.stage()))
@@ -66,7 +66,7 @@ func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) 
 	case op.Change != nil:
 		// The reboot applies a new configuration, so whatever blocks that change blocks the reboot too.
 		return cmp.Or(m.change.blocker, s.rollbackBlocker())
-	case m.foreignStagedHash() != "":
+	case m.externalStagedHash() != "":
 		return new(newBlocker(v1alpha1.ReasonDriftNotAccepted, m.BlockerObject(),
 			"the machine would start a configuration that the server did not send. Add the difference to configPatches, or overwrite it: "+
 				s.command("machine revert "+m.title())))
@@ -80,7 +80,7 @@ func (s *observedState) serverBlocker(m *member) *v1alpha1.Blocker {
 	// If the machine's own cluster does not show the Node, use the host cluster's view, and count any cordon as another client's.
 	cordoned := m.hostCordoned
 	if m.node != nil {
-		cordoned = hasForeignCordon(m.node)
+		cordoned = hasExternalCordon(m.node)
 	}
 	if !cordoned || !s.hasOnlyServer(m) {
 		return nil
@@ -97,13 +97,13 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 		blockers = append(blockers, newBlocker(reason, m.BlockerObject(), message))
 	}
 	if kind == v1alpha1.OperationReset {
-		if !m.answers() {
+		if !m.responds() {
 			add(v1alpha1.ReasonUnreachable,
 				"the machine does not answer. If it is gone for good: "+s.command("machine replace "+m.title()))
 		}
-	} else if doubt := s.whyNotOff(m); doubt != "" {
+	} else if uncertainty := s.whyNotOff(m); uncertainty != "" {
 		// This is a replacement, which needs a machine that is off. A reset needs one that answers.
-		add(v1alpha1.ReasonOperationUnsafe, doubt)
+		add(v1alpha1.ReasonOperationUnsafe, uncertainty)
 	}
 	if s.hasOnlyServer(m) {
 		add(v1alpha1.ReasonOperationUnsafe,
@@ -118,7 +118,7 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 // whyNotOff returns why a machine may still be running, or "". Only a machine that is off can be replaced.
 func (s *observedState) whyNotOff(m *member) string {
 	switch {
-	case m.answers():
+	case m.responds():
 		return "the machine still answers. Erase it first: " + s.command("machine erase "+m.title())
 	case m.nodeProblem != "":
 		return "the server cannot check that the machine is off: " + m.nodeProblem

@@ -528,7 +528,7 @@ func TestSendingConnectionIsCheckedAgain(t *testing.T) {
 }
 
 // Req: T-18a, A-06
-func TestChangeWithoutAnAnswerIsRepeatedOnlyIfLost(t *testing.T) {
+func TestChangeWithoutResponseIsRepeatedOnlyIfLost(t *testing.T) {
 	t.Parallel()
 	lost := &nodeerror.Error{Class: nodeerror.OutcomeUnknown}
 	for _, taken := range []bool{false, true} {

@@ -25,7 +25,7 @@ func changeChecks() []changeCheck {
 		{reason: v1alpha1.ReasonRolledBack, check: checkNoRollback, needsUser: true},
 		{reason: v1alpha1.ReasonUpdating, check: checkNoTrial},
 		{reason: v1alpha1.ReasonBundleRotated, check: checkCurrentBundle, needsUser: true},
-		{reason: v1alpha1.ReasonUnreachable, check: checkAnswers},
+		{reason: v1alpha1.ReasonUnreachable, check: checkResponds},
 		{reason: v1alpha1.ReasonDriftNotAccepted, check: checkNoOpenDrift, needsUser: true},
 		{reason: v1alpha1.ReasonEndpointInvalid, check: checkAtEndpoint, needsUser: true},
 		{reason: v1alpha1.ReasonMachineBusy, check: checkConfigReadable},
@@ -38,8 +38,8 @@ func changeChecks() []changeCheck {
 
 func checkRendered(_ *observedState, m *member) string { return m.desired.problem }
 
-func checkAnswers(_ *observedState, m *member) string {
-	return unless(m.answers(), "the change waits until the machine answers")
+func checkResponds(_ *observedState, m *member) string {
+	return unless(m.responds(), "the change waits until the machine answers")
 }
 
 func checkNoOpenDrift(s *observedState, m *member) string {

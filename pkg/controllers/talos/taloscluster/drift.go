@@ -29,9 +29,9 @@ func (d *decision) setDrift(m *member) {
 	switch {
 	case m.running.hash == "":
 		d.setUnknownDrift(m, withDetail(cannotRead, m.configProblem))
-	case m.foreignRunningHash() != "":
+	case m.externalRunningHash() != "":
 		d.setDrifted(m, "the machine runs a configuration that the server did not send", m.running.config)
-	case m.foreignStagedHash() != "":
+	case m.externalStagedHash() != "":
 		d.setDrifted(m, "the machine has another configuration for its next boot", m.running.staged)
 	default:
 		m.Status.Drift = ""
@@ -53,21 +53,21 @@ func (d *decision) setDrifted(m *member, message string, seen []byte) {
 	since := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionDrifted).LastTransitionTime
 	// One edit has the same hash whether it is staged, running or both. The server reads the two in separate calls, so it can see an edit
 	// as staged first, and an acceptance must remain valid after the next read.
-	edits := m.foreignRunningHash() + m.foreignStagedHash()
+	edits := m.externalRunningHash() + m.externalStagedHash()
 	difference := fmt.Appendf(nil, "%s %s %d", edits, m.desired.hash, since.Unix())
 	m.Status.Drift = render.HashOf(difference)[:hashDigits]
 }
 
-// foreignRunningHash returns the hash of the running configuration, if the server did not send it. Otherwise it is "".
-func (m *member) foreignRunningHash() string {
+// externalRunningHash returns the hash of the running configuration, if the server did not send it. Otherwise it is "".
+func (m *member) externalRunningHash() string {
 	if m.running.hash == m.Status.ConfigHash || m.isTrialOf(m.running.hash) {
 		return ""
 	}
 	return m.running.hash
 }
 
-// foreignStagedHash returns the hash of the configuration for the machine's next boot, if the server does not want it. Otherwise it is "".
-func (m *member) foreignStagedHash() string {
+// externalStagedHash returns the hash of the configuration for the machine's next boot, if the server does not want it. Otherwise it is "".
+func (m *member) externalStagedHash() string {
 	if m.running.staged == nil {
 		return ""
 	}

@@ -32,8 +32,8 @@ func (s *observedState) etcdPeer(m *member) *member {
 func (s *observedState) votes(m *member, members []machine.EtcdMember) bool {
 	own, found := s.etcdMemberOf(m, members)
 	isVoter := found && !own.Learner
-	answers := len(m.etcdMembers) > 0
-	return isVoter && answers
+	responds := len(m.etcdMembers) > 0
+	return isVoter && responds
 }
 
 // etcdMemberOf finds the entry of a machine in a list of etcd members, by host name or by address. An address may have passed to another

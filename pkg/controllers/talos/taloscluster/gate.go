@@ -157,8 +157,8 @@ func (s *observedState) mustBeHealthy(target *member, kind v1alpha1.OperationTyp
 
 // etcdIsDown reports whether all control planes are up, and etcd answers on none of them.
 func (s *observedState) etcdIsDown() bool {
-	downOrEtcdAnswers := func(m *member) bool { return !m.isUp() || len(m.etcdMembers) > 0 }
-	return !slices.ContainsFunc(s.controlPlanes(), downOrEtcdAnswers)
+	downOrEtcdResponds := func(m *member) bool { return !m.isUp() || len(m.etcdMembers) > 0 }
+	return !slices.ContainsFunc(s.controlPlanes(), downOrEtcdResponds)
 }
 
 // etcdProblem returns why etcd is not healthy, or "". All control planes must answer, vote, and report the same members. exempt is a

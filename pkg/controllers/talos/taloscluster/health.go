@@ -38,7 +38,7 @@ func isRepair(op *v1alpha1.MachineOperation) bool {
 func (s *observedState) fault(m *member) string {
 	subject := "TalosMachine " + m.title()
 	switch {
-	case !m.answers() || m.statusProblem != nil:
+	case !m.responds() || m.statusProblem != nil:
 		return subject + " does not answer"
 	case !s.bootstrapped() && m.isUp():
 		return ""

@@ -21,7 +21,7 @@ import (
 
 // The virtual address of the cluster is away while it moves (talos#7859, talos#6796).
 func TestKubernetesAPIFallsBackToControlPlanes(t *testing.T) {
-	const virtual, silent, answering = "127.0.213.1", "127.0.213.2", "127.0.213.3"
+	const virtual, unresponsive, responding = "127.0.213.1", "127.0.213.2", "127.0.213.3"
 	data, err := rendertest.GenerateBundle()
 	require.NoError(t, err)
 	bundle, err := render.ParseBundle(data)
@@ -29,9 +29,9 @@ func TestKubernetesAPIFallsBackToControlPlanes(t *testing.T) {
 	authority, err := talosx509.NewCertificateAuthorityFromCertificateAndKey(bundle.Certs.K8s)
 	require.NoError(t, err)
 	pair, err := talosx509.NewKeyPair(authority,
-		talosx509.IPAddresses([]net.IP{net.ParseIP(answering)}), talosx509.ExtKeyUsage([]x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}))
+		talosx509.IPAddresses([]net.IP{net.ParseIP(responding)}), talosx509.ExtKeyUsage([]x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}))
 	require.NoError(t, err)
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", answering+":6443")
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", responding+":6443")
 	require.NoError(t, err)
 	server := &httptest.Server{
 		Listener: listener,
@@ -43,8 +43,8 @@ func TestKubernetesAPIFallsBackToControlPlanes(t *testing.T) {
 
 	cluster := &v1alpha1.TalosCluster{Spec: v1alpha1.TalosClusterSpec{ControlPlaneEndpoint: "https://" + virtual + ":6443"}}
 	members := []*v1alpha1.TalosMachine{
-		{Spec: v1alpha1.TalosMachineSpec{Role: v1alpha1.RoleControlPlane, Endpoint: silent}},
-		{Spec: v1alpha1.TalosMachineSpec{Role: v1alpha1.RoleWorker, Endpoint: answering}},
+		{Spec: v1alpha1.TalosMachineSpec{Role: v1alpha1.RoleControlPlane, Endpoint: unresponsive}},
+		{Spec: v1alpha1.TalosMachineSpec{Role: v1alpha1.RoleWorker, Endpoint: responding}},
 	}
 	_, err = machines.KubernetesAPI(t.Context(), cluster, members, bundle, time.Now())
 	require.ErrorContains(t, err, "answers neither")
@@ -52,5 +52,5 @@ func TestKubernetesAPIFallsBackToControlPlanes(t *testing.T) {
 	members[1].Spec.Role = v1alpha1.RoleControlPlane
 	config, err := machines.KubernetesAPI(t.Context(), cluster, members, bundle, time.Now())
 	require.NoError(t, err)
-	assert.Equal(t, "https://"+answering+":6443", config.Host)
+	assert.Equal(t, "https://"+responding+":6443", config.Host)
 }

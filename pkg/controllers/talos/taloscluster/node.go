@@ -50,14 +50,14 @@ func (s *observedState) closedMark(m *member) nodeMark {
 	switch {
 	case s.hasOnlyServer(m):
 		return markTainted
-	case m.node != nil && hasForeignCordon(m.node):
+	case m.node != nil && hasExternalCordon(m.node):
 		return markOnly
 	}
 	return markCordoned
 }
 
-// hasForeignCordon reports whether another client than the server has cordoned a Node.
-func hasForeignCordon(node *corev1.Node) bool {
+// hasExternalCordon reports whether another client than the server has cordoned a Node.
+func hasExternalCordon(node *corev1.Node) bool {
 	return node.Spec.Unschedulable && nodeMark(node.Labels[v1alpha1.MaintenanceLabel]) != markCordoned
 }
 

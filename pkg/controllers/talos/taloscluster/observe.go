@@ -43,7 +43,7 @@ func (o Options) observe(ctx context.Context, key types.NamespacedName, last *ob
 		return nil, err
 	}
 	if s.pausedBy = pauseOf(s); s.pausedBy == nil {
-		err = o.ask(ctx, s, last)
+		err = o.query(ctx, s, last)
 	}
 	s.now = o.Clock.Now()
 	// Fail if the context has ended, because interrupted requests would make the machines look unreachable.
@@ -77,7 +77,7 @@ func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last
 			s.newcomers[stored.Status.ObservedEndpoint] = machinename.Of(stored)
 		}
 		if clusterOf(stored) == key {
-			s.members = append(s.members, &member{TalosMachine: stored, stored: stored, observation: notAsked()})
+			s.members = append(s.members, &member{TalosMachine: stored, stored: stored, observation: notQueried()})
 		}
 	}
 	slices.SortFunc(s.members, func(a, b *member) int { return strings.Compare(a.Name, b.Name) })
@@ -139,8 +139,8 @@ func pauseOf(s *observedState) *v1alpha1.Blocker {
 	return cmp.Or(s.cluster.PauseBlocker(), s.bundleProblem)
 }
 
-// ask asks the machines, their Kubernetes API and the plant. The plant comes last, so that the states of Units are as fresh as possible.
-func (o Options) ask(ctx context.Context, s, last *observedState) error {
+// query asks the machines, their Kubernetes API and the plant. The plant comes last, so that the states of Units are as fresh as possible.
+func (o Options) query(ctx context.Context, s, last *observedState) error {
 	hostCtx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	patches, err := o.Bundles.Patches(hostCtx, s.cluster, objectsOf(s.managed())...)
@@ -279,7 +279,7 @@ func (o Options) inspect(ctx context.Context, key types.NamespacedName) (*observ
 	case s.bundleProblem != nil:
 		return nil, errors.New(s.bundleProblem.Message)
 	}
-	err = o.ask(ctx, s, noPrevious)
+	err = o.query(ctx, s, noPrevious)
 	s.now = o.Clock.Now()
 	return s, cmp.Or(ctx.Err(), err)
 }

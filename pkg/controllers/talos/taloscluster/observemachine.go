@@ -82,7 +82,7 @@ type configurations struct {
 	staged []byte
 }
 
-func notAsked() observation {
+func notQueried() observation {
 	return observation{contactProblem: problem(v1alpha1.ReasonNotObserved, "the server does not ask the machine")}
 }
 

@@ -36,7 +36,7 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	case v1alpha1.OperationReplace:
 		// Drop the request if the machine answers again. A replacement waits until its machine is off, so the next power cut would
 		// otherwise trigger it.
-		return op.In(v1alpha1.StepWaiting) && m.answers()
+		return op.In(v1alpha1.StepWaiting) && m.responds()
 	}
 	return false
 }
@@ -121,7 +121,7 @@ func (d *decision) isRebootObsolete(m *member, op *v1alpha1.MachineOperation) bo
 	}
 	// A live change comes first if it may repair the machine, or replaces an unwanted configuration for the next boot.
 	delaysChange := op.In(v1alpha1.StepWaiting) && m.change.isLive()
-	changeIsUrgent := d.fault(m) != "" || m.foreignStagedHash() != ""
+	changeIsUrgent := d.fault(m) != "" || m.externalStagedHash() != ""
 	return delaysChange && changeIsUrgent
 }
 

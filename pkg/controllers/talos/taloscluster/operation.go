@@ -110,14 +110,14 @@ func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
 		return "it has waited for a week"
 	}
 	// The machine of a replacement is expected to be silent.
-	if m.answers() || op.Type == v1alpha1.OperationReplace {
+	if m.responds() || op.Type == v1alpha1.OperationReplace {
 		return ""
 	}
 	// The server does not store since when a machine is silent. Use the last transition of the condition Ready instead.
 	ready := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionReady)
-	silentForLong := ready != nil && d.observedFor(returnTimeout, ready.LastTransitionTime)
+	longUnresponsive := ready != nil && d.observedFor(returnTimeout, ready.LastTransitionTime)
 	// The request must be that old too, so that a new request for a silent machine does not expire at once.
-	if silentForLong && d.observedFor(returnTimeout, op.CreatedAt) {
+	if longUnresponsive && d.observedFor(returnTimeout, op.CreatedAt) {
 		return fmt.Sprintf("the machine has not answered for %s", returnTimeout)
 	}
 	return ""
@@ -135,7 +135,7 @@ func (d *decision) cancel(m *member) {
 	case expired != "":
 		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
 			fmt.Sprintf("%s: the request has expired, because %s. Request it again", op.Type, expired))
-	case op.Is(v1alpha1.OperationReplace) && m.answers():
+	case op.Is(v1alpha1.OperationReplace) && m.responds():
 		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted,
 			"The replacement was cancelled, because the machine answers again")
 	case op.Is(v1alpha1.OperationReboot):

@@ -29,7 +29,7 @@ func TestObsoleteOperations(t *testing.T) {
 		{v1alpha1.OperationReplace, "Waiting Removing Failed"},
 	}
 	silence := func(m *member) {
-		m.observation = notAsked()
+		m.observation = notQueried()
 		m.node = nil
 	}
 	situations := []struct {

@@ -61,24 +61,24 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 	case callInstall:
 		return c.install(ctx, s, m)
 	case callMark:
-		return s.answerOfKubernetes(s.markNode(ctx, m, planned.mark))
+		return s.kubernetesResult(s.markNode(ctx, m, planned.mark))
 	case callEvict:
 		return result{refusals: s.evict(ctx, planned.pods), pause: evictionPause}
 	case callHold:
-		return s.answerOfKubernetes(c.hold(ctx, planned))
+		return s.kubernetesResult(c.hold(ctx, planned))
 	case callReboot:
 		return c.reboot(ctx, s, m)
 	case callRemoveMember:
 		c.transferLeadership(ctx, s, m)
-		return s.answerOfMachine(c.withSession(ctx, s, planned.peer, machine.RoleAdmin, func(session machine.Client) error {
+		return s.machineResult(c.withSession(ctx, s, planned.peer, machine.RoleAdmin, func(session machine.Client) error {
 			return session.RemoveEtcdMember(ctx, planned.memberID)
 		}))
 	case callReset:
-		return s.answerOfMachine(c.inSameBoot(ctx, s, m, func(session machine.Client) error { return session.Reset(ctx) }))
+		return s.machineResult(c.inSameBoot(ctx, s, m, func(session machine.Client) error { return session.Reset(ctx) }))
 	case callDeleteNode:
-		return s.answerOfKubernetes(s.deleteNode(ctx, m))
+		return s.kubernetesResult(s.deleteNode(ctx, m))
 	case callUnapprove:
-		return s.answerOfKubernetes(c.unapprove(ctx, m))
+		return s.kubernetesResult(c.unapprove(ctx, m))
 	case callTaint:
 		return s.patchTaints(ctx, planned)
 	case callBootstrap:
@@ -92,8 +92,8 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 	panic("no call " + string(planned.kind))
 }
 
-// answerOfMachine turns the error of a request to a machine, which may be nil, into a result without secrets.
-func (s *observedState) answerOfMachine(err error) result {
+// machineResult turns the error of a request to a machine, which may be nil, into a result without secrets.
+func (s *observedState) machineResult(err error) result {
 	switch {
 	case err == nil:
 		return result{pause: waitingInterval}
@@ -103,8 +103,8 @@ func (s *observedState) answerOfMachine(err error) result {
 	return result{failure: machines.Explain(err, s.bundle), class: nodeerror.ClassOf(err), pause: waitingInterval}
 }
 
-// answerOfKubernetes turns the error of a request to an API server, which may be nil, into a result without secrets.
-func (s *observedState) answerOfKubernetes(err error) result {
+// kubernetesResult turns the error of a request to an API server, which may be nil, into a result without secrets.
+func (s *observedState) kubernetesResult(err error) result {
 	if err != nil {
 		return result{failure: s.explain(err), pause: activeInterval}
 	}
@@ -162,7 +162,7 @@ func (s *observedState) send(
 }
 
 func (o Options) apply(ctx context.Context, s *observedState, m *member, config []byte) result {
-	return s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+	return s.machineResult(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
 		_, err := s.send(ctx, session, m, config, machine.ModeNoReboot)
 		return err
 	}))
@@ -174,7 +174,7 @@ func (o Options) sendOnTrial(ctx context.Context, s *observedState, m *member) r
 	trial := m.Status.Trial
 	ctx, cancel := context.WithTimeout(ctx, trialSendTimeout-o.Clock.Since(trial.StartedAt.Time))
 	defer cancel()
-	return s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+	return s.machineResult(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
 		if err := s.checkUnchanged(ctx, session, m); err != nil {
 			return err
 		}
@@ -194,7 +194,7 @@ func (o Options) prepare(ctx context.Context, s *observedState, m *member) resul
 	}
 
 	var mode machine.Mode
-	dryRun := s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) (err error) {
+	dryRun := s.machineResult(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) (err error) {
 		mode, err = s.send(ctx, session, m, m.desired.config, machine.ModeAuto)
 		return err
 	}))
@@ -206,7 +206,7 @@ func (o Options) prepare(ctx context.Context, s *observedState, m *member) resul
 		return result{failure: "the dry run of the configuration failed: " + dryRun.failure, pause: waitingInterval}
 	}
 
-	if pulled := s.answerOfMachine(o.pullNewImages(ctx, s, m)); pulled.failure != "" {
+	if pulled := s.machineResult(o.pullNewImages(ctx, s, m)); pulled.failure != "" {
 		const cannot = "the configuration is not sent, because the machine cannot pull a new image. Check the version and the registry: "
 		return result{reason: v1alpha1.ReasonImagePullFailed, failure: cannot + pulled.failure, pause: refusalPause}
 	}
@@ -238,7 +238,7 @@ func (o Options) pullNewImages(ctx context.Context, s *observedState, m *member)
 // has the machine's boot ID.
 func (o Options) install(ctx context.Context, s *observedState, m *member) result {
 	upgrade := m.operation().Upgrade
-	r := s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+	r := s.machineResult(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
 		if installsAtReboot(upgrade.PreviousVersion) {
 			return session.PullImage(ctx, machine.Image{Name: upgrade.Image, System: true})
 		}
@@ -269,12 +269,12 @@ func (o Options) reboot(ctx context.Context, s *observedState, m *member) result
 	// label stays, and keeps runtimes and probes away.
 	if m.node != nil && s.hasOnlyServer(m) {
 		if err := s.markNode(ctx, m, markOnly); err != nil {
-			return s.answerOfKubernetes(err)
+			return s.kubernetesResult(err)
 		}
 	}
 	o.transferLeadership(ctx, s, m)
 	op := m.operation()
-	return s.answerOfMachine(o.inSameBoot(ctx, s, m, func(session machine.Client) error {
+	return s.machineResult(o.inSameBoot(ctx, s, m, func(session machine.Client) error {
 		switch {
 		case op.Upgrade != nil && installsAtReboot(op.Upgrade.PreviousVersion):
 			// Without force, Talos can refuse an upgrade that costs etcd its quorum. A user has consented to that loss.

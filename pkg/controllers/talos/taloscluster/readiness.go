@@ -48,7 +48,7 @@ func (d *decision) setReadiness(m *member) {
 		return
 	}
 	meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionPaused)
-	if m.answers() {
+	if m.responds() {
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionBackInMaintenance)
 	}
 
@@ -57,7 +57,7 @@ func (d *decision) setReadiness(m *member) {
 		d.setCondition(m, v1alpha1.ConditionReady, unknown, d.pausedBy.Reason, d.pausedBy.Message)
 	case m.maintenanceMode:
 		d.setInMaintenance(m)
-	case !m.answers() || m.statusProblem != nil:
+	case !m.responds() || m.statusProblem != nil:
 		d.setNotRunning(m, unknown, cmp.Or(m.contactProblem, m.statusProblem))
 	default:
 		d.setReported(m)
@@ -146,8 +146,8 @@ func (d *decision) missingControlPlane() *v1alpha1.Blocker {
 // setInMaintenance handles an answer in maintenance mode at the machine's address. Such an answer proves no identity, and is normal at the
 // start of an installation. So the machine counts as back in maintenance mode only if there is no other explanation.
 func (d *decision) setInMaintenance(m *member) {
-	if doubt := d.doubtAboutMaintenance(m); doubt != nil {
-		d.setNotRunning(m, unknown, doubt)
+	if uncertainty := d.whyMaintenanceUncertain(m); uncertainty != nil {
+		d.setNotRunning(m, unknown, uncertainty)
 		return
 	}
 	cause := m.contactProblem
@@ -170,8 +170,8 @@ func (d *decision) setInMaintenance(m *member) {
 	}
 }
 
-// doubtAboutMaintenance returns why an answer in maintenance mode does not show that the machine has lost its configuration, or nil.
-func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
+// whyMaintenanceUncertain returns why an answer in maintenance mode does not show that the machine has lost its configuration, or nil.
+func (d *decision) whyMaintenanceUncertain(m *member) *v1alpha1.Blocker {
 	leaving := problem(v1alpha1.ReasonLeavingMaintenance,
 		"the machine has its configuration and pulls the installer image. It is still in maintenance mode")
 	since := d.sinceConfiguration(m)

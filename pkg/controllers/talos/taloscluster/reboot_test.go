@@ -243,7 +243,7 @@ func TestServerNeverCordonsItsOwnNode(t *testing.T) {
 }
 
 // Req: L-09
-func TestForeignStagedConfigurationNeverStarts(t *testing.T) {
+func TestExternalStagedConfigurationNeverStarts(t *testing.T) {
 	t.Parallel()
 	for title, c := range map[string]struct {
 		begin   func(*site)

@@ -29,7 +29,7 @@ func leavesCluster(op *v1alpha1.MachineOperation) bool {
 func (d *decision) remove(m *member) {
 	op := m.operation()
 	effects := d.effectsOf(m, op.Type)
-	alive := m.answers() || m.nodeReady()
+	alive := m.responds() || m.nodeReady()
 	// The outage is the entry in the lock that keeps Units from starting on this machine. A long pause of the cluster removes the entry.
 	lostOutage := d.cluster.Outage() == nil && d.outageOf(m, op.Type) != nil
 	stuck := len(op.Blockers) > 0 && d.stepHasLasted(m, returnTimeout)
@@ -43,7 +43,7 @@ func (d *decision) remove(m *member) {
 		// Wait, because a Unit needs the machine again. That is possible after the drain: the outage refuses only START, but the commands
 		// HOLD and STOP also make a Unit active.
 		d.waitToErase(m, effects.FinalBlockers()...)
-	case !m.answers() && stuck:
+	case !m.responds() && stuck:
 		// The removal has been blocked for a long time, for example by a broken etcd or Kubernetes API. Fail it, because a repair of those
 		// needs the cluster's lock.
 		d.fail(m, fmt.Sprintf("the removal has not ended after %s: %s", returnTimeout, op.Message))
@@ -57,7 +57,7 @@ func (d *decision) remove(m *member) {
 func (d *decision) continueRemoval(m *member) {
 	op := m.operation()
 	// An erased machine boots into maintenance mode. Either this observation has seen that, or discovery has reported it.
-	foundByDiscovery := !m.answers() && isBackInMaintenance(m.TalosMachine)
+	foundByDiscovery := !m.responds() && isBackInMaintenance(m.TalosMachine)
 	erased := m.inMaintenance() || foundByDiscovery
 	switch {
 	case d.mayBeInEtcd(m):
@@ -108,7 +108,7 @@ func (s *observedState) isInEtcd(m *member) bool {
 // hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
 func (s *observedState) hasLeft(m *member) bool {
 	inCluster := m.hasNode() || s.isInEtcd(m)
-	return !m.answers() && !inCluster
+	return !m.responds() && !inCluster
 }
 
 // leaveEtcd asks another control plane to remove the machine's member from etcd, because the machine's own etcd may be broken. It does not

@@ -131,8 +131,8 @@ func (m *member) controlPlane() bool { return m.Spec.Role == v1alpha1.RoleContro
 
 func (m *member) operation() *v1alpha1.MachineOperation { return m.Status.Operation }
 
-// answers reports whether the machine has proved its identity.
-func (m *member) answers() bool { return m.contactProblem == nil }
+// responds reports whether the machine has proved its identity.
+func (m *member) responds() bool { return m.contactProblem == nil }
 
 // isUp reports whether the machine can take a request. That includes the stage booting, in which a control plane waits for etcd.
 func (m *member) isUp() bool { return m.reported.IsUp() }

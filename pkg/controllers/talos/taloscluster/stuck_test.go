@@ -399,7 +399,7 @@ func TestBlockedRepairDoesNotEndADrain(t *testing.T) {
 }
 
 // Req: L-06, L-11
-func TestRequestForSilentMachineExpires(t *testing.T) {
+func TestRequestForUnresponsiveMachineExpires(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []v1alpha1.OperationType{v1alpha1.OperationReboot, v1alpha1.OperationReset} {
 		runCase(t, string(kind), func(t *testing.T) {

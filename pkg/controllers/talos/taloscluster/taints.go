@@ -91,7 +91,7 @@ func (d *decision) startIfDue(planned call) bool {
 func (s *observedState) patchTaints(ctx context.Context, planned call) result {
 	node := planned.target.node
 	err := s.patchNode(ctx, node, map[string]any{"resourceVersion": node.ResourceVersion}, map[string]any{"taints": planned.taints})
-	r := s.answerOfKubernetes(err)
+	r := s.kubernetesResult(err)
 	r.previousKeys = planned.previousKeys
 	var answer apierrors.APIStatus
 	if errors.As(err, &answer) {

@@ -152,8 +152,8 @@ func (d *decision) keepsChange(m *member) bool {
 	// Talos reports no saved configuration after a boot, or before version 1.10. Then the proof is an answered confirmation, or that the
 	// change has survived a reboot.
 	sent := d.keepCall(callOfTrial(callConfirm, m).callKey)
-	answered := sent.ended() && sent.failure == ""
-	return answered || m.rebootedInTrial()
+	responded := sent.ended() && sent.failure == ""
+	return responded || m.rebootedInTrial()
 }
 
 func (m *member) rebootedInTrial() bool {
@@ -269,7 +269,7 @@ func checkNoTrial(s *observedState, m *member) string {
 	trial := m.Status.Trial
 	// A trial stays in the status after its time is over if no rollback was seen. It then only keeps the same configuration from being sent
 	// again. Another configuration may be sent, so that an unhealthy machine can get a correction.
-	desiredIsOnTrial := m.isTrialOf(m.desired.hash) && m.answers()
+	desiredIsOnTrial := m.isTrialOf(m.desired.hash) && m.responds()
 	if s.inTrial(m) || desiredIsOnTrial {
 		return describeTrial(trial)
 	}

@@ -31,7 +31,7 @@ func installsAtReboot(talosVersion string) bool {
 
 // imageFor returns the installer image that upgrades a machine. The error explains why there is none.
 func (s *observedState) imageFor(m *member, target string) (string, error) {
-	if !m.answers() || m.statusProblem != nil {
+	if !m.responds() || m.statusProblem != nil {
 		return "", errors.New("the machine does not answer")
 	}
 	// The validation reads the version from the status, so give it a copy with the latest known version.

@@ -91,19 +91,19 @@ func TestFailedHandshakesAreClassified(t *testing.T) {
 		want    Failure
 		refuses bool
 	}{
-		{"closed immediately", io.EOF, Silent, false},
-		{"closed during the handshake", io.ErrUnexpectedEOF, Silent, false},
-		{"reset", &net.OpError{Op: "read", Err: syscall.ECONNRESET}, Silent, false},
-		{"timeout", context.DeadlineExceeded, Silent, false},
-		{"cancelled", context.Canceled, Silent, false},
+		{"closed immediately", io.EOF, Unresponsive, false},
+		{"closed during the handshake", io.ErrUnexpectedEOF, Unresponsive, false},
+		{"reset", &net.OpError{Op: "read", Err: syscall.ECONNRESET}, Unresponsive, false},
+		{"timeout", context.DeadlineExceeded, Unresponsive, false},
+		{"cancelled", context.Canceled, Unresponsive, false},
 		{"certificate required", remote(116), CertificateWanted, true},
 		{"bad certificate", remote(42), CertificateWanted, true},
-		{"expired certificate", remote(45), Foreign, true},
-		{"unknown CA", remote(48), Foreign, true},
-		{"protocol version", remote(70), Foreign, false},
-		{"no TLS record", tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"}, Foreign, false},
-		{"no HTTP/2", errNoHTTP2, Foreign, false},
-		{"another error", errors.New("else"), Foreign, false},
+		{"expired certificate", remote(45), OtherProtocol, true},
+		{"unknown CA", remote(48), OtherProtocol, true},
+		{"protocol version", remote(70), OtherProtocol, false},
+		{"no TLS record", tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"}, OtherProtocol, false},
+		{"no HTTP/2", errNoHTTP2, OtherProtocol, false},
+		{"another error", errors.New("else"), OtherProtocol, false},
 	} {
 		err := fmt.Errorf("wrapped: %w", tc.err)
 		assert.Equal(t, tc.want, FailureOf(err), tc.name)

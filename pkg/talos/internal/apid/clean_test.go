@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestTextsFromTheNetworkAreCleaned(t *testing.T) {
+func TestStringsFromTheNetworkAreCleaned(t *testing.T) {
 	for in, want := range map[string]string{
 		"  PowerEdge R650 \x00":           "PowerEdge R650",
 		"a\x1b[31mred\nline":              "a[31mredline",

@@ -81,10 +81,10 @@ type Failure int
 
 // The failures.
 const (
-	// Foreign: the peer uses another protocol.
-	Foreign Failure = iota
-	// Silent: the peer does not respond, or the connection broke.
-	Silent
+	// OtherProtocol: the peer uses another protocol.
+	OtherProtocol Failure = iota
+	// Unresponsive: the peer does not respond, or the connection broke.
+	Unresponsive
 	// CertificateWanted: the peer ended TLS because the client certificate is missing or not accepted.
 	CertificateWanted
 )
@@ -99,11 +99,11 @@ func FailureOf(err error) Failure {
 	case WantsCertificate(err):
 		return CertificateWanted
 	case isAlert || otherProtocol:
-		return Foreign
+		return OtherProtocol
 	case contextEnded || connectionBroke:
-		return Silent
+		return Unresponsive
 	default:
-		return Foreign
+		return OtherProtocol
 	}
 }
 

@@ -25,8 +25,8 @@ import (
 const (
 	// StartGrace is the time in which a new leader connects to all runtimes. It outlasts the leases that the previous leader has granted.
 	StartGrace = runtimeapi.ContactTimeout
-	// toleratedSilence is how long a runtime may be silent without any effect.
-	toleratedSilence = wire.StaleAfter
+	// responseGrace is how long a runtime may be silent without any effect.
+	responseGrace = wire.StaleAfter
 	// minRecheck is the shortest time until the next decision.
 	minRecheck = 20 * time.Millisecond
 )
@@ -107,27 +107,27 @@ type rule struct {
 
 // decide returns the plan for a Unit. The first row of the table that applies is the situation.
 func decide(f facts) Plan {
-	s := f.survey()
+	e := f.evaluation()
 	table := []rule{
 		// The named runtime is lost. Wait for all leases first, so that two runtimes never have one at the same time. Then name the
 		// successor. In the row vacant, no runtime is active, so none gets the lease of PhaseSteady.
-		{revoking, s.mustReplace() && s.anyLeaseLeft > 0, s.named, runtimeapi.PhaseFencing},
-		{failingOver, s.lost() && s.hasSuccessor(), s.successor, runtimeapi.PhaseFailover},
-		{vacant, s.lost() && s.health == hasEnded, runtimelink.Contact{}, runtimeapi.PhaseSteady},
+		{revoking, e.mustReplace() && e.anyLeaseLeft > 0, e.named, runtimeapi.PhaseFencing},
+		{failingOver, e.lost() && e.hasSuccessor(), e.successor, runtimeapi.PhaseFailover},
+		{vacant, e.lost() && e.health == hasEnded, runtimelink.Contact{}, runtimeapi.PhaseSteady},
 		// The named runtime must wait for its lease. movingIn is the planned kind of fencing, so it comes first. A runtime that is Gone
 		// gets this far only during StartGrace, when the server may not have found it yet.
-		{movingIn, f.switchedTo == s.named.UID && s.takeoverPending(), s.named, runtimeapi.PhaseSwitchover},
-		{fencing, s.otherLeaseLeft > 0 || s.named.Gone, s.named, runtimeapi.PhaseFencing},
+		{movingIn, f.switchedTo == e.named.UID && e.takeoverPending(), e.named, runtimeapi.PhaseSwitchover},
+		{fencing, e.otherLeaseLeft > 0 || e.named.Gone, e.named, runtimeapi.PhaseFencing},
 		// From here on, no other runtime has a lease.
-		{switchingOver, s.operates() && s.readyStandby.UID != "", s.readyStandby, runtimeapi.PhaseSwitchover},
-		{doubled, s.awaitsRole() || s.predecessorRuns(), s.named, runtimeapi.PhaseFailover},
-		{steady, true, s.named, runtimeapi.PhaseSteady},
+		{switchingOver, e.operates() && e.readyStandby.UID != "", e.readyStandby, runtimeapi.PhaseSwitchover},
+		{doubled, e.awaitsRole() || e.predecessorRuns(), e.named, runtimeapi.PhaseFailover},
+		{steady, true, e.named, runtimeapi.PhaseSteady},
 	}
 	row := table[slices.IndexFunc(table, func(r rule) bool { return r.applies })]
 	return Plan{
 		Active:    row.active,
 		Contacts:  f.contacts,
-		Recheck:   f.recheck(s, row.situation),
+		Recheck:   f.recheck(e, row.situation),
 		situation: row.situation,
 		phase:     row.phase,
 		unwatched: !f.isWatched(),
@@ -136,16 +136,16 @@ func decide(f facts) Plan {
 }
 
 // recheck returns the time after which another row of the table can apply without an event, or 0.
-func (f facts) recheck(s survey, current situation) time.Duration {
+func (f facts) recheck(e evaluation, current situation) time.Duration {
 	switch {
 	case current == revoking:
-		return s.anyLeaseLeft
-	case s.otherLeaseLeft > 0:
-		return s.otherLeaseLeft
-	case s.inStartGrace && s.health != answering:
+		return e.anyLeaseLeft
+	case e.otherLeaseLeft > 0:
+		return e.otherLeaseLeft
+	case e.inStartGrace && e.health != responding:
 		return StartGrace - f.uptime // from then on, the named runtime can count as lost
-	case s.health == brieflySilent && s.hasSuccessor():
-		return toleratedSilence - s.named.Silent + minRecheck // just after the silence becomes too long
+	case e.health == brieflyUnresponsive && e.hasSuccessor():
+		return responseGrace - e.named.UnresponsiveFor + minRecheck // just after the silence becomes too long
 	default:
 		return 0
 	}

@@ -56,10 +56,10 @@ func (all changes) apply() *pair {
 	return p
 }
 
-func silentFor(d time.Duration) func(*pair) {
+func noResponseFor(d time.Duration) func(*pair) {
 	return func(p *pair) {
 		p.a.InContact = false
-		p.a.Silent = d
+		p.a.UnresponsiveFor = d
 	}
 }
 
@@ -90,9 +90,9 @@ func TestActiveRuntimeAndPhase(t *testing.T) {
 		switchover = runtimeapi.PhaseSwitchover
 		failover   = runtimeapi.PhaseFailover
 	)
-	silent := silentFor(time.Minute)
+	unresponsive := noResponseFor(time.Minute)
 	lagsBehind := func(p *pair) { p.a.Reported.Desired.State = isa88.Starting }
-	latches := func(p *pair) { p.a.Reported.LocalDecision = &runtimeapi.LocalDecision{} }
+	decidesLocally := func(p *pair) { p.a.Reported.LocalDecision = &runtimeapi.LocalDecision{} }
 	knowsHolding := func(p *pair) { p.a.Reported.Desired.State, p.b.Reported.Desired.State = isa88.Holding, isa88.Holding }
 	hasResult := func(p *pair) {
 		p.unit.Status.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceDone}
@@ -104,24 +104,24 @@ func TestActiveRuntimeAndPhase(t *testing.T) {
 		phase   runtimeapi.Phase
 	}{
 		"only runtime":                    {changes{alone, leased}, "a", steady},
-		"only runtime is silent":          {changes{alone, silent}, "a", steady},
+		"only runtime is silent":          {changes{alone, unresponsive}, "a", steady},
 		"only runtime has stepped down":   {changes{alone, steppedDown}, "", steady},
-		"silent":                          {changes{silent}, "b", failover},
-		"silent with a lease":             {changes{silent, leased}, "a", fencing},
-		"silent, the lease is renewed":    {changes{silent, func(p *pair) { p.a.Renewing = true }}, "a", fencing},
-		"silent for a stalled leader":     {changes{silentFor(time.Second)}, "a", steady},
-		"silent for a new leader":         {changes{silent, newLeader}, "a", steady},
+		"silent":                          {changes{unresponsive}, "b", failover},
+		"silent with a lease":             {changes{unresponsive, leased}, "a", fencing},
+		"silent, the lease is renewed":    {changes{unresponsive, func(p *pair) { p.a.Renewing = true }}, "a", fencing},
+		"silent for a stalled leader":     {changes{noResponseFor(time.Second)}, "a", steady},
+		"silent for a new leader":         {changes{unresponsive, newLeader}, "a", steady},
 		"stepped down":                    {changes{steppedDown, leased}, "b", failover},
 		"stepped down, but renewed":       {changes{steppedDown, func(p *pair) { p.a.Renewing = true }}, "a", fencing},
 		"deleted by force with a lease":   {changes{gone, leased}, "a", fencing},
 		"unknown to a new leader":         {changes{gone, newLeader}, "a", fencing},
-		"standby of a deleted Unit":       {changes{silent, func(p *pair) { p.b.Reported.Runtime.UID = "other" }}, "a", steady},
+		"standby of a deleted Unit":       {changes{unresponsive, func(p *pair) { p.b.Reported.Runtime.UID = "other" }}, "a", steady},
 		"standby is ready":                {changes{leased, withSequences}, "b", switchover},
 		"standby is not ready":            {changes{unready}, "a", steady},
 		"standby is being deleted":        {changes{func(p *pair) { p.b.Terminating = true }}, "a", steady},
 		"standby has no desired state":    {changes{withSequences, func(p *pair) { p.b.Reported.Desired = nil }}, "a", steady},
 		"active one has a previous state": {changes{withSequences, lagsBehind}, "a", steady},
-		"active one holds by itself":      {changes{withSequences, latches}, "a", steady},
+		"active one holds by itself":      {changes{withSequences, decidesLocally}, "a", steady},
 		"sequence is due":                 {changes{withSequences, holding, knowsHolding}, "a", steady},
 		"sequence has ended":              {changes{withSequences, holding, knowsHolding, hasResult}, "b", switchover},
 		"switchover is not accepted":      {changes{namedB, planned, steppedDown, holding}, "b", switchover},
@@ -129,11 +129,11 @@ func TestActiveRuntimeAndPhase(t *testing.T) {
 		"switchover has ended":            {changes{namedB, planned, accepted, leased, steppedDown}, "b", steady},
 		"new leader in a switchover":      {changes{namedB, accepted, newLeader}, "b", fencing},
 		"failover is not accepted":        {changes{namedB, gone}, "b", failover},
-		"previous one may still run":      {changes{namedB, accepted, silent}, "b", failover},
-		"previous one is gone":            {changes{namedB, accepted, silent, gone}, "b", steady},
+		"previous one may still run":      {changes{namedB, accepted, unresponsive}, "b", failover},
+		"previous one is gone":            {changes{namedB, accepted, unresponsive, gone}, "b", steady},
 		"previous one never returns":      {changes{namedB, accepted, steppedDown, func(p *pair) { p.b.InContact = false }}, "b", steady},
 		"a runtime has watched":           {changes{unwatched, alone}, "a", steady},
-		"the runtime has found a gap":     {changes{unwatched, alone, latches}, "a", runtimeapi.PhaseUnwatched},
+		"the runtime has found a gap":     {changes{unwatched, alone, decidesLocally}, "a", runtimeapi.PhaseUnwatched},
 		"no runtime has watched": {
 			changes{unwatched, func(p *pair) { p.a.Reported.IsActiveRuntime = false }}, "b", runtimeapi.PhaseUnwatched,
 		},
@@ -149,8 +149,8 @@ func TestActiveRuntimeAndPhase(t *testing.T) {
 func TestStandbyStartsAndPodsEnd(t *testing.T) {
 	nodeLost := func(p *pair) { p.pods[0].NodeLost = true }
 	mustMove := func(p *pair) { p.pods[0].MustMove = true }
-	standbySilent := func(d time.Duration) func(*pair) {
-		return func(p *pair) { p.b.InContact, p.b.Silent = false, d }
+	standbyDownFor := func(d time.Duration) func(*pair) {
+		return func(p *pair) { p.b.InContact, p.b.UnresponsiveFor = false, d }
 	}
 	for name, tc := range map[string]struct {
 		changes changes
@@ -159,19 +159,19 @@ func TestStandbyStartsAndPodsEnd(t *testing.T) {
 		end     []types.UID
 	}{
 		"node lost, runtime answers": {changes{alone, nodeLost}, "a", "", nil},
-		"node lost":                  {changes{alone, nodeLost, silentFor(hostpods.NodeLostAfter)}, "", CauseNodeLost, nil},
-		"short silence":              {changes{alone, silentFor(SilentLimit - 1)}, "a", "", nil},
-		"long silence":               {changes{alone, silentFor(SilentLimit)}, "", CauseSilent, nil},
-		"silence in a hold":          {changes{alone, holding, silentFor(toleratedSilence + 1)}, "", CauseOverdue, nil},
-		"the same for a new leader":  {changes{alone, holding, silentFor(toleratedSilence + 1), newLeader}, "a", "", nil},
+		"node lost":                  {changes{alone, nodeLost, noResponseFor(hostpods.NodeLostAfter)}, "", CauseNodeLost, nil},
+		"short silence":              {changes{alone, noResponseFor(ResponseTimeout - 1)}, "a", "", nil},
+		"long silence":               {changes{alone, noResponseFor(ResponseTimeout)}, "", CauseUnresponsive, nil},
+		"silence in a hold":          {changes{alone, holding, noResponseFor(responseGrace + 1)}, "", CauseOverdue, nil},
+		"the same for a new leader":  {changes{alone, holding, noResponseFor(responseGrace + 1), newLeader}, "a", "", nil},
 		"stepped down":               {changes{alone, steppedDown}, "", CauseUnusable, []types.UID{"a"}},
 		"move":                       {changes{mustMove, unready}, "b", CauseMove, nil},
 		"needless standby":           {changes{unready}, "a", "", []types.UID{"b"}},
 		"chosen, but not stored":     {changes{}, "b", "", nil},
 		"stored":                     {changes{namedB}, "b", "", []types.UID{"a"}},
-		"slow standby":               {changes{silentFor(time.Hour), standbySilent(SilentLimit)}, "b", CauseSilent, nil},
+		"slow standby":               {changes{noResponseFor(time.Hour), standbyDownFor(ResponseTimeout)}, "b", CauseUnresponsive, nil},
 		"silent standby": {
-			changes{silentFor(time.Hour), standbySilent(standbySilenceLimit)}, "", CauseSilent, []types.UID{"b"},
+			changes{noResponseFor(time.Hour), standbyDownFor(standbyTimeout)}, "", CauseUnresponsive, []types.UID{"b"},
 		},
 	} {
 		plan := decide(tc.changes.apply().facts).pods
@@ -186,7 +186,7 @@ func TestOwnerNeverEndsAndChoosesOnePod(t *testing.T) {
 	ownerOf := func(p *pair) *Owner {
 		return NewOwner(func(types.NamespacedName) []runtimelink.Contact { return p.contacts }, func() time.Duration { return p.uptime })
 	}
-	p := changes{silentFor(time.Minute), unready}.apply()
+	p := changes{noResponseFor(time.Minute), unready}.apply()
 	owner := ownerOf(p)
 	assert.EqualValues(t, "b", owner.Choose(p.unit).Active.UID)
 	*p.a = *newPair().a
@@ -194,6 +194,6 @@ func TestOwnerNeverEndsAndChoosesOnePod(t *testing.T) {
 
 	owner = ownerOf(p)
 	assert.Equal(t, []types.UID{"b"}, owner.PlanPods(p.unit, p.pods, true).End)
-	silentFor(time.Minute)(p)
+	noResponseFor(time.Minute)(p)
 	assert.EqualValues(t, "a", owner.Choose(p.unit).Active.UID, "the caches do not show the deletion yet")
 }

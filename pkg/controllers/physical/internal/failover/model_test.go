@@ -34,7 +34,7 @@ const (
 	// nodeTimeout is the time until Pod.NodeLost shows a dead node.
 	nodeTimeout = 55 * time.Second
 	// recovery is enough to wait for a dead node, and then for a dead runtime.
-	recovery = nodeTimeout + SilentLimit
+	recovery = nodeTimeout + ResponseTimeout
 )
 
 // modelPod is a pod and its program. Its times are those of model.now.
@@ -59,9 +59,9 @@ type modelPod struct {
 
 // modelSession is what runtimelink knows about a pod.
 type modelSession struct {
-	pod                                     *modelPod
-	contact                                 runtimelink.Contact
-	heardAt, acceptedAt, answered, leaseEnd time.Duration
+	pod                                      *modelPod
+	contact                                  runtimelink.Contact
+	heardAt, acceptedAt, responded, leaseEnd time.Duration
 }
 
 // leader is the memory of a server.
@@ -70,7 +70,7 @@ type leader struct {
 	// listened is the time since started without stalls.
 	started, listened time.Duration
 	sessions          []*modelSession
-	told              *runtimeapi.DesiredState
+	sentDesired       *runtimeapi.DesiredState
 	// seen describes the contacts at their last change.
 	seen string
 	// unitAt and podsAt are the times of the next reconciles. busy: the controller unit waits for the store.
@@ -294,15 +294,15 @@ func (m *model) runCaches() {
 }
 
 func (m *model) grants(pod types.UID) bool {
-	told := m.server.told
-	return told != nil && told.ActiveRuntime == string(pod) && told.Phase.GrantsLease()
+	sentDesired := m.server.sentDesired
+	return sentDesired != nil && sentDesired.ActiveRuntime == string(pod) && sentDesired.Phase.GrantsLease()
 }
 
 func (m *model) contacts() (all []runtimelink.Contact) {
 	for _, s := range m.server.sessions {
 		c := s.contact
-		c.InContact = m.now-s.heardAt <= toleratedSilence && (m.server.told == nil || m.now-s.acceptedAt <= runtimeapi.ContactTimeout)
-		c.Silent = m.server.listened - s.answered
+		c.InContact = m.now-s.heardAt <= responseGrace && (m.server.sentDesired == nil || m.now-s.acceptedAt <= runtimeapi.ContactTimeout)
+		c.UnresponsiveFor = m.server.listened - s.responded
 		c.Renewing = m.grants(c.UID)
 		c.LeaseLeft = max(s.leaseEnd-m.now, 0)
 		m.distort(&c)
@@ -322,7 +322,7 @@ func (m *model) runLink() {
 		switch {
 		case runs && i < 0:
 			contact := runtimelink.Contact{Pod: p.name, UID: p.UID, Created: time.Unix(0, int64(p.created))}
-			server.sessions = append(server.sessions, &modelSession{pod: p, contact: contact, answered: server.listened})
+			server.sessions = append(server.sessions, &modelSession{pod: p, contact: contact, responded: server.listened})
 		case runs:
 			server.sessions[i].contact.Terminating = m.cachedPods[cached].Terminating
 			m.exchange(server.sessions[i])
@@ -356,11 +356,11 @@ func (m *model) exchange(s *modelSession) {
 			Desired: p.desired, IsActiveRuntime: p.isActive, SteppedDown: p.steppedDown,
 		}
 		s.heardAt = m.now
-		if m.server.told == nil || m.now-s.acceptedAt <= runtimeapi.ContactTimeout {
-			s.answered = m.server.listened
+		if m.server.sentDesired == nil || m.now-s.acceptedAt <= runtimeapi.ContactTimeout {
+			s.responded = m.server.listened
 		}
 	}
-	desired := m.server.told
+	desired := m.server.sentDesired
 	if desired == nil || m.now < p.deaf {
 		return
 	}
@@ -397,15 +397,15 @@ func (m *model) runUnitController() {
 	plan := server.owner.Choose(unit)
 	m.situations[plan.situation] = true
 	server.unitAt = m.now + cmp.Or(plan.Recheck, never)
-	tell := func(stored *v1alpha1.Unit) {
+	sendDesired := func(stored *v1alpha1.Unit) {
 		revision := runtimeclient.RevisionOf(stored)
-		if server.told == nil || revision >= server.told.Revision {
+		if server.sentDesired == nil || revision >= server.sentDesired.Revision {
 			active := string(stored.Status.RuntimePodUID)
-			server.told = &runtimeapi.DesiredState{Revision: revision, ActiveRuntime: active, Phase: plan.Phase(stateOf(stored))}
+			server.sentDesired = &runtimeapi.DesiredState{Revision: revision, ActiveRuntime: active, Phase: plan.Phase(stateOf(stored))}
 		}
 	}
 	if plan.Active.UID == unit.Status.RuntimePodUID {
-		tell(unit)
+		sendDesired(unit)
 		return
 	}
 	// A write that times out can still succeed.
@@ -432,7 +432,7 @@ func (m *model) runUnitController() {
 			m.cachedUnit = m.unit
 			server.unitAt = 0
 			server.podsAt = 0
-			tell(m.unit)
+			sendDesired(m.unit)
 		}
 	})
 }
@@ -479,7 +479,7 @@ func (m *model) recover() (took time.Duration) {
 		p.deaf = 0
 		p.mute = 0
 	}
-	for passed := time.Second; passed <= recovery+SilentLimit; passed += time.Second {
+	for passed := time.Second; passed <= recovery+ResponseTimeout; passed += time.Second {
 		m.run(time.Second)
 		if !slices.Equal(m.leased(), []types.UID{m.unit.Status.RuntimePodUID}) {
 			took = passed

@@ -20,14 +20,14 @@ import (
 //   - A pod has ended if its containers have exited for good. It is leaving if its deletion is planned or under way.
 
 const (
-	// conditionSilenceLimit is how long a runtime may be silent while it must watch interlocks or the condition completeWhen.
-	conditionSilenceLimit = 5 * time.Second
-	// SilentLimit is how long the active runtime of any other Unit may be silent. If the program only hangs, the kubelet restarts it within
+	// conditionTimeout is how long a runtime may be silent while it must watch interlocks or the condition completeWhen.
+	conditionTimeout = 5 * time.Second
+	// ResponseTimeout is how long the active runtime of any other Unit may be silent. If the program only hangs, the kubelet restarts it within
 	// this time.
-	SilentLimit = 30 * time.Second
-	// standbySilenceLimit is how long a standby runtime may be silent. The limit is long, because its replacement may have the same
+	ResponseTimeout = 30 * time.Second
+	// standbyTimeout is how long a standby runtime may be silent. The limit is long, because its replacement may have the same
 	// problem.
-	standbySilenceLimit = 2 * time.Minute
+	standbyTimeout = 2 * time.Minute
 	// PodCheck is the longest time between two decisions while a pod is silent or has a standby runtime.
 	PodCheck = 5 * time.Second
 )
@@ -54,8 +54,8 @@ type Cause string
 const (
 	// CauseNodeLost means that the pod is silent, and its node is lost.
 	CauseNodeLost Cause = "NodeLost"
-	// CauseSilent means that the pod has been silent for too long.
-	CauseSilent Cause = "Silent"
+	// CauseUnresponsive means that the pod has been silent for too long.
+	CauseUnresponsive Cause = "Silent"
 	// CauseOverdue means that the pod is silent, and its Unit cannot wait.
 	CauseOverdue Cause = "Overdue"
 	// CauseUnusable means that the pod will never operate the Unit: it has stepped down or ended, or it finds no node.
@@ -83,8 +83,8 @@ type PodPlan struct {
 	CanWait bool
 	// Slow is an overdue standby runtime. It stays beside the next one, and the first that answers takes over.
 	Slow types.UID
-	// Silent are the lost and overdue pods. A new pod avoids their nodes.
-	Silent []types.UID
+	// Unresponsive are the lost and overdue pods. A new pod avoids their nodes.
+	Unresponsive []types.UID
 	// End are the pods to delete.
 	End []types.UID
 	// Recheck is the time after which this can change without an event; 0 means never.
@@ -126,7 +126,7 @@ func (f facts) followChain(chain []Pod, active types.UID) PodPlan {
 		}
 		// No event reports that a silence has become too long, so set a timer.
 		if plan.Replaced != "" || pod.awaitsContact() {
-			untilOverdue := overdueLimit(f.unit) - pod.silence
+			untilOverdue := overdueLimit(f.unit) - pod.unresponsiveFor
 			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(untilOverdue))
 		}
 		if plan.Next != "" {
@@ -140,9 +140,9 @@ func (f facts) followChain(chain []Pod, active types.UID) PodPlan {
 type candidate struct {
 	Pod
 	// contact has no UID if the server has no session with the pod.
-	contact runtimelink.Contact
-	silence time.Duration
-	active  bool
+	contact         runtimelink.Contact
+	unresponsiveFor time.Duration
+	active          bool
 	// hasStandby is true if a newer pod exists.
 	hasStandby bool
 	// leaving is true if the pod is being deleted, or an earlier plan has ordered its deletion.
@@ -160,15 +160,15 @@ func (f facts) candidates(chain []Pod, active types.UID) []candidate {
 	all := make([]candidate, len(chain))
 	for i, pod := range chain {
 		contact, _ := f.contactOf(pod.UID)
-		silence := f.silenceOf(pod)
+		unresponsiveFor := f.timeSinceResponse(pod)
 		all[i] = candidate{
-			Pod:        pod,
-			contact:    contact,
-			silence:    silence,
-			active:     pod.UID == active,
-			hasStandby: i < len(chain)-1,
-			leaving:    pod.Terminating || f.ending.Has(pod.UID),
-			overdue:    urgent && silence > overdueAfter,
+			Pod:             pod,
+			contact:         contact,
+			unresponsiveFor: unresponsiveFor,
+			active:          pod.UID == active,
+			hasStandby:      i < len(chain)-1,
+			leaving:         pod.Terminating || f.ending.Has(pod.UID),
+			overdue:         urgent && unresponsiveFor > overdueAfter,
 		}
 		finished := pod.Ended || contact.Reported.SteppedDown
 		if !finished && !all[i].overdue {
@@ -186,10 +186,10 @@ func (f facts) standbyCause(pod candidate, plan PodPlan) Cause {
 	switch {
 	case pod.unusable():
 		return CauseUnusable
-	case pod.NodeLost && pod.silence >= hostpods.NodeLostAfter:
+	case pod.NodeLost && pod.unresponsiveFor >= hostpods.NodeLostAfter:
 		return CauseNodeLost
-	case pod.contact.UID != "" && pod.silence >= pod.silenceLimit():
-		return CauseSilent
+	case pod.contact.UID != "" && pod.unresponsiveFor >= pod.responseTimeout():
+		return CauseUnresponsive
 	case pod.MustMove || f.replacesBeforeGone(pod):
 		return CauseMove
 	case plan.Slow != "":
@@ -216,17 +216,17 @@ func (c candidate) unusable() bool {
 	return crashed && c.hasStandby
 }
 
-func (c candidate) silenceLimit() time.Duration {
+func (c candidate) responseTimeout() time.Duration {
 	if c.active {
-		return SilentLimit
+		return ResponseTimeout
 	}
-	return standbySilenceLimit
+	return standbyTimeout
 }
 
 // awaitsContact reports whether a pod should answer, and does not. A pod without a node needs no timer: an event reports its node.
 func (c candidate) awaitsContact() bool {
-	shouldAnswer := c.Bound && !c.Ended
-	return shouldAnswer && !c.contact.InContact
+	shouldRespond := c.Bound && !c.Ended
+	return shouldRespond && !c.contact.InContact
 }
 
 // replacesBeforeGone reports whether a pod is leaving, and its replacement starts while the pod still exists.
@@ -247,14 +247,14 @@ func (f facts) replacesBeforeGone(pod candidate) bool {
 func (p *PodPlan) replace(pod candidate, cause Cause) {
 	p.Replaced = pod.UID
 	p.Cause = cause
-	keepsOperating := !pod.leaving && pod.silence <= toleratedSilence
+	keepsOperating := !pod.leaving && pod.unresponsiveFor <= responseGrace
 	p.CanWait = cause == CauseMove && keepsOperating
 	if cause == CauseOverdue && !pod.active {
 		p.Slow = pod.UID
 	}
-	lost := cause == CauseNodeLost || cause == CauseSilent
+	lost := cause == CauseNodeLost || cause == CauseUnresponsive
 	if lost || pod.overdue {
-		p.Silent = append(p.Silent, pod.UID)
+		p.Unresponsive = append(p.Unresponsive, pod.UID)
 	}
 }
 
@@ -293,10 +293,10 @@ func (f facts) nextCheck(untilOverdue time.Duration) time.Duration {
 	return min(remaining+minRecheck, PodCheck)
 }
 
-// silenceOf returns how long a pod has been silent. The wait for a node does not count.
-func (f facts) silenceOf(pod Pod) time.Duration {
+// timeSinceResponse returns how long a pod has been silent. The wait for a node does not count.
+func (f facts) timeSinceResponse(pod Pod) time.Duration {
 	if contact, ok := f.contactOf(pod.UID); ok {
-		return contact.Silent
+		return contact.UnresponsiveFor
 	}
 	if since, bound := f.uptimeAtBinding[pod.UID]; bound && !pod.Ended {
 		return f.uptime - since
@@ -304,15 +304,15 @@ func (f facts) silenceOf(pod Pod) time.Duration {
 	return 0
 }
 
-// overdueLimit returns the silence after which a pod of the Unit is overdue, or 0 if its pods never are. A Unit cannot wait for SilentLimit
+// overdueLimit returns the silence after which a pod of the Unit is overdue, or 0 if its pods never are. A Unit cannot wait for ResponseTimeout
 // while its equipment must be in the safe state, or while its conditions must be watched.
 func overdueLimit(unit *v1alpha1.Unit) time.Duration {
 	watchesConditions := len(unit.Spec.Interlocks) > 0 || unit.Spec.CompleteWhen != nil
 	switch state := stateOf(unit); {
 	case isa88.Holds(state):
-		return toleratedSilence
+		return responseGrace
 	case isa88.Active(state) && watchesConditions:
-		return conditionSilenceLimit
+		return conditionTimeout
 	default:
 		return 0
 	}

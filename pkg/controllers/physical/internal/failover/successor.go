@@ -34,7 +34,7 @@ func (f facts) mayFollow(c, named runtimelink.Contact) bool {
 	if c.UID == named.UID || isOlder(c, named) {
 		return false
 	}
-	canOperate := healthOf(c) == answering && f.reportsOnUnit(c)
+	canOperate := healthOf(c) == responding && f.reportsOnUnit(c)
 	return canOperate && !f.ending.Has(c.UID)
 }
 

@@ -47,14 +47,14 @@ func KubernetesAPI(
 	}
 	for _, endpoint := range endpoints {
 		config.Host = endpoint
-		if answers(ctx, config) {
+		if responds(ctx, config) {
 			return config, nil
 		}
 	}
 	return nil, errors.New("the Kubernetes API answers neither at spec.controlPlaneEndpoint nor on a control plane")
 }
 
-func answers(ctx context.Context, config *rest.Config) bool {
+func responds(ctx context.Context, config *rest.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, endpointTimeout)
 	defer cancel()
 	client, err := discovery.NewDiscoveryClientForConfig(config)

@@ -24,14 +24,14 @@ import (
 
 // A patrol is a periodic read of the store that bypasses the informers. It is the safety net for a watch that has silently stopped.
 
-// patrolPeriod is the time between two checks of the store. It bounds the time until a fault holds a Unit if a watch does not deliver it.
-const patrolPeriod = 15 * time.Second
+// storePollPeriod is the time between two checks of the store. It bounds the time until a fault holds a Unit if a watch does not deliver it.
+const storePollPeriod = 15 * time.Second
 
 // pageSize is the number of objects that a patrol reads at a time.
 const pageSize = 50
 
-// patrolsAtOnce is the number of namespaces that a patrol reads at the same time.
-const patrolsAtOnce = 8
+// parallelStorePolls is the number of namespaces that a patrol reads at the same time.
+const parallelStorePolls = 8
 
 var errNotRead = errors.New("not read in time")
 
@@ -40,12 +40,12 @@ type unreadable map[string]error
 
 func (u unreadable) has(namespace string) bool { return u[""] != nil || u[namespace] != nil }
 
-// runPatrols patrols every patrolPeriod. If a patrol cannot read a namespace, the server may miss faults there. So it stops sending desired
+// runStorePolls patrols every storePollPeriod. If a patrol cannot read a namespace, the server may miss faults there. So it stops sending desired
 // states to the runtimes of that namespace (Forget), and a runtime that loses a device then holds its Unit by itself. When the namespace
 // can be read again, a reconcile of each Unit resumes the sending.
-func (c *Controller) runPatrols(ctx context.Context) {
-	work.Every(ctx, c.timers.clock, patrolPeriod, func() {
-		current := c.patrol(ctx)
+func (c *Controller) runStorePolls(ctx context.Context) {
+	work.Every(ctx, c.timers.clock, storePollPeriod, func() {
+		current := c.pollStore(ctx)
 		if ctx.Err() != nil {
 			return
 		}
@@ -68,9 +68,9 @@ func (c *Controller) runPatrols(ctx context.Context) {
 	})
 }
 
-// patrol queues every Unit that can be held and requires an IOModule that is not Online. It reads Units and IOModules from the store, and
+// pollStore queues every Unit that can be held and requires an IOModule that is not Online. It reads Units and IOModules from the store, and
 // tags from the cache. It reads each namespace separately, so that the IOModules of one namespace delay no other.
-func (c *Controller) patrol(ctx context.Context) unreadable {
+func (c *Controller) pollStore(ctx context.Context) unreadable {
 	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
 	active := map[string]map[types.NamespacedName]*v1alpha1.Unit{}
@@ -93,8 +93,8 @@ func (c *Controller) patrol(ctx context.Context) unreadable {
 	namespaces := slices.Collect(maps.Keys(active))
 	// Each namespace counts as failed until it is read, because ParallelizeUntil skips the remaining ones after the timeout.
 	errs := slices.Repeat([]error{errNotRead}, len(namespaces))
-	workqueue.ParallelizeUntil(ctx, patrolsAtOnce, len(namespaces), func(i int) {
-		errs[i] = c.patrolModules(ctx, namespaces[i], active[namespaces[i]])
+	workqueue.ParallelizeUntil(ctx, parallelStorePolls, len(namespaces), func(i int) {
+		errs[i] = c.pollModules(ctx, namespaces[i], active[namespaces[i]])
 	})
 	failed := unreadable{}
 	for i, err := range errs {
@@ -105,8 +105,8 @@ func (c *Controller) patrol(ctx context.Context) unreadable {
 	return failed
 }
 
-// patrolModules queues those of a namespace's Units that require an IOModule that is not Online.
-func (c *Controller) patrolModules(ctx context.Context, namespace string, units map[types.NamespacedName]*v1alpha1.Unit) error {
+// pollModules queues those of a namespace's Units that require an IOModule that is not Online.
+func (c *Controller) pollModules(ctx context.Context, namespace string, units map[types.NamespacedName]*v1alpha1.Unit) error {
 	selector := fields.OneTermNotEqualSelector(v1alpha1.IOModuleState, string(v1alpha1.ModuleOnline))
 	return inPages(ctx, c.Client.IOModules(namespace).List, selector, func(m *v1alpha1.IOModule) {
 		if m.Status.State == v1alpha1.ModuleOnline {

@@ -17,9 +17,9 @@ import (
 type health int
 
 const (
-	answering health = iota
-	brieflySilent
-	silentTooLong
+	responding health = iota
+	brieflyUnresponsive
+	timedOut
 	// hasEnded: the pod is gone, or the runtime has stepped down. It never operates again.
 	hasEnded
 )
@@ -29,17 +29,17 @@ func healthOf(c runtimelink.Contact) health {
 	case c.Gone || c.Reported.SteppedDown:
 		return hasEnded
 	case c.InContact:
-		return answering
-	case c.Silent > toleratedSilence:
+		return responding
+	case c.UnresponsiveFor > responseGrace:
 		// A stall of the server itself cannot cause this, because c.Silent does not count that time.
-		return silentTooLong
+		return timedOut
 	default:
-		return brieflySilent
+		return brieflyUnresponsive
 	}
 }
 
-// survey has what the table in decide asks about the runtimes of a Unit. Its methods describe the named runtime.
-type survey struct {
+// evaluation has what the table in decide asks about the runtimes of a Unit. Its methods describe the named runtime.
+type evaluation struct {
 	// named is the runtime that the status names as the active one, and health is its health.
 	named  runtimelink.Contact
 	health health
@@ -52,9 +52,9 @@ type survey struct {
 	anyLeaseLeft, otherLeaseLeft time.Duration
 }
 
-func (f facts) survey() survey {
+func (f facts) evaluation() evaluation {
 	named, others := f.split()
-	return survey{
+	return evaluation{
 		named:          named,
 		health:         healthOf(named),
 		others:         others,
@@ -66,45 +66,45 @@ func (f facts) survey() survey {
 	}
 }
 
-func (s survey) hasSuccessor() bool { return s.successor.UID != "" }
+func (e evaluation) hasSuccessor() bool { return e.successor.UID != "" }
 
 // lost reports whether the runtime has ended or has been silent for too long. During StartGrace it is false, because the missing contact
 // may be due to the server's own start.
-func (s survey) lost() bool {
-	if s.inStartGrace {
+func (e evaluation) lost() bool {
+	if e.inStartGrace {
 		return false
 	}
-	return s.health == hasEnded || s.health == silentTooLong
+	return e.health == hasEnded || e.health == timedOut
 }
 
 // mustReplace reports whether the runtime loses its role. A silent one keeps it while there is no successor, because it may return.
-func (s survey) mustReplace() bool {
-	if !s.lost() {
+func (e evaluation) mustReplace() bool {
+	if !e.lost() {
 		return false
 	}
-	return s.health == hasEnded || s.hasSuccessor()
+	return e.health == hasEnded || e.hasSuccessor()
 }
 
 // accepted reports whether the runtime knows that it is the active one.
-func (s survey) accepted() bool { return knowsActive(s.named, s.named.UID) }
+func (e evaluation) accepted() bool { return knowsActive(e.named, e.named.UID) }
 
 // operates reports whether the runtime answers, and acts as the active one.
-func (s survey) operates() bool { return s.health == answering && s.accepted() }
+func (e evaluation) operates() bool { return e.health == responding && e.accepted() }
 
 // awaitsRole reports whether the runtime has loaded its configuration, but does not know yet that it is the active one.
-func (s survey) awaitsRole() bool { return !s.accepted() && s.named.Reported.Runtime.UID != "" }
+func (e evaluation) awaitsRole() bool { return !e.accepted() && e.named.Reported.Runtime.UID != "" }
 
 // takeoverPending reports whether the runtime still waits for its role, or for the end of another runtime's lease.
-func (s survey) takeoverPending() bool {
-	if s.health == hasEnded {
+func (e evaluation) takeoverPending() bool {
+	if e.health == hasEnded {
 		return false
 	}
-	return !s.accepted() || s.otherLeaseLeft > 0
+	return !e.accepted() || e.otherLeaseLeft > 0
 }
 
 // predecessorRuns reports whether an older runtime still has a pod, and may act as the active one.
-func (s survey) predecessorRuns() bool {
-	return slices.ContainsFunc(s.others, func(c runtimelink.Contact) bool { return !c.Gone && isUnretiredPredecessor(c, s.named) })
+func (e evaluation) predecessorRuns() bool {
+	return slices.ContainsFunc(e.others, func(c runtimelink.Contact) bool { return !c.Gone && isUnretiredPredecessor(c, e.named) })
 }
 
 // knowsActive reports whether a runtime has accepted a desired state that names this active runtime.

@@ -21,8 +21,8 @@ type etcdState int
 
 // The states are ordered by how much they show. If a machine has several addresses, the highest state counts.
 const (
-	// silent: no machine answers.
-	silent etcdState = iota
+	// unresponsive: no machine answers.
+	unresponsive etcdState = iota
 	// untrusted: the machine that answers does not prove that it belongs to this cluster.
 	untrusted
 	// inMaintenance: the machine that answers is in maintenance mode, so its identity is not proved.
@@ -50,8 +50,8 @@ type etcdReport struct {
 	detail string
 }
 
-// ask asks machines for their etcd. It limits the number at the same time and the time for each.
-func (b *Bootstrapper) ask(
+// query asks machines for their etcd. It limits the number at the same time and the time for each.
+func (b *Bootstrapper) query(
 	ctx context.Context, subjects []subject, bundle *secrets.Bundle, parallel int, timeout time.Duration,
 ) []etcdReport {
 	var (
@@ -63,17 +63,17 @@ func (b *Bootstrapper) ask(
 		asking.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			askCtx, cancel := context.WithTimeout(ctx, timeout)
+			queryCtx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			reports[i] = b.askOne(askCtx, s, bundle)
+			reports[i] = b.queryOne(queryCtx, s, bundle)
 		})
 	}
 	asking.Wait()
 	return reports
 }
 
-// askOne tries the addresses of a machine until the machine itself answers. It returns the most informative report.
-func (b *Bootstrapper) askOne(ctx context.Context, s subject, bundle *secrets.Bundle) etcdReport {
+// queryOne tries the addresses of a machine until the machine itself answers. It returns the most informative report.
+func (b *Bootstrapper) queryOne(ctx context.Context, s subject, bundle *secrets.Bundle) etcdReport {
 	best := etcdReport{subject: s, detail: "it has no address"}
 	for i, addr := range s.addresses {
 		session, report := b.connect(ctx, s, addr, machine.Access{Bundle: bundle, Role: machine.RoleReader})
@@ -148,7 +148,7 @@ func stateOf(err error) etcdState {
 	case nodeerror.Untrusted, nodeerror.Denied, nodeerror.NotTalos:
 		return untrusted
 	default:
-		return silent
+		return unresponsive
 	}
 }
 

@@ -12,14 +12,14 @@ import (
 // that tag has no good value. summarize returns the first of its forms that is short enough, with the Unit's name in place of NAME.
 
 func describeCauses(causes []v1alpha1.UnitHoldCause) string {
-	var texts []string
+	var messages []string
 	for _, cause := range causes {
 		if cause.Simultaneous {
 			cause.Message += " (at the same time as the first)"
 		}
-		texts = append(texts, cause.Message)
+		messages = append(messages, cause.Message)
 	}
-	return shortlist.JoinWith(texts, maxJoinedTexts, "; ")
+	return shortlist.JoinWith(messages, maxJoinedMessages, "; ")
 }
 
 // describeTrips returns the details of an alarm for one or more trips.
@@ -90,12 +90,12 @@ func summarizeCause(cause v1alpha1.UnitHoldCause) string {
 	case cause.Cause == v1alpha1.HoldCauseOutput:
 		return cause.Object + " has lost its value"
 	case cause.Cause == v1alpha1.HoldCauseSystem, cause.Object == v1alpha1.ObjectCompleteWhen:
-		texts := map[string]string{
+		messages := map[string]string{
 			v1alpha1.ObjectRuntime: "its runtime was lost", v1alpha1.ObjectSupervision: "it was not supervised",
 			v1alpha1.ObjectOutputs: "its last stop is in doubt", v1alpha1.ObjectHoldPlan: "an edit removes outputs",
 			v1alpha1.ObjectStore: "a backup was restored", v1alpha1.ObjectCompleteWhen: "the end of its run is unknown",
 		}
-		return cmp.Or(texts[cause.Object], cause.Object)
+		return cmp.Or(messages[cause.Object], cause.Object)
 	default:
 		return cause.Object
 	}

@@ -78,15 +78,15 @@ func (f *finding) isNewOccurrence(id string, since time.Time) bool {
 	return f.laterSinceIsNew && f.since.After(since)
 }
 
-// survey has the results of the rules for one namespace at one time. A source that it does not name has no alarm.
-type survey struct {
+// evaluation has the results of the rules for one namespace at one time. A source that it does not name has no alarm.
+type evaluation struct {
 	*Options
 	namespace string
 	now       time.Time
 
 	findings map[v1alpha1.AlarmSpec]finding
-	// unjudged has the sources and the subjects whose Alarms stay as they are.
-	unjudged map[v1alpha1.AlarmSpec]bool
+	// undetermined has the sources and the subjects whose Alarms stay as they are.
+	undetermined map[v1alpha1.AlarmSpec]bool
 	// reporting has the Units whose runtimes have reported the alarms of their tags.
 	reporting []string
 	// recheck is the delay until the next survey. If it is 0, only an event causes another survey.
@@ -96,41 +96,41 @@ type survey struct {
 	results int
 }
 
-func newSurvey(o *Options, namespace string, now time.Time) *survey {
-	return &survey{
-		Options: o, namespace: namespace, now: now, findings: map[v1alpha1.AlarmSpec]finding{}, unjudged: map[v1alpha1.AlarmSpec]bool{},
+func newEvaluation(o *Options, namespace string, now time.Time) *evaluation {
+	return &evaluation{
+		Options: o, namespace: namespace, now: now, findings: map[v1alpha1.AlarmSpec]finding{}, undetermined: map[v1alpha1.AlarmSpec]bool{},
 	}
 }
 
 // raise adds a finding. Several rules can find the same fault, as when both the probe and a runtime lose a device. The finding with the
 // shortest wait then wins. With equal waits, the first finding wins.
-func (s *survey) raise(source v1alpha1.AlarmSpec, f finding) {
-	s.results++
-	if other, found := s.findings[source]; found && other.wait <= f.wait {
+func (e *evaluation) raise(source v1alpha1.AlarmSpec, f finding) {
+	e.results++
+	if other, found := e.findings[source]; found && other.wait <= f.wait {
 		return
 	}
 	f.since = storable(f.since)
-	s.findings[source] = f
+	e.findings[source] = f
 }
 
 // leaveAsIs records that the rules cannot judge a source now, so that its Alarm neither begins nor ends. Passing a subject does the same
 // for all sources of that subject.
-func (s *survey) leaveAsIs(source v1alpha1.AlarmSpec) {
-	s.results++
-	s.unjudged[source] = true
+func (e *evaluation) leaveAsIs(source v1alpha1.AlarmSpec) {
+	e.results++
+	e.undetermined[source] = true
 }
 
-// cannotJudge reports whether a rule has called leaveAsIs for a source or for its subject.
-func (s *survey) cannotJudge(source v1alpha1.AlarmSpec) bool {
-	return s.unjudged[source] || s.unjudged[subjectOf(source)]
+// isUndetermined reports whether a rule has called leaveAsIs for a source or for its subject.
+func (e *evaluation) isUndetermined(source v1alpha1.AlarmSpec) bool {
+	return e.undetermined[source] || e.undetermined[subjectOf(source)]
 }
 
 // recheckIn asks for another survey after a delay. The shortest requested delay wins.
-func (s *survey) recheckIn(delay time.Duration) {
-	s.results++
+func (e *evaluation) recheckIn(delay time.Duration) {
+	e.results++
 	delay = max(delay, time.Millisecond)
-	if s.recheck == 0 || delay < s.recheck {
-		s.recheck = delay
+	if e.recheck == 0 || delay < e.recheck {
+		e.recheck = delay
 	}
 }
 
@@ -151,15 +151,15 @@ func subjectOf(source v1alpha1.AlarmSpec) v1alpha1.AlarmSpec {
 // summarize fills a name into a form such as "NAME is held". The caller passes the most detailed form first, and gets the first result that
 // is short enough for a summary. If all are too long, summarize uses the last form and shortens the name.
 func summarize(name string, forms ...string) string {
-	room := 0
+	maxName := 0
 	for _, form := range forms {
-		room = v1alpha1.MaxSummary - utf8.RuneCountInString(form) + len("NAME")
-		if len(name) <= room {
+		maxName = v1alpha1.MaxSummary - utf8.RuneCountInString(form) + len("NAME")
+		if len(name) <= maxName {
 			return strings.Replace(form, "NAME", name, 1)
 		}
 	}
 	// Cut out the middle, because similar names often differ only at their ends.
-	half := max(room-1, 0) / 2
+	half := max(maxName-1, 0) / 2
 	return strings.Replace(forms[len(forms)-1], "NAME", name[:half]+"…"+name[len(name)-half:], 1)
 }
 

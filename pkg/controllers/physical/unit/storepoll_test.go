@@ -25,7 +25,7 @@ import (
 )
 
 // Req: P-16b
-func TestPatrolReadsEveryPage(t *testing.T) {
+func TestStorePollReadsEveryPage(t *testing.T) {
 	const pages = 3
 	requests := 0
 	list := func(_ context.Context, options metav1.ListOptions) (*v1alpha1.UnitList, error) {
@@ -72,9 +72,9 @@ func (hangingList) List(ctx context.Context, _ metav1.ListOptions) (*v1alpha1.IO
 // The store can hang after the patrol has read the Units. Then all namespaces are unreadable, including those not read yet.
 //
 // Req: P-16b
-func TestPatrolHasTimeLimit(t *testing.T) {
+func TestStorePollHasTimeout(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
-		for i := range 5 * patrolsAtOnce {
+		for i := range 5 * parallelStorePolls {
 			unit := unitIn(isa88.Running)
 			unit.Namespace = fmt.Sprint("site-", i)
 			unit.Name = "mixer"
@@ -102,17 +102,17 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 		})
 		defer c.queue.ShutDown()
 		began := time.Now()
-		failed := c.patrol(t.Context())
+		failed := c.pollStore(t.Context())
 		took := time.Since(began)
 		assert.Equal(t, reconcileTimeout, took)
-		assert.Len(t, failed, 5*patrolsAtOnce, "after %s", took)
+		assert.Len(t, failed, 5*parallelStorePolls, "after %s", took)
 	})
 }
 
 // A namespace with IOModules that take too long to read must not stop the desired states of others.
 //
 // Req: P-16b
-func TestPatrolOfOneNamespaceAffectsNoOther(t *testing.T) {
+func TestStorePollIsolatesNamespaces(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.module("flow", v1alpha1.ModuleOnline)
 		p.unit("reactor", isa88.Running, "flow")
@@ -124,7 +124,7 @@ func TestPatrolOfOneNamespaceAffectsNoOther(t *testing.T) {
 			return action.GetNamespace() == "other", nil, context.DeadlineExceeded
 		})
 		p.lead()
-		time.Sleep(2 * patrolPeriod)
+		time.Sleep(2 * storePollPeriod)
 		p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.Runtime.BootID = "restarted" })
 		p.runtimes.set("mixer", func(u *fakeRuntime) { u.reported.Runtime.BootID = "restarted" })
 		synctest.Wait()

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// track follows one fault from one survey to the next. A survey is one evaluation of all alarm rules, and has no memory. So the track
+// alarmCondition follows one fault from one survey to the next. A survey is one evaluation of all alarm rules, and has no memory. So the track
 // measures the delays that keep short glitches, and the aftermath of a repair, away from the operator.
 //
 // The life of a track:
@@ -19,7 +19,7 @@ import (
 //   - due becomes true when waitOver is true and the last suppression, if any, is settleDelay ago. The track then gets its own Alarm.
 //   - handled becomes true as soon as a stored Alarm shows the fault, whether its own Alarm or the Alarm of the cause.
 //   - When the fault ends, the track is deleted. If the operator should have seen it and has not, the track stays until it is handled.
-type track struct {
+type alarmCondition struct {
 	finding
 	source v1alpha1.AlarmSpec
 	// stored is the Alarm of the source, or nil.
@@ -41,68 +41,72 @@ type track struct {
 	announced bool
 }
 
-// tracks are the tracks of a namespace.
-type tracks map[v1alpha1.AlarmSpec]*track
+// alarmConditions are the tracks of a namespace.
+type alarmConditions map[v1alpha1.AlarmSpec]*alarmCondition
 
-func (t *track) beganAt() time.Time { return cmp.Or(t.since, t.foundAt) }
+func (cond *alarmCondition) beganAt() time.Time { return cmp.Or(cond.since, cond.foundAt) }
 
 // hasActiveAlarm reports whether the source has an active Alarm.
-func (t *track) hasActiveAlarm() bool { return t.stored != nil && t.stored.Active() }
+func (cond *alarmCondition) hasActiveAlarm() bool { return cond.stored != nil && cond.stored.Active() }
 
 // shelved reports whether an operator has silenced the Alarm of the source for some time.
-func (t *track) shelved() bool { return t.stored != nil && t.stored.Status.Shelf != nil }
+func (cond *alarmCondition) shelved() bool {
+	return cond.stored != nil && cond.stored.Status.Shelf != nil
+}
 
 // add gives the track of a source its newest finding. A new occurrence gets a new track, so that its delays begin again.
-func (all tracks) add(source v1alpha1.AlarmSpec, f finding, now time.Time) {
-	if t := all[source]; t == nil || f.isNewOccurrence(t.id, t.since) {
-		all[source] = &track{source: source, foundAt: now, waitOver: f.wait == 0}
+func (all alarmConditions) add(source v1alpha1.AlarmSpec, f finding, now time.Time) {
+	if cond := all[source]; cond == nil || f.isNewOccurrence(cond.id, cond.since) {
+		all[source] = &alarmCondition{source: source, foundAt: now, waitOver: f.wait == 0}
 	}
 	all[source].finding = f
 }
 
 // update begins, continues and deletes tracks according to a survey, and then advances their delays. startedAt is when the controller
 // started.
-func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, startedAt time.Time) {
-	unjudged := func(source v1alpha1.AlarmSpec) bool {
-		return s.cannotJudge(source) || s.awaitsReports(source, startedAt)
+func (all alarmConditions) update(e *evaluation, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, startedAt time.Time) {
+	undetermined := func(source v1alpha1.AlarmSpec) bool {
+		return e.isUndetermined(source) || e.awaitsReports(source, startedAt)
 	}
-	for source, f := range s.findings {
-		all.add(source, f, s.now)
+	for source, f := range e.findings {
+		all.add(source, f, e.now)
 	}
-	all.resumeStored(stored, unjudged, s.now)
+	all.resumeStored(stored, undetermined, e.now)
 	// Link each track to its Alarm, and end the tracks whose fault this survey has not found.
-	for source, t := range all {
-		t.stored = stored[source]
-		if _, found := s.findings[source]; found {
+	for source, cond := range all {
+		cond.stored = stored[source]
+		if _, found := e.findings[source]; found {
 			continue
 		}
-		if t.waitOver && unjudged(source) {
+		if cond.waitOver && undetermined(source) {
 			continue // missing information must not end an alarm
 		}
-		all.deleteOrMarkEnded(t, s.now)
+		all.deleteOrMarkEnded(cond, e.now)
 	}
-	for _, t := range all {
-		all.recordSuppression(t, s.now)
-		t.setDue(s, startedAt)
+	for _, cond := range all {
+		all.recordSuppression(cond, e.now)
+		cond.setDue(e, startedAt)
 	}
 }
 
 // deleteOrMarkEnded deletes the track of a fault that has ended. But if the operator should have seen the fault and has not, the track is
 // only marked as ended, so that its Alarm is still written.
-func (all tracks) deleteOrMarkEnded(t *track, now time.Time) {
-	deservesAlarm := t.waitOver && !t.symptomOnly
-	if deservesAlarm && !t.handled {
-		t.until = cmp.Or(t.until, now)
+func (all alarmConditions) deleteOrMarkEnded(cond *alarmCondition, now time.Time) {
+	deservesAlarm := cond.waitOver && !cond.symptomOnly
+	if deservesAlarm && !cond.handled {
+		cond.until = cmp.Or(cond.until, now)
 		return
 	}
-	delete(all, t.source)
+	delete(all, cond.source)
 }
 
 // resumeStored rebuilds tracks from the active Alarms whose sources the rules cannot judge yet. Tracks exist only in memory, and an Alarm
 // without a track is ended. So a new leader would otherwise end these Alarms, and raise them again a moment later.
-func (all tracks) resumeStored(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, unjudged func(v1alpha1.AlarmSpec) bool, now time.Time) {
+func (all alarmConditions) resumeStored(
+	stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, undetermined func(v1alpha1.AlarmSpec) bool, now time.Time,
+) {
 	resume := func(source v1alpha1.AlarmSpec, f finding) {
-		if all[source] == nil && unjudged(source) {
+		if all[source] == nil && undetermined(source) {
 			all.add(source, f, now)
 		}
 	}
@@ -124,50 +128,50 @@ func (all tracks) resumeStored(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, un
 }
 
 // recordSuppression sets suppressedAt if an Alarm has suppressed the track since the last survey.
-func (all tracks) recordSuppression(t *track, now time.Time) {
-	if t.suppressedBy.Kind == "" {
+func (all alarmConditions) recordSuppression(cond *alarmCondition, now time.Time) {
+	if cond.suppressedBy.Kind == "" {
 		return
 	}
-	t.suppressedAt = now
-	if cause := all[t.suppressedBy]; cause != nil && cause.shelved() {
+	cond.suppressedAt = now
+	if cause := all[cond.suppressedBy]; cause != nil && cause.shelved() {
 		// The operator no longer sees the cause, so the consequence appears without a delay.
-		t.suppressedAt = time.Time{}
+		cond.suppressedAt = time.Time{}
 	}
-	t.suppressedBy = v1alpha1.AlarmSpec{}
+	cond.suppressedBy = v1alpha1.AlarmSpec{}
 }
 
 // setDue sets waitOver and due, and asks for another survey when the next delay ends. There are two delays:
 //   - The wait filters out glitches. It begins when the fault is found, and its end sets waitOver.
 //   - The recovery delay begins with the last suppression. It keeps a repair from raising alarms: when a device returns, its tags need a
 //     moment to get values again.
-func (t *track) setDue(s *survey, startedAt time.Time) {
-	if t.ended() || t.hasActiveAlarm() {
+func (cond *alarmCondition) setDue(e *evaluation, startedAt time.Time) {
+	if cond.ended() || cond.hasActiveAlarm() {
 		// There is nothing to wait for: the fault cannot last any longer, or the operator already sees it.
-		t.waitOver = true
-		t.due = true
+		cond.waitOver = true
+		cond.due = true
 		return
 	}
-	waitEndsAt := t.foundAt.Add(t.wait)
+	waitEndsAt := cond.foundAt.Add(cond.wait)
 	// If the track was never suppressed, suppressedAt is zero, so recoveryEndsAt is long past.
-	recoveryEndsAt := t.suppressedAt.Add(settleDelay)
+	recoveryEndsAt := cond.suppressedAt.Add(settleDelay)
 	// A silent node or pod gets the time for a whole start, both after the start of the controller and after the end of its cause.
-	if t.mayBeStarting {
+	if cond.mayBeStarting {
 		waitEndsAt = times.Later(waitEndsAt, startedAt.Add(startGrace))
-		recoveryEndsAt = t.suppressedAt.Add(startGrace)
+		recoveryEndsAt = cond.suppressedAt.Add(startGrace)
 	}
-	t.waitOver = !s.now.Before(waitEndsAt)
-	t.due = t.waitOver && !s.now.Before(recoveryEndsAt)
+	cond.waitOver = !e.now.Before(waitEndsAt)
+	cond.due = cond.waitOver && !e.now.Before(recoveryEndsAt)
 	switch {
-	case !t.waitOver:
-		s.recheckIn(waitEndsAt.Sub(s.now))
-	case !t.due:
-		s.recheckIn(recoveryEndsAt.Sub(s.now))
+	case !cond.waitOver:
+		e.recheckIn(waitEndsAt.Sub(e.now))
+	case !cond.due:
+		e.recheckIn(recoveryEndsAt.Sub(e.now))
 	}
 }
 
 // awaitsReports reports whether the controller has started too recently to conclude that the fault of a source has ended. Some faults
 // are in no stored status, so a new leader learns of them only when a runtime or a periodic check reports them again.
-func (s *survey) awaitsReports(source v1alpha1.AlarmSpec, startedAt time.Time) bool {
+func (e *evaluation) awaitsReports(source v1alpha1.AlarmSpec, startedAt time.Time) bool {
 	var gracePeriod time.Duration // stays 0 for the kinds whose stored status shows the fault
 	switch source.Kind {
 	case isa18.KindIOModule:
@@ -177,9 +181,9 @@ func (s *survey) awaitsReports(source v1alpha1.AlarmSpec, startedAt time.Time) b
 		// These alarms come from periodic checks, which need time for their first result.
 		gracePeriod = startGrace / 2
 	}
-	left := startedAt.Sub(s.now) + gracePeriod
+	left := startedAt.Sub(e.now) + gracePeriod
 	if left > 0 {
-		s.recheckIn(left)
+		e.recheckIn(left)
 	}
 	return left > 0
 }

@@ -2,7 +2,7 @@
 //
 //go:debug x509negativeserial=1
 
-// io-probe checks whether the field devices in its config file answer (requirement P-11).
+// io-probe checks whether the field devices in its config file respond (requirement P-11).
 package main
 
 import (

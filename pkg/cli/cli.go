@@ -44,34 +44,34 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 	return terminal.Report(term.ErrOut, cmd.Execute())
 }
 
-const long = `Show the state of the plant, operate its Units, and manage its devices and machines.
+const long = `Show plant status, operate its Units, and manage its devices and machines.
 
-Commands for Units are verbs: "hold mixing". Commands for other things are a noun and a verb: "device scan", "machine approve".
+Unit commands are verbs: "hold mixing". Other commands are a noun and a verb: "device scan", "machine approve".
 
 ` + terminal.ExitCodesHelp
 
-const example = `  # Show the state of the whole plant
+const example = `  # Show plant status across all namespaces
   kubectl fieldplane status -A
 
   # Show what happened in the last 8 hours
   kubectl fieldplane journal
 
-  # Hold a Unit now
+  # Hold a Unit immediately
   kubectl fieldplane hold mixing
 
   # Watch the tags of a Unit
   kubectl fieldplane tags mixing -w
 
-  # Find out why a device does not work
+  # Diagnose a device
   kubectl fieldplane device doctor mixer
 
-  # Look for machines now
+  # Run machine discovery now
   kubectl fieldplane cluster discover plant
 
-  # List the machines that wait for approval, in all namespaces
+  # List the machines pending approval, in all namespaces
   kubectl fieldplane machine list --pending -A
 
-  # Show a machine and approve it as a worker
+  # Review a machine and approve it as a worker
   kubectl fieldplane machine approve 7MK1J33 --role worker --install-disk /dev/sda`
 
 func newCommand(env connection.Environment) *cobra.Command {
@@ -88,7 +88,7 @@ func newCommand(env connection.Environment) *cobra.Command {
 	backup := backups.NewCommand(env)
 	backup.AddCommand(machines.NewBackupCreateCommand(env))
 	addGroup(cmd, "Other", validate.NewCommand(env), backup, uninstall.NewCommand(env))
-	cmd.SetHelpCommand(&cobra.Command{Use: "help", Short: "Show the help of a command", Hidden: true, RunE: runHelp})
+	cmd.SetHelpCommand(&cobra.Command{Use: "help", Short: "Help about any command", Hidden: true, RunE: runHelp})
 	cmd.SetHelpFunc(printHelp)
 	refuseUnknownCommands(cmd)
 	connection.AcceptDays(cmd)

@@ -14,16 +14,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const consoleLong = `Serve the operator console to a browser on this computer: the state of the plant, its alarms, Units, devices and
-machines, and everything that an operator does with them.
+const consoleLong = `Serve the operator console to a browser on this computer. It shows plant status, alarms, Units, devices and machines,
+and offers all operator actions.
 
-The page uses your kubeconfig and your permissions, and shows only what you may do. It needs no internet. The printed link works
-once. The console ends with Ctrl-C.`
+The page uses your kubeconfig and your permissions, and shows only what you may do. It works without internet access. The printed link works
+once. Press Ctrl-C to stop the console.`
 
 const consoleExample = `  # Serve the console for the current namespace
   kubectl fieldplane console
 
-  # Serve it for another namespace, always at the same port
+  # Serve it for another namespace, on a fixed port
   kubectl fieldplane console -n site-a --port 8899`
 
 func newConsoleCommand(env connection.Environment) *cobra.Command {
@@ -53,14 +53,14 @@ func newConsoleCommand(env connection.Environment) *cobra.Command {
 			}
 			server, link := local.NewServer(ctx, listener.Addr().String())
 			fmt.Fprintf(env.Out, "Open the console: %s\n", link)
-			fmt.Fprintln(env.ErrOut, "The link works once, in a browser on this computer. Press Ctrl-C to end the console.")
+			fmt.Fprintln(env.ErrOut, "The link works once, in a browser on this computer. Press Ctrl-C to stop the console.")
 			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 				return frontend.NewError("the console ended: "+err.Error(), "Run the command again.")
 			}
 			return nil
 		},
 	}
-	cmd.Flags().IntVar(&port, "port", 0, "Port on 127.0.0.1. The default is a free one")
+	cmd.Flags().IntVar(&port, "port", 0, "Port on 127.0.0.1. Defaults to a free port")
 	connection.CompleteFlag(cmd, "port")
 	return cmd
 }

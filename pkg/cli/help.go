@@ -52,9 +52,9 @@ func printHelp(cmd *cobra.Command, _ []string) {
 	printFlags(out, cmd)
 	fmt.Fprintln(out)
 	if cmd.HasSubCommands() {
-		fmt.Fprintf(out, "Use \"%s --help\" for more about a command.\n", usage)
+		fmt.Fprintf(out, "Use \"%s --help\" for more information about a command.\n", usage)
 	}
-	fmt.Fprintln(out, `Use "kubectl options" for the flags that all commands take, such as --namespace.`)
+	fmt.Fprintln(out, `Use "kubectl options" for a list of global flags, such as --namespace.`)
 }
 
 func printDescription(out io.Writer, text string) {

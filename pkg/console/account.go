@@ -6,7 +6,7 @@ type Account struct {
 	Person  string `json:"person,omitempty"`
 }
 
-// Admission is the answer of the shared console to a page that wants to connect.
+// Admission is the response of the shared console to a page that wants to connect.
 type Admission struct {
 	// Refusal is the reason if the page may not connect.
 	Refusal string `json:"refusal,omitempty"`

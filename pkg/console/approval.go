@@ -75,7 +75,7 @@ func verifiedFingerprint(machine *talos.TalosMachine, approval Approval) (string
 	case !strings.HasPrefix(reported, typed):
 		return "", frontend.NewError("DO NOT APPROVE: the machine at this address has another fingerprint than its screen shows",
 			"Read the last line \"server certificate issued\" again, and wait a minute for the next search. "+
-				"If they still differ, find out which machine answers.")
+				"If they still differ, find out which machine responds.")
 	}
 	return reported, nil
 }

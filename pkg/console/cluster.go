@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// pingEvery and pingTimeout decide how soon the page shows that the cluster does not answer.
+	// pingEvery and pingTimeout decide how soon the page shows that the cluster does not respond.
 	pingEvery   = time.Second
 	pingTimeout = 3 * time.Second
 	// lookupEvery is the time between two lookups of the user's name and the sites.
@@ -26,7 +26,7 @@ type Outage struct {
 	Message string `json:"message"`
 }
 
-// cluster is the connection of one user to one Kubernetes cluster. It checks that the cluster answers, and keeps the user's name, sites
+// cluster is the connection of one user to one Kubernetes cluster. It checks that the cluster responds, and keeps the user's name, sites
 // and permissions up to date. All open pages of the user share it.
 type cluster struct {
 	frontend.Timers
@@ -48,9 +48,9 @@ type cluster struct {
 	readers map[string]*reader
 	sites   []string
 	user    string
-	// outage is nil while the cluster answers.
+	// outage is nil while the cluster responds.
 	outage *Outage
-	// delay is the time that the last answer took.
+	// delay is the time that the last response took.
 	delay time.Duration
 }
 
@@ -79,7 +79,7 @@ func (c *cluster) repeatLookup() {
 	for c.context.Err() == nil {
 		if c.Clock.Now().Sub(last) >= lookupEvery && c.connected() {
 			now := c.Clock.Now()
-			// If the cluster has answered, even with a refusal, wait for lookupEvery. Otherwise try again after the next pause.
+			// If the cluster has responded, even with a refusal, wait for lookupEvery. Otherwise try again after the next pause.
 			if err := c.lookup(); err == nil || frontend.Responded(err) {
 				last = now
 			}
@@ -114,8 +114,8 @@ func (c *cluster) ping() {
 		c.Live.Disconnect()
 	}
 	if apierrors.IsUnauthorized(err) {
-		// Confirm the 401 with a request that the kube-apiserver answers itself. The ping is passed on to the fieldplane server, which
-		// also answers 401 if it rejects the credentials of the kube-apiserver.
+		// Confirm the 401 with a request that the kube-apiserver handles itself. The ping is passed on to the fieldplane server, which also
+		// returns 401 if it rejects the credentials of the kube-apiserver.
 		if _, err := c.Live.UserName(ctx); apierrors.IsUnauthorized(err) {
 			c.refused()
 		}
@@ -123,7 +123,7 @@ func (c *cluster) ping() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	// Forbidden is not an outage, because the cluster has answered and knows the user.
+	// Forbidden is not an outage, because the cluster has responded and knows the user.
 	case err == nil || apierrors.IsForbidden(err):
 		c.outage = nil
 		c.delay = c.Clock.Now().Sub(began)
@@ -132,7 +132,7 @@ func (c *cluster) ping() {
 	}
 }
 
-// lookup reads the name of the user and the names of the sites. Without an answer, it keeps the last ones.
+// lookup reads the name of the user and the names of the sites. Without a response, it keeps the last ones.
 func (c *cluster) lookup() error {
 	ctx, cancel := context.WithTimeout(c.context, frontend.ReadTimeout)
 	defer cancel()
@@ -170,7 +170,7 @@ type Frame struct {
 	Outage *Outage  `json:"outage,omitempty"`
 }
 
-// frame returns the Frame for a snapshot of a site. Even if the cluster answers pings, the Frame has an Outage while the objects of the
+// frame returns the Frame for a snapshot of a site. Even if the cluster responds to pings, the Frame has an Outage while the objects of the
 // snapshot are out of date.
 func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
 	c.mu.Lock()

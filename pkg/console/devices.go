@@ -70,7 +70,7 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		row.What = explanation.What + reasonIn(module) + "."
 		row.Todo = explanation.Todo
 	case frontend.DeviceReplaced(module) != nil:
-		row.What = "was exchanged."
+		row.What = "was replaced."
 		row.Todo = frontend.DeviceReplaced(module).Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
 		row.What = prose.Sentence(cmp.Or(status.Message, status.Reason))

@@ -14,14 +14,14 @@ import (
 func explainError(err error) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "The cluster does not answer."
+		return "The cluster does not respond."
 	case apierrors.IsUnauthorized(err):
 		return "The cluster no longer accepts your credentials."
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
 		return prose.Sentence(frontend.Refusal(err, nil))
 	case !frontend.Responded(err):
 		if _, explained := errors.AsType[*frontend.Error](err); !explained {
-			return "The cluster does not answer: " + frontend.FirstLine(err)
+			return "The cluster does not respond: " + frontend.FirstLine(err)
 		}
 	}
 	return prose.Sentence(frontend.FirstLine(err))

@@ -32,7 +32,7 @@ type Entry struct {
 
 // JournalHead is the state of a list of records.
 type JournalHead struct {
-	// Read is false until the journal has answered. Problem is the reason if records may be missing.
+	// Read is false until the journal has responded. Problem is the reason if records may be missing.
 	Read    bool   `json:"read,omitempty"`
 	Problem string `json:"problem,omitempty"`
 	// Older is true if the journal has older records, and Full if the page cannot show more.

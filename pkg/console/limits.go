@@ -31,7 +31,7 @@ type Limit struct {
 func (s *snapshot) annotate(
 	a *alarms, unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, values []TagValue, now time.Time,
 ) []TagValue {
-	// Its limit can name a parameter, so fill in the parameters.
+	// An interlock's limit can name a parameter, so fill in the parameters.
 	interlocks := frontend.Interlocks(frontend.WithParameters(unit, frontend.Parameters(unit)), now)
 	limits := interlockLimits(interlocks, tags)
 	declared := s.declarations(unit.Name)

@@ -40,7 +40,7 @@ type MachineRow struct {
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	Failed   bool     `json:"failed,omitempty"`
 	Problem  string   `json:"problem,omitempty"`
-	// Dead is true if the machine ran and no longer answers.
+	// Dead is true if the machine ran and no longer responds.
 	Dead bool `json:"dead,omitempty"`
 	// Finding is a short sentence about a problem that the search for machines has found.
 	Finding string `json:"finding,omitempty"`
@@ -92,7 +92,7 @@ func machineRows(s *snapshot) []MachineRow {
 	return rows
 }
 
-// deadSince returns the time since when a running machine does not answer, or nil. A planned reboot does not count.
+// deadSince returns the time since when a running machine does not respond, or nil. A planned reboot does not count.
 func deadSince(machine *talos.TalosMachine) *metav1.Time {
 	ready := meta.FindStatusCondition(machine.Status.Conditions, talos.ConditionReady)
 	unreachable := ready != nil && ready.Reason == talos.ReasonUnreachable

@@ -31,7 +31,7 @@ func lostDevicesOf(values []TagValue) (lost []LostDevice) {
 	return lost
 }
 
-// explainHalt handles an Uncertain value from a halted device, such as a PLC that answers but has stopped its program. It marks the value
+// explainHalt handles an Uncertain value from a halted device, such as a PLC that responds but has stopped its program. It marks the value
 // as Lost, so that the page reports the problem once for the device, and not for each tag. module may be nil.
 func (v *TagValue) explainHalt(module *physical.IOModule) {
 	online := module != nil && module.Status.State == physical.ModuleOnline
@@ -63,7 +63,7 @@ func qualityProblem(quality physical.TagQuality, status, reason string) string {
 	case driver.StatusBadNotReadable.String():
 		return "The value cannot be read."
 	case driver.StatusUncertainLastUsableValue.String():
-		return "The value is old."
+		return "The value is stale."
 	case driver.StatusBadConfigurationError.String():
 		return "The device refuses the address, or a setting is wrong."
 	case driver.StatusBadDeviceFailure.String():
@@ -86,7 +86,7 @@ func explainChannels(channels []physical.ModuleChannel) {
 		channel := &channels[i]
 		switch {
 		case channel.Problem != "":
-			// So far, Problem has the reason code of the refusal. Find the status that a value gets if a device answers with this reason.
+			// So far, Problem has the reason code of the refusal. Find the status that a value gets if a device responds with this reason.
 			status := driver.StatusOf(&driver.Error{Reason: driver.Reason(channel.Problem), Responded: true})
 			channel.Problem = qualityProblem(physical.QualityBad, status.String(), noDeviceReason)
 		case channel.Quality != "" && channel.Quality != physical.QualityGood:

@@ -205,7 +205,7 @@ func TestChangesAreSentOnce(t *testing.T) {
 // Req: U-04
 func TestFeedKnowsWhenItIsOutdated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// The server answers with this stream, or refuses if it is nil.
+		// The server responds with this stream, or refuses if it is nil.
 		var stream atomic.Pointer[watch.FakeWatcher]
 		stream.Store(watch.NewFake())
 		refuse := func() error {
@@ -285,8 +285,8 @@ func TestErrorsAreExplainedForThePage(t *testing.T) {
 		`"5000" must be in the range of the tag: 0 to 1500.`: &frontend.Error{Problem: "the server refuses: long", Cause: invalid},
 		"RESTART is refused: pump is Fault.": apierrors.NewConflict(unit, "mixing",
 			errors.New("RESTART is refused: pump is Fault")),
-		"The cluster does not answer.": context.DeadlineExceeded,
-		"The role is missing.":         frontend.NewError("the role is missing", "Add --role worker"),
+		"The cluster does not respond.": context.DeadlineExceeded,
+		"The role is missing.":          frontend.NewError("the role is missing", "Add --role worker"),
 	} {
 		assert.Equal(t, want, explainError(err))
 	}

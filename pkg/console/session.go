@@ -19,7 +19,7 @@ const (
 	sendTimeout = 5 * time.Second
 	// maxRequest is the size of the largest request of a page.
 	maxRequest = 64 << 10
-	// maxStreams is the number of Units whose values a page can show at once. A screen of 3840 × 2160 has room for so many tiles.
+	// maxStreams is the number of Units whose values a page can show at once. A screen of 3840 × 2160 has space for so many tiles.
 	maxStreams = 200
 	// maxActions is the number of actions of a page that may wait for the cluster. Stop commands are counted separately.
 	maxActions = 100

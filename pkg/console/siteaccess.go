@@ -17,8 +17,8 @@ const (
 	accessLease = 15 * time.Second
 )
 
-// follow returns the user's reader of a site, and creates it on the first call. Its objects are in a cache, the feed. The reader provides
-// the part of the feed that this user may read. It lasts until the cluster's context ends, or until forget is called.
+// follow returns the user's reader of a site, and creates it on the first call. The reader provides the part of the site's feed that this
+// user may read. It lasts until the cluster's context ends, or until forget is called.
 func (c *cluster) follow(namespace string) *reader {
 	return c.followKinds(namespace, kindsOf(c.Client, namespace))
 }

@@ -34,13 +34,13 @@ func sweepsOf(s *snapshot) []Sweep {
 		ready := meta.FindStatusCondition(status.Conditions, talos.ConditionDiscoveryReady)
 		notReady := ready != nil && ready.Status == metav1.ConditionFalse
 		if notReady && ready.Reason != talos.ReasonNoRanges {
-			sweep.Problem = "The search does not work: " + cmp.Or(ready.Message, ready.Reason) + "."
+			sweep.Problem = "The search failed: " + cmp.Or(ready.Message, ready.Reason) + "."
 		}
 		if found := status.Discovery; found != nil && found.CompletedAt != nil {
-			sweep.What = fmt.Sprintf("%d of %d addresses answered in maintenance mode.", found.Answered, found.Candidates)
+			sweep.What = fmt.Sprintf("%d of %d addresses responded in maintenance mode.", found.Answered, found.Candidates)
 			sweep.Ended = milliseconds(found.CompletedAt)
 		} else if found != nil && found.StartedAt != nil {
-			sweep.What = fmt.Sprintf("A search has asked %d of %d addresses.", found.Asked, found.Candidates)
+			sweep.What = fmt.Sprintf("A search has probed %d of %d addresses.", found.Asked, found.Candidates)
 		}
 		if sweep.What != "" || sweep.Problem != "" {
 			sweeps = append(sweeps, sweep)

@@ -51,9 +51,9 @@ func TestSweepsShowProgressResultAndProblem(t *testing.T) {
 		swept("paused", nil, notReady(talos.ReasonPaused, "spec.paused stops discovery")),
 		swept("running", &talos.DiscoveryStatus{StartedAt: at, Candidates: 254, Asked: 30}))
 	assert.Equal(t, []Sweep{
-		{Cluster: "done", What: "6 of 254 addresses answered in maintenance mode.", Ended: at.UnixMilli()},
-		{Cluster: "paused", Problem: "The search does not work: spec.paused stops discovery."},
-		{Cluster: "running", What: "A search has asked 30 of 254 addresses."},
+		{Cluster: "done", What: "6 of 254 addresses responded in maintenance mode.", Ended: at.UnixMilli()},
+		{Cluster: "paused", Problem: "The search failed: spec.paused stops discovery."},
+		{Cluster: "running", What: "A search has probed 30 of 254 addresses."},
 	}, sweepsOf(s))
 }
 

@@ -16,7 +16,7 @@ import (
 // records are the newest records of a filter, newest first. Nothing changes the items.
 type records struct {
 	items []physical.JournalRecord
-	// read is false until the journal has answered once. older is true if it has more records.
+	// read is false until the journal has responded once. older is true if it has more records.
 	read, older bool
 	// problem is the reason if the items may be out of date.
 	problem string

@@ -27,7 +27,7 @@ type UnitSummary struct {
 	NotSafe bool `json:"notSafe,omitempty"`
 	// ManualUntil is the end of the manual run, or 0.
 	ManualUntil int64 `json:"manualUntil,omitempty"`
-	// Mark is F if a device of the Unit has failed, ? if a device or the runtime is silent, and C if a device is out of service.
+	// Mark is F if a device of the Unit has failed, ? if a device or the runtime is unresponsive, and C if a device is out of service.
 	Mark Mark `json:"mark,omitempty"`
 	// Abnormal is true if the Unit has any of these, or is held or aborted.
 	Abnormal bool `json:"abnormal,omitempty"`

@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// silenceTimeout is the time after which a page that does not answer is closed.
+// silenceTimeout is the time after which a page that does not respond is closed.
 const silenceTimeout = 10 * time.Second
 
 // Visit has the users of one page of the shared console: a station, a person who has logged in, or both.

@@ -166,7 +166,7 @@ func explainBlocker(blocker talos.ReviewWarning, advice AdviceByCause) error {
 	if blocker.Reason == talos.ReasonFingerprintMismatch {
 		problem = "DO NOT APPROVE: " + problem
 	}
-	return NewError(problem, cmp.Or(advice[blocker.Reason], "Solve the problem and run the command again."))
+	return NewError(problem, cmp.Or(advice[blocker.Reason], "Fix the problem and run the command again."))
 }
 
 // RequireRejectionReason refuses an empty reason.

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// CommandTimeout is the longest time to wait for an answer, and then for the new state.
+	// CommandTimeout is the longest time to wait for a response, and then for the new state.
 	CommandTimeout = 30 * time.Second
 	// sendAgainFor limits retries of commands that start equipment, so that it does not start when the user no longer expects it.
 	sendAgainFor = 10 * time.Second
-	// AttemptTimeout is the timeout of one attempt. The server answers within about 3 seconds.
+	// AttemptTimeout is the timeout of one attempt. The server responds within about 3 seconds.
 	AttemptTimeout = 5 * time.Second
 	// FollowEvery is the shortest time between two reads of the Unit.
 	FollowEvery = 250 * time.Millisecond
@@ -29,7 +29,7 @@ type Command struct {
 	Target
 	Unit string
 	Spec physical.UnitCommandSpec
-	// Timeout is the longest time to wait for an answer.
+	// Timeout is the longest time to wait for a response.
 	Timeout time.Duration
 	// ConfirmedHold is optional. It is the HoldVersion of the Unit as the user has seen it. The command is not sent if the Unit has
 	// got another hold cause or command since then. For this check, the user needs the permission to get the Unit.
@@ -39,9 +39,9 @@ type Command struct {
 	resourceVersion string
 }
 
-// Send posts the command until the server answers or Timeout has passed. A command that stops equipment is repeated for the whole
-// time. Any other command is repeated only for sendAgainFor. For the rest of the time, Send only looks for its record in the Unit.
-// Before each further attempt, Send calls retrying with the last error, which is nil if the Unit just had no record.
+// Send posts the command until the server responds or Timeout has passed. A command that stops equipment is repeated for the whole time.
+// Any other command is repeated only for sendAgainFor. For the rest of the time, Send only looks for its record in the Unit. Before each
+// further attempt, Send calls retrying with the last error, which is nil if the Unit just had no record.
 func (c Command) Send(ctx context.Context, retrying func(error)) (*physical.UnitCommand, error) {
 	if c.ConfirmedHold != "" {
 		return c.sendIfSameHold(ctx, retrying)
@@ -55,7 +55,7 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 	if !c.Spec.Command.Stops() {
 		retryPeriod = min(retryPeriod, sendAgainFor)
 	}
-	// mayBeStored becomes true once an attempt ends without a clear answer. The server may then have the command.
+	// mayBeStored becomes true once an attempt ends without a clear response. The server may then have the command.
 	mayBeStored := false
 	for {
 		attempt := c.post
@@ -70,7 +70,7 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 			return response, nil
 		case mayBeStored && denied:
 			// Do not report a plain refusal, because an earlier attempt may have been executed.
-			return nil, c.unknownOutcome("an answer was lost, and the server refuses the next attempt", err)
+			return nil, c.unknownOutcome("a response was lost, and the server refuses the next attempt", err)
 		case err != nil && !Retriable(err):
 			return nil, c.explain(err)
 		}
@@ -82,7 +82,7 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 			return nil, c.unknownOutcome(
 				fmt.Sprintf("the Unit has no record of it after %s, so it probably never reached the server", c.Timeout), nil)
 		case elapsed >= c.Timeout:
-			return nil, c.unknownOutcome(fmt.Sprintf("no answer within %s", c.Timeout), err)
+			return nil, c.unknownOutcome(fmt.Sprintf("no response within %s", c.Timeout), err)
 		}
 		retrying(err)
 		// Ignore a cancelled context here. The next iteration reports it.

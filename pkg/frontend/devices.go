@@ -25,7 +25,7 @@ func Endpoint(module *physical.IOModule) string {
 	}
 }
 
-// DeviceReplaced returns the condition of an Online IOModule at whose address another device answers, or nil.
+// DeviceReplaced returns the condition of an Online IOModule at whose address another device responds, or nil.
 func DeviceReplaced(module *physical.IOModule) *metav1.Condition {
 	if module.Status.State != physical.ModuleOnline {
 		return nil

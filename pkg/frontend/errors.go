@@ -64,7 +64,7 @@ func Unavailable(err error) bool {
 	return errors.As(err, &status) && status.Status().Code >= http.StatusInternalServerError
 }
 
-// Responded reports whether the server sent an answer.
+// Responded reports whether the server sent a response.
 func Responded(err error) bool {
 	var status apierrors.APIStatus
 	return errors.As(err, &status)
@@ -124,9 +124,9 @@ func Explain(err error, operation, permissions string) *Error {
 	case Unavailable(err):
 		failed.Advice = "Try again later. Check that the fieldplane server runs: kubectl get apiservice " + PhysicalAPIService
 	case Responded(err):
-		failed.Advice = "Solve the problem and run the command again."
+		failed.Advice = "Fix the problem and run the command again."
 	default:
-		failed.Advice = "Check that the cluster answers: kubectl version"
+		failed.Advice = "Check that the cluster responds: kubectl version"
 	}
 	return failed
 }

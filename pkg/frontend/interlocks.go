@@ -11,11 +11,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// States of an interlock. A bypass does not change them. A blind interlock has tripped because its tag has no value.
+// States of an interlock. A bypass does not change them. Bad quality means that it has tripped because its tag has no value.
 const (
 	InterlockClear      = "clear"
 	InterlockTripped    = "tripped"
-	InterlockBadQuality = "blind"
+	InterlockBadQuality = "bad quality"
 	InterlockNotArmed   = "not armed"
 	InterlockUnknown    = "unknown"
 )
@@ -96,7 +96,7 @@ func BypassWarnings(unit *physical.Unit, now time.Time) []string {
 			// The interlock is not armed yet, or its delay still runs. Only the advice shows that its condition is true.
 			warnings = append(warnings, Clean(plantconfig.BypassWarning(i.Name, i.Describe())))
 		case i.Trip == nil && reminders >= plantconfig.MaxBypassReminders:
-			// The reminders are in the order of the spec, and the advice had no room for this one.
+			// The reminders are in the order of the spec, and the advice had no space for this one.
 			warnings = append(warnings, Clean(i.Name+" is bypassed too. Check whether "+i.Describe()))
 		}
 	}

@@ -22,9 +22,9 @@ type Live struct {
 	Allowed func(ctx context.Context, attributes authorizationv1.ResourceAttributes) (bool, error)
 	// UserName returns the name that the cluster knows the user by.
 	UserName func(ctx context.Context) (string, error)
-	// Ping sends the smallest request that the fieldplane server itself answers.
+	// Ping sends the smallest request that the fieldplane server itself handles.
 	Ping func(ctx context.Context) error
-	// Disconnect closes all connections, so that nothing waits for an answer on a dead one. Later requests open new ones.
+	// Disconnect closes all connections, so that nothing waits for a response on a dead one. Later requests open new ones.
 	Disconnect func()
 }
 

@@ -66,7 +66,7 @@ func (r MachineRequest) Explain(err error) error {
 		failed.Advice = "List them with: kubectl get talosclusters -A"
 	case apierrors.HasStatusCause(err, talos.CauseClusterChanged):
 		failed.Problem = refusal
-		failed.Advice = "Nothing was written. Run the command again after some seconds and check the TalosCluster."
+		failed.Advice = "Nothing was written. Run the command again in a few seconds and check the TalosCluster."
 	case apierrors.IsConflict(err) && r.Permission == approvePermission():
 		failed.Problem = "the machine or its cluster changed after it was shown; nothing was written"
 		failed.Advice = "Run the command again to see the machine as it is now."
@@ -77,10 +77,10 @@ func (r MachineRequest) Explain(err error) error {
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Correct the request and run the command again."
 	case apierrors.IsUnauthorized(err):
-		failed.Problem = "the server does not know you: " + Clean(err.Error())
+		failed.Problem = "authentication failed: " + Clean(err.Error())
 	case apierrors.HasStatusCause(err, talos.CauseMachineSilent):
 		failed.Advice = fmt.Sprintf(
-			"The server runs, but the machine does not answer. Check the machine: kubectl -n %s describe talosmachine %s",
+			"The server runs, but the machine does not respond. Check the machine: kubectl -n %s describe talosmachine %s",
 			r.Namespace, r.Machine)
 	case Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + TalosAPIService

@@ -56,7 +56,7 @@ func OperationOf(machine *talos.TalosMachine) *Operation {
 		o.Title += " to Talos " + stored.Upgrade.TalosVersion
 	}
 	if stored.Type == talos.OperationConfigure {
-		o.Title = "Change of the configuration"
+		o.Title = "Configuration change"
 	}
 	if o.AwaitsConsent {
 		// Leave the overridable blockers out of Message, because Effects already lists them.
@@ -88,14 +88,14 @@ func (o *Operation) setNextStep(machine *talos.TalosMachine) {
 	case o.Failed() && stored.Type == talos.OperationConfigure:
 		o.Advice = "Correct the TalosMachine or its TalosCluster. The server then sends the correction. To see it: " + o.Command
 	case o.Failed():
-		o.Advice = "Solve the problem, then run: " + o.Command
+		o.Advice = "Fix the problem, then run: " + o.Command
 	}
 }
 
 // Failed reports whether there is an operation that has failed.
 func (o *Operation) Failed() bool { return o != nil && o.Step == talos.StepFailed }
 
-// TakesMachineDown reports whether there is an operation that explains why the machine does not answer.
+// TakesMachineDown reports whether there is an operation that explains why the machine does not respond.
 func (o *Operation) TakesMachineDown() bool {
 	down := []talos.OperationStep{talos.StepRebooting, talos.StepRemoving, talos.StepErasing}
 	return o != nil && slices.Contains(down, o.Step)

@@ -58,9 +58,9 @@ func DescribePendingStops(unit *physical.Unit) []string {
 	for _, device := range unit.Status.OutOfService {
 		switch device.OwedStop {
 		case physical.OwedStopPending:
-			all = append(all, device.Name+" may still run. It gets its stop when it answers")
+			all = append(all, device.Name+" may still run. The stop is sent when it responds")
 		case physical.OwedStopOverdue:
-			all = append(all, device.Name+" answers, but does not take its stop")
+			all = append(all, device.Name+" responds, but does not accept its stop")
 		}
 	}
 	return all

@@ -15,7 +15,7 @@ import (
 )
 
 // WithIncludedProfiles returns a copy of the devices that a scan has found. A device for which the scan has found no DeviceProfile in the
-// namespace gets the matching included profile, if one exists. Included profiles are those that are embedded in this program.
+// namespace gets the matching included profile, if one exists. Included profiles are those that are embedded in this binary.
 func WithIncludedProfiles(found []physical.FoundDevice) []physical.FoundDevice {
 	devices := slices.Clone(found)
 	for i := range devices {

@@ -61,7 +61,7 @@ func TagsRequest(namespace, unit, verb string) UnitRequest {
 	return UnitRequest{Operation: "read the tags", Namespace: namespace, Unit: unit, Verb: verb, Subresource: "tags", Role: ViewRole}
 }
 
-// TagView shows the tags on a cache.
+// TagView shows the tags in a cache.
 type TagView interface {
 	// Changed is called after each event.
 	Changed(cache *TagCache, event watch.EventType, tags *physical.UnitTags) error
@@ -78,7 +78,7 @@ type openResult struct {
 	err    error
 }
 
-// FollowTags puts the tags of a Unit on a cache, until the context ends or the server refuses the stream. It connects again after each
+// FollowTags puts the tags of a Unit in a cache, until the context ends or the server refuses the stream. It connects again after each
 // failure that may pass.
 func FollowTags(ctx context.Context, timers Timers, t Target, unit string, only TagSelection, cache *TagCache, view TagView) error {
 	ticks, stop := timers.Ticks(tickEvery)
@@ -189,7 +189,7 @@ func (s *tagStream) receive(event watch.Event, open bool) error {
 	return nil
 }
 
-// show puts an event on the cache, and notifies the view.
+// show puts an event in the cache, and notifies the view.
 //
 // The server splits a long initial list: 2500 tags arrive in three events, with a RemainingItemCount of 1500, 500 and 0. The cache takes
 // an Added event as the complete list, and would drop all other tags. So show collects the parts, and passes them on as one Added event.
@@ -220,13 +220,13 @@ func prependEarlierTags(tags, earlier *physical.UnitTags) {
 	tags.Removed = nil
 }
 
-// checkTimes ends a silent connection, and opens the next one when it is due.
+// checkTimes ends a stalled connection, and opens the next one when it is due.
 func (s *tagStream) checkTimes(ctx context.Context) {
 	closed := s.opening == nil && s.events == nil
 	now := s.Clock.Now()
 	switch {
 	case s.opening != nil && now.Sub(s.lastProgress) > OpenTimeout:
-		s.fail(errors.New("no answer from the server"))
+		s.fail(errors.New("no response from the server"))
 	case s.events != nil && now.Sub(s.lastProgress) > StreamSilence:
 		s.fail(errors.New("the server stopped sending"))
 	case closed && !now.Before(s.retryAt):

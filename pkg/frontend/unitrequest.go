@@ -55,7 +55,7 @@ func (r UnitRequest) Explain(err error) error {
 		failed.Problem = "the server refuses: " + Clean(err.Error())
 		failed.Advice = "Nothing changed. Correct the request and run the command again."
 	case apierrors.IsUnauthorized(err):
-		failed.Problem = "the server does not know you: " + Clean(err.Error())
+		failed.Problem = "authentication failed: " + Clean(err.Error())
 	case Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs, and that the Unit has a runtime: kubectl get apiservice " +
 			PhysicalAPIService +

@@ -37,11 +37,11 @@ type BackupOptions struct {
 
 func (o *BackupOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.Volume, "backup-volume", o.Volume,
-		"Directory for backups whose Secret has the target 'volume'. It must exist, and should be on other storage than the store.")
+		"Directory for backups whose Secret has the target 'volume'. It must exist, and should be on separate storage from the store.")
 	flags.StringVar(&o.Secret, "store-backup-secret", o.Secret,
-		"Secret in the server's namespace with the target and the recipients of the store's backups. Without it, the server takes none.")
-	flags.StringVar(&o.Schedule, "store-backup-schedule", o.Schedule, "Times of the store's backups in cron format, in UTC.")
-	flags.IntVar(&o.Keep, "store-backup-keep", o.Keep, "Number of the store's backups to keep.")
+		"Secret in the server's namespace with the target and recipients for store backups. If empty, store backups are disabled.")
+	flags.StringVar(&o.Schedule, "store-backup-schedule", o.Schedule, "Store backup schedule in cron format, in UTC.")
+	flags.IntVar(&o.Keep, "store-backup-keep", o.Keep, "Number of store backups to keep.")
 }
 
 // validate returns all errors. dataDir is the directory of the embedded etcd, or "".

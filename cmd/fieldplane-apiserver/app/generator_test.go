@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
-// maxGenerated leaves room for the sample of a kind in a body of 3 MiB.
+// maxGenerated leaves space for the sample of a kind in a body of 3 MiB.
 const maxGenerated = 2800 << 10
 
 // generator makes parts of objects. Each has one chain of fields, in which lists, maps and texts can be very long.

@@ -38,14 +38,14 @@ type JournalOptions struct {
 }
 
 func (o *JournalOptions) addDatabaseFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&o.URL, "journal-url", o.URL, "Database of the journal: postgres://USER@HOST/NAME without a password, or the "+
+	flags.StringVar(&o.URL, "journal-url", o.URL, "Journal database: postgres://USER@HOST/NAME without a password, or the "+
 		"absolute path of a SQLite file. Default for the embedded etcd: a file in --data-dir.")
 	flags.StringVar(&o.URLFile, "journal-url-file", o.URLFile, "File with the value of --journal-url. That URL may have a password.")
 }
 
 func (o *JournalOptions) addFlags(flags *pflag.FlagSet) {
 	o.addDatabaseFlags(flags)
-	flags.DurationVar(&o.MaxAge, "journal-max-age", o.MaxAge, "Time after which the journal deletes a record.")
+	flags.DurationVar(&o.MaxAge, "journal-max-age", o.MaxAge, "Retention period for journal records.")
 	flags.Int64Var(&o.MaxBytes, "journal-max-bytes", o.MaxBytes,
 		"Size limit of the journal. Above it, the namespace that uses most space loses its oldest records.")
 }
@@ -128,8 +128,8 @@ func spareBytes(dataDir string) int64 {
 	return int64(disk.Bavail*uint64(disk.Bsize)) - etcd.DatabaseBytes(dataDir) - storeReserveBytes
 }
 
-// startJournal starts the journal, and returns the function that stores its last records. While etcd does not answer, it keeps trying in
-// the background.
+// startJournal starts the journal, and returns the function that stores its last records. While etcd is unavailable, it keeps trying in the
+// background.
 func startJournal(ctx context.Context, records *journal.Journal) (stop func()) {
 	try := func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, journalStartTimeout)

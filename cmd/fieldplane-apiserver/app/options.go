@@ -129,7 +129,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	serverFlags.StringVar(&o.RuntimeImage, "unit-runtime-image", o.RuntimeImage, "Image of unit-runtime pods.")
 	serverFlags.StringVar(&o.PodTemplateFile, "field-pod-template", o.PodTemplateFile,
 		"File with a core/v1 PodTemplate. Its pull secrets, tolerations, priority class, node selector, resources, "+
-			"labels and annotations apply to the pods of probes and runtimes.")
+			"labels and annotations apply to probe and runtime pods.")
 	serverFlags.StringSliceVar(&o.Controllers, "controllers", o.Controllers,
 		"Controllers to run. '*' enables all, 'NAME' enables one, '-NAME' disables one. "+
 			"Running Units get no desired state while a controller that supervises them is off. Names: "+
@@ -137,7 +137,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	serverFlags.StringVar(&o.Identity, "leader-election-identity", o.Identity,
 		"Name of this replica in the Lease. Default: $POD_NAME or the host name.")
 	serverFlags.StringSliceVar(&o.ReplaceInstallation, "replace-installation", o.ReplaceInstallation,
-		"Id of an installation whose store is lost. A new installation replaces it. The readiness message of the server contains the id. "+
+		"ID of an installation whose store is lost. A new installation replaces it. The server's readiness message contains the ID. "+
 			"Works only once.")
 	o.Backups.addFlags(serverFlags)
 	o.Journal.addFlags(serverFlags)
@@ -207,7 +207,7 @@ func (o *Options) Validate() error {
 		errs = append(errs,
 			fmt.Errorf("--namespace (or POD_NAMESPACE) must name the server's own namespace, which contains the secrets bundles"))
 	} else if problems := validation.IsDNS1123Label(o.Namespace); len(problems) > 0 {
-		errs = append(errs, fmt.Errorf("--namespace %q is not a namespace's name: %v", o.Namespace, problems))
+		errs = append(errs, fmt.Errorf("--namespace %q is not a valid namespace name: %v", o.Namespace, problems))
 	}
 	for _, name := range []struct{ flag, value, what string }{
 		{"--service-name", o.ServiceName, "the server's Service"},

@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 )
 
-// filler makes objects in which every field has a value. The values differ, so that two fields cannot be exchanged unnoticed.
+// filler makes objects in which every field has a value. The values differ, so that two fields cannot be swapped unnoticed.
 type filler struct {
 	definitions spec.Definitions
 	// variant selects the values of bools and enumerations, which have too few values to differ in one object.

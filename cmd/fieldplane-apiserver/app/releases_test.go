@@ -33,7 +33,7 @@ const (
 	filledNamespace = "filled"
 )
 
-// release is a folder with the samples of one version. Its exported fields are expected.json: what must be read from the samples.
+// release is a directory with the samples of one version. Its exported fields are expected.json: what must be read from the samples.
 type release struct {
 	dir   string
 	Kinds []schema.GroupVersionKind

@@ -17,8 +17,8 @@ type backupFlags struct{ settings, volume, identity string }
 
 func (f *backupFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&f.settings, "settings", "", "Directory with a file for each key of the Secret, for a backup in S3.")
-	flags.StringVar(&f.volume, "volume", "", "Directory of the volume, for a backup on it.")
-	flags.StringVar(&f.identity, "identity", "", "File with a private key of age, for a backup.")
+	flags.StringVar(&f.volume, "volume", "", "Path to the backup volume.")
+	flags.StringVar(&f.identity, "identity", "", "Path to an age private key, for a backup.")
 }
 
 // selected reports whether the flags select a backup instead of a file.

@@ -49,7 +49,7 @@ func NewCommand(ctx context.Context) *cobra.Command {
 	}
 	command := &cobra.Command{
 		Use:           "fieldplane-apiserver",
-		Short:         "Serve the API groups physical and talos as an aggregated API server, and run their controllers",
+		Short:         "Serve the physical and talos API groups as an aggregated API server, and run their controllers",
 		Version:       version.Version,
 		Args:          cobra.NoArgs,
 		SilenceUsage:  true,

@@ -41,7 +41,7 @@ func newSaveCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save a snapshot of the store of a running or stopped server",
-		Long: "Saves a snapshot to FILE, which must not exist. If FILE is -, the command writes the snapshot to the standard output.\n" +
+		Long: "Saves a snapshot to FILE, which must not exist. If FILE is -, the command writes the snapshot to stdout.\n" +
 			"Otherwise it also saves the journal, to FILE" + journalSuffix + ".\n" +
 			"The snapshot is not encrypted. For regular backups, start the server with --store-backup-secret.",
 		Args:         cobra.ExactArgs(1),

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 
-// Options are the program's flags.
+// Options are the command-line flags.
 type Options struct{ pod.Flags }
 
 // NewCommand returns the io-probe command. It runs until its context ends.
@@ -19,7 +19,7 @@ func NewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "io-probe",
 		Version: version.Version,
-		Short:   "Check whether field devices answer, and serve the result over mutual TLS",
+		Short:   "Check whether field devices respond, and serve the result over mutual TLS",
 		Long: `io-probe checks the field devices in its config file.
 
 Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
@@ -33,7 +33,7 @@ Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
 Channels are discovered when a device becomes Online and when the IOModule's specification changes: at most
 10,000 per device, within a minute, two devices at a time.
 
-Credentials of devices are files in --credentials-dir. The IOModules name them by key. When a file changes, io-probe
+Device credentials are files in --credentials-dir. The IOModules name them by key. When a file changes, io-probe
 closes the connections that used it and reads it again for the next one.
 File ` + protocol.ClientKeyPairKey + ` is optional: it has the PEM certificate and RSA key that identify io-probe to
 OPC UA servers. Without it, io-probe creates a new certificate at each start.`,

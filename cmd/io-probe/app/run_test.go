@@ -32,7 +32,7 @@ import (
 
 const namespace = "site-a"
 
-// program is the real program on loopback, with a client that watches it like the controller.
+// program is the real binary on loopback, with a client that watches it like the controller.
 type program struct {
 	ca      *probetest.Authority
 	dir     string
@@ -145,7 +145,7 @@ func newDevice(t *testing.T, units ...byte) *modbustest.Device {
 	return d
 }
 
-// Req: P-06, P-11, P-16 (silent → Fault ≤ 5 s, back → Online ≤ 15 s, for a device that stops and for one that falls silent)
+// Req: P-06, P-11, P-16 (no response → Fault ≤ 5 s, back → Online ≤ 15 s, for a device that stops and for one that hangs)
 func TestStoppedAndUnresponsiveDevicesChangeStateInTime(t *testing.T) {
 	t.Parallel()
 	// All three devices run in one test to save time.

@@ -25,12 +25,12 @@ func newScanCommand() *cobra.Command {
 	o := &Options{}
 	cmd := &cobra.Command{
 		Use:   "scan",
-		Short: "Look once for field devices, and serve the result over mutual TLS",
+		Short: "Scan once for field devices, and serve the result over mutual TLS",
 		Long: `io-probe scan tries the addresses and ports in its config file once.
-It reads only the identities of the devices. Then it serves the result until it is terminated.
+It reads only device identities. Then it serves the result until it is terminated.
 
 Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
-  GET ` + probeapi.ScanPath + `                           the progress, and the devices that answered`,
+  GET ` + probeapi.ScanPath + `                           the progress, and the devices that responded`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.Validate(); err != nil {

@@ -90,7 +90,7 @@ func TestHoldSurvivesKill(t *testing.T) {
 	c.putDesired(t, runningAsFound())
 	patiently.For(t, "read", func() bool { return c.tags(t)["stirrer/speed"].Status.Good() })
 
-	// The device is silent, so nothing is written before the kill.
+	// The device is unresponsive, so nothing is written before the kill.
 	plc.Blackhole(true)
 	sent := make(chan struct{})
 	go func() {

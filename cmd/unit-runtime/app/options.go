@@ -1,4 +1,4 @@
-// Package app is the unit-runtime program: options → validate → run.
+// Package app is the unit-runtime binary: options → validate → run.
 package app
 
 import (
@@ -17,7 +17,7 @@ import (
 // DefaultStateFile is in a volume of the runtime's pod that survives a restart of the container.
 const DefaultStateFile = "/var/lib/fieldplane/state.json"
 
-// Options are the program's flags.
+// Options are the command-line flags.
 type Options struct {
 	pod.Flags
 	StateFile string
@@ -29,7 +29,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 	o.Flags.AddFlags(flags, "the Unit, its devices and its tags", "the Unit")
 	flags.StringVar(&o.PodUID, "pod-uid", "", "UID of this pod. The controllers name the one pod that may write users' values.")
 	flags.StringVar(&o.StateFile, "state-file", DefaultStateFile,
-		"File for the last desired state and the runtime's own hold. It must survive a restart of the container.")
+		"File for the last desired state and the runtime's local hold. It must survive container restarts.")
 }
 
 // Validate returns all invalid flags.
@@ -54,8 +54,8 @@ func NewCommand() *cobra.Command {
 		Long: `unit-runtime reads the tags of the Unit in its config file, each from its device and at its period.
 
 Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
-  GET /v1/unit                           the reported state: the desired state in force, what is left to do,
-                                           the runtime's own hold, and the state of each device
+  GET /v1/unit                           the reported state: the desired state in effect, pending work,
+                                           the runtime's local hold, and the state of each device
   GET /v1/unit?watch=true                the same, again at every change, one JSON document per line
   GET /v1/tags                           every tag: value, quality and source time
   GET /v1/tags?watch=true                the same, then every change, one JSON document per line
@@ -67,8 +67,8 @@ and only the controllers:
 When the state changes, the runtime executes the Unit's sequence for the new state. When the Unit holds, stops, aborts or
 completes, it then writes the safe value of every tag that has one.
 
-The runtime holds the Unit itself if an interlock trips, or if a device is lost and no desired state came for 10 s. The Unit stays
-held, also after a restart (--state-file), until the controllers confirm that they know.`,
+The runtime holds the Unit itself if an interlock trips, or if a device fails and no desired state has arrived for 10 s. The Unit stays
+held, also after a restart (--state-file), until the controllers acknowledge the hold.`,
 		Args:          cobra.NoArgs,
 		SilenceUsage:  true,
 		SilenceErrors: true,

@@ -38,7 +38,7 @@ import (
 
 const namespace = "site-a"
 
-// program is the real program on loopback.
+// program is the real binary on loopback.
 type program struct {
 	ca                         *probetest.Authority
 	dir, address, health       string

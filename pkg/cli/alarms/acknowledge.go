@@ -17,10 +17,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const acknowledgeLong = `Record that you have seen alarms. This ends no hold and no interlock. An active alarm stays listed.
+const acknowledgeLong = `Record that you have seen alarms. This does not release holds or interlocks. An active alarm stays listed.
 
-The command reads the alarms, and prints each one that it acknowledges. If an alarm begins again meanwhile, it stays Unacknowledged,
-and the command fails. You need create on alarms/acknowledge.`
+The command reads the alarms, and prints each one that it acknowledges. If an alarm is raised again in the meantime, it stays
+Unacknowledged, and the command fails. Requires the create verb on alarms/acknowledge.`
 
 const acknowledgeExample = `  # Acknowledge one alarm, with a note for the journal
   kubectl fieldplane alarm acknowledge mixing.mixer-drive.temperature.high --reason 'speed is reduced'
@@ -50,7 +50,7 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			choices := slices.DeleteFunc([]bool{len(args) > 0, c.unit != "", c.all}, func(given bool) bool { return !given })
 			if len(choices) != 1 {
-				return frontend.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarm "+form)
+				return frontend.NewError("choose the alarms by name, by --unit or by --all", "Usage: kubectl fieldplane alarm "+form)
 			}
 			for _, arg := range args {
 				c.names = append(c.names, parseName(arg))
@@ -59,7 +59,7 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&c.unit, "unit", "", "Acknowledge all alarms of this Unit")
-	cmd.Flags().BoolVar(&c.all, "all", false, "Acknowledge all alarms of the namespace")
+	cmd.Flags().BoolVar(&c.all, "all", false, "Acknowledge all alarms in the namespace")
 	cmd.Flags().StringVar(&c.reason, "reason", "", "Note for the journal")
 	connection.CompleteFlag(cmd, "reason")
 	// This fails only for an unknown flag.
@@ -122,8 +122,8 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 		return nil
 	}
 	return &frontend.Error{
-		Problem:    "these alarms have begun again, and are not acknowledged: " + strings.Join(begunAgain, ", "),
-		Advice:     "Look at them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
+		Problem:    "these alarms were raised again, and are not acknowledged: " + strings.Join(begunAgain, ", "),
+		Advice:     "Review them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
 		Unfinished: len(acknowledged) > 0,
 	}
 }

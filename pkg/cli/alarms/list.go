@@ -16,22 +16,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const listLong = `List the alarms, the most urgent first, each with what to do. An alarm that is back to normal stays as Returned
+const listLong = `List alarms, most urgent first, with their operator instructions. An alarm that is back to normal stays as Returned
 until it is acknowledged.
 
 Unacknowledged: it is active and new. Acknowledged: it is active, and a user has seen it. Returned: it is back to normal, and no user has
-seen it. -o wide adds the details, the alarms that it suppresses, and how often it has begun. Shelved alarms are listed only with
+seen it. -o wide adds the details, the alarms that it suppresses, and its occurrence count. Shelved alarms are listed only with
 --shelved.
 
-With -w, print each alarm again when it changes, until Ctrl-C. The exit code is 0 also if there are alarms.`
+With -w, print each alarm again when it changes, until Ctrl-C. The exit code is 0 even if there are alarms.`
 
-const listExample = `  # List the alarms of the current namespace
+const listExample = `  # List the alarms in the current namespace
   kubectl fieldplane alarm list
 
-  # Follow the alarms of one Unit
+  # Watch the alarms of one Unit
   kubectl fieldplane alarm list mixing -w
 
-  # List the shelved alarms of all namespaces
+  # List the shelved alarms in all namespaces
   kubectl fieldplane alarm list -A --shelved`
 
 // listCommand is one run of alarm list.
@@ -55,7 +55,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 	c := &listCommand{Environment: env}
 	cmd := &cobra.Command{
 		Use:               "list [UNIT]",
-		Short:             "List the alarms, the most urgent first",
+		Short:             "List alarms, most urgent first",
 		Long:              listLong,
 		Example:           listExample,
 		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
@@ -77,8 +77,8 @@ func newListCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "Show all namespaces")
-	cmd.Flags().BoolVarP(&c.watching, "watch", "w", false, "Print changes until Ctrl-C")
-	cmd.Flags().BoolVar(&c.shelved, "shelved", false, "List the shelved alarms instead of the others")
+	cmd.Flags().BoolVarP(&c.watching, "watch", "w", false, "Watch for changes")
+	cmd.Flags().BoolVar(&c.shelved, "shelved", false, "List only shelved alarms")
 	c.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
 	return cmd

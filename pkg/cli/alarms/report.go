@@ -18,12 +18,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-const reportLong = `Show the figures of ISA-18.2 from the journal, with their targets for one operator, and the ten most frequent alarms.
+const reportLong = `Show the ISA-18.2 alarm statistics from the journal, with their per-operator targets, and the ten most frequent alarms.
 
-A flood begins with more than 10 alarms in 10 minutes, and ends with fewer than 5. An alarm chatters if it begins 3 times in a minute.
+A flood begins with more than 10 alarms in 10 minutes, and ends with fewer than 5. An alarm chatters if it is raised 3 times in a minute.
 It is stale if it has now been active for more than 24 hours. Shelved alarms count too, but suppressed ones do not.`
 
-const reportExample = `  # Show the figures of the last week
+const reportExample = `  # Show the statistics for the last week
   kubectl fieldplane alarm report --since 168h`
 
 const (
@@ -59,7 +59,7 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 	var since string
 	cmd := &cobra.Command{
 		Use:               "report [UNIT]",
-		Short:             "Show the rate of alarms, floods, and the most frequent alarms",
+		Short:             "Show alarm rates, floods, and the most frequent alarms",
 		Long:              reportLong,
 		Example:           reportExample,
 		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
@@ -79,8 +79,8 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 			return c.run(cmd.Context(), begin, now)
 		},
 	}
-	cmd.Flags().StringVar(&since, "since", "24h", "Begin this long ago or at this local time")
-	cmd.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "Count all namespaces")
+	cmd.Flags().StringVar(&since, "since", "24h", "Start time, as a relative duration or a local time")
+	cmd.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "Include all namespaces")
 	c.output.AddFlag(cmd)
 	connection.CompleteFlag(cmd, "since", "8h", "24h", "168h")
 	return cmd
@@ -102,7 +102,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 		}
 	}
 	if gaps > 0 {
-		c.Warn("the figures may be too low. Gaps in the journal: %d.", gaps)
+		c.Warn("the statistics may be too low. Gaps in the journal: %d.", gaps)
 	}
 	found := statisticsOf(began, since, now)
 	if c.output.Structured() {

@@ -17,16 +17,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const shelveLong = `Put an alarm aside for a limited time, at most 7 days. Until then it makes no sound and is not counted. The journal
-still records it, and its cause still holds a Unit. If it is active when the time ends, it is Unacknowledged again.
-A shelved alarm suppresses no others. NOT SAFE cannot be shelved.
+const shelveLong = `Shelve an alarm for a limited time, at most 7 days. While shelved, it does not sound and is not counted. The journal
+still records it, and its cause still holds a Unit. If it is active when the shelving expires, it is Unacknowledged again.
+A shelved alarm does not suppress other alarms. NOT SAFE cannot be shelved.
 
-You need create on alarms/shelve.`
+Requires the create verb on alarms/shelve.`
 
 const shelveExample = `  # Shelve an alarm for two hours
   kubectl fieldplane alarm shelve mixing.mixer-drive.temperature.high --for 2h --reason 'the sensor is loose; Kim repairs it'`
 
-const unshelveExample = `  # End the shelf of an alarm
+const unshelveExample = `  # Unshelve an alarm
   kubectl fieldplane alarm unshelve mixing.mixer-drive.temperature.high`
 
 func newShelveCommand(env connection.Environment) *cobra.Command {
@@ -34,7 +34,7 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:               "shelve NAME --for TIME --reason TEXT",
-		Short:             "Put an alarm aside for a limited time",
+		Short:             "Shelve an alarm for a limited time",
 		Long:              shelveLong + "\n\n" + terminal.ExitCodesHelp,
 		Example:           shelveExample,
 		ValidArgsFunction: completeNames(env, oneAlarm, func(alarm v1alpha1.Alarm) bool { return alarm.Shelvable() }),
@@ -43,17 +43,17 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 			reason = strings.TrimSpace(reason)
 			switch {
 			case duration < time.Second:
-				return frontend.NewError("a shelf needs --for with a time of at least 1s", "Add a time such as --for 2h.")
+				return frontend.NewError("shelving needs --for with a time of at least 1s", "Add a time such as --for 2h.")
 			case reason == "":
-				return frontend.NewError("a shelf needs --reason", "Add why the alarm needs no response now. The next shift reads it.")
+				return frontend.NewError("shelving needs --reason", "Add why the alarm needs no response now. The next shift reads it.")
 			}
 			spec := v1alpha1.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
 			until := env.Clock.Now().Add(duration).Format(frontend.RecordTimeFormat)
 			return sendShelf(cmd.Context(), env, parseName(args[0]), spec, "is shelved until "+until)
 		},
 	}
-	cmd.Flags().DurationVar(&duration, "for", 0, "How long the shelf lasts, for example 2h; at most 7d")
-	cmd.Flags().StringVar(&reason, "reason", "", "Why the alarm needs no response now")
+	cmd.Flags().DurationVar(&duration, "for", 0, "Shelving duration, for example 2h; at most 7d")
+	cmd.Flags().StringVar(&reason, "reason", "", "Reason for shelving the alarm")
 	connection.CompleteFlag(cmd, "for", "30m", "2h", "8h")
 	connection.CompleteFlag(cmd, "reason")
 	return cmd
@@ -62,8 +62,8 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 func newUnshelveCommand(env connection.Environment) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unshelve NAME",
-		Short: "End the shelf of an alarm",
-		Long: "End the shelf of an alarm now. If the alarm is active, it is then Acknowledged. You need create on alarms/shelve.\n\n" +
+		Short: "Unshelve an alarm",
+		Long: "Unshelve an alarm now. If the alarm is active, it is then Acknowledged. Requires the create verb on alarms/shelve.\n\n" +
 			terminal.ExitCodesHelp,
 		Example:           unshelveExample,
 		ValidArgsFunction: completeNames(env, oneAlarm, Shelved),
@@ -76,7 +76,7 @@ func newUnshelveCommand(env connection.Environment) *cobra.Command {
 
 func oneName(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return frontend.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarm "+cmd.Use)
+		return frontend.NewError(cmd.Name()+" takes the name of one alarm", "Usage: kubectl fieldplane alarm "+cmd.Use)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ const (
 	staleAfter = 24 * time.Hour
 )
 
-// statistics describe the load of alarms in a period.
+// statistics describe the alarm load in a period.
 type statistics struct {
 	Total int `json:"total"`
 	// Average and Peak are numbers of alarms in an interval.

@@ -27,9 +27,9 @@ func (c *listCommand) watch(ctx context.Context) error {
 		case err != nil && !frontend.Retriable(err):
 			return err
 		case err != nil && !disconnected:
-			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Trying again.\n", now, frontend.FirstLine(err))
+			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Retrying.\n", now, frontend.FirstLine(err))
 		case err == nil && disconnected:
-			fmt.Fprintln(c.ErrOut, now, "Connected again.")
+			fmt.Fprintln(c.ErrOut, now, "Reconnected.")
 		}
 		disconnected = err != nil
 		if err == nil {

@@ -39,8 +39,8 @@ type source struct {
 }
 
 func (s *source) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.settings, "settings", "", "Directory with the settings of a target in S3")
-	cmd.Flags().StringVar(&s.volume, "volume", "", "Directory with the files of the volume")
+	cmd.Flags().StringVar(&s.settings, "settings", "", "Directory with the S3 target settings")
+	cmd.Flags().StringVar(&s.volume, "volume", "", "Path to the backup volume")
 	cmd.Flags().DurationVar(&s.timeout, "timeout", time.Hour, "Maximum duration of the command")
 }
 
@@ -121,7 +121,7 @@ func newFetchCommand(env connection.Environment) *cobra.Command {
 		Use:   "fetch NAME FILE --identity KEY",
 		Short: "Verify and decrypt a backup into a new file",
 		Long: "Verify and decrypt a backup into a new file. The file appears only if the snapshot is complete.\n\n" +
-			"It has all data of the etcd, so only you can read it. Delete it after the restore.",
+			"It contains all etcd data, so only you can read it. Delete it after the restore.",
 		Example: fetchExample,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 || identity == "" {
@@ -143,7 +143,7 @@ func newFetchCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	from.addFlags(cmd)
-	cmd.Flags().StringVar(&identity, "identity", "", "File with a private key of age")
+	cmd.Flags().StringVar(&identity, "identity", "", "Path to an age private key")
 	return cmd
 }
 

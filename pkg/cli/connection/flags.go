@@ -32,7 +32,7 @@ func (f *Flags) Add(set *pflag.FlagSet) {
 	clientcmd.BindOverrideFlags(&f.overrides, set, names)
 	set.StringVar(&f.kubeconfig, "kubeconfig", "", "Path to the kubeconfig file")
 	set.StringArrayVar(&f.userExtra, "as-user-extra", nil, "User extras to impersonate, KEY=VALUE; may be repeated")
-	set.String("cache-dir", "", "Accepted because kubectl has it. The plugin caches nothing")
+	set.String("cache-dir", "", "Accepted for kubectl compatibility. The plugin caches nothing")
 }
 
 // Contexts returns the names of all contexts of the kubeconfig, and the selected one.

@@ -16,12 +16,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-const acceptLong = `Show the device that answers at the address of an IOModule and the expected ones, and ask whether to accept it.
+const acceptLong = `Show the actual and expected device identities of an IOModule, and prompt to accept the new device.
 
-An exchanged device holds its Units and gets no writes. The command adds its identity to spec.allowedIdentities. Units that hold then write
-their safe values to it. They run again only after a command. The command unlocks Units in use for this edit.`
+A replacement device holds its Units and receives no writes until you accept it. The command adds its identity to spec.allowedIdentities.
+Held Units then write their safe values to it. They run again only after a command. The command unlocks Units in use for this edit.`
 
-const acceptExample = `  # Use the device that has replaced another one
+const acceptExample = `  # Accept a replacement device
   kubectl fieldplane device accept mixer`
 
 // identityWait is longer than the time between two reads of an identity by a probe.
@@ -37,11 +37,11 @@ func newAcceptCommand(env connection.Environment) *cobra.Command {
 	var command acceptCommand
 	cmd := &cobra.Command{
 		Use:     "accept IOMODULE",
-		Short:   "Accept a field device that has replaced another one",
+		Short:   "Accept a replacement field device",
 		Long:    acceptLong,
 		Example: acceptExample,
 	}
-	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Accept the device without a question")
+	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Accept the device without confirmation")
 	return command.bind(env, cmd, command.run)
 }
 
@@ -62,7 +62,7 @@ func (c *acceptCommand) run(ctx context.Context) error {
 		fmt.Fprintf(preview, "Expected: %s\n", plantconfig.DescribeIdentity(expected))
 	}
 	fmt.Fprintf(preview, "Found:    %s\n", plantconfig.DescribeIdentity(identity))
-	if err := c.ConfirmUnless(c.yes, "Units that hold will write to this device at once. Accept it?", "changed"); err != nil {
+	if err := c.ConfirmUnless(c.yes, "Held Units will write to this device immediately. Accept it?", "changed"); err != nil {
 		return err
 	}
 	return c.allow(ctx, identity)

@@ -17,12 +17,12 @@ import (
 )
 
 const addLong = `Create IOModules for devices that a scan has found. Without DEVICE, the command adds all devices that have no IOModule yet.
-DEVICE is an address. To choose one of several devices at an address, add the port and the unit id.
+DEVICE is an address. To choose one of several devices at an address, add the port and the unit ID.
 
-An IOModule gets the DeviceProfile that fits the device, and the strongest security that an OPC UA server offers. If the namespace lacks
-an included profile, the command creates it. Many devices report no identity: name their profile with --profile.
+An IOModule gets the matching DeviceProfile, and the strongest security that an OPC UA server offers. If the namespace lacks
+an included profile, the command creates it. Many devices report no identity: specify their profile with --profile.
 
-Then the command waits until the devices are measured, and shows their states.`
+Then the command waits until the devices are probed, and shows their states.`
 
 const addExample = `  # Add everything that the scan has found
   kubectl fieldplane device add scan-x7k2p
@@ -51,7 +51,7 @@ func newAddCommand(env connection.Environment) *cobra.Command {
 	command := addCommand{Environment: env}
 	cmd := &cobra.Command{
 		Use:               "add SCAN [DEVICE...]",
-		Short:             "Create IOModules for found devices",
+		Short:             "Create IOModules for discovered devices",
 		Long:              addLong,
 		Example:           addExample,
 		ValidArgsFunction: completeFound(env),
@@ -59,7 +59,7 @@ func newAddCommand(env connection.Environment) *cobra.Command {
 			switch {
 			case len(args) == 0:
 				return frontend.NewError("the DeviceScan is missing",
-					"Write: kubectl fieldplane device add SCAN. List them with: kubectl get devicescans")
+					"Usage: kubectl fieldplane device add SCAN. List them with: kubectl get devicescans")
 			case command.dryRun != "none" && command.dryRun != "client":
 				return frontend.NewError(fmt.Sprintf("--dry-run=%s is not supported", command.dryRun), "Use --dry-run=client.")
 			case command.output.Structured() && command.dryRun == "none":
@@ -75,8 +75,8 @@ func newAddCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().SortFlags = false
-	cmd.Flags().StringVar(&command.Profile, "profile", "", "DeviceProfile of the devices: one of the namespace, or an included one")
-	cmd.Flags().DurationVar(&command.timeout, "timeout", time.Minute, "How long to wait until the devices are measured. 0 does not wait")
+	cmd.Flags().StringVar(&command.Profile, "profile", "", "DeviceProfile of the devices: from the namespace, or an included one")
+	cmd.Flags().DurationVar(&command.timeout, "timeout", time.Minute, "How long to wait until the devices are probed. 0 does not wait")
 	cmd.Flags().StringVar(&command.dryRun, "dry-run", "none", "none or client. With client, or without a value, nothing is created")
 	cmd.Flags().Lookup("dry-run").NoOptDefVal = "client"
 	command.output.AddFlag(cmd)

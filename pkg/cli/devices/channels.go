@@ -19,7 +19,7 @@ import (
 const channelsLong = `List the channels of an IOModule's device: those that the device reports (OPC UA nodes, EtherNet/IP tags) and those
 that the IOModule declares. The device must be Online.
 
-Use the address in the tags of a ControlModule. PROBLEM names the reason if the device refuses a channel.
+Use the address in the tags of a ControlModule. PROBLEM shows the reason if the device refuses a channel.
 
 With --values, the device's probe reads the values once, scaled as in the tags of a Unit. No Unit is needed. It reads at most 200
 channels: select them with --filter. With -w, it reads them again every 2 seconds until Ctrl-C.
@@ -34,7 +34,7 @@ const channelsExample = `  # List the channels of a device
   # Add ranges, device types, descriptions and messages
   kubectl fieldplane device channels mixer -o wide
 
-  # Follow the values of some channels
+  # Watch the values of some channels
   kubectl fieldplane device channels mixer --values -w --filter 'temp*'
 
   # Read the value of the channel at an address
@@ -98,11 +98,11 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&command.filter, "filter", "", "Show only channels whose name or address matches; * matches any text")
 	cmd.Flags().BoolVar(&command.values, "values", false, "Read the values from the device")
-	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "With --values: follow the values until Ctrl-C")
+	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "With --values: watch the values until Ctrl-C")
 	command.output.AddFlag(cmd, "wide", "address", "controlmodule")
 	cmd.Flags().StringVar(&command.unit, "unit", "", "With -o controlmodule: Unit of the tags")
 	cmd.Flags().StringArrayVar(&command.safeValues, "safe-value", nil,
-		"With -o controlmodule: CHANNEL=VALUE that HOLD writes. Repeat it for each output")
+		"With -o controlmodule: CHANNEL=VALUE that HOLD writes; repeat for each output")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
 	return cmd
 }

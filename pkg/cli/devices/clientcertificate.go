@@ -19,15 +19,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const clientCertificateLong = `Print the certificate with which the probes and runtimes of a namespace connect to OPC UA servers.
+const clientCertificateLong = `Print the client certificate that a namespace's probes and runtimes use to connect to OPC UA servers.
 
-Add it to the trusted clients of each server. The namespace gets it with its first OPC UA IOModule, even if its device does not answer.
-The application URI and the thumbprints go to the standard error. The command never reads the private key.`
+Add it to the trusted clients of each server. It is created with the namespace's first OPC UA IOModule, even if its device does not respond.
+The application URI and the thumbprints are printed to stderr. The command never reads the private key.`
 
 const clientCertificateExample = `  # Show the certificate and its thumbprints
   kubectl fieldplane device client-certificate
 
-  # Save it in the form that most servers import
+  # Save it in the format that most servers import
   kubectl fieldplane device client-certificate -o der > fieldplane.der`
 
 func newClientCertificateCommand(env connection.Environment) *cobra.Command {

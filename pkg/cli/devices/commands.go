@@ -9,7 +9,7 @@ import (
 
 // Commands returns the commands device and profile with their verbs.
 func Commands(env connection.Environment) []*cobra.Command {
-	device := &cobra.Command{Use: "device", Short: "Find, add and diagnose field devices"}
+	device := &cobra.Command{Use: "device", Short: "Discover, add and diagnose field devices"}
 	device.AddCommand(newScanCommand(env), newAddCommand(env), newChannelsCommand(env), newDoctorCommand(env), newTrustCommand(env),
 		newClientCertificateCommand(env), newAcceptCommand(env), newOutOfServiceCommand(env), newImportCommand(env), newExportCommand(env))
 	profile := &cobra.Command{Use: "profile", Short: "List and show the included DeviceProfiles", Long: profileLong}

@@ -124,7 +124,7 @@ func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string
 	i := slices.IndexFunc(channels, func(channel v1alpha1.ModuleChannel) bool { return channel.Name == name })
 	switch {
 	case !hasValue:
-		return refuse("the value is missing", "Write for example: --safe-value speed=0")
+		return refuse("the value is missing", "Example: --safe-value speed=0")
 	case i < 0 && c.filter != "":
 		return refuse("--filter selects no such channel", list)
 	case i < 0:

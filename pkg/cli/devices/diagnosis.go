@@ -190,7 +190,7 @@ func withConditionalChecks(checks []check, module *v1alpha1.IOModule) []check {
 	return checks
 }
 
-// halted reports whether a device answers, and reports a failure or a stopped program.
+// halted reports whether a device responds, and reports a failure or a stopped program.
 func halted(module *v1alpha1.IOModule) bool {
 	status := &module.Status
 	reason := driver.Reason(status.Reason)
@@ -238,7 +238,7 @@ func describe(module *v1alpha1.IOModule, c check) string {
 			return detail
 		}
 	case checkIdentity:
-		return fmt.Sprintf("%s answers instead of %s", plantconfig.DescribeIdentity(*status.Identity),
+		return fmt.Sprintf("%s responds instead of %s", plantconfig.DescribeIdentity(*status.Identity),
 			plantconfig.IdentitiesOf(spec, status.Baseline))
 	case checkNamespaces:
 		return meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionNamespacesChanged).Message
@@ -277,7 +277,7 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 	outcome.detail = fmt.Sprintf("no channel that was read has a usable value. %s: %s", first.Name, cmp.Or(first.Message, first.Status))
 	outcome.advice = "Compare address and dataType with the data sheet: kubectl fieldplane device channels IOMODULE --values -o wide"
 	if first.Status == driver.StatusBadNoCommunication.String() {
-		outcome.advice = "The device answers checks, but not these reads. Set a longer spec.probe.timeout."
+		outcome.advice = "The device responds to checks, but not to these reads. Set a longer spec.probe.timeout."
 		if protocol.Of(&module.Spec).Registers != nil {
 			outcome.advice += " Or try spec.modbus.requestDelay: 100ms"
 		}

@@ -25,11 +25,11 @@ It also reports a device that has failed or whose program is stopped, and a devi
 
 For the first check that fails, the command shows the cause and what to do. It skips later checks.
 
-The probe also reads the addresses of all tags and channels together and singly, for about 30 seconds at most. It never writes. This finds
-wrong values in blocks, addresses without a response, and tags that do not fit into their periods. If it finds any, the command fails,
-and prints the settings to apply.`
+The probe also reads the addresses of all tags and channels in blocks and individually, for about 30 seconds at most. It never writes.
+This finds wrong values in blocks, addresses without a response, and tags that do not fit into their periods. If it finds any, the command
+fails, and prints the settings to apply.`
 
-const doctorExample = `  # Find out why a device is not Online, or has no values
+const doctorExample = `  # Diagnose a device that is not Online, or has no values
   kubectl fieldplane device doctor mixer`
 
 // doctorValues is how many channels are read to find a value.
@@ -40,14 +40,14 @@ func newDoctorCommand(env connection.Environment) *cobra.Command {
 	var output terminal.Output
 	cmd := &cobra.Command{
 		Use:     "doctor IOMODULE",
-		Short:   "Find out why a field device does not work",
+		Short:   "Diagnose a field device",
 		Long:    doctorLong,
 		Example: doctorExample,
 	}
 	output.AddFlag(cmd)
 	return command.bind(env, cmd, func(ctx context.Context) error {
 		progress := env.NewProgress()
-		progress.Show("Examining the device. That can take 45 s.")
+		progress.Show("Diagnosing the device. This can take 45 s.")
 		found, err := diagnoseDevice(ctx, command.Target, command.module)
 		progress.End()
 		if err != nil {
@@ -150,7 +150,7 @@ func indexOfCause(quirks []v1alpha1.DeviceQuirk, c check, outcome result, quirkS
 	case outcome == resultFailed && affectedByQuirks:
 		return slices.IndexFunc(quirks, isDeviceProblem)
 	case c == checkValue:
-		// The read has not failed, but the device may have answered with wrong values.
+		// The read has not failed, but the device may have responded with wrong values.
 		return slices.IndexFunc(quirks, func(q v1alpha1.DeviceQuirk) bool { return q.Type == v1alpha1.QuirkWrongValues })
 	default:
 		return -1
@@ -200,8 +200,8 @@ func (d *diagnosis) failure() error {
 	return nil
 }
 
-// mayBeQuirk reports whether a quirk can be the cause of an IOModule's fault. That is possible if the protocol reads several addresses
-// in one block, and the device fails to answer properly.
+// mayBeQuirk reports whether a quirk can be the cause of an IOModule's fault. That is possible if the protocol reads several addresses in
+// one block, and the device fails to respond properly.
 func mayBeQuirk(module *v1alpha1.IOModule) bool {
 	reasons := []driver.Reason{
 		driver.ReasonTimeout, driver.ReasonUnitNotResponding, driver.ReasonConnectionLost, driver.ReasonProtocolError,
@@ -209,7 +209,7 @@ func mayBeQuirk(module *v1alpha1.IOModule) bool {
 	return protocol.Of(&module.Spec).Blocks != nil && slices.Contains(reasons, driver.Reason(module.Status.Reason))
 }
 
-// readQuirks lets the probe examine the device, and returns its findings.
+// readQuirks lets the probe diagnose the device, and returns its findings.
 func readQuirks(ctx context.Context, target frontend.Target, module string) []v1alpha1.DeviceQuirk {
 	page, err := target.ReadChannels(ctx, target.Namespace, module, v1alpha1.ChannelListOptions{Quirks: true})
 	if err != nil {

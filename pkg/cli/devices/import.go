@@ -23,12 +23,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const importLong = `Convert a list of channels to a DeviceProfile. With --endpoint, convert it to an IOModule for one device.
+const importLong = `Convert a channel list to a DeviceProfile. With --endpoint, convert it to an IOModule for one device.
 
-The list is a CSV or xlsx file, with or without headers: the register map of a data sheet, an export of Kepware or Studio 5000,
-or a tag table or data block of TIA Portal.
+The list is a CSV or xlsx file, with or without headers: a data sheet's register map, a Kepware or Studio 5000 export, or a TIA Portal tag
+table or data block.
 
-The command shows how it understands each column. If something could change a value and is not clear, it prints no manifest.
+The command shows how it interprets each column. If an ambiguity could affect a value, it prints no manifest.
 It prints its questions and the next command. Replace each <...> in that command with the answer from the data sheet.
 
 A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4,7-9,20-. A MEANING is one of these:
@@ -38,13 +38,13 @@ A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4
   type, signed, wordOrder      int16, REAL, ...; yes or no; ABCD, CDAB, BADC, DCBA
   bit, bitFrom1                3, 4-6, low, high; the same if the lowest bit is 1
   registers, bytes, bits       the size of the value
-  elements                     the length of an array
+  elements                     the array length
   factor, divisor              raw × cell; raw ÷ cell
   exponent, decimals           raw × 10^cell; raw ÷ 10^cell
   scaleFrom                    the channel that contains the exponent
   offset, rawOffset            added after the factor; added before it
   rawLow, rawHigh, scaledLow, scaledHigh, scalingMode, negate
-                               scaling by two points, as in Kepware
+                               two-point scaling, as in Kepware
   min, max, range              limits after scaling
   rawMin, rawMax, rawRange     limits before scaling
   validLow, validHigh          validRange, after scaling: other readings are Bad
@@ -54,10 +54,10 @@ A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4
   description                  what the value means; also searched for hints such as "x10"
   remark, ignore               searched for hints, and a comment replaces a missing description; not read`
 
-const importExample = `  # Make a DeviceProfile from the register map of a data sheet
+const importExample = `  # Generate a DeviceProfile from a data sheet's register map
   kubectl fieldplane device import meter.csv > profile.yaml
 
-  # Make an IOModule for one device
+  # Generate an IOModule for one device
   kubectl fieldplane device import meter.csv --endpoint tcp://192.0.2.20:502
 
   # The list has plain register numbers that count from 0
@@ -66,7 +66,7 @@ const importExample = `  # Make a DeviceProfile from the register map of a data 
   # The list has the rows of data block 5 in an S7-300
   kubectl fieldplane device import db5.csv --protocol s7 --table DB5 --endpoint tcp://192.0.2.40 --slot 2
 
-  # Explain a column and a type
+  # Map a column and a type
   kubectl fieldplane device import meter.xlsx --column Gain=divisor --ignore-column Firmware --type floatbe=float32 --word-order ABCD
 
   # The list has no headers, and input registers from line 40 on
@@ -93,7 +93,7 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 	protocols := protocol.NetworkNames()
 	cmd := &cobra.Command{
 		Use:     "import FILE",
-		Short:   "Convert a list of channels to a DeviceProfile or an IOModule",
+		Short:   "Convert a channel list to a DeviceProfile or an IOModule",
 		Long:    importLong,
 		Example: importExample,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -111,9 +111,9 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 			return command.run(cmd, args[0])
 		},
 	}
-	cmd.Flags().StringVar(&command.name, "name", "", "Name of the object. The default is the name of the file")
+	cmd.Flags().StringVar(&command.name, "name", "", "Name of the object. Defaults to the file name")
 	cmd.Flags().StringVar((*string)(&command.options.Protocol), "protocol", string(command.options.Protocol),
-		"Protocol of the device: "+strings.Join(protocols, ", "))
+		"Device protocol: "+strings.Join(protocols, ", "))
 	cmd.Flags().StringVar(&command.endpoint, "endpoint", "",
 		"Print an IOModule for the device at this endpoint, for example tcp://192.0.2.20:502")
 	cmd.Flags().Int32Var(&command.rack, "rack", 0, "Rack of the S7 CPU at --endpoint")

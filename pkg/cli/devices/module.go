@@ -98,7 +98,7 @@ func (c *moduleCommand) unlock(ctx context.Context, unit string) (lock func(), e
 
 // parseModule returns the name of the only argument, which is "mixer" or "iomodule/mixer".
 func parseModule(cmd *cobra.Command, args []string) (string, error) {
-	form := fmt.Sprintf("Write: %s IOMODULE. List them with: kubectl get iomodules", cmd.CommandPath())
+	form := fmt.Sprintf("Usage: %s IOMODULE. List them with: kubectl get iomodules", cmd.CommandPath())
 	switch len(args) {
 	case 0:
 		return "", frontend.NewError("the IOModule is missing", form)

@@ -8,13 +8,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/overrides"
 )
 
-const outOfServiceLong = `Take a device out of service for a limited time. Until then Units start nothing there, and its failure
-holds no Unit. The server refuses writes to it, and commands whose sequence writes to it. For a broken sensor, use bypass.
+const outOfServiceLong = `Take a device out of service for a limited time. During this time, Units do not start its equipment, and its
+failure does not hold them. The server refuses writes to it, and commands whose sequence writes to it. For a faulty sensor, use bypass.
 
-If a run has switched on equipment there, hold or stop the Unit first. A device that has missed a stop gets it when it answers.
+If a run has switched on equipment there, hold or stop the Unit first. A device that has missed a stop receives it when it responds.
 After that, even ABORT does not write to it. This is not a lockout: secure the device before you work on it.
 
-If it is Fault at the end, it holds running Units at once.`
+If it is in Fault when the override ends, it holds running Units immediately.`
 
 const outOfServiceExample = `  # Take a device out of service for a shift
   kubectl fieldplane device out-of-service mixer --for 8h --reason 'new seal'

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const profileLong = `List and show the DeviceProfiles that the plugin includes. This needs no cluster.
+const profileLong = `List and show the DeviceProfiles that the plugin includes. No cluster is required.
 
 "device scan" and "device add" choose from these profiles automatically.`
 

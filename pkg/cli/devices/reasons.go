@@ -18,7 +18,7 @@ type remedy struct {
 }
 
 const (
-	runAgain     = "Wait some seconds and run the command again."
+	runAgain     = "Wait a few seconds and run the command again."
 	seeSimulator = "Check the simulator that writes status.lastAlive of the Controller, and spec.heartbeat."
 )
 
@@ -27,7 +27,7 @@ var remedies = map[string]remedy{
 	// Reasons of the server and of the probe.
 	string(driver.ReasonNotMeasured): {check: checkProbe, advice: runAgain},
 	v1alpha1.ReasonProbePending: {check: checkProbe,
-		advice: "Wait until the probe runs. If it does not start, or ends again: kubectl describe pod"},
+		advice: "Wait until the probe runs. If it does not start, or keeps crashing: kubectl describe pod"},
 	v1alpha1.ReasonProbeUnschedulable: {check: checkProbe,
 		advice: "Correct spec.probePlacement, or label a node that reaches the device."},
 	string(driver.ReasonProbeUnavailable): {check: checkProbe,
@@ -54,13 +54,13 @@ var remedies = map[string]remedy{
 		advice: "Check power, cable, IP address and firewall. Many Modbus devices also ignore a wrong unit id. " +
 			"For a slow device, set a longer spec.probe.timeout."},
 	string(driver.ReasonRefused): {check: checkPort,
-		advice: "Check the port in the endpoint, and whether the device has this protocol switched on."},
+		advice: "Check the port in the endpoint, and whether the device has this protocol enabled."},
 	v1alpha1.ReasonNotConnected: {check: checkProtocol,
-		advice: "Read the log of the probe: the device is lost, and the probe reports no cause."},
+		advice: "Check the probe's log: the device is unreachable, and the probe reports no cause."},
 	string(driver.ReasonConnectionLost): {check: checkProtocol,
-		advice: "Check the protocol. If the device has only one connection, end its other clients, and set maxConnections to 1."},
+		advice: "Check the protocol. If the device has only one connection, disconnect its other clients, and set maxConnections to 1."},
 	string(driver.ReasonTooManySessions): {check: checkProtocol,
-		advice: "End other clients of the device, or set maxConnections. Sessions that a client abandoned end after some time."},
+		advice: "Disconnect other clients of the device, or set maxConnections. Abandoned sessions time out eventually."},
 	string(driver.ReasonProtocolError): {check: checkProtocol,
 		advice: "Check whether the device speaks this protocol on this port."},
 	string(driver.ReasonNotSupported): {check: checkProtocol,
@@ -91,7 +91,7 @@ var remedies = map[string]remedy{
 		advice: "Set spec.opcua.securityMode to SignAndEncrypt, with a securityPolicy other than None. Or set allowInsecureAuth."},
 	string(driver.ReasonSecurityModeRejected): {check: checkSecurity,
 		advice: "Set spec.opcua.securityPolicy and securityMode to a pair that the server offers. " +
-			"If it offers only Basic128Rsa15 or Basic256, switch on Basic256Sha256 in the device."},
+			"If it offers only Basic128Rsa15 or Basic256, enable Basic256Sha256 in the device."},
 	string(driver.ReasonDeviceFailure):  {check: checkValue},
 	string(driver.ReasonProgramStopped): {check: checkValue},
 	string(driver.ReasonDeviceBusy): {check: checkValue,

@@ -21,25 +21,25 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
-const scanLong = `Look for field devices at addresses and in ranges of at most 256 addresses, and list those that answer. You need the verb
-scan on devicescans.
+const scanLong = `Scan for field devices at addresses and in ranges of at most 256 addresses, and list those that respond. Requires the
+scan verb on devicescans.
 
 The scan tries only the given protocols and ports, and each address once. It reads only identities, one byte of each S7 CPU, and one
 register and the list of SunSpec models of each Modbus unit. It does not connect to devices that IOModules use, unless they are out of
 service.
 
-PROFILE is the DeviceProfile that fits: one of the namespace, or else one that the plugin includes.
+PROFILE is the matching DeviceProfile: one from the namespace, or else one that the plugin includes.
 
 fieldplane does not use the devices before you add them. If you interrupt the command, the scan continues. To stop it, delete the
 DeviceScan.`
 
-const scanExample = `  # Look for devices of all protocols
+const scanExample = `  # Scan with all protocols
   kubectl fieldplane device scan 192.0.2.0/24
 
-  # Look for the Modbus devices behind a gateway
+  # Scan for Modbus devices behind a gateway
   kubectl fieldplane device scan 192.0.2.7 --protocol modbus:1502 --unit-ids 1-32
 
-  # Look from the nodes of another network zone
+  # Scan from nodes in another network zone
   kubectl fieldplane device scan 10.0.7.0/24 --node-selector zone=press`
 
 // scanCommand is one run of the command.
@@ -56,13 +56,13 @@ func newScanCommand(env connection.Environment) *cobra.Command {
 	command := scanCommand{Environment: env}
 	cmd := &cobra.Command{
 		Use:               "scan ADDRESS|CIDR...",
-		Short:             "Look for field devices",
+		Short:             "Scan for field devices",
 		Long:              scanLong,
 		Example:           scanExample,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return frontend.NewError("the addresses are missing", "Write for example: kubectl fieldplane device scan 192.0.2.0/24")
+				return frontend.NewError("the addresses are missing", "Example: kubectl fieldplane device scan 192.0.2.0/24")
 			}
 			for _, arg := range args {
 				if strings.Contains(arg, "/") {
@@ -83,9 +83,9 @@ func newScanCommand(env connection.Environment) *cobra.Command {
 	}
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringSliceVar(&protocols, "protocol", protocol.NetworkNames(),
-		"Protocols to try, with a port if it is not the usual one: modbus:1502")
-	cmd.Flags().StringVar(&unitIDs, "unit-ids", "1", "Modbus unit ids to try at each address. One without a device takes 1 to 10 seconds")
-	cmd.Flags().StringToStringVar(&command.spec.NodeSelector, "node-selector", nil, "Labels of the nodes that reach the devices")
+		"Protocols to try, with an optional port: modbus:1502")
+	cmd.Flags().StringVar(&unitIDs, "unit-ids", "1", "Modbus unit IDs to try at each address. Each unused ID takes 1 to 10 seconds")
+	cmd.Flags().StringToStringVar(&command.spec.NodeSelector, "node-selector", nil, "Selector for nodes that can reach the devices")
 	command.output.AddFlag(cmd, "wide")
 	return cmd
 }
@@ -100,7 +100,7 @@ func parseProtocols(texts []string, unitIDs string) ([]v1alpha1.ScanProtocol, er
 			n, err := strconv.ParseInt(port, 10, 32)
 			if err != nil {
 				return nil, frontend.NewError(fmt.Sprintf("--protocol %s has no valid port", frontend.Clean(text)),
-					"Write for example: --protocol modbus:1502")
+					"Example: --protocol modbus:1502")
 			}
 			entry.Port = new(int32(n))
 		}
@@ -164,20 +164,20 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 		scan, err := c.get(ctx, name)
 		switch {
 		case frontend.Retriable(err):
-			progressLine.Show("no answer from the server; trying again")
+			progressLine.Show("no response from the server; retrying")
 		case err != nil:
 			return nil, c.explain(err)
 		case scan.Status.CompletedAt != nil:
 			return scan, nil
 		case scan.Status.Phase == v1alpha1.ScanRunning:
 			if message := scan.Status.Message; message != "" && message != printedMessage {
-				// Print each new message on its own line, because the progress line has no room for it.
+				// Print each new message on its own line, because the progress line has no space for it.
 				progressLine.End()
 				fmt.Fprintln(c.ErrOut, frontend.Clean(message))
 				printedMessage = message
 			}
 			progressLine.Show(
-				fmt.Sprintf("DeviceScan %s: %s tried, %s answered",
+				fmt.Sprintf("DeviceScan %s: %s tried, %s responded",
 					name, prose.Count(scan.Status.Tried, "address"), prose.Count(len(scan.Status.Devices), "device")))
 		default:
 			progressLine.Show(fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(frontend.Clean(scan.Status.Message), "waiting")))
@@ -202,7 +202,7 @@ func (c scanCommand) explain(err error) error {
 	case !apierrors.IsInvalid(err):
 		advice = fmt.Sprintf("See the scans with: kubectl -n %s get devicescans", c.Namespace)
 	}
-	return &frontend.Error{Problem: "cannot look for devices: " + frontend.Clean(err.Error()), Advice: advice, Cause: err}
+	return &frontend.Error{Problem: "cannot scan for devices: " + frontend.Clean(err.Error()), Advice: advice, Cause: err}
 }
 
 func foundTable(devices []v1alpha1.FoundDevice, wide bool) *terminal.Table {

@@ -42,7 +42,7 @@ func newTrustCommand(env connection.Environment) *cobra.Command {
 		Long:    trustLong,
 		Example: trustExample,
 	}
-	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Trust the certificate without a question")
+	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Trust the certificate without confirmation")
 	return command.bind(env, cmd, command.run)
 }
 

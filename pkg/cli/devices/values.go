@@ -39,7 +39,7 @@ func (c channelsCommand) watch(ctx context.Context) error {
 	}()
 	for {
 		current, err := frontend.Channels(ctx, c.Target, c.module, c.filter, c.values)
-		note := terminal.Span{Text: fmt.Sprintf("Read every %s. Press Ctrl-C to end.", valuesEvery), Severity: terminal.Good}
+		note := terminal.Span{Text: fmt.Sprintf("Read every %s. Press Ctrl-C to exit.", valuesEvery), Severity: terminal.Good}
 		canRetry := lastRead != nil && frontend.Retriable(err)
 		switch {
 		case ctx.Err() != nil:
@@ -47,7 +47,7 @@ func (c channelsCommand) watch(ctx context.Context) error {
 		case err != nil && !canRetry:
 			return frontend.ExplainChannels(err, c.Namespace, c.module)
 		case err != nil:
-			note = terminal.Span{Text: "OUT OF DATE. Trying again: " + frontend.FirstLine(err), Severity: terminal.Alarm}
+			note = terminal.Span{Text: "OUT OF DATE. Retrying: " + frontend.FirstLine(err), Severity: terminal.Alarm}
 			if !display.Draws {
 				fmt.Fprintln(c.ErrOut, note.Text)
 			}

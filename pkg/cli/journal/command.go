@@ -18,31 +18,31 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const long = `Show what happened, oldest first: commands, states, holds, alarms, writes, edits and more, each with user, reason and result.
-The default is the last 8 hours. Tables have local times; the other formats have UTC. -o json prints one record on each line, and
--o jsonpath applies its template to each record. In a pipe, the table also has one line for each record.
+const long = `Show journal records, oldest first: commands, states, holds, alarms, writes, edits and more, each with user, reason and
+result. The default is the last 8 hours. Tables use local time; other formats use UTC. -o json prints one record per line, and -o jsonpath
+applies its template to each record. In a pipe, the table also has one line per record.
 
-RECORDS MAY BE MISSING marks a gap in the journal. Every selection shows the gaps of its time.
+RECORDS MAY BE MISSING marks a gap in the journal. Gaps in the time range are shown regardless of filters.
 
-With --run, show the report of a run, whenever it was: its holds, alarms, result, key values, parameters, gaps and rules, and then its
-records in the order in which they occurred. The table has the successful steps only with -o wide or --type Step.
+With --run, show a run report, regardless of the run's age: its holds, alarms, result, key values, parameters, gaps and rules, and then its
+records in chronological order. The table includes successful steps only with -o wide or --type Step.
 With --batch, show the report of each run of a batch.
 
-With -w, follow the journal until Ctrl-C. After a lost connection the command continues where it was.
+With -w, follow the journal until Ctrl-C. After a connection loss, the command resumes where it left off.
 
-With --cursor-file, print only the records that the last run with this file has not printed. The first run begins at --since, or else
-with the oldest record. The command fails if the server has deleted records that it has not printed.`
+With --cursor-file, print only the records that the last invocation with this file did not print. The first invocation starts at --since,
+or else with the oldest record. The command fails if the server has deleted records that it has not printed.`
 
 const example = `  # Show the last shift
   kubectl fieldplane journal
 
-  # Show the night of one Unit
+  # Show the night shift for one Unit
   kubectl fieldplane journal mixing --since '2026-03-01 22:00' --before '2026-03-02 06:00'
 
-  # Show who changed or wrote something in the last week
+  # Show edits and writes from the last week
   kubectl fieldplane journal --type Edit,Write --since 7d
 
-  # Show the report of a batch
+  # Show a batch report
   kubectl fieldplane journal --batch B-1042
 
   # Copy all new records to a file
@@ -92,7 +92,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	c := &command{Environment: env}
 	cmd := &cobra.Command{
 		Use:               "journal [UNIT]",
-		Short:             "Show or follow what happened, and who did it",
+		Short:             "Show or follow the history of events and user actions",
 		Long:              long,
 		Example:           example,
 		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
@@ -101,16 +101,16 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.SortFlags = false
-	flags.StringVar(&c.since, "since", "", "Begin this long ago or at this local time, for example 24h or '2026-03-01 22:00'")
-	flags.StringVar(&c.before, "before", "", "End this long ago or at this local time")
-	flags.StringVar(&c.runID, "run", "", "Show the report of the run with this id")
-	flags.StringVar(&c.batchID, "batch", "", "Show the reports of the runs of the batch with this id")
-	flags.StringSliceVar(&c.types, "type", nil, "Show only these types of records, for example Hold,Alarm")
-	flags.StringVar(&c.user, "user", "", "Show only what this user did")
+	flags.StringVar(&c.since, "since", "", "Start time, as a relative duration or a local time, for example 24h or '2026-03-01 22:00'")
+	flags.StringVar(&c.before, "before", "", "End time, as a relative duration or a local time")
+	flags.StringVar(&c.runID, "run", "", "Show the report for this run ID")
+	flags.StringVar(&c.batchID, "batch", "", "Show the run reports for this batch ID")
+	flags.StringSliceVar(&c.types, "type", nil, "Filter by record type, for example Hold,Alarm")
+	flags.StringVar(&c.user, "user", "", "Filter by user")
 	flags.BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "Show all namespaces")
 	flags.BoolVarP(&c.watching, "watch", "w", false, "Follow the journal until Ctrl-C")
-	flags.StringVar(&c.after, "after", "", "Begin after the record with this number, and not at --since")
-	flags.StringVar(&c.cursorFile, "cursor-file", "", "Begin after the number in this file, and keep the file up to date")
+	flags.StringVar(&c.after, "after", "", "Start after this record number instead of at --since")
+	flags.StringVar(&c.cursorFile, "cursor-file", "", "Resume after the record number in this file, and keep the file up to date")
 	c.output.AddFlag(cmd, "wide", "csv")
 	flags.BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
 	connection.CompleteFlag(cmd, "since", "1h", "8h", "24h")
@@ -190,7 +190,7 @@ func (c *command) normalizeTypes() error {
 	for i, name := range c.types {
 		found := slices.IndexFunc(known, func(recordType string) bool { return strings.EqualFold(recordType, name) })
 		if found < 0 {
-			return frontend.NewError(fmt.Sprintf("--type %q is not a type of records", name), "The types are: "+strings.Join(known, ", "))
+			return frontend.NewError(fmt.Sprintf("--type %q is not a record type", name), "The types are: "+strings.Join(known, ", "))
 		}
 		c.types[i] = known[found]
 	}
@@ -214,7 +214,7 @@ func (c *command) selectTimes() (err error) {
 		}
 	}
 	if c.before != "" && !begin.Before(end) {
-		return frontend.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
+		return frontend.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Swap the two times.")
 	}
 	if c.needsStartTime() {
 		c.selectors[v1alpha1.RecordSinceField] = SelectorTime(begin)

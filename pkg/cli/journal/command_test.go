@@ -254,7 +254,7 @@ func TestFollowerPrintsEachRecordOnce(t *testing.T) {
 			j.Later = next(25, 0)
 			s := newSession(j).RunUnrecorded(append(args, "-w")...).WantOK(t)
 			have = append(have, numbers(t, s.Out)...)
-			assert.Contains(t, s.ErrOut, "Trying again.")
+			assert.Contains(t, s.ErrOut, "Retrying.")
 		}
 		require.Equal(t, want, have)
 		saved, err := os.ReadFile(file)

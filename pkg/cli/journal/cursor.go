@@ -41,7 +41,7 @@ func openCursor(after, file string) (*cursor, error) {
 	}
 	number, err := strconv.ParseUint(after, 10, 64)
 	if err != nil {
-		return nil, frontend.NewError(fmt.Sprintf("%s: %.40q is not the number of a record", source, after),
+		return nil, frontend.NewError(fmt.Sprintf("%s: %.40q is not a record number", source, after),
 			"Use the number of the last record that you have. -o wide, csv and json show it.")
 	}
 	return &cursor{file: file, number: number, set: true}, nil
@@ -70,7 +70,7 @@ func (c *cursor) advance(resourceVersion string) error {
 	}
 	if err := c.save(); err != nil {
 		return frontend.NewError("cannot write --cursor-file: "+err.Error(),
-			fmt.Sprintf("Solve the problem, and write %d into the file. Otherwise the next run repeats records.", number))
+			fmt.Sprintf("Fix the problem, and write %d into the file. Otherwise the next run repeats records.", number))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (c *command) follow(ctx context.Context) error {
 		err := c.catchUp(ctx)
 		if err == nil {
 			if disconnected {
-				c.remark("Connected again.")
+				c.remark("Reconnected.")
 			}
 			disconnected = false
 			err = c.watch(ctx)
@@ -37,7 +37,7 @@ func (c *command) follow(ctx context.Context) error {
 			return explain(err)
 		case err != nil && !disconnected:
 			disconnected = true
-			c.remark("Cannot read the journal: " + frontend.FirstLine(err) + ". Trying again.")
+			c.remark("Cannot read the journal: " + frontend.FirstLine(err) + ". Retrying.")
 		}
 		if c.Pause(ctx, reconnectAfter) != nil {
 			return nil

@@ -26,9 +26,9 @@ import (
 const kubeconfigLong = `Get a short-lived kubeconfig for the Kubernetes API of a TalosCluster. Its certificate has your user name, and
 cannot be revoked. The private key is created on this computer.
 
-Without --group it has no permissions until a RoleBinding in that cluster names you. --group needs the verb escalate.`
+Without --group it has no permissions until a RoleBinding in that cluster names you. --group requires the escalate verb.`
 
-const kubeconfigExample = `  # Write a kubeconfig for one hour into a new file
+const kubeconfigExample = `  # Write a kubeconfig that is valid for one hour to a new file
   kubectl fieldplane cluster kubeconfig plant --file plant.kubeconfig
 
   # Print a kubeconfig for the first administrator of a new cluster
@@ -37,9 +37,9 @@ const kubeconfigExample = `  # Write a kubeconfig for one hour into a new file
 const talosconfigLong = `Get a short-lived talosconfig for the machines of a TalosCluster. Its certificate has your user name, and
 cannot be revoked. The private key is created on this computer.
 
-It has the role os:reader. Other roles need the verb escalate. With os:admin you can read the keys of the cluster.`
+The default role is os:reader. Other roles require the escalate verb. With os:admin you can read the cluster's keys.`
 
-const talosconfigExample = `  # Write a talosconfig for one hour into a new file
+const talosconfigExample = `  # Write a talosconfig that is valid for one hour to a new file
   kubectl fieldplane cluster talosconfig plant --file plant.talosconfig
 
   # Print a talosconfig that can restart services
@@ -69,7 +69,7 @@ func newTalosconfigCommand(env connection.Environment) *cobra.Command {
 	command := &accessCommand{clusterCommand: clusterCommand{Environment: env}, subresource: v1alpha1.SubresourceTalosconfig}
 	cmd := command.build("Get a short-lived talosconfig for a cluster", talosconfigLong, talosconfigExample)
 	cmd.Flags().StringArrayVar(&command.groups, "talos-role", nil,
-		"Role in Talos instead of os:reader, such as os:operator; may be repeated")
+		"Talos role to use instead of os:reader, such as os:operator; may be repeated")
 	connection.CompleteFlag(cmd, "talos-role", "os:reader", "os:operator", "os:etcd:backup", "os:admin")
 	return cmd
 }
@@ -84,8 +84,8 @@ func (a *accessCommand) build(short, long, example string) *cobra.Command {
 	a.bind(cmd, "cluster "+a.subresource, nil, a.run)
 	set := cmd.Flags()
 	set.SortFlags = false
-	set.StringVar(&a.file, "file", "", "Write into this new file, which only you can read. The default is standard output")
-	set.DurationVar(&a.ttl, "for", v1alpha1.DefaultAccessSeconds*time.Second, "Lifetime of the certificate, from 1m to 8h")
+	set.StringVar(&a.file, "file", "", "Write to this new file, readable only by you. Defaults to stdout")
+	set.DurationVar(&a.ttl, "for", v1alpha1.DefaultAccessSeconds*time.Second, "Certificate lifetime, from 1m to 8h")
 	connection.CompleteFlag(cmd, "for", "10m", "1h", "8h")
 	a.output.AddFlag(cmd)
 	return cmd
@@ -122,7 +122,7 @@ func (a *accessCommand) run(ctx context.Context) (err error) {
 	credentials := access.Credentials{CA: []byte(status.CertificateAuthority), Certificate: []byte(status.Certificate), Key: key.PrivatePEM}
 	pair, err := tls.X509KeyPair(credentials.Certificate, credentials.Key)
 	if err != nil {
-		return frontend.NewError("the server's answer has no certificate for the key", "Check the log of the fieldplane server.")
+		return frontend.NewError("the server's response has no certificate for the key", "Check the log of the fieldplane server.")
 	}
 	text, err := a.render(credentials, pair.Leaf.Subject.CommonName, status.Endpoints)
 	if err != nil {
@@ -186,7 +186,7 @@ func (a *accessCommand) render(credentials access.Credentials, user string, endp
 		return credentials.Talosconfig(a.cluster, endpoints)
 	}
 	if len(endpoints) == 0 {
-		return nil, frontend.NewError("the server's answer has no endpoint", "Check the log of the fieldplane server.")
+		return nil, frontend.NewError("the server's response has no endpoint", "Check the log of the fieldplane server.")
 	}
 	return credentials.Kubeconfig(a.cluster, user, endpoints[0])
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-const adoptLong = `Take over a running Talos cluster. The command reads all machines with a talosconfig of the role os:admin. It creates a
+const adoptLong = `Adopt a running Talos cluster. The command reads all machines with an os:admin talosconfig. It creates a
 TalosCluster, its Secrets and an approved TalosMachine for each machine.
 
 Settings that differ from the defaults become patches, so nothing is sent to the machines. The command shows the patches first.
@@ -61,7 +61,7 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 	file := ""
 	cmd := &cobra.Command{
 		Use:               "adopt CLUSTER --talosconfig FILE",
-		Short:             "Take over a running Talos cluster without changing it",
+		Short:             "Adopt a running Talos cluster without changing it",
 		Long:              adoptLong,
 		Example:           adoptExample,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -92,13 +92,13 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 	}
 	set := cmd.Flags()
 	set.SortFlags = false
-	set.StringVar(&file, "talosconfig", "", "File with a client certificate of the role os:admin")
+	set.StringVar(&file, "talosconfig", "", "Path to a talosconfig with the os:admin role")
 	set.StringVar(&command.source.Context, "talos-context", "", "Context in the talosconfig. Default: its current context")
 	set.StringSliceVar(&command.source.Nodes, "nodes", nil, "Addresses or names of all machines to adopt. Default: all members")
-	set.StringVar(&command.options.SecretNamespace, "server-namespace", serverNamespace, "Namespace in which the fieldplane server runs")
+	set.StringVar(&command.options.SecretNamespace, "server-namespace", serverNamespace, "Namespace of the fieldplane server")
 	addDryRunFlag(cmd, &dryRun, "checks the objects and stores nothing")
 	command.output.AddFlag(cmd)
-	set.BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	set.BoolVarP(&command.yes, "yes", "y", false, "Skip the confirmation prompt")
 	set.DurationVar(&command.timeout, "timeout", 5*time.Minute, "How long to wait until the server has adopted all machines")
 	for _, flag := range []string{"talos-context", "nodes", "server-namespace", "timeout"} {
 		connection.CompleteFlag(cmd, flag)

@@ -18,9 +18,9 @@ func approvalAdvice(machine *v1alpha1.TalosMachine) frontend.AdviceByCause {
 		v1alpha1.ReasonNoFittingInstaller:  "Then run the command again. After a reboot, wait until discovery has seen the machine.",
 
 		"spec.trust": readFingerprint + " To go without it, add --accept-unverified-fingerprint. This is recorded.",
-		v1alpha1.ReasonFingerprintMismatch: "Another machine may answer at this address, or the fingerprint is out of date: " +
+		v1alpha1.ReasonFingerprintMismatch: "Another machine may respond at this address, or the fingerprint is out of date: " +
 			"it changes when the machine starts, sets its clock or gets another address, and every 12 hours. " + readFingerprint +
-			" If it still differs after a minute, find out which machine answers.",
+			" If it still differs after a minute, find out which machine responds.",
 
 		"spec.approved": "To approve it anyway, withdraw the rejection first: " +
 			frontend.PluginCommand(machine.Namespace, "machine withdraw", name),

@@ -18,22 +18,22 @@ import (
 const approveLong = `Show a machine and, after confirmation, approve it. The server then sends the machine its configuration.
 
 Without --yes, the command shows the server's review: everything that the machine gets, with the values of each patch. Values from Secrets
-are hidden. Settings for code, access and disks are marked. -o prints the review for programs.
+are hidden. Settings for code, access and disks are marked. -o prints the review in a machine-readable format.
 
 Choose the role and the install disk. The disk must be one that the machine reports. It will be erased.
 
-A control plane also needs the fingerprint from the machine's own console, because another machine may answer at its address.
+A control plane also needs the fingerprint from the machine's own console, because another machine may respond at its address.
 Read it in the last line "server certificate issued". Ignore the line "--cert-fingerprint '...'": it is out of date as soon as
 the machine has set its clock.
 
 A machine that shares its serial number or a MAC address with another needs --accept-shared-hardware. A machine that is back in
-maintenance mode, or has another disk than the approved one, needs a renewed approval. This erases the install disk again, so
-the command asks a separate question. --renew answers it.
+maintenance mode, or whose disk differs from the approved one, needs a renewed approval. This erases the install disk again, so
+the command prompts separately. --renew confirms the renewal.
 
-If the machine or its cluster changes after the review, nothing is written. Values without a flag stay as they are. Labels and
+If the machine or its cluster changes after the review, nothing is written. Omitted flags leave their values unchanged. Labels and
 taints are added by key.`
 
-const approveExample = `  # Show a machine and approve it as a worker
+const approveExample = `  # Review a machine and approve it as a worker
   kubectl fieldplane machine approve 7MK1J33 --role worker --install-disk /dev/sda
 
   # See the review without approving
@@ -73,7 +73,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 	command := approveCommand{Environment: env}
 	cmd := newMachineVerb(env, machineVerb{
 		name: "approve", usage: "--role ROLE (--install-disk DISK | --install-disk-selector KEY=VALUE,...)",
-		short: "Show a machine and approve it", long: approveLong, example: approveExample,
+		short: "Review a machine and approve it", long: approveLong, example: approveExample,
 		completes: (*v1alpha1.TalosMachine).AwaitsApproval,
 		check: func() (err error) {
 			if command.values, err = flags.parse(); err != nil {
@@ -90,13 +90,13 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 		},
 	})
 	set := cmd.Flags()
-	set.StringVar(&flags.role, "role", "", "Role of the machine: worker or controlplane")
+	set.StringVar(&flags.role, "role", "", "Machine role: worker or controlplane")
 	flags.addApprovalFlags(set)
 	addDryRunFlag(cmd, &flags.dryRun, "checks the request and stores nothing")
-	set.StringVar(&command.reviewHash, "review", "", "Hash of the review that --dry-run has shown. Nothing else is approved")
+	set.StringVar(&command.reviewHash, "review", "", "Review hash from --dry-run. Approve only if the review still matches")
 	set.BoolVar(&command.renew, "renew", false,
 		"Renew the approval of a machine that is back in maintenance mode or has another disk. The install disk is erased again")
-	set.BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	set.BoolVarP(&command.yes, "yes", "y", false, "Skip the confirmation prompt")
 	command.output.AddFlag(cmd)
 
 	connection.CompleteFlag(cmd, "role", string(v1alpha1.RoleWorker), string(v1alpha1.RoleControlPlane))

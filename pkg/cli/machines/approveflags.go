@@ -23,16 +23,16 @@ func (f *approveFlags) addApprovalFlags(set *pflag.FlagSet) {
 		"Approve a control plane without a fingerprint from its console. This is recorded")
 	set.BoolVar(&f.acceptShared, "accept-shared-hardware", false,
 		"Approve a machine that shares its serial number or a MAC address with another. This is recorded")
-	set.StringVar(&f.hostname, "hostname", "", "Host name of the machine")
-	set.StringArrayVar(&f.labels, "label", nil, "Label of the Node, KEY=VALUE; may be repeated")
-	set.StringArrayVar(&f.taints, "taint", nil, "Taint of the Node, KEY[=VALUE]:EFFECT; may be repeated")
+	set.StringVar(&f.hostname, "hostname", "", "Machine hostname")
+	set.StringArrayVar(&f.labels, "label", nil, "Node label, KEY=VALUE; may be repeated")
+	set.StringArrayVar(&f.taints, "taint", nil, "Node taint, KEY[=VALUE]:EFFECT; may be repeated")
 }
 
 // addMachineFlags adds the flags that approve and init share.
 func (f *approveFlags) addMachineFlags(set *pflag.FlagSet) {
 	set.StringVar(&f.disk, "install-disk", "", "Install disk, for example /dev/sda. It will be erased")
 	set.StringVar(&f.diskSelector, "install-disk-selector", "",
-		"Install disk by its properties, for example type=ssd,serial=S3Z9. The keys are "+selectorKeys)
+		"Install disk selector, for example type=ssd,serial=S3Z9. The keys are "+selectorKeys)
 	set.StringVar(&f.fingerprint, "fingerprint", "",
 		"Fingerprint from the machine's console. Only a machine with this fingerprint gets the configuration")
 }
@@ -45,11 +45,11 @@ func (f approveFlags) parse() (frontend.ApprovalValues, error) {
 	var err error
 	if values.Labels, err = parseLabels(f.labels); err != nil {
 		return frontend.ApprovalValues{}, frontend.NewError("--label "+err.Error(),
-			"Write it as KEY=VALUE, for example --label line=mixing")
+			"Use the format KEY=VALUE, for example --label line=mixing")
 	}
 	if values.Taints, err = parseTaints(f.taints); err != nil {
 		return frontend.ApprovalValues{}, frontend.NewError("--taint "+err.Error(),
-			"Write it as KEY=VALUE:EFFECT, for example --taint plant=mixing:NoSchedule")
+			"Use the format KEY=VALUE:EFFECT, for example --taint plant=mixing:NoSchedule")
 	}
 	switch {
 	case f.disk != "" && f.diskSelector != "":
@@ -61,7 +61,7 @@ func (f approveFlags) parse() (frontend.ApprovalValues, error) {
 		selector, err := parseSelector(f.diskSelector)
 		if err != nil {
 			return frontend.ApprovalValues{}, frontend.NewError("--install-disk-selector: "+err.Error(),
-				"Write it as KEY=VALUE,..., for example type=ssd,serial=S3Z9; the keys are "+selectorKeys)
+				"Use the format KEY=VALUE,..., for example type=ssd,serial=S3Z9; the keys are "+selectorKeys)
 		}
 		values.Install = &v1alpha1.MachineInstall{DiskSelector: selector}
 	}

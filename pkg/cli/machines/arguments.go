@@ -13,7 +13,7 @@ import (
 
 // parseMachine reads MACHINE, or talosmachine/UUID as -o name prints it.
 func parseMachine(verb string, args []string) (string, error) {
-	form := "Write: kubectl fieldplane machine " + verb + " MACHINE. List machines with: kubectl fieldplane machine list"
+	form := "Usage: kubectl fieldplane machine " + verb + " MACHINE. List machines with: kubectl fieldplane machine list"
 	switch {
 	case len(args) == 0 || args[0] == "":
 		return "", frontend.NewError("the machine is missing", form)
@@ -31,7 +31,7 @@ func parseMachine(verb string, args []string) (string, error) {
 
 // parseCluster reads "CLUSTER" and "cluster/CLUSTER", the argument of a command about one cluster.
 func parseCluster(command string, args []string) (string, error) {
-	form := "Write: kubectl fieldplane " + command + " CLUSTER. List them with: kubectl get talosclusters -A"
+	form := "Usage: kubectl fieldplane " + command + " CLUSTER. List them with: kubectl get talosclusters -A"
 	switch len(args) {
 	case 1:
 	case 0:

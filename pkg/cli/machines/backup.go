@@ -15,9 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const backupLong = `Back up the etcd of a TalosCluster now, and print the name of the backup.
+const backupLong = `Back up a TalosCluster's etcd now, and print the backup name.
 
-The server sends it to the target of spec.backup, and keeps the last 3 requested backups in a folder of their own. They never
+The server sends it to the target of spec.backup, and keeps the last 3 on-demand backups in a separate directory. They never
 replace scheduled ones.`
 
 const backupExample = `  # Back up a cluster before an upgrade
@@ -39,13 +39,13 @@ func NewBackupCreateCommand(env connection.Environment) *cobra.Command {
 	command := &backupCommand{clusterCommand: clusterCommand{Environment: env}}
 	cmd := &cobra.Command{
 		Use:     "create CLUSTER",
-		Short:   "Back up the etcd of a cluster now",
+		Short:   "Back up a cluster's etcd now",
 		Long:    backupLong,
 		Example: backupExample,
 	}
 	check := func() error { return checkTimeout(command.timeout, "Use a time such as 10m.") }
 	command.bind(cmd, "backup create", check, command.run)
-	cmd.Flags().DurationVar(&command.timeout, "timeout", backupTimeout, "Longest time to wait for the backup")
+	cmd.Flags().DurationVar(&command.timeout, "timeout", backupTimeout, "Time to wait for the backup")
 	command.output.AddFlag(cmd)
 	return cmd
 }
@@ -86,7 +86,7 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 		switch {
 		case err != nil && frontend.OutcomeUnknown(err):
 			// Keep waiting: the server has stored the request, and continues with it after a restart.
-			progressLine.Show("no answer from the server; trying again")
+			progressLine.Show("no response from the server; retrying")
 		case err != nil:
 			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: b.Namespace, Cluster: b.cluster}.Explain(err)
 		case cluster.Status.Backup == nil:
@@ -98,12 +98,12 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 			return nil, frontend.NewError("the backup failed: "+frontend.Clean(backupCondition(cluster).Message),
 				"The server tries again until it succeeds. "+b.seeCondition())
 		case afterRequest(cluster.Status.Backup.AttemptedAt):
-			progressLine.Show("the server takes the backup")
+			progressLine.Show("backup in progress")
 		default:
 			progressLine.Show("waiting for the backup to begin")
 		}
 	}
-	return nil, frontend.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
+	return nil, frontend.NewError(fmt.Sprintf("the backup did not finish within %s", b.timeout), "The server continues. "+b.seeCondition())
 }
 
 func (b *backupCommand) seeCondition() string {

@@ -19,15 +19,15 @@ import (
 
 const configLong = `Show the Talos configuration that the server would send to a machine now. Values from Secrets are replaced by ***.
 
-With --diff, show the difference to the configuration that the machine runs. The server reads it from the machine, so the
-machine must answer. A value that only the machine has is hidden too, unless its field cannot contain a secret.
+With --diff, show a diff against the running configuration. The server reads it from the machine, so the
+machine must be reachable. A value that only the machine has is hidden too, unless its field cannot contain a secret.
 
--o prints a List with the documents of the configuration. With --diff, it prints an object with the field "diff".`
+-o prints a List with the configuration documents. With --diff, it prints an object with the field "diff".`
 
 const configExample = `  # Show the configuration
   kubectl fieldplane machine config mixer-1
 
-  # Show the difference to the running configuration
+  # Show a diff against the running configuration
   kubectl fieldplane machine config mixer-1 --diff`
 
 func newConfigCommand(env connection.Environment) *cobra.Command {
@@ -40,7 +40,7 @@ func newConfigCommand(env connection.Environment) *cobra.Command {
 			return printConfiguration(ctx, env, t, machine, diff, output)
 		},
 	})
-	cmd.Flags().BoolVar(&diff, "diff", false, "Show the difference to what the machine runs")
+	cmd.Flags().BoolVar(&diff, "diff", false, "Show a diff against the running configuration")
 	output.AddFlag(cmd)
 	return cmd
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 )
 
-// unresponsiveMachine returns the server's error if the machine does not answer.
+// unresponsiveMachine returns the server's error if the machine does not respond.
 func unresponsiveMachine() error {
 	err := apierrors.NewServiceUnavailable("the machine did not send its configuration: nothing answers")
 	err.ErrStatus.Details = &metav1.StatusDetails{Causes: []metav1.StatusCause{{Type: v1alpha1.CauseMachineSilent}}}

@@ -19,11 +19,11 @@ import (
 const consentLong = `Show the effects of a machine's upgrade, reboot or removal on Units and on the cluster, and accept them.
 
 An operation waits while an active Unit needs the machine, while no HOLD could be sent, or while etcd would lose its quorum.
-Units at rest need no consent. Consent for Units needs the verb override on units/command in their namespaces. "machine erase" takes
+Units at rest need no consent. Consent for Units requires the override verb on units/command in their namespaces. "machine erase" takes
 only --skip-drain.
 
 The consent is valid only for this operation, and for all active Units in the namespaces that the command shows. You can give it
-before the machine has the lock of its cluster.`
+before the machine acquires the cluster lock.`
 
 const consentExample = `  # Show what the operation waits for, and accept it
   kubectl fieldplane machine consent mixer-1 --reason 'agreed with the shift leader'
@@ -58,9 +58,9 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 		}),
 	})
 	cmd.Flags().StringVar(&command.reason, "reason", "", "Reason, recorded in an Event")
-	cmd.Flags().BoolVar(&command.skipDrain, "skip-drain", false, "Also accept an impossible drain, and unknown health of the cluster")
+	cmd.Flags().BoolVar(&command.skipDrain, "skip-drain", false, "Proceed even if the Node cannot be drained or cluster health is unknown")
 	cmd.Flags().BoolVar(&command.withdraw, "withdraw", false, "Withdraw the consent")
-	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Skip the confirmation prompt")
 	connection.CompleteFlag(cmd, "reason")
 	return cmd
 }
@@ -77,7 +77,7 @@ func (c *consentCommand) check() error {
 func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) error {
 	operation := shown.Status.Operation
 	if operation == nil {
-		return frontend.NewError("the machine has no upgrade, reboot or removal that waits",
+		return frontend.NewError("the machine has no pending upgrade, reboot or removal",
 			"List the operations with: "+frontend.PluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
 	}
 	if c.withdraw {
@@ -92,7 +92,7 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 		printOperation(c.Out, shown)
 		return progressOfOperation(frontend.OperationOf(shown)).failure
 	case operation.Step == v1alpha1.StepWaiting && !assessed:
-		return frontend.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
+		return frontend.NewError("the server has not determined the effects yet", "Run the command again in a few seconds.")
 	case c.skipDrain && !required.SkipDrain:
 		return frontend.NewError("the server can drain the Node, and knows the health of the cluster", "Remove --skip-drain.")
 	case !frontend.AwaitsConsent(operation):
@@ -161,7 +161,7 @@ func acceptedEffects(operation *v1alpha1.MachineOperation, consent v1alpha1.Cons
 		accepted = append(accepted, "The machine goes down although etcd loses its quorum.")
 	}
 	if consent.SkipDrain {
-		accepted = append(accepted, "The operation goes on even if the health of the cluster is unknown.")
+		accepted = append(accepted, "The operation continues even if cluster health is unknown.")
 	}
 	if consent.SkipDrain && machineGoesDown {
 		accepted = append(accepted, "If the Node cannot be drained, the machine goes down anyway. Its pods stop, also runtimes and probes.")

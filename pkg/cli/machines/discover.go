@@ -16,12 +16,12 @@ import (
 )
 
 const discoverLong = `Search the address ranges of a TalosCluster for machines now, instead of within a minute. The command lists the
-machines that answer in maintenance mode: new ones, known ones, and those without a usable identity, with hints.
+machines that respond in maintenance mode: new ones, known ones, and those without a usable identity, with hints.
 
 The search takes up to 70 seconds. Clusters are searched one after another. The server contacts only the declared addresses and
 configures nothing.`
 
-const discoverExample = `  # Search now and list the machines that answer
+const discoverExample = `  # Search now and list the machines that respond
   kubectl fieldplane cluster discover plant
 
   # Start the search without waiting for it
@@ -42,15 +42,15 @@ func newDiscoverCommand(env connection.Environment) *cobra.Command {
 	command := &discoverCommand{clusterCommand: clusterCommand{Environment: env}}
 	cmd := &cobra.Command{
 		Use:     "discover CLUSTER",
-		Short:   "Search for machines now",
+		Short:   "Run machine discovery now",
 		Long:    discoverLong,
 		Example: discoverExample,
 	}
 	check := func() error { return checkTimeout(command.timeout, "Use a time such as 3m, or --no-wait.") }
 	command.bind(cmd, "cluster discover", check, command.run)
 	cmd.Flags().SortFlags = false
-	cmd.Flags().DurationVar(&command.timeout, "timeout", discoverTimeout, "Longest time to wait for the end of the search")
-	cmd.Flags().BoolVar(&command.noWait, "no-wait", false, "Start the search and do not wait for its end")
+	cmd.Flags().DurationVar(&command.timeout, "timeout", discoverTimeout, "Time to wait for the search to finish")
+	cmd.Flags().BoolVar(&command.noWait, "no-wait", false, "Start the search and do not wait for it to finish")
 	command.output.AddFlag(cmd)
 	return cmd
 }
@@ -110,12 +110,12 @@ func (d *discoverCommand) follow(
 	deadline := d.Clock.Now().Add(d.timeout)
 	for {
 		cluster, err := pollCluster(ctx, d.Target, d.cluster)
-		// Keep waiting if the server does not answer: it has stored the request, and continues with it after a restart.
+		// Keep waiting if the server does not respond: it has stored the request, and continues with it after a restart.
 		temporary := err != nil && frontend.OutcomeUnknown(err)
 		begun := false
 		switch {
 		case temporary:
-			progressLine.Show("no answer from the server; trying again")
+			progressLine.Show("no response from the server; retrying")
 		case err != nil:
 			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 		default:
@@ -145,7 +145,7 @@ func showSearch(progressLine *terminal.Progress, search *v1alpha1.DiscoveryStatu
 	switch {
 	case begun:
 		progressLine.ShowBar(search.Asked, search.Candidates,
-			fmt.Sprintf("%d/%d asked, %d answered, %d registered", search.Asked, search.Candidates, search.Answered, search.Registered))
+			fmt.Sprintf("%d/%d probed, %d responded, %d registered", search.Asked, search.Candidates, search.Answered, search.Registered))
 	case hasStarted(search) && search.CompletedAt == nil:
 		progressLine.Show("waiting for the end of an earlier search")
 	default:
@@ -176,9 +176,9 @@ func (d *discoverCommand) timedOut(err error, begun bool) error {
 	case err != nil:
 		return frontend.MachineRequest{Operation: "follow the search", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 	case begun:
-		return frontend.NewError(fmt.Sprintf("the search has not ended within %s", d.timeout), "It continues in the background. "+see)
+		return frontend.NewError(fmt.Sprintf("the search did not finish within %s", d.timeout), "It continues in the background. "+see)
 	default:
-		return frontend.NewError(fmt.Sprintf("the search has not begun within %s", d.timeout),
+		return frontend.NewError(fmt.Sprintf("the search did not start within %s", d.timeout),
 			"It begins when the searches of other clusters have ended. If no search begins, read the server's log: "+
 				"kubectl -n fieldplane-system logs deployment/fieldplane-apiserver. "+see)
 	}

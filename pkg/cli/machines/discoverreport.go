@@ -26,15 +26,15 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 	search := cluster.Status.Discovery
 	// Times have whole seconds, so the difference may be negative.
 	took := max(0, search.CompletedAt.Sub(search.StartedAt.Time))
-	fmt.Fprintf(d.Out, "TalosCluster %s/%s: %s asked in %s, %d answered in maintenance mode, %d registered.\n",
+	fmt.Fprintf(d.Out, "TalosCluster %s/%s: %s probed in %s, %d responded in maintenance mode, %d registered.\n",
 		d.Namespace, d.cluster,
 		prose.Count(search.Candidates, "address"), took.Round(time.Second), search.Answered, search.Registered)
 	if search.Answered == 0 && len(search.Weak)+len(search.Collisions) == 0 {
-		fmt.Fprint(d.Out, "Only machines in maintenance mode answer: Talos without a configuration, on port 50000.\n")
+		fmt.Fprint(d.Out, "Only machines in maintenance mode respond: Talos without a configuration, on port 50000.\n")
 	}
 	result := searchResult{DiscoveryStatus: search, Machines: []machineState{}}
 	if known == nil {
-		fmt.Fprintln(d.ErrOut, "The machines that answered are not shown: you may not list talosmachines.")
+		fmt.Fprintln(d.ErrOut, "The machines that responded are not shown: you may not list talosmachines.")
 	} else {
 		machines, err := listMachines(ctx, d.Target)
 		if err != nil {
@@ -90,8 +90,8 @@ func (d *discoverCommand) discoveredMachines(machines []v1alpha1.TalosMachine, k
 	return append(fresh, old...)
 }
 
-// printResponseCount prints a note if some known machines did not answer. The status does not list which machines answered, so the
-// number is derived from the total. For example, 5 answers with 1 new machine and 1 weak identity leave 3 answers of known machines.
+// printResponseCount prints a note if some known machines did not respond. The status does not list which machines responded, so the number
+// is derived from the total. For example, 5 responses with 1 new machine and 1 weak identity leave 3 responses from known machines.
 func (d *discoverCommand) printResponseCount(search *v1alpha1.DiscoveryStatus, seen []discoveredMachine) {
 	newMachines := 0
 	for _, one := range seen {
@@ -99,7 +99,7 @@ func (d *discoverCommand) printResponseCount(search *v1alpha1.DiscoveryStatus, s
 			newMachines++
 		}
 	}
-	// These machines answered, but got no TalosMachine: their identity is incomplete (weak), or collides with that of another machine.
+	// These machines responded, but got no TalosMachine: their identity is incomplete (weak), or collides with that of another machine.
 	unregistered := len(search.Weak)
 	for _, collision := range search.Collisions {
 		if _, registered := describeCollision(collision); registered == notRegistered {
@@ -107,10 +107,11 @@ func (d *discoverCommand) printResponseCount(search *v1alpha1.DiscoveryStatus, s
 		}
 	}
 	knownMachines := len(seen) - newMachines
-	knownAnswers := max(int(search.Answered)-newMachines-unregistered, 0)
-	if knownAnswers < knownMachines {
+	knownResponses := max(int(search.Answered)-newMachines-unregistered, 0)
+	if knownResponses < knownMachines {
 		fmt.Fprintf(d.ErrOut,
-			"Of the %d known machines above, only %d answered this time. The others show their last answer.\n", knownMachines, knownAnswers)
+			"Of the %d known machines above, only %d responded this time. The others show their last response.\n",
+			knownMachines, knownResponses)
 	}
 }
 

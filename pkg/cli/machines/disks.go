@@ -27,9 +27,9 @@ func parseSelector(text string) (*v1alpha1.DiskSelector, error) {
 		into := propertiesOf(selector)[key]
 		switch {
 		case into == nil:
-			return nil, fmt.Errorf("%q is none of %s", key, selectorKeys)
+			return nil, fmt.Errorf("%q is not one of %s", key, selectorKeys)
 		case key == "type" && !slices.Contains([]string{"hdd", "ssd", "nvme", "sd"}, value):
-			return nil, fmt.Errorf("type %q is none of hdd, ssd, nvme, sd", value)
+			return nil, fmt.Errorf("type %q is not one of hdd, ssd, nvme, sd", value)
 		case key == "capacity":
 			if _, _, err := installdisk.ParseCapacity(value); err != nil {
 				return nil, err

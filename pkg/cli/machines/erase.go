@@ -12,12 +12,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
-const eraseLong = `Take a running machine out of its cluster, and erase its configuration and its data. The machine returns to
-maintenance mode and waits for approval. For a machine that no longer answers, use "machine replace". Talos and the API call
+const eraseLong = `Remove a running machine from its cluster, and erase its configuration and its data. The machine returns to
+maintenance mode and waits for approval. For an unresponsive machine, use "machine replace". Talos and the API call
 this operation Reset.
 
 The command lists what is erased and what is kept, and asks for the machine's name. The server refuses while a Unit,
-the quorum of etcd or the store of fieldplane needs the machine.`
+etcd quorum or the fieldplane store needs the machine.`
 
 const eraseExample = `  # Show what would be erased
   kubectl fieldplane machine erase mixer-1 --dry-run
@@ -28,7 +28,7 @@ const eraseExample = `  # Show what would be erased
 func newEraseCommand(env connection.Environment) *cobra.Command {
 	r := &removal{Environment: env, kind: v1alpha1.OperationReset}
 	cmd := newMachineVerb(env, machineVerb{
-		name: "erase", short: "Take a machine out of its cluster and erase it", long: eraseLong, example: eraseExample,
+		name: "erase", short: "Remove a machine from its cluster and erase it", long: eraseLong, example: eraseExample,
 		suggestFor: []string{"reset", "wipe"},
 		completes:  v1alpha1.IsConfigured,
 		check:      r.check,
@@ -39,7 +39,7 @@ func newEraseCommand(env connection.Environment) *cobra.Command {
 		}),
 	})
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
-	cmd.Flags().StringVar(&r.confirmation, "confirm", "", "Name of the machine. It answers the question without a terminal")
+	cmd.Flags().StringVar(&r.confirmation, "confirm", "", "Machine name, to confirm non-interactively")
 	r.addWaitFlags(cmd, "the machine is out of its cluster", removalTimeout)
 	connection.CompleteFlag(cmd, "confirm")
 	return cmd

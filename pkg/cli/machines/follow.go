@@ -64,7 +64,7 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 		case deleted || deniedTooLong:
 			return "", f.request.Explain(err)
 		case err != nil:
-			progressLine.Show("no answer from the server; trying again")
+			progressLine.Show("no response from the server; retrying")
 			if !frontend.Responded(err) {
 				// The connection may be dead. Close it, so that the next read opens a new one.
 				f.Live.Disconnect()

@@ -23,10 +23,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-const genSecretsLong = `Create the secrets of a cluster, in the Secret that spec.secretsRef of its TalosCluster names. The Secret is in the
-namespace of the fieldplane server. You need the permission to create Secrets there.
+const genSecretsLong = `Create a cluster's secrets, in the Secret referenced by the TalosCluster's spec.secretsRef. The Secret is in the
+namespace of the fieldplane server. You need permission to create Secrets there.
 
-The command never replaces a Secret, because machines that have the old secrets would be out of reach. For the same reason it
+The command never replaces a Secret, because machines that have the old secrets would become unreachable. For the same reason it
 creates no new secrets for a cluster with configured machines. Restore their secrets with --from-file.
 
 Only --dry-run with -o prints the secrets. They give full control of the cluster.`
@@ -62,7 +62,7 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 	dryRun := ""
 	cmd := &cobra.Command{
 		Use:     "gen-secrets CLUSTER",
-		Short:   "Create or import the secrets of a cluster",
+		Short:   "Create or import a cluster's secrets",
 		Long:    genSecretsLong,
 		Example: genSecretsExample,
 	}
@@ -75,8 +75,8 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 	command.bind(cmd, "cluster gen-secrets", check, command.run)
 	set := cmd.Flags()
 	set.SortFlags = false
-	set.StringVar(&command.file, "from-file", "", "Import the secrets from this file of talosctl gen secrets. - reads standard input")
-	set.StringVar(&command.secretNamespace, "server-namespace", serverNamespace, "Namespace in which the fieldplane server runs")
+	set.StringVar(&command.file, "from-file", "", "Import the secrets from a file created by talosctl gen secrets, or - for stdin")
+	set.StringVar(&command.secretNamespace, "server-namespace", serverNamespace, "Namespace of the fieldplane server")
 	addDryRunFlag(cmd, &dryRun, "checks the request and creates nothing")
 	command.output.AddFlag(cmd)
 	connection.CompleteFlag(cmd, "server-namespace")
@@ -89,7 +89,7 @@ func checkManifestFlags(output terminal.Output, dryRun bool, secretNamespace str
 	case output.Structured() && !dryRun:
 		return frontend.NewError("-o "+output.Format+" needs --dry-run", "Use --dry-run -o yaml.")
 	case len(validation.IsDNS1123Label(secretNamespace)) > 0:
-		return frontend.NewError(fmt.Sprintf("--server-namespace %q is not the name of a namespace", secretNamespace),
+		return frontend.NewError(fmt.Sprintf("--server-namespace %q is not a valid namespace name", secretNamespace),
 			"Use the namespace in which the fieldplane server runs.")
 	}
 	return nil
@@ -250,7 +250,7 @@ func (g *genSecretsCommand) explain(name string, err error) error {
 	failed := &frontend.Error{Cause: err, Problem: "cannot create the Secret: " + frontend.Clean(err.Error())}
 	switch {
 	case apierrors.IsAlreadyExists(err):
-		failed.Problem = fmt.Sprintf("Secret %s/%s already exists and is never replaced: machines with its secrets would be out of reach",
+		failed.Problem = fmt.Sprintf("Secret %s/%s already exists and is never replaced: machines with its secrets would be unreachable",
 			g.secretNamespace, name)
 		failed.Advice = fmt.Sprintf("Check condition BundleReady: kubectl -n %s describe taloscluster %s", g.Namespace, g.cluster)
 	case apierrors.IsForbidden(err):
@@ -265,7 +265,7 @@ func (g *genSecretsCommand) explain(name string, err error) error {
 			"It is unknown whether the Secret was created. Check before you try again: kubectl -n %s get secret %s",
 			g.secretNamespace, name)
 	default:
-		failed.Advice = "Nothing was written. Solve the problem and run the command again."
+		failed.Advice = "Nothing was written. Fix the problem and run the command again."
 	}
 	return failed
 }

@@ -78,7 +78,7 @@ func describeAddress(machine *v1alpha1.TalosMachine) string {
 	if observed == "" || observed == endpoint {
 		return frontend.Clean(endpoint)
 	}
-	return fmt.Sprintf("%s  (last answered at %s)", frontend.Clean(endpoint), frontend.Clean(observed))
+	return fmt.Sprintf("%s  (last seen at %s)", frontend.Clean(endpoint), frontend.Clean(observed))
 }
 
 func printLinks(out io.Writer, links []v1alpha1.MachineLink) {

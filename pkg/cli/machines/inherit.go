@@ -15,9 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// inherit returns the old machine's spec, adapted to the hardware of the machine that replaces it. It exchanges the MAC addresses in
-// the network settings and in inline patches, and checks that each disk role finds a disk. links and diskRoles are the values of the
-// flags --link and --disk-role.
+// inherit returns the old machine's spec, adapted to the hardware of the machine that replaces it. It replaces the MAC addresses in the
+// network settings and in inline patches, and checks that each disk role finds a disk. links and diskRoles are the values of the flags
+// --link and --disk-role.
 func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
 	spec := old.Spec.DeepCopy()
 	newMACs, err := mapLinks(old, frontend.HardwareOf(newMachine).Links, links)
@@ -147,11 +147,11 @@ func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags
 		i := slices.IndexFunc(roles, func(role v1alpha1.DiskRole) bool { return role.Role == name })
 		if i < 0 {
 			return frontend.NewError(fmt.Sprintf("--disk-role: the old machine has no disk role %q", name),
-				"Write it as ROLE:KEY=VALUE,..., with a role from its spec.diskRoles.")
+				"Use the format ROLE:KEY=VALUE,..., with a role from its spec.diskRoles.")
 		}
 		selector, err := parseSelector(text)
 		if err != nil {
-			return frontend.NewError("--disk-role: "+err.Error(), "Write it as ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
+			return frontend.NewError("--disk-role: "+err.Error(), "Use the format ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
 		}
 		roles[i].DiskSelector = *selector
 	}

@@ -25,12 +25,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
-const initLong = `Turn one machine in Talos maintenance mode into a cluster that runs fieldplane and manages itself. It needs no kubeconfig.
+const initLong = `Turn one machine in Talos maintenance mode into a cluster that runs fieldplane and manages itself. No kubeconfig is
+required.
 
-The command shows the machine and asks, because the install disk will be erased. It saves new secrets in a directory, installs
-Talos, starts Kubernetes, installs fieldplane, and stores the TalosCluster and the TalosMachine in the namespace of -n.
+The command shows the machine and prompts for confirmation, because the install disk will be erased. It saves new secrets in a directory,
+installs Talos, starts Kubernetes, installs fieldplane, and stores the TalosCluster and the TalosMachine in the namespace given by -n.
 
-The machine gets the Talos that it has booted, and the cluster gets the configuration format of that version.
+The machine installs the Talos version that it booted, and the cluster uses the configuration format of that version.
 
 Read the fingerprint on the machine's own console, in the last line "server certificate issued".
 
@@ -62,7 +63,7 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 	flags := &initFlags{}
 	cmd := &cobra.Command{
 		Use:               "init CLUSTER --address ADDRESS --install-disk DISK --fingerprint FINGERPRINT",
-		Short:             "Create a cluster with fieldplane on one bare machine",
+		Short:             "Create a cluster with fieldplane on one bare-metal machine",
 		Long:              initLong,
 		Example:           initExample,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -87,7 +88,7 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 				return frontend.NewError("-o needs --list-images", "Add it, or remove -o.")
 			}
 			if request.Registry == "" {
-				return frontend.NewError("--registry is missing, and no image of fieldplane is published",
+				return frontend.NewError("--registry is missing, and no fieldplane image is published",
 					"Push the images with make images REGISTRY=HOST/PATH, and name that registry.")
 			}
 			return clusterinit.Run(cmd.Context(), flags.options(env, request), request)
@@ -105,27 +106,27 @@ func (f *initFlags) add(set *pflag.FlagSet) {
 	f.approval.addMachineFlags(set)
 	set.BoolVar(&f.approval.acceptUnverified, "accept-unverified-fingerprint", false, "Continue without a fingerprint from the console")
 	set.BoolVar(&r.AcceptWeakIdentity, "accept-weak-identity", false, "Accept a machine without a serial number or without a MAC address")
-	set.StringVar(&r.Hostname, "hostname", "cp-1", "Host name of the machine, without a domain")
+	set.StringVar(&r.Hostname, "hostname", "cp-1", "Machine hostname, without a domain")
 	set.StringVar(&f.staticAddress, "static-address", "", "Address of the machine after the installation, for example 192.0.2.10/24")
-	set.StringVar(&r.Link, "link", "", "Name or MAC address of the link for --static-address. The default is the only one with a cable")
+	set.StringVar(&r.Link, "link", "", "Name or MAC address of the link for --static-address. Defaults to the only connected link")
 	set.StringVar(&r.Gateway, "gateway", "", "Default gateway for --static-address")
-	set.StringArrayVar(&r.Nameservers, "nameserver", nil, "Address of a DNS server; may be repeated")
-	set.StringArrayVar(&r.TimeServers, "time-server", nil, "Name or address of an NTP server; may be repeated")
+	set.StringArrayVar(&r.Nameservers, "nameserver", nil, "DNS server address; may be repeated")
+	set.StringArrayVar(&r.TimeServers, "time-server", nil, "NTP server name or address; may be repeated")
 	set.StringVar(&r.Endpoint, "endpoint", "", "URL of the Kubernetes API. The default is port 6443 of the machine")
-	set.StringVar(&r.Registry, "registry", "", "Registry and path with your images of fieldplane (required)")
-	set.StringVar(&r.Mirror, "mirror", "", "Registry with copies of the images of Talos and Kubernetes, [http://]HOST[/PATH]")
+	set.StringVar(&r.Registry, "registry", "", "Registry and path of your fieldplane images (required)")
+	set.StringVar(&r.Mirror, "mirror", "", "Registry mirror for the Talos and Kubernetes images, [http://]HOST[/PATH]")
 	set.StringVar(&r.TalosVersion, "talos-version", "",
-		"Version of Talos for all machines, for example "+gendata.VersionTag+". By default, each gets the one that it has booted")
-	set.StringVar(&r.KubernetesVersion, "kubernetes-version", "", "Version of Kubernetes. The default is the newest for this Talos")
-	set.StringVar(&r.InstallImage, "install-image", "", "Installer image of Talos. The default follows the boot medium")
-	set.StringArrayVar(&f.patches, "patch", nil, "File with a patch for all machines of the cluster; may be repeated")
-	set.StringArrayVar(&f.controlPlanePatches, "control-plane-patch", nil, "File with a patch for all control planes; may be repeated")
-	set.StringArrayVar(&f.machinePatches, "machine-patch", nil, "File with a patch for only this machine; may be repeated")
+		"Talos version for all machines, for example "+gendata.VersionTag+". By default, each installs the version that it booted")
+	set.StringVar(&r.KubernetesVersion, "kubernetes-version", "", "Kubernetes version. Defaults to the latest for this Talos version")
+	set.StringVar(&r.InstallImage, "install-image", "", "Talos installer image. The default matches the boot medium")
+	set.StringArrayVar(&f.patches, "patch", nil, "Patch file for all machines of the cluster; may be repeated")
+	set.StringArrayVar(&f.controlPlanePatches, "control-plane-patch", nil, "Patch file for all control planes; may be repeated")
+	set.StringArrayVar(&f.machinePatches, "machine-patch", nil, "Patch file for only this machine; may be repeated")
 	set.StringVar(&f.dir, "dir", "", "Directory for the secrets and the credentials. The default is ./CLUSTER")
-	set.BoolVar(&f.listImages, "list-images", false, "Only list the images that the cluster needs. This needs no machine")
+	set.BoolVar(&f.listImages, "list-images", false, "Only list the images that the cluster needs. No machine is required")
 	set.BoolVar(&r.Reinstall, "reinstall", false, "Erase the install disk again if the machine is back in maintenance mode")
 	set.DurationVar(&f.timeout, "timeout", 20*time.Minute, "How long to wait for each step")
-	set.BoolVarP(&f.approval.yes, "yes", "y", false, "Do not ask for confirmation")
+	set.BoolVarP(&f.approval.yes, "yes", "y", false, "Skip the confirmation prompt")
 }
 
 // parse checks the flags without the machine.
@@ -168,14 +169,14 @@ func (f *initFlags) checkAddresses(r clusterinit.Request) error {
 			"Use the address on the machine's console.")
 	case f.staticAddress != "" && !r.StaticAddress.Addr().Is4():
 		return frontend.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
-			"Write it like 192.0.2.10/24.")
+			"Example: 192.0.2.10/24.")
 	case f.staticAddress == "" && configuresLink:
 		return frontend.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
 	case r.Registry != "" && !registryPath.MatchString(r.Registry):
 		return frontend.NewError("--registry is not HOST[/PATH]",
-			"Write it like registry.example.com/fieldplane. Use --patch for a login.")
+			"Example: registry.example.com/fieldplane. Use --patch for a login.")
 	case r.Mirror != "" && !registryPath.MatchString(strings.TrimPrefix(r.Mirror, "http://")):
-		return frontend.NewError("--mirror is not [http://]HOST[/PATH]", "Write it like registry.example.com. Use --patch for a login.")
+		return frontend.NewError("--mirror is not [http://]HOST[/PATH]", "Example: registry.example.com. Use --patch for a login.")
 	}
 	return nil
 }

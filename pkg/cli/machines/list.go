@@ -21,10 +21,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
-const listLong = `List the machines, and what each one waits for. MACHINE is the name in all commands and messages: the host name, else the
-serial number, else the UUID. A second table lists machines that answered without a usable identity, with hints.
+const listLong = `List machines and what they are waiting for. MACHINE is the name in all commands and messages: the host name, else the
+serial number, else the UUID. A second table lists machines that responded without a usable identity, with hints.
 
---pending lists only the machines that wait for approval. A machine also waits for approval after it went back to maintenance mode,
+--pending lists only the machines pending approval. A machine also waits for approval after it went back to maintenance mode,
 or after its install disk or fingerprint changed.
 
 The server searches only the addresses in spec.discovery of a TalosCluster.`
@@ -32,7 +32,7 @@ The server searches only the addresses in spec.discovery of a TalosCluster.`
 const listExample = `  # List the machines in the current namespace
   kubectl fieldplane machine list
 
-  # List the machines that wait for approval, with UUIDs and hardware
+  # List the machines pending approval, with UUIDs and hardware
   kubectl fieldplane machine list --pending -A -o wide`
 
 // listCommand is one run of the command.
@@ -52,7 +52,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "list [MACHINE]",
 		SuggestFor:        []string{"pending", "get"},
-		Short:             "List the machines, and what each one waits for",
+		Short:             "List machines and what they are waiting for",
 		Long:              listLong,
 		Example:           listExample,
 		ValidArgsFunction: completeMachines(env, func(*v1alpha1.TalosMachine) bool { return true }),
@@ -70,7 +70,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&allNamespaces, "all-namespaces", "A", false, "List all namespaces")
-	cmd.Flags().BoolVar(&command.pending, "pending", false, "List only the machines that wait for approval")
+	cmd.Flags().BoolVar(&command.pending, "pending", false, "List only the machines pending approval")
 	command.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
 	return cmd
@@ -114,7 +114,7 @@ func (c listCommand) run(ctx context.Context) error {
 	} else {
 		c.explainEmpty(clusters.Items)
 	}
-	// Leave out the second table with --no-headers, because programs that read the rows expect only machines.
+	// Leave out the second table with --no-headers, because scripts that read the rows expect only machines.
 	showsFindings := c.name == "" && !c.noHeaders
 	if showsFindings && len(found) > 0 {
 		if len(machines) > 0 {
@@ -156,7 +156,7 @@ func describeSearch(cluster *v1alpha1.TalosCluster, now time.Time) string {
 	case search.CompletedAt == nil:
 		return text + "; the search is running"
 	default:
-		return fmt.Sprintf("%s; searched %s ago: %s, %d answered in maintenance mode",
+		return fmt.Sprintf("%s; searched %s ago: %s, %d responded in maintenance mode",
 			text, terminal.Age(now, *search.CompletedAt), prose.Count(search.Candidates, "address"), search.Answered)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // shortestPrefix is the least number of characters of a UUID that can name a machine.
 const shortestPrefix = 4
 
-const nameHelp = "\n\nMACHINE is the host name, the serial number or the UUID of a machine. A unique beginning of the UUID is enough."
+const nameHelp = "\n\nMACHINE is the host name, the serial number or the UUID of a machine. A unique UUID prefix is enough."
 
 // resolveMachine returns the name of the TalosMachine that a user means.
 func resolveMachine(ctx context.Context, t frontend.Target, name string) (string, error) {

@@ -46,7 +46,7 @@ func parseTaints(texts []string) ([]v1alpha1.NodeTaint, error) {
 		switch taint.Effect {
 		case v1alpha1.TaintNoSchedule, v1alpha1.TaintPreferNoSchedule, v1alpha1.TaintNoExecute:
 		default:
-			return nil, fmt.Errorf("%q: the effect is none of NoSchedule, PreferNoSchedule, NoExecute", text)
+			return nil, fmt.Errorf("%q: the effect is not one of NoSchedule, PreferNoSchedule, NoExecute", text)
 		}
 		if slices.ContainsFunc(taints, func(other v1alpha1.NodeTaint) bool { return other.Key == key }) {
 			return nil, fmt.Errorf("%q: Talos sets one taint for each key, and %s is given twice", text, key)

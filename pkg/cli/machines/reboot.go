@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
-const rebootLong = `Reboot a machine. If a configuration waits for a reboot, with condition RebootRequired, the machine gets it. The
+const rebootLong = `Reboot a machine. This applies any pending configuration (condition RebootRequired). The
 server never reboots a machine for a configuration without this command.
 
 The machine reboots only into the configuration that the command showed. It waits for the cluster's lock: one machine at a time,
@@ -29,7 +29,7 @@ waits until the Unit is at rest, or for "machine consent".`
 const rebootExample = `  # Show the new configuration and reboot the machine
   kubectl fieldplane machine reboot mixer-1
 
-  # Show the difference first
+  # Show the diff first
   kubectl fieldplane machine config mixer-1 --diff`
 
 // rebootTimeout includes the time in which the machine waits for the cluster's lock.
@@ -47,7 +47,7 @@ type rebootCommand struct {
 func newRebootCommand(env connection.Environment) *cobra.Command {
 	command := rebootCommand{Environment: env}
 	cmd := newMachineVerb(env, machineVerb{
-		name: "reboot", short: "Reboot a machine, into its new configuration if one waits", long: rebootLong, example: rebootExample,
+		name: "reboot", short: "Reboot a machine and apply any pending configuration", long: rebootLong, example: rebootExample,
 		completes: canReboot,
 		check:     command.check,
 		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
@@ -55,9 +55,9 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 			return command.run(ctx, shown)
 		}),
 	})
-	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Skip the confirmation prompt")
 	cmd.Flags().BoolVar(&command.acceptQuorumLoss, "accept-quorum-loss", false,
-		"Accept that etcd and the Kubernetes API are down meanwhile")
+		"Accept that etcd and the Kubernetes API are down during the reboot")
 	command.addWaitFlags(cmd, "the machine is back and healthy", rebootTimeout)
 	return cmd
 }
@@ -170,7 +170,7 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, pendingHash st
 	case operation == nil && succeeded:
 		return progress{done: true}
 	case operation == nil:
-		return fail("the reboot was replaced or cancelled"+upToDateMessage(machine), "Run the command again to see what waits now.")
+		return fail("the reboot was replaced or cancelled"+upToDateMessage(machine), "Run the command again to see what is pending.")
 	case operation.BlockedBy(v1alpha1.ReasonQuorumLoss):
 		return fail("the reboot waits, because etcd would lose its quorum", frontend.QuorumAdvice)
 	default:

@@ -42,7 +42,7 @@ func handleReboots(s *plugintest.Session, assessment v1alpha1.Assessment, err er
 	return s
 }
 
-// The plugin does not count the control planes: only the server's answer decides.
+// The plugin does not count the control planes: only the server's response decides.
 //
 // Req: A-12, L-09, T-18a
 func TestRebootShowsTheDryRunOfTheServer(t *testing.T) {

@@ -70,7 +70,7 @@ func (r *removal) showAndCheck(ctx context.Context, out io.Writer) error {
 	var reasons strings.Builder
 	printItems(&reasons, v1alpha1.Messages(refusals)...)
 	return frontend.NewError("the server refuses to remove the machine",
-		reasons.String()+"Nothing was written. Solve this, then run the command again.")
+		reasons.String()+"Nothing was written. Fix this, then run the command again.")
 }
 
 // confirm makes the user type a complete name of the machine, unless --confirm has one. statement is the beginning of the question. done

@@ -19,13 +19,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 )
 
-const replaceLong = `Take a dead machine out of its cluster, and approve a new one in its place. Without --with, it only removes.
+const replaceLong = `Remove a failed machine from its cluster, and approve a new one in its place. Without --with, it only removes.
 
-The old machine must be switched off for good: its disk keeps the secrets of the cluster, and its addresses go to the new
-machine. The command asks for its name. The server removes its etcd member, its Node and its approval. If the old machine
-still answers, erase it first. The command then only approves the new one.
+The old machine must be permanently powered off: its disk still contains the cluster secrets, and its addresses go to the new machine. The
+command asks for its name. The server removes its etcd member, its Node and its approval. If the old machine still responds, erase it
+first. The command then only approves the new one.
 
-The new machine gets the role, labels, taints, host name, addresses, disk roles and patches of the old one. Choose its install
+The new machine inherits the role, labels, taints, host name, addresses, disk roles and patches of the old one. Choose its install
 disk, and give the fingerprint of a control plane, as for "machine approve". If the command is interrupted, run it again.`
 
 const replaceExample = `  # Show the effects, and the values that the new machine would get
@@ -34,7 +34,7 @@ const replaceExample = `  # Show the effects, and the values that the new machin
   # Replace a worker, and choose the link that gets the addresses of an old link
   kubectl fieldplane machine replace mixer-1 --with 5d5d5544 --install-disk /dev/sda --link b4:45:06:aa:00:01=eno2
 
-  # Only remove a dead machine
+  # Only remove a failed machine
   kubectl fieldplane machine replace mixer-1`
 
 // replaceCommand is one run of the command.
@@ -58,11 +58,11 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 		"Link that gets the settings of an old link, OLD-MAC=NAME or OLD-MAC=MAC; may be repeated")
 	forNewMachine.StringArrayVar(&r.diskRoles, "disk-role", nil,
 		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:serial=S3Z9; may be repeated")
-	forNewMachine.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without a question")
+	forNewMachine.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without confirmation")
 
 	cmd := newMachineVerb(env, machineVerb{
 		name: "replace", usage: "[--with MACHINE (--install-disk DISK | --install-disk-selector KEY=VALUE,...)]",
-		short: "Remove a dead machine and approve its replacement", long: replaceLong, example: replaceExample,
+		short: "Remove a failed machine and approve its replacement", long: replaceLong, example: replaceExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" },
 		check:     func() error { return r.checkFlags(forNewMachine) },
 		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
@@ -72,11 +72,11 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 		}),
 	})
 	set := cmd.Flags()
-	set.StringVar(&r.with, "with", "", "Name of the new machine. It must wait for approval in the same cluster")
+	set.StringVar(&r.with, "with", "", "Name of the new machine. It must be pending approval in the same cluster")
 	set.AddFlagSet(forNewMachine)
-	set.StringVar(&r.confirmation, "confirm", "", "Name of the old machine, to confirm without a terminal that it is off for good")
+	set.StringVar(&r.confirmation, "confirm", "", "Name of the old machine, to confirm non-interactively that it is permanently off")
 	set.BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
-	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Longest time to wait for the removal")
+	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Time to wait for the removal")
 	connection.CompleteFlag(cmd, "confirm")
 	// This fails only for an unknown flag.
 	_ = cmd.RegisterFlagCompletionFunc("with", completeMachineFlag(env, (*v1alpha1.TalosMachine).AwaitsApproval))
@@ -156,7 +156,7 @@ func (r *replaceCommand) replace(ctx context.Context, successor *replacement) er
 	}
 	needsRequest := r.needsRemovalRequest()
 	if needsRequest {
-		if err := r.confirm("To confirm that the old machine is switched off for good", "removed"); err != nil {
+		if err := r.confirm("To confirm that the old machine is permanently powered off", "removed"); err != nil {
 			return err
 		}
 	}

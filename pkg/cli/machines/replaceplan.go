@@ -48,7 +48,7 @@ func (r *replaceCommand) planReplacement(
 }
 
 func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
-	pending := "List the machines that wait: " + frontend.PluginCommand(r.Namespace, "machine list --pending")
+	pending := "List the pending machines: " + frontend.PluginCommand(r.Namespace, "machine list --pending")
 	switch {
 	case machine.Name == r.machine.Name:
 		return frontend.NewError("the old and the new machine are both "+machinename.Of(machine),

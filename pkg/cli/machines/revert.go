@@ -18,13 +18,13 @@ Until then, the server sends the machine nothing.
 
 The command shows the difference. Only this difference is accepted. To keep the change, add it to spec.configPatches instead.`
 
-const revertExample = `  # Show the difference, and overwrite it
+const revertExample = `  # Show the drift and revert it
   kubectl fieldplane machine revert mixer-1`
 
 func newRevertCommand(env connection.Environment) *cobra.Command {
 	yes := false
 	cmd := newMachineVerb(env, machineVerb{
-		name: "revert", short: "Overwrite a configuration that was changed on a machine",
+		name: "revert", short: "Revert configuration drift on a machine",
 		long: revertLong, example: revertExample,
 		suggestFor: []string{"accept-drift"},
 		completes:  func(machine *v1alpha1.TalosMachine) bool { return machine.Status.Drift != "" },
@@ -32,7 +32,7 @@ func newRevertCommand(env connection.Environment) *cobra.Command {
 			return revert(ctx, env, t, shown, yes)
 		}),
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Skip the confirmation prompt")
 	return cmd
 }
 

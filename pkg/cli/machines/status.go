@@ -39,9 +39,9 @@ func MachineRow(machine *v1alpha1.TalosMachine) (terminal.Row, bool) {
 	}, reason != "" || machine.Status.Phase == v1alpha1.MachineFailed
 }
 
-// attention returns what a machine waits for or its problem, or "" if there is nothing to report. The row has room for only one
-// reason, so the first that applies wins: a missing approval, a failure of the machine, an operation, a required reboot, a problem of the
-// running machine, a missing control plane. rank is the position of the row in the table, and emphasis is its colour.
+// attention returns what a machine waits for or its problem, or "" if there is nothing to report. The row has space for only one reason, so
+// the first that applies wins: a missing approval, a failure of the machine, an operation, a required reboot, a problem of the running
+// machine, a missing control plane. rank is the position of the row in the table, and emphasis is its colour.
 func attention(machine *v1alpha1.TalosMachine) (reason string, rank int, emphasis terminal.Severity) {
 	rank, emphasis = defaultUrgency(machine)
 	if approval := frontend.ApprovalReason(machine); approval != "" {
@@ -53,8 +53,8 @@ func attention(machine *v1alpha1.TalosMachine) (reason string, rank int, emphasi
 		}
 	}
 	if operation := frontend.OperationOf(machine); operation != nil {
-		// Report it only in these cases, and leave out a planned one that just waits for its turn. During an upgrade of the cluster, nearly
-		// all machines have such an operation, and they would fill the table.
+		// Report an operation only in these cases, and leave out a planned one that just waits for its turn. During an upgrade of the
+		// cluster, nearly all machines have such an operation, and they would fill the table.
 		switch {
 		case operation.Failed():
 			return frontend.JoinParts(operation.Title+" failed", operation.Message), rankFailed, terminal.Alarm
@@ -115,7 +115,7 @@ func ClusterRow(cluster *v1alpha1.TalosCluster) (terminal.Row, bool) {
 	return row, reason != "" || findings != ""
 }
 
-// clusterAttention returns the one reason that the row of a cluster has room for, or "", and how urgent it is. The first of these wins:
+// clusterAttention returns the one reason that the row of a cluster has space for, or "", and how urgent it is. The first of these wins:
 //  1. A False condition, unless the cluster is paused.
 //  2. A failed upgrade.
 //  3. A pause, or a failed backup.
@@ -144,7 +144,7 @@ func clusterAttention(cluster *v1alpha1.TalosCluster) (reason, message string, r
 func clusterProblem(cluster *v1alpha1.TalosCluster) (reason, message string, rank int, emphasis terminal.Severity) {
 	conditionReason, conditionMessage := firstFalseCondition(cluster)
 	if cluster.Spec.Paused {
-		// A pause has no message of its own, which leaves room for the message of a condition.
+		// A pause has no message of its own, which leaves space for the message of a condition.
 		return v1alpha1.ReasonPaused, conditionMessage, rankProblem, terminal.Warning
 	}
 	if conditionReason != "" {

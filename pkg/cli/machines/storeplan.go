@@ -41,7 +41,7 @@ func storePlan(ctx context.Context, env connection.Environment, t frontend.Targe
 			return &frontend.Error{
 				Cause:   err,
 				Problem: fmt.Sprintf("cannot store %s: %s", write.object, frontend.Clean(err.Error())),
-				Advice:  "Solve the problem and run the command again. It keeps the objects that are stored.",
+				Advice:  "Fix the problem and run the command again. It keeps the objects that are stored.",
 			}
 		}
 	}

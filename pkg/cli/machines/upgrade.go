@@ -20,20 +20,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const upgradeLong = `Show the plan of an upgrade and, after confirmation, start it. This needs the verb approve.
+const upgradeLong = `Show the upgrade plan and, after confirmation, start it. Requires the approve verb.
 
-An upgrade of Talos drains and reboots one machine at a time. Each machine keeps its schematic. A machine that an active Unit
-needs waits until the Unit is at rest, or for "machine consent". An upgrade of Kubernetes reboots no machine.
+A Talos upgrade drains and reboots one machine at a time. Each machine keeps its schematic. A machine that an active Unit
+needs waits until the Unit is at rest, or for "machine consent". A Kubernetes upgrade does not reboot machines.
 
-The command sets spec.upgrade.talosVersion and spec.kubernetesVersion of the TalosCluster. The server does the work, also after
-the command has ended. If the Kubernetes version needs a newer Talos, upgrade Talos first.
+The command sets spec.upgrade.talosVersion and spec.kubernetesVersion of the TalosCluster. The server performs the upgrade, and continues
+after the command exits. If the Kubernetes version needs a newer Talos, upgrade Talos first.
 
 ` + terminal.ExitCodesHelp
 
-const upgradeExample = `  # Show the plan and the Units that it concerns
+const upgradeExample = `  # Show the plan and the affected Units
   kubectl fieldplane cluster upgrade plant --talos-version v1.14.1 --dry-run
 
-  # Upgrade Talos and wait for the end
+  # Upgrade Talos and wait for completion
   kubectl fieldplane cluster upgrade plant --talos-version v1.14.1 --wait
 
   # Upgrade Kubernetes
@@ -62,32 +62,32 @@ func newUpgradeCommands(env connection.Environment) []*cobra.Command {
 	u := &upgradeCommand{Environment: env}
 	start := u.subcommand(&cobra.Command{
 		Use:   "upgrade CLUSTER [--talos-version VERSION] [--kubernetes-version VERSION]",
-		Short: "Show the plan of an upgrade and start it", Long: upgradeLong, Example: upgradeExample,
+		Short: "Show the upgrade plan and start it", Long: upgradeLong, Example: upgradeExample,
 	}, u.checkVersions, u.start)
 	start.Flags().StringVar(&u.versions.TalosVersion, "talos-version", "", "Talos version, for example v1.14.1")
 	start.Flags().StringVar(&u.versions.KubernetesVersion, "kubernetes-version", "", "Kubernetes version, for example v1.36.2")
 	start.Flags().BoolVar(&u.dryRun, "dry-run", false, "Show the plan and check the change on the server, but store nothing")
-	start.Flags().BoolVarP(&u.yes, "yes", "y", false, "Do not ask for confirmation")
+	start.Flags().BoolVarP(&u.yes, "yes", "y", false, "Skip the confirmation prompt")
 	connection.CompleteFlag(start, "talos-version")
 	connection.CompleteFlag(start, "kubernetes-version")
 
 	status := u.subcommand(&cobra.Command{
-		Use: "status CLUSTER", Short: "Show versions, upgrades, and what each machine waits for",
+		Use: "status CLUSTER", Short: "Show versions, upgrades, and pending machine operations",
 		Example: upgradeStatusExample,
 	}, u.check, u.status)
 	pause := u.subcommand(&cobra.Command{
-		Use: "pause CLUSTER", Short: "Stop upgrades before the next machine",
-		Long: "Stop upgrades before the next machine. A machine that already reboots finishes.\n" +
+		Use: "pause CLUSTER", Short: "Pause upgrades before the next machine",
+		Long: "Pause upgrades before the next machine. A reboot in progress will finish.\n" +
 			"This sets spec.upgrade.pauseBeforeNextMachine.",
 		Example: "  # Pause the upgrade\n  kubectl fieldplane cluster pause plant",
 	}, u.check, u.pause)
 	resume := u.subcommand(&cobra.Command{
-		Use: "resume CLUSTER", Short: "Continue an upgrade that is paused or has failed",
-		Long: "Continue an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. The end of a pause also makes\n" +
-			"the server repeat a failed step. So after a failure, the command first sets that field.\n" +
-			"It also repeats a change of the configuration that a machine has rolled back,\n" +
+		Use: "resume CLUSTER", Short: "Resume a paused or failed upgrade",
+		Long: "Resume an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. Resuming also makes\n" +
+			"the server retry a failed step. So after a failure, the command first sets that field.\n" +
+			"It also retries a configuration change that a machine has rolled back,\n" +
 			"and continues one whose first machine was removed before it was healthy.",
-		Example: "  # Continue the upgrade\n  kubectl fieldplane cluster resume plant",
+		Example: "  # Resume the upgrade\n  kubectl fieldplane cluster resume plant",
 	}, u.check, u.resume)
 	for _, cmd := range []*cobra.Command{start, status, resume} {
 		u.addWaitFlags(cmd, "the upgrade is complete", upgradeTimeout)

@@ -16,7 +16,7 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 	if err := u.setPause(ctx, "pause the upgrade", true); err != nil {
 		return err
 	}
-	fmt.Fprintf(u.Out, "Upgrades of cluster %s are paused. A machine that already reboots finishes.\nTo continue: %s\n",
+	fmt.Fprintf(u.Out, "Upgrades of cluster %s are paused. A reboot in progress will finish.\nTo continue: %s\n",
 		u.cluster.Name, frontend.ResumeCommand(u.Namespace, u.cluster.Name))
 	return nil
 }

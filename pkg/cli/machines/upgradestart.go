@@ -94,7 +94,7 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 	}
 	if len(plan.Blockers) > 0 {
 		return frontend.NewError("the plan has problems that would stop the upgrade",
-			"Nothing was written. Solve the problems above, then run the command again.")
+			"Nothing was written. Fix the problems above, then run the command again.")
 	}
 	if u.dryRun {
 		fmt.Fprintf(u.Out, "\nCluster %s can be upgraded (server dry run: nothing was stored)\n", u.cluster.Name)

@@ -88,7 +88,7 @@ func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade frontend
 	}
 	text := frontend.JoinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
 	if upgrade.Failed() {
-		return progress{failure: frontend.NewUnfinished(frontend.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
+		return progress{failure: frontend.NewUnfinished(frontend.Clean(text), "Fix the problem, then run: "+upgrade.Command)}
 	}
 	return progress{text: withCommand(text, upgrade.Command), needsUser: upgrade.Command != ""}
 }

@@ -18,7 +18,7 @@ type waitFlags struct {
 // addWaitFlags adds --wait and --timeout. until completes the sentence "Wait until".
 func (w *waitFlags) addWaitFlags(cmd *cobra.Command, until string, timeout time.Duration) {
 	cmd.Flags().BoolVar(&w.wait, "wait", false, "Wait until "+until)
-	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "Longest time for --wait")
+	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "Timeout for --wait")
 }
 
 func (w *waitFlags) check() error {

@@ -13,13 +13,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
-const withdrawLong = `Withdraw the approval or the rejection of a machine. It then waits for approval, and the server
+const withdrawLong = `Withdraw a machine's approval or rejection. It then waits for approval, and the server
 sends it no configuration and no changes.
 
 A machine that already has its configuration keeps it: the node keeps running in its cluster. Reject a machine or delete its
-TalosMachine only after you withdrew the approval. You can approve the machine again.
+TalosMachine only after withdrawing the approval. You can approve the machine again.
 
-To take a machine out of its cluster, keep its approval, and use "machine erase" or "machine replace".`
+To remove a machine from its cluster, keep its approval, and use "machine erase" or "machine replace".`
 
 const withdrawExample = `  # Withdraw the approval before the configuration is sent
   kubectl fieldplane machine withdraw 7MK1J33`
@@ -27,7 +27,7 @@ const withdrawExample = `  # Withdraw the approval before the configuration is s
 func newWithdrawCommand(env connection.Environment) *cobra.Command {
 	yes := false
 	cmd := newMachineVerb(env, machineVerb{
-		name: "withdraw", short: "Withdraw the approval or the rejection of a machine", long: withdrawLong, example: withdrawExample,
+		name: "withdraw", short: "Withdraw a machine's approval or rejection", long: withdrawLong, example: withdrawExample,
 		suggestFor: []string{"unapprove", "unreject"},
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			return v1alpha1.IsApproved(machine) || machine.Spec.Rejected != nil
@@ -36,7 +36,7 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 			return withdraw(ctx, env, t, shown, yes)
 		}),
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Skip the confirmation prompt")
 	return cmd
 }
 

@@ -16,9 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const commonLong = `It lasts at most 7 days, and no apply of a manifest sets or ends it. All users who can read the object see the reason.
+const commonLong = `The override lasts at most 7 days. Applying a manifest never sets or ends it. All users who can read the object see
+the reason.
 
-You need the ClusterRole fieldplane-unit-override. For --end, fieldplane-unit-operator is enough.`
+Requires the fieldplane-unit-override ClusterRole. For --end, fieldplane-unit-operator is enough.`
 
 // Command is one run of a command that begins or ends a timed override.
 type Command struct {
@@ -53,9 +54,9 @@ func (c *Command) Bind(cmd *cobra.Command, run func(context.Context) error) *cob
 		return c.RunConnected(cmd, &c.Target, run)
 	}
 	cmd.Flags().SortFlags = false
-	cmd.Flags().DurationVar(&c.duration, "for", 0, "How long it lasts, for example 30m; at most 7d")
-	cmd.Flags().StringVar(&c.reason, "reason", "", "Why it is needed and safe")
-	cmd.Flags().BoolVar(&c.end, "end", false, "End it now")
+	cmd.Flags().DurationVar(&c.duration, "for", 0, "Override duration, for example 30m; at most 7d")
+	cmd.Flags().StringVar(&c.reason, "reason", "", "Reason why the override is necessary and safe")
+	cmd.Flags().BoolVar(&c.end, "end", false, "End the override now")
 	connection.CompleteFlag(cmd, "for", "15m", "2h", "8h")
 	connection.CompleteFlag(cmd, "reason")
 	return cmd

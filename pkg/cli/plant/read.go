@@ -135,7 +135,7 @@ func (c *statusCommand) explain(err error) error {
 	failed := &frontend.Error{Cause: err, Problem: "cannot read the state of the plant: " + frontend.Clean(err.Error())}
 	switch {
 	case frontend.NotServed(err):
-		failed.Problem = "this cluster does not serve the API groups of fieldplane"
+		failed.Problem = "this cluster does not serve the fieldplane API groups"
 		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
 			frontend.PhysicalAPIService
 	case apierrors.IsForbidden(err):
@@ -149,7 +149,7 @@ func (c *statusCommand) explain(err error) error {
 	case frontend.Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + frontend.PhysicalAPIService
 	default:
-		failed.Advice = "Check that the cluster answers: kubectl version"
+		failed.Advice = "Check that the cluster responds: kubectl version"
 	}
 	return failed
 }

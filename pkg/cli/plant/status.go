@@ -19,14 +19,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const statusLong = `Show the state of the plant, worst first: all Units, alarms, IOModules that are not Online, Controllers that are
-not ready, machines and TalosClusters that need a user, and all timed overrides. The first lines count everything. With the name
-of a Unit, show only this Unit, with its alarms, its run and parameters, the first cause of its hold, its safe state,
-its step, its conditions, and what to do next. MANUAL marks a manual run.
-An alarm that is back to normal is listed as Returned until a user acknowledges it. Shelved alarms are only counted.
+const statusLong = `Show plant status, most severe first: all Units, alarms, IOModules that are not Online, Controllers that are not
+ready, machines and TalosClusters that need attention, and all timed overrides. The first lines summarize all objects. With a Unit name,
+show only this Unit, with its alarms, its run and parameters, the first cause of its hold, its safe state, its step, its conditions, and
+what to do next. MANUAL marks a manual run. An alarm that is back to normal is listed as Returned until a user acknowledges it. Shelved
+alarms are only counted.
 
-With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in
-every state of the plant. -o wide adds columns, and prints each row on one line.`
+With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 regardless
+of plant status. -o wide adds columns, and prints each row on one line.`
 
 const statusExample = `  # Show the current namespace
   kubectl fieldplane status
@@ -34,7 +34,7 @@ const statusExample = `  # Show the current namespace
   # Show a Unit and its alarms
   kubectl fieldplane status mixing
 
-  # Follow all namespaces
+  # Watch all namespaces
   kubectl fieldplane status -A -w
 
   # Add messages and runtime pods
@@ -58,7 +58,7 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 	allNamespaces := false
 	cmd := &cobra.Command{
 		Use:               "status [UNIT]",
-		Short:             "Show the state of the plant",
+		Short:             "Show plant status",
 		Long:              statusLong,
 		Example:           statusExample,
 		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
@@ -81,9 +81,9 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&allNamespaces, "all-namespaces", "A", false, "Show all namespaces")
-	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "Update the state until Ctrl-C")
+	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "Watch for changes")
 	command.output.AddFlag(cmd, "wide", "name")
-	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers and the summary")
+	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers or the summary")
 	return cmd
 }
 

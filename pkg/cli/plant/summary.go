@@ -49,7 +49,7 @@ func (p *plant) summary(where string) terminal.Line {
 	return terminal.Line{{Text: frontend.Clean(where + ": " + strings.Join(s.parts, "; ")), Severity: s.severity}}
 }
 
-// summaryBuilder collects one part of the summary for each kind, and the most urgent severity.
+// summaryBuilder collects one part of the summary for each kind, and the highest severity.
 type summaryBuilder struct {
 	// unread has the resources that were not read. They get no part.
 	unread   map[string]bool

@@ -90,14 +90,14 @@ func (v *statusView) update(plant *plant, err error) {
 	v.changes++
 	if err != nil {
 		if v.err == nil && !v.display.Draws {
-			fmt.Fprintf(v.ErrOut, "%s Cannot read the plant: %s. Trying again.\n",
+			fmt.Fprintf(v.ErrOut, "%s Cannot read the plant: %s. Retrying.\n",
 				v.Clock.Now().UTC().Format(terminal.TimeFormat), frontend.FirstLine(err))
 		}
 		v.err = err
 		return
 	}
 	if v.err != nil && !v.display.Draws {
-		fmt.Fprintf(v.ErrOut, "%s Connected again.\n", v.Clock.Now().UTC().Format(terminal.TimeFormat))
+		fmt.Fprintf(v.ErrOut, "%s Reconnected.\n", v.Clock.Now().UTC().Format(terminal.TimeFormat))
 	}
 	v.plant = plant
 	v.err = nil
@@ -124,14 +124,14 @@ func (v *statusView) redraw() error {
 func (v *statusView) render(width, height int) []terminal.Line {
 	now := v.Clock.Now()
 	header := terminal.Line{{
-		Text: "Updated " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + " ago. Press Ctrl-C to end.", Severity: terminal.Good,
+		Text: "Updated " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + " ago. Press Ctrl-C to exit.", Severity: terminal.Good,
 	}}
 	switch {
 	case v.err != nil && v.plant == nil:
-		header = terminal.Line{{Text: "Cannot read the plant yet. Trying again: " + frontend.FirstLine(v.err), Severity: terminal.Alarm}}
+		header = terminal.Line{{Text: "Cannot read the plant yet. Retrying: " + frontend.FirstLine(v.err), Severity: terminal.Alarm}}
 	case v.err != nil:
 		header = terminal.Line{{
-			Text:     "OUT OF DATE FOR " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + ". Trying again: " + frontend.FirstLine(v.err),
+			Text:     "OUT OF DATE FOR " + terminal.Age(now, metav1.NewTime(v.updatedAt)) + ". Retrying: " + frontend.FirstLine(v.err),
 			Severity: terminal.Alarm,
 		}}
 	case v.plant == nil:
@@ -144,7 +144,7 @@ func (v *statusView) render(width, height int) []terminal.Line {
 	for _, note := range v.plant.notes {
 		lines = append(lines, terminal.Span{Text: note, Severity: terminal.Warning}.Fold(width)...)
 	}
-	// Update the time, so that the shown ages keep growing even if the server does not answer.
+	// Update the time, so that the shown ages keep growing even if the server does not respond.
 	v.plant.now = now
 	lines = append(lines, v.plant.summaryLines(v.scope(), width)...)
 	shown := v.tables(v.plant, showAllUnits, width)

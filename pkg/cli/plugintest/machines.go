@@ -240,7 +240,7 @@ func (s *Session) Approval(t *testing.T) clienttesting.UpdateActionImpl {
 	return update
 }
 
-// FailApproval makes the server answer approvals with an error.
+// FailApproval makes the server fail approvals with an error.
 func (s *Session) FailApproval(err error) *Session {
 	s.Client.PrependReactor("update", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "approval", nil, err

@@ -86,7 +86,7 @@ func Upgraded(c *v1alpha1.TalosCluster) {
 	}
 }
 
-// HandleUpgrades makes the server answer with a plan, and support dry runs of patches of clusters.
+// HandleUpgrades makes the server respond with a plan, and support dry runs of patches of clusters.
 func (s *Session) HandleUpgrades(plan v1alpha1.UpgradePlanStatus) *Session {
 	s.Client.PrependReactor("create", "talosclusters", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "upgradeplan", &v1alpha1.UpgradePlan{Status: plan}, nil
@@ -97,7 +97,7 @@ func (s *Session) HandleUpgrades(plan v1alpha1.UpgradePlanStatus) *Session {
 	return s
 }
 
-// HandleRemovals makes the server answer resets and replacements with these effects. A request gives the first machine the operation.
+// HandleRemovals makes the server respond to resets and replacements with these effects. A request gives the first machine the operation.
 func (s *Session) HandleRemovals(t *testing.T, effects v1alpha1.RemovalRequestStatus) *Session {
 	kinds := map[string]v1alpha1.OperationType{"reset": v1alpha1.OperationReset, "replace": v1alpha1.OperationReplace}
 	s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {

@@ -34,7 +34,7 @@ func OutOfService(module *v1alpha1.IOModule) {
 	module.Status.TimedOverrides = []v1alpha1.TimedOverride{TimedOverride(v1alpha1.OverrideOutOfService, "", "new seal", time.Hour)}
 }
 
-// handleOverride answers an OverrideRequest of ada about a stored object. It stores nothing.
+// handleOverride handles an OverrideRequest of ada about a stored object. It stores nothing.
 func (s *Session) handleOverride(action clienttesting.Action) (bool, runtime.Object, error) {
 	if action.GetSubresource() != "override" {
 		return false, nil, nil

@@ -18,7 +18,7 @@ func IsReview(action clienttesting.Action) bool {
 	return action.GetSubresource() == "approval" && isDryRun(action)
 }
 
-// reviewApproval answers the dry run of an approval, and refuses an approval that is not valid or whose review is out of date.
+// reviewApproval handles the dry run of an approval, and refuses an approval that is not valid or whose review is out of date.
 func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Object, error) {
 	machine := action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(*v1alpha1.TalosMachine)
 	found, _ := s.Client.Tracker().Get(action.GetResource(), machine.Namespace, machine.Name)

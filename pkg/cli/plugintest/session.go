@@ -55,11 +55,11 @@ type Session struct {
 	NoTerminal bool
 	// Draws is true if ErrOut is a terminal.
 	Draws bool
-	// Configuration is the answer to talosmachines/config. Requests has the requests that the fake clientset does not know.
+	// Configuration is the response to talosmachines/config. Requests has the requests that the fake clientset does not know.
 	Configuration    string
 	ConfigurationErr error
 	Requests         []string
-	// Channels answers iomodules/channels.
+	// Channels serves iomodules/channels.
 	Channels func(physical.ChannelListOptions) (*physical.IOModuleChannels, error)
 	// GenerateSecrets returns the same secrets each time by default, because new ones take a second.
 	GenerateSecrets func(talosVersion string) ([]byte, error)

@@ -108,7 +108,7 @@ func Recorded(command v1alpha1.UnitCommandName, outcome v1alpha1.CommandOutcome,
 	}
 }
 
-// HandleUnits answers commands and tags, which the fake clientset does not support.
+// HandleUnits handles commands and tags, which the fake clientset does not support.
 func (s *Session) HandleUnits(
 	command func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error), tags *v1alpha1.UnitTags, write error,
 ) *Session {
@@ -137,7 +137,7 @@ func (s *Session) HandleUnits(
 	return s
 }
 
-// Done answers a command as executed, with its new state.
+// Done reports a command as executed, with its new state.
 func Done(state v1alpha1.UnitState) func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 	return RespondWith(v1alpha1.CommandDone, state)
 }

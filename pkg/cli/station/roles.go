@@ -35,7 +35,7 @@ func parseRole(name string) (role, error) {
 			return r, nil
 		}
 	}
-	return role{}, frontend.NewError(fmt.Sprintf("--role %q is not a role of stations", name), "Use stop or operator.")
+	return role{}, frontend.NewError(fmt.Sprintf("--role %q is not a station role", name), "Use stop or operator.")
 }
 
 // roleName returns the value of --role for a ClusterRole, or the ClusterRole itself if a user has bound another one.

@@ -31,8 +31,8 @@ func ExitCode(err error) int {
 }
 
 // ExitCodesHelp explains the exit codes in a help text.
-const ExitCodesHelp = `Exit codes: 0 means done. 1 means refused or failed, and nothing changed. 2 means sent, but the result is unknown or
-incomplete, or the equipment does not show its safe state.`
+const ExitCodesHelp = `Exit codes: 0 means success. 1 means refused or failed, and nothing changed. 2 means sent, but the result is
+unknown or incomplete, or the safe state is not confirmed.`
 
 // Report prints an error, if there is one, and returns the exit code.
 func Report(errOut io.Writer, err error) int {

@@ -107,7 +107,7 @@ func foldContinuedCommand(prefix, text string, width int) []string {
 	return lines
 }
 
-// foldSentences wraps prose that may suggest commands. Each round of the loop takes the words before the next command, and then that
+// foldSentences wraps prose that may suggest commands. Each iteration of the loop takes the words before the next command, and then that
 // command. The punctuation after a command is dropped, so that users do not paste it.
 func foldSentences(prefix, text, indent string, width int) []string {
 	var lines []string

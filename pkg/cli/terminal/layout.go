@@ -126,7 +126,7 @@ func (l *layout) besideLines(row Line) []Line {
 // with whole sentences gets its own lines, without the name of its column.
 func (l *layout) belowLines(row Line) []Line {
 	var lines []Line
-	// available is the width that the next cell may use at the end of the last line. Without room, the next cell begins a new line.
+	// available is the width that the next cell may use at the end of the last line. If it is 0, the next cell begins a new line.
 	available := 0
 	for _, i := range l.below {
 		cell := row[i]

@@ -10,10 +10,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// Severity is the urgency of a text. Colours show it, but never as the only sign.
+// Severity selects how a span is highlighted. Colours show it, but never as the only sign.
 type Severity int
 
-// The severities of texts.
+// The severities of spans.
 const (
 	Plain Severity = iota
 	Good
@@ -37,7 +37,7 @@ type Span struct {
 // Line is a line of output.
 type Line []Span
 
-// TextLine joins texts to a plain line, without control characters.
+// TextLine joins strings into a plain line, without control characters.
 func TextLine(pieces ...string) Line { return Line{{Text: frontend.Clean(strings.Join(pieces, ""))}} }
 
 // Render returns the line, cut to a width; 0 means no limit.

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// barWidth leaves room for the text on a line of 80 characters.
+// barWidth leaves space for the text on a line of 80 characters.
 const barWidth = 24
 
 // Progress shows the progress of an operation in one line that is overwritten. Without a terminal, it shows nothing.

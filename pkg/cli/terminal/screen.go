@@ -114,7 +114,7 @@ type Frame struct {
 	Width, Height int
 }
 
-// LeftAndRight returns a line with one text on the left and, if there is room, one on the right.
+// LeftAndRight returns a line with one text on the left and, if there is space, one on the right.
 func LeftAndRight(left Span, right string, width int) Line {
 	left.Text = strings.TrimSpace(left.Text)
 	available := width - TextWidth(left.Text) - TextWidth(right)

@@ -101,7 +101,7 @@ func (t *Table) Lines(noHeaders bool) []Line {
 }
 
 // TableWidth returns the MaxWidth for a table. That is the width of the terminal, or 0 (no limit) where each row must stay on one line:
-// with -o wide, and if the output goes into a pipe and is meant for programs, as with --no-headers.
+// with -o wide, and if the output goes into a pipe and is meant for scripts, as with --no-headers.
 func (t Terminal) TableWidth(wide, forScripts bool) int {
 	display := t.Display()
 	pipedToScript := forScripts && !display.Draws

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// namesWidth leaves room for the rest of a result's line.
+// namesWidth leaves space for the rest of a result's line.
 const namesWidth = 70
 
 // Names joins as many names as fit into a result's line, and counts the others.

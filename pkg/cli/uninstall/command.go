@@ -21,19 +21,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-const long = `Remove fieldplane from the cluster: the server, the pods of probes and runtimes, their Secrets, and what the manifests or the
-Helm chart installed. Machines and devices stay as they are. Nothing supervises the devices afterwards.
+const long = `Remove fieldplane from the cluster: the server, probe and runtime pods, their Secrets, and what the manifests or the
+Helm chart installed. Machines and devices are not changed. Nothing supervises the devices afterwards.
 
 The command refuses while a Unit is active or not safe. If it is interrupted, run it again.
 
-The store, the journal, and the server's namespace with your Secrets stay. A new installation continues with them. With --delete-data,
+The store, the journal, and the server's namespace with your Secrets are kept. A new installation reuses them. With --delete-data,
 the store, all objects in it, the journal on its volume, and the client certificates for OPC UA servers are deleted too.
-To keep the records, export them first: see journal. A journal in your own PostgreSQL always stays.
+To keep the records, export them first: see journal. A journal in your own PostgreSQL is always kept.
 
-The admission policy fieldplane-active-units and its binding always stay, and refuse nothing. If you delete them, restart each
+The admission policy fieldplane-active-units and its binding are always kept, but deny no requests. If you delete them, restart each
 kube-apiserver before you install again.
 
-You need the permissions of a cluster administrator.`
+Requires cluster administrator permissions.`
 
 const example = `  # Remove fieldplane, and keep the store for a new installation
   kubectl fieldplane uninstall
@@ -79,7 +79,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&u.serverNamespace, "server-namespace", "fieldplane-system", "Namespace of the server")
 	cmd.Flags().BoolVar(&u.deleteData, "delete-data", false, "Delete the store, all objects in it, and the journal on its volume")
-	cmd.Flags().BoolVarP(&u.yes, "yes", "y", false, "Do not ask for confirmation")
+	cmd.Flags().BoolVarP(&u.yes, "yes", "y", false, "Skip the confirmation prompt")
 	return cmd
 }
 
@@ -147,8 +147,8 @@ func (u uninstallCommand) installedNamespace(ctx context.Context) (string, error
 	return namespace, err
 }
 
-// unitsNotAtRest returns the Units that are active or not safe. If the server does not answer, the names come
-// from the ConfigMap that the server keeps.
+// unitsNotAtRest returns the Units that are active or not safe. If the server does not respond, the names come from the ConfigMap that the
+// server keeps.
 func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, serverResponds bool, err error) {
 	units, err := u.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err == nil {
@@ -206,7 +206,7 @@ func (u uninstallCommand) printRest(serverResponds bool) {
 	fmt.Fprintln(u.Out, "A journal in your own PostgreSQL stays. So does the namespace, because it may have the secrets of machines.")
 	fmt.Fprintln(u.Out, "To delete it: kubectl delete namespace", u.serverNamespace)
 	if !serverResponds {
-		u.Warn("the server did not answer. If it used your own etcd, its objects are still there. Delete the keys below /fieldplane.")
+		u.Warn("the server did not respond. If it used your own etcd, its objects are still there. Delete the keys below /fieldplane.")
 	}
 }
 
@@ -214,7 +214,7 @@ func (u uninstallCommand) printRest(serverResponds bool) {
 func explain(err error, exitCode int) error {
 	advice := "Run the command again. It continues where it stopped."
 	if apierrors.IsForbidden(err) && !apierrors.HasStatusCause(err, plantconfig.CauseUnitLocked) {
-		advice = "You need the permissions of a cluster administrator."
+		advice = "Requires cluster administrator permissions."
 	}
 	return &frontend.Error{
 		Cause: err, Problem: frontend.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished,

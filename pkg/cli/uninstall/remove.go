@@ -79,8 +79,7 @@ func (u uninstallCommand) deleteObject(
 		options.GracePeriodSeconds = new(int64(0))
 	}
 	err := u.Objects.Resource(resource).Namespace(object.Namespace).Delete(ctx, object.Name, options)
-	// A conflict means that the UID differs: the object is gone, and a new one has its name. The next round of remove deletes
-	// that.
+	// A conflict means that the UID differs: the object is gone, and a new one has its name. The next iteration of remove deletes that.
 	gone := apierrors.IsNotFound(err) || apierrors.IsConflict(err)
 	if err != nil && !gone {
 		return fmt.Errorf("delete %s %s: %w",

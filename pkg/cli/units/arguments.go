@@ -17,7 +17,7 @@ import (
 
 // ParseUnit reads the first argument of a command: UNIT or unit/UNIT.
 func ParseUnit(form string, args []string) (string, error) {
-	form = "Write: kubectl fieldplane " + form + ". List them with: kubectl get units -A"
+	form = "Usage: kubectl fieldplane " + form + ". List them with: kubectl get units -A"
 	if len(args) == 0 {
 		return "", frontend.NewError("the Unit is missing", form)
 	}

@@ -14,17 +14,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-const bypassLong = `Let a Unit ignore a broken sensor for a limited time. Name an interlock, or a tag of safeWhen. The bypass also ends if
+const bypassLong = `Let a Unit ignore a faulty sensor for a limited time. Specify an interlock or a safeWhen tag. The bypass also ends if
 that condition is changed.
 
-A bypassed interlock does not hold the Unit and refuses no command. If it is tripped at the end, it holds a running Unit at once.
+A bypassed interlock does not hold the Unit or block commands. If it is tripped when the bypass ends, it holds a running Unit immediately.
 
 With a bypassed tag, the Unit still stops its equipment, but cannot confirm the safe state. Check each stop locally.`
 
 const bypassExample = `  # Bypass an interlock for two hours
   kubectl fieldplane bypass mixing overfill --for 2h --reason 'the level sensor is replaced; Kim watches the tank'
 
-  # Bypass a tag of safeWhen
+  # Bypass a safeWhen tag
   kubectl fieldplane bypass mixing dosing/flow --for 2h --reason 'shows 2 l/min at rest'
 
   # End the bypass
@@ -37,13 +37,13 @@ func newBypassCommand(env connection.Environment) *cobra.Command {
 	c := &bypassCommand{overrides.Command{Environment: env, Type: v1alpha1.OverrideBypass}}
 	return c.Bind(&cobra.Command{
 		Use:               "bypass UNIT (INTERLOCK | TAG)",
-		Short:             "Bypass a broken sensor for a limited time",
+		Short:             "Temporarily bypass a faulty sensor",
 		Long:              bypassLong,
 		Example:           bypassExample,
 		ValidArgsFunction: c.complete,
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) != 2 {
-				return frontend.NewError("bypass takes a Unit and one interlock or tag", "Write: kubectl fieldplane "+cmd.Use)
+				return frontend.NewError("bypass takes a Unit and one interlock or tag", "Usage: kubectl fieldplane "+cmd.Use)
 			}
 			c.Subject = args[1]
 			c.Name, err = ParseUnit(cmd.Use, args)

@@ -45,7 +45,7 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 		case err != nil && !frontend.Retriable(err):
 			return c.unconfirmed(err)
 		case err != nil:
-			c.progress.Show("no answer from the server; trying again")
+			c.progress.Show("no response from the server; retrying")
 		case unit.Status.FailedStop == nil && !plantconfig.StopOf(unit).ClearUnconfirmed:
 			// The server has removed the failed stop, and no longer waits for the equipment.
 			return nil

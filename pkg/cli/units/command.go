@@ -180,7 +180,7 @@ func (c *unitCommand) printOutput(result any, names ...string) error {
 	return nil
 }
 
-// send sends the command, and reports each new problem until the server answers.
+// send sends the command, and reports each new problem until the server responds.
 func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	defer c.progress.End()
 	showProgress := func() { c.progress.Show("sending " + string(c.command)) }
@@ -200,7 +200,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 		if err != nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
 			c.progress.End()
-			c.Warn("no answer yet (%s). Trying again with the same id, so the command is executed only once.", lastProblem)
+			c.Warn("no response yet (%s). Retrying with the same id, so the command is executed only once.", lastProblem)
 			if c.command.Stops() {
 				c.Warn(StopLocally)
 			}

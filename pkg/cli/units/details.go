@@ -52,7 +52,7 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		add("Safe state", describeSafeState(unit), severity)
 	}
 	for _, text := range frontend.DescribePendingStops(unit) {
-		add("Owed stop", text, terminal.Warning)
+		add("Pending stop", text, terminal.Warning)
 	}
 	switch text := frontend.DescribeFailedStop(unit); {
 	case unit.Status.FailedStop.Latched():

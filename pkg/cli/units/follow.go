@@ -22,7 +22,7 @@ import (
 // commandWait is the state of the wait for one command that the server has accepted.
 type commandWait struct {
 	*unitCommand
-	// response is the server's answer to the command. Each poll updates its status, because the caller prints it at the end.
+	// response is the server's response to the command. Each poll updates its status, because the caller prints it at the end.
 	response *v1alpha1.UnitCommand
 	started  time.Time
 	// goal is the state that the Unit must reach, such as Held for HOLD.
@@ -153,7 +153,7 @@ func (w *commandWait) poll(ctx context.Context) (finished bool, err error) {
 	case !frontend.Retriable(err) && ctx.Err() == nil:
 		return true, frontend.ReadRequest("follow the command", w.Namespace, w.unit).Explain(err)
 	default:
-		w.progress.Show("no answer from the server; trying again")
+		w.progress.Show("no response from the server; retrying")
 	}
 	return false, nil
 }

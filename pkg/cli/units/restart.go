@@ -17,7 +17,7 @@ import (
 
 func (c *unitCommand) addRestartFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&c.heldByDevices, "held-by-devices", false, "Select all Units that are held only by devices or missing values")
-	cmd.Flags().VarP(&c.selector, "selector", "l", "With --held-by-devices: only the Units with these labels, for example line=1")
+	cmd.Flags().VarP(&c.selector, "selector", "l", "With --held-by-devices: label selector to filter Units, for example line=1")
 	connection.CompleteFlag(cmd, "selector")
 }
 
@@ -31,7 +31,7 @@ func (c *unitCommand) checkRestartFlags(cmd *cobra.Command) error {
 	case hasSelector && strings.TrimSpace(c.selector.String()) == "":
 		return frontend.NewError("nothing was sent: the selector of -l is empty", "Name the labels, or remove -l.")
 	case c.heldByDevices && len(c.names) > 0:
-		return frontend.NewError("nothing was sent: names and --held-by-devices exclude each other", "Use only one of them.")
+		return frontend.NewError("nothing was sent: names and --held-by-devices are mutually exclusive", "Use only one of them.")
 	case c.several() && onlyForOneUnit:
 		return frontend.NewError("nothing was sent: --manual, --override and --set are only for one Unit", "Restart that Unit separately.")
 	default:

@@ -29,7 +29,7 @@ type runOptions struct {
 }
 
 func (c *unitCommand) addRunFlags(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&c.assignments, "set", nil, "Set a parameter of the run, as NAME=NUMBER. Repeat it for more parameters")
+	cmd.Flags().StringArrayVar(&c.assignments, "set", nil, "Run parameter, as NAME=NUMBER; may be repeated")
 	cmd.Flags().BoolVar(&c.manual, "manual", false, "Begin a manual run: no sequence runs, and you write Outputs and Commands")
 	cmd.Flags().DurationVar(&c.manualFor, "for", v1alpha1.DefaultManualFor, "With --manual: time after which the Unit is held, 1s to 8h")
 	connection.CompleteFlag(cmd, "for")

@@ -50,8 +50,8 @@ type selectedUnit struct {
 }
 
 func (s *selection) addFlags(cmd *cobra.Command) {
-	cmd.Flags().VarP(&s.selector, "selector", "l", "Select the Units with these labels, for example line=1")
-	cmd.Flags().BoolVar(&s.all, "all", false, "Select all Units of the namespace")
+	cmd.Flags().VarP(&s.selector, "selector", "l", "Label selector to filter Units, for example line=1")
+	cmd.Flags().BoolVar(&s.all, "all", false, "Select all Units in the namespace")
 	cmd.Flags().BoolVarP(&s.allNamespaces, "all-namespaces", "A", false, "With -l or --all: select in all namespaces")
 	connection.CompleteFlag(cmd, "selector")
 }
@@ -80,9 +80,9 @@ func (c *unitCommand) readArguments(cmd *cobra.Command, args []string) (err erro
 	switch {
 	case len(args) > 1 && !c.takesSeveral():
 		return frontend.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
-			"Write: kubectl fieldplane "+c.name()+" UNIT")
+			"Usage: kubectl fieldplane "+c.name()+" UNIT")
 	case namesAndFlags || bothFlags:
-		return frontend.NewError("nothing was sent: names, -l and --all exclude each other", "Use only one of them.")
+		return frontend.NewError("nothing was sent: names, -l and --all are mutually exclusive", "Use only one of them.")
 	case c.allNamespaces && !c.selectsOnServer():
 		return frontend.NewError("nothing was sent: -A needs -l or --all", "For named Units, choose the namespace with -n.")
 	case !c.several():
@@ -135,7 +135,7 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 	return selected, nil
 }
 
-// listUnits asks until the server answers, as send does.
+// listUnits asks until the server responds, as send does.
 func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha1.UnitList, error) {
 	started := c.Clock.Now()
 	for first := true; ; first = false {
@@ -147,7 +147,7 @@ func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha
 			return list, err
 		}
 		if first {
-			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n", frontend.FirstLine(err))
+			fmt.Fprintf(c.ErrOut, "No response yet (%s). Retrying.\n", frontend.FirstLine(err))
 			if c.command.Stops() {
 				fmt.Fprintln(c.ErrOut, StopLocally)
 			}

@@ -27,7 +27,7 @@ type unitResult struct {
 	// ExitCode is that of a command for only this Unit.
 	ExitCode int    `json:"exitCode"`
 	Message  string `json:"message"`
-	// Status is nil if the server has not accepted the command, or has not answered.
+	// Status is nil if the server has not accepted the command, or has not responded.
 	Status *v1alpha1.UnitCommandStatus `json:"status,omitempty"`
 
 	// mayStillRun is true after any failure, except for a HOLD that was refused because the Unit is Idle. If the command was meant to stop
@@ -157,7 +157,7 @@ func (c *unitCommand) summarize(results []unitResult) error {
 		return nil
 	}
 	problem := fmt.Sprintf("%s has not succeeded for %d of %d Units: %s", c.command, len(failed), len(results), strings.Join(failed, ", "))
-	advice := "The lines above have the causes."
+	advice := "See the errors above."
 	if c.allNamespaces {
 		advice += fmt.Sprintf("\nTo repeat it for one Unit: kubectl fieldplane %s UNIT -n NAMESPACE", c.name())
 	}

@@ -95,7 +95,7 @@ func protectionNotes(unit *v1alpha1.Unit, now time.Time) (notes []string, urgent
 		urgent = true
 	}
 	for _, device := range unit.Status.OwedStops() {
-		notes = append(notes, "stop owed to "+device)
+		notes = append(notes, "stop pending for "+device)
 		urgent = true
 	}
 	return notes, urgent

@@ -22,22 +22,22 @@ import (
 
 const tagsUsage = "tags UNIT [CONTROLMODULE[/TAG]...]"
 
-const tagsLong = `Show the tags of a Unit with value, quality and age. Name ControlModules or tags to show only these.
+const tagsLong = `Show the tags of a Unit with value, quality and age. Specify ControlModules or tags to filter the output.
 
-The quality is that of OPC UA. Good: use the value. Uncertain: the value is older than three periods, or the device doubts it.
-Bad: do not use the value; it is the last known one. STATUS has the OPC UA status, and -o wide adds message and description.
-The column ROLE shows what each writable tag is: Output, Setpoint, Command or Watchdog.
+Quality follows OPC UA. Good: use the value. Uncertain: the value is older than three periods, or the device reports it as uncertain.
+Bad: do not use the value; it is the last known one. STATUS shows the OPC UA status, and -o wide adds message and description.
+ROLE shows the role of each writable tag: Output, Setpoint, Command or Watchdog.
 
-With -w, follow the values until Ctrl-C. On a terminal the command updates the table. Elsewhere it writes a line for each changed
-value or quality. If the stream ends, the command says so, marks the values as old and connects again.
+With -w, watch the values until Ctrl-C. On a terminal the command updates the table. Otherwise it writes a line for each changed
+value or quality. If the stream ends, the command reports it, marks the values as stale and reconnects.
 
-With --since, show the lowest value, the highest value and the trend, up to 1h. Each tag has its own scale. A dot is a time without a
+With --since, show the minimum, maximum and trend, up to 1h. Each tag has its own scale. A dot marks an interval without a
 usable value. The Unit's runtime always records key values and tags with an alarm. It begins to record other tags at the first --since.`
 
 const tagsExample = `  # Show all values
   kubectl fieldplane tags mixing
 
-  # Follow the values
+  # Watch the values
   kubectl fieldplane tags mixing -w
 
   # Show one ControlModule, with addresses and messages
@@ -75,7 +75,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 	command := &tagsCommand{Environment: env}
 	cmd := &cobra.Command{
 		Use:     tagsUsage,
-		Short:   "Show or follow the tags of a Unit",
+		Short:   "Show or watch the tags of a Unit",
 		Long:    tagsLong,
 		Example: tagsExample,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -88,9 +88,9 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 		},
 		RunE: command.run,
 	}
-	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "Follow the values until Ctrl-C")
+	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "Watch the values until Ctrl-C")
 	command.output.AddFlag(cmd, "wide", "name")
-	cmd.Flags().DurationVar(&command.since, "since", 0, "Show the trend of this time, for example 10m; at most 1h")
+	cmd.Flags().DurationVar(&command.since, "since", 0, "Show the trend over this duration, for example 10m; at most 1h")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
 	return cmd
 }
@@ -127,7 +127,7 @@ func (c *tagsCommand) checkFlags(cmd *cobra.Command) error {
 		return frontend.NewError("-o name cannot be used with -w", "Remove one of them.")
 	case cmd.Flags().Changed("since") && c.watching:
 		return frontend.NewError("--since cannot be used with -w",
-			"Remove one of them. The console shows trends that move: kubectl fieldplane console")
+			"Remove one of them. The console shows live trends: kubectl fieldplane console")
 	case cmd.Flags().Changed("since") && !validSince:
 		return frontend.NewError(fmt.Sprintf("--since %s is not possible", c.since),
 			"Use a time from 10s to 1h. Older values belong to a historian.")

@@ -307,7 +307,7 @@ func TestFirstTagsInSeveralEventsRemoveNothing(t *testing.T) {
 		before := w.Out.String()
 		w.Send(second, watch.Added, &v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[:1], RemainingItemCount: 3})
 		w.Send(second, watch.Modified, &v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[1:]})
-		w.Until("Connected again").End(terminal.ExitDone)
+		w.Until("Reconnected").End(terminal.ExitDone)
 		assert.Equal(t, before, w.Out.String())
 	})
 }

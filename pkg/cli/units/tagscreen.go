@@ -97,7 +97,7 @@ func (v *tagScreen) render(cache *frontend.TagCache, connection terminal.Line, w
 	}
 }
 
-// countHidden describes the tags for which the screen has no room.
+// countHidden describes the tags for which the screen has no space.
 func (v *tagScreen) countHidden(cache *frontend.TagCache, hidden []v1alpha1.TagReference) terminal.Line {
 	_, uncertain, bad := cache.Count(hidden)
 	note := fmt.Sprintf("%d more tags do not fit, %d of them not Good. Select some with CONTROLMODULE[/TAG].", len(hidden), uncertain+bad)
@@ -112,25 +112,26 @@ func (v *tagScreen) connectionLine(cache *frontend.TagCache, now time.Time) term
 	switch {
 	case cache.Live && !cache.Current(now):
 		return terminal.Line{{
-			Text:     fmt.Sprintf("No news for %s. These are the last known values.", terminal.Age(now, metav1.NewTime(cache.ConfirmedAt))),
+			Text: fmt.Sprintf("No updates for %s. These are the last known values.",
+				terminal.Age(now, metav1.NewTime(cache.ConfirmedAt))),
 			Severity: terminal.Warning,
 		}}
 	case cache.Live:
 		return terminal.Line{{
-			Text:     fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to end.", terminal.Age(now, metav1.NewTime(cache.ConfirmedAt))),
+			Text:     fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to exit.", terminal.Age(now, metav1.NewTime(cache.ConfirmedAt))),
 			Severity: terminal.Good,
 		}}
 	case cache.StreamErr == nil:
 		return terminal.Line{{Text: "Connecting.", Severity: terminal.Dim}}
 	case cache.Known:
 		return terminal.Line{{
-			Text: frontend.Clean(fmt.Sprintf("CONNECTION LOST %s ago. These are the last known values. Connecting again: %s",
+			Text: frontend.Clean(fmt.Sprintf("CONNECTION LOST %s ago. These are the last known values. Reconnecting: %s",
 				terminal.Age(now, metav1.NewTime(cache.LostAt)), cache.StreamErr)),
 			Severity: terminal.Alarm,
 		}}
 	default:
 		return terminal.Line{{
-			Text: frontend.Clean(fmt.Sprintf("Not connected for %s. Connecting again: %s",
+			Text: frontend.Clean(fmt.Sprintf("Not connected for %s. Reconnecting: %s",
 				terminal.Age(now, metav1.NewTime(cache.LostAt)), cache.StreamErr)),
 			Severity: terminal.Alarm,
 		}}

@@ -51,13 +51,13 @@ func (c *tagsCommand) view() closingView {
 type connectionLog struct{ *tagsCommand }
 
 func (r connectionLog) Lost(cache *frontend.TagCache) {
-	fmt.Fprintf(r.ErrOut, "%s Connection lost: %s. The values above may be out of date. Connecting again.\n",
+	fmt.Fprintf(r.ErrOut, "%s Connection lost: %s. The values above may be out of date. Reconnecting.\n",
 		r.timestamp(), frontend.Clean(cache.StreamErr.Error()))
 }
 
 func (r connectionLog) Found(_ *frontend.TagCache, after time.Duration) {
 	fmt.Fprintf(r.ErrOut,
-		"%s Connected again after %s.\n", r.timestamp(), terminal.Age(r.Clock.Now(), metav1.NewTime(r.Clock.Now().Add(-after))))
+		"%s Reconnected after %s.\n", r.timestamp(), terminal.Age(r.Clock.Now(), metav1.NewTime(r.Clock.Now().Add(-after))))
 }
 
 func (connectionLog) Frame(*frontend.TagCache) error { return nil }

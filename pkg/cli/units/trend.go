@@ -65,7 +65,7 @@ func (p trendPrinter) table(tags []v1alpha1.TagValue, width int) *terminal.Table
 		}
 		table.Add(row...)
 	}
-	// Use one character for each recorded interval, or fewer if the other columns leave less room.
+	// Use one character for each recorded interval, or fewer if the other columns leave less space.
 	cells := int(p.since / runtimeapi.TrendInterval)
 	if width > 0 {
 		used := 0

@@ -13,12 +13,12 @@ import (
 )
 
 const unlockLong = `Let one user edit or delete a Unit and its parts for a limited time, even while it is active or not safe. Edits apply
-at once, and can start or stop equipment. With --end and without a user, end all unlocks of the Unit.`
+immediately, and can start or stop equipment. With --end and without a user, end all unlocks of the Unit.`
 
 const unlockExample = `  # Edit a running Unit yourself
   kubectl fieldplane unlock mixing --for 15m --reason 'a higher limit for the new product'
 
-  # Let Flux apply the commits that wait
+  # Let Flux apply pending commits
   kubectl fieldplane unlock mixing --for 15m --reason 'change 1042' --serviceaccount flux-system:kustomize-controller
 
   # End all unlocks
@@ -33,20 +33,20 @@ func newUnlockCommand(env connection.Environment) *cobra.Command {
 	offers := func(unit *v1alpha1.Unit) bool { return !c.Ends() || len(frontend.UnlockedFor(unit, c.Clock.Now())) > 0 }
 	cmd := c.Bind(&cobra.Command{
 		Use:               "unlock UNIT",
-		Short:             "Allow edits of a Unit in use for a limited time",
+		Short:             "Temporarily allow edits to a Unit in use",
 		Long:              unlockLong,
 		Example:           unlockExample,
 		ValidArgsFunction: CompleteOneUnit(env, offers),
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			switch {
 			case len(args) != 1:
-				return frontend.NewError("unlock takes one Unit", "Write: kubectl fieldplane "+cmd.Use)
+				return frontend.NewError("unlock takes one Unit", "Usage: kubectl fieldplane "+cmd.Use)
 			case !cmd.Flags().Changed("serviceaccount"):
 			case c.Subject != "":
 				return frontend.NewError("--editor cannot be used with --serviceaccount", "Remove one of them.")
 			case !serviceAccountName.MatchString(account):
 				return frontend.NewError(fmt.Sprintf("--serviceaccount %q is not NAMESPACE:NAME", account),
-					"Write, for example, flux-system:kustomize-controller. For other users, use --editor.")
+					"Example: flux-system:kustomize-controller. For other users, use --editor.")
 			default:
 				c.Subject = "system:serviceaccount:" + account
 			}
@@ -54,7 +54,7 @@ func newUnlockCommand(env connection.Environment) *cobra.Command {
 			return err
 		},
 	}, c.Send)
-	cmd.Flags().StringVar(&c.Subject, "editor", "", "User who may edit; by default you")
+	cmd.Flags().StringVar(&c.Subject, "editor", "", "User who may edit. Defaults to the current user")
 	cmd.Flags().StringVar(&account, "serviceaccount", "", "Service account that may edit, as NAMESPACE:NAME")
 	connection.CompleteFlag(cmd, "editor")
 	connection.CompleteFlag(cmd, "serviceaccount")

@@ -21,10 +21,10 @@ const writeLong = `Write values to tags of a Unit, in engineering units. The jou
 You can write a Setpoint while the Unit is Idle, Held or Running, and an Output or a Command only while it is Running.
 If a step takes a Setpoint from a parameter, your value also becomes that parameter of the automatic run, so RESTART keeps it.
 In an automatic run, you cannot write an Output or a Command that a step writes.
-To move such equipment by hand, use start --manual or restart --manual.
-A Command with a pulse returns to 0 or false by itself.
+To move such equipment manually, use start --manual or restart --manual.
+A Command with a pulse returns to 0 or false automatically.
 
-Each value is sent once. If no answer comes, the journal shows the result.`
+Each value is sent once. If there is no response, the journal shows the result.`
 
 const writeExample = `  # Write one value
   kubectl fieldplane write mixing dosing/pump-speed=60
@@ -49,7 +49,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 	command := &writeCommand{Environment: env}
 	cmd := &cobra.Command{
 		Use:     form,
-		Short:   "Write tags of a Unit",
+		Short:   "Write tag values to a Unit",
 		Long:    writeLong + "\n\n" + terminal.ExitCodesHelp,
 		Example: writeExample,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -68,7 +68,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 			command.assignments = args[1:]
 			command.reason = strings.TrimSpace(command.reason)
 			if len(command.assignments) == 0 {
-				return frontend.NewError("the values are missing", "Write: kubectl fieldplane "+form)
+				return frontend.NewError("the values are missing", "Usage: kubectl fieldplane "+form)
 			}
 			for _, assignment := range command.assignments {
 				if _, err := parseAssignment(assignment, nil); err != nil {

@@ -26,8 +26,8 @@ func (v *validation) checkAcrossObjects(ctx context.Context) {
 	for namespace, objects := range namespaces {
 		sets := [][]object{objects}
 		if namespace == metav1.NamespaceDefault {
-			// Without -n, manifests that name no namespace end up here. The user may apply different folders to different namespaces, so
-			// the folders decide which objects belong together.
+			// Without -n, manifests that name no namespace end up here. The user may apply different directories to different namespaces,
+			// so the directories decide which objects belong together.
 			sets = groupByDir(objects)
 		}
 		for _, set := range sets {

@@ -20,17 +20,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 )
 
-const long = `Check manifests as the server does, and against each other. This needs no cluster.
+const long = `Validate manifests as the server does, and against each other. No cluster is required.
 
-Folders are read with their subfolders. Objects of other APIs are skipped, and so are Helm charts and the patches of a kustomization:
-check what these tools print.
+Directories are read recursively. Objects of other APIs are skipped, and so are Helm charts and kustomize patches: validate their rendered
+output instead.
 
-Exit codes: 0 means that nothing was found. 1 means an error or a warning.`
+Exit codes: 0 means no findings. 1 means an error or a warning.`
 
-const example = `  # Check all manifests in a folder
+const example = `  # Validate all manifests in a directory
   kubectl fieldplane validate -f manifests
 
-  # Check a kustomization with its patches
+  # Validate a kustomization with its patches
   kubectl kustomize . | kubectl fieldplane validate -f -`
 
 // NewCommand returns the command validate.
@@ -39,7 +39,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	var allowWarnings bool
 	cmd := &cobra.Command{
 		Use:        "validate -f FILE|DIR|-",
-		Short:      "Check manifests without a cluster",
+		Short:      "Validate manifests without a cluster",
 		Long:       long,
 		Example:    example,
 		SuggestFor: []string{"lint", "check"},
@@ -50,9 +50,9 @@ func NewCommand(env connection.Environment) *cobra.Command {
 			return v.run(cmd.Context(), append(paths, args...), allowWarnings)
 		},
 	}
-	cmd.Flags().StringSliceVarP(&paths, "filename", "f", nil, "File or folder with manifests, or - for the standard input; may be repeated")
+	cmd.Flags().StringSliceVarP(&paths, "filename", "f", nil, "Manifest file or directory, or - for stdin; may be repeated")
 	cmd.Flags().BoolVar(&allowWarnings, "allow-warnings", false, "Exit with 0 if there are only warnings")
-	cmd.Flags().BoolP("recursive", "R", true, "Accepted because kubectl has it. Subfolders are always read")
+	cmd.Flags().BoolP("recursive", "R", true, "Accepted for kubectl compatibility. Subdirectories are always read")
 	return cmd
 }
 
@@ -105,7 +105,7 @@ type finding struct {
 }
 
 func (v *validation) run(ctx context.Context, paths []string, allowWarnings bool) error {
-	const advice = "Write: kubectl fieldplane validate -f FILE|DIR|-"
+	const advice = "Usage: kubectl fieldplane validate -f FILE|DIR|-"
 	if len(paths) == 0 {
 		return frontend.NewError("no manifests are named", advice)
 	}
@@ -141,7 +141,7 @@ func (v *validation) report(allowWarnings bool) error {
 	case counts[lint.Error] > 0:
 		return errors.New(summary)
 	case v.total == 0:
-		return frontend.NewError("the input has no object of fieldplane", "Check the path, or the command that writes the input.")
+		return frontend.NewError("the input has no fieldplane objects", "Check the path, or the command that writes the input.")
 	case counts[lint.Warning] > 0 && !allowWarnings:
 		return errors.New(summary + "; to accept warnings, add --allow-warnings")
 	}

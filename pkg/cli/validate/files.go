@@ -26,7 +26,7 @@ type file struct {
 	text       []byte
 }
 
-// findFiles reads the named files, and the manifests in the named folders.
+// findFiles reads the named files, and the manifests in the named directories.
 func (v *validation) findFiles(names []string) ([]file, error) {
 	var files []file
 	seen := map[string]bool{}

@@ -29,8 +29,8 @@ const (
 	needsLogin    = "Log in to see the plant."
 	needsStation  = "This screen is not a station. An administrator can enrol it: kubectl fieldplane station enrol"
 	notAccepted   = "The cluster does not accept this station. If it is revoked or has expired, an administrator can enrol it again."
-	clusterIsAway = "The cluster does not answer. The console keeps trying."
-	enrolLater    = "The cluster does not answer. Try again later."
+	clusterIsAway = "The cluster does not respond. The console keeps trying."
+	enrolLater    = "The cluster does not respond. Try again later."
 )
 
 var errNoStation = errors.New("the cluster does not accept the token, or it is not that of a station")
@@ -126,7 +126,7 @@ func (s *Server) serveEnrolment(w http.ResponseWriter, r *http.Request) {
 func (s *Server) answer(w http.ResponseWriter, refusal string) {
 	w.Header().Set("Content-Type", "application/json")
 	if refusal == clusterIsAway {
-		// With this status, the page keeps its content and does not treat the answer as a refusal.
+		// With this status, the page keeps its content and does not treat the response as a refusal.
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	// Ignore the error, which means that the page has disconnected.

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// deadAfter is the time after which a connection that does not answer is closed.
+	// deadAfter is the time after which a connection that does not respond is closed.
 	deadAfter = 10 * time.Second
 	// maxReviewsOfHost is the number of tokens that the cluster checks for one address at one time.
 	maxReviewsOfHost = 8

@@ -108,7 +108,7 @@ func (s *Server) serveCallback(w http.ResponseWriter, r *http.Request) {
 			"--oidc-issuer-url=%s and --oidc-client-id=%s. If it has them, its log has the cause.",
 			s.Provider.Issuer, s.Provider.ClientID)
 	case err != nil:
-		a.fail(w, http.StatusBadGateway, "The cluster does not answer. Log in again later.")
+		a.fail(w, http.StatusBadGateway, "The cluster does not respond. Log in again later.")
 	default:
 		if previous := s.loginOf(r); previous != nil {
 			previous.End()

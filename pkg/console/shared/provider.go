@@ -24,7 +24,7 @@ type Provider struct {
 	RedirectURL  string
 
 	client *http.Client
-	// discovered is nil until the provider has answered once.
+	// discovered is nil until the provider has responded once.
 	discovered atomic.Pointer[oidc.Provider]
 }
 
@@ -85,8 +85,8 @@ func (p *Provider) config() *oauth2.Config {
 	}
 }
 
-// loginURL returns the page on which a person logs in. It fails if the provider does not answer now, because the error page of a
-// browser has no way back.
+// loginURL returns the page on which a person logs in. It fails if the provider does not respond now, because the error page of a browser
+// has no way back.
 func (p *Provider) loginURL(ctx context.Context, a attempt) (string, error) {
 	if err := p.discover(ctx); err != nil {
 		return "", err

@@ -26,11 +26,11 @@ type Flags struct {
 
 // AddFlags registers the flags. named and owner complete the sentences "Config file with …" and "Namespace of …".
 func (f *Flags) AddFlags(flags *pflag.FlagSet, named, owner string) {
-	flags.StringVar(&f.Config, "config", "", "Config file with "+named+". It is read again when it changes.")
-	flags.StringVar(&f.TLSDir, "tls-dir", "", "Directory with ca.crt, tls.crt and tls.key. They are read again when they change.")
+	flags.StringVar(&f.Config, "config", "", "Config file with "+named+". Reloaded on change.")
+	flags.StringVar(&f.TLSDir, "tls-dir", "", "Directory with ca.crt, tls.crt and tls.key. Reloaded on change.")
 	flags.StringVar(&f.Listen, "listen", ":9443", "Address (host:port) of the API, with mutual TLS.")
 	flags.StringVar(&f.HealthListen, "health-listen", ":9080",
-		"Address (host:port) of /livez, /readyz and /metrics without names of devices, without TLS.")
+		"Address (host:port) of /livez, /readyz and /metrics without device names, without TLS.")
 	flags.StringVar(&f.Namespace, "namespace", "", "Namespace of "+owner+". Only pods of this namespace and the controllers have access.")
 	flags.StringVar(&f.CredentialsDir, "credentials-dir", DefaultCredentialsDir,
 		"Directory with the devices' credentials (passwords, certificates), one file per key. "+

@@ -18,9 +18,9 @@ const usage = `usage: fieldplane-local run|up|down
 
   run   start everything in the foreground and stop it on Ctrl-C
   up    start everything in the background and return when it is ready
-  down  stop all Units, and then what up has started
+  down  stop all Units, and then the background processes
 
-The objects of the cluster stay in _local/data. Delete that folder to start from nothing.
+Cluster data is kept in _local/data. Delete that directory to start from scratch.
 `
 
 func main() {

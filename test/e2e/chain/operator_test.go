@@ -139,7 +139,7 @@ func TestDiscoverCommandShowsNewSweep(t *testing.T) {
 	c.sweepAgain(t)
 	require.NoError(t, p.Heal("new"))
 	output = mustPlugin(t, "cluster", "discover", clusterName, "-n", c.namespace)
-	assert.True(t, containsAll(output, "4 addresses", "3 answered", "1 registered", host(p.Node("known")),
+	assert.True(t, containsAll(output, "4 addresses", "3 responded", "1 registered", host(p.Node("known")),
 		host(p.Node("new")), host(p.Node("weak")), "serial"), "shown is\n%s", output)
 	// The command waited for its own sweep.
 	cluster, err := c.clusters.Get(t.Context(), clusterName, metav1.GetOptions{})

@@ -50,7 +50,7 @@ await run(async page => {
   await send('RESTART')
   await page.locator('.title', { hasText: 'Running' }).waitFor()
 
-  await page.getByRole('link', { name: 'Report of the run' }).click()
+  await page.getByRole('link', { name: 'Run report' }).click()
   await page.locator('.incidents').getByText('Held by interlock overfill').waitFor()
   await picture(page, 'report')
 })

@@ -28,7 +28,7 @@ await run(async page => {
   assert.equal(await page.getByLabel('Type').inputValue(), 'Write')
 
   await page.getByRole('link', { name: 'mixing', exact: true }).click()
-  await page.locator('.totals', { hasText: 'Held 2 times' }).getByText('Gap in the journal 20 min').waitFor()
+  await page.locator('.totals', { hasText: 'Held 2 times' }).getByText('Journal gap 20 min').waitFor()
   await page.locator('.plot .written').first().waitFor({ state: 'attached' })
   const time = page.getByLabel('Time in the chart')
   // The mark moves with the time, so the pointer follows it.
@@ -43,9 +43,9 @@ await run(async page => {
   await check(page, 'timeline')
 
   // The report of the run begins with its holds, and has the steps on request.
-  await page.getByRole('link', { name: 'Report of the run' }).click()
+  await page.getByRole('link', { name: 'Run report' }).click()
   await page.locator('.incidents').getByText('pump is Fault').waitFor()
-  assert.equal(await page.getByLabel('Report of the run').getByText('the database was away').count(), 1)
+  assert.equal(await page.getByLabel('Run report').getByText('the database was away').count(), 1)
   assert.equal(await page.locator('.record.Step').count(), 0)
   await page.getByText('Show 1 successful step').click()
   await page.locator('.record.Step').waitFor()

@@ -17,7 +17,7 @@ await run(async page => {
   // A list draws only the rows near the screen.
   await page.setViewportSize({ width: 1280, height: 2400 })
   await page.getByRole('link', { name: 'Batch B-4711' }).click()
-  await page.getByLabel('Report of the run').getByText('B-4711', { exact: true }).waitFor()
+  await page.getByLabel('Run report').getByText('B-4711', { exact: true }).waitFor()
   await record('Command', /START.*night/)
   await record('Alarm', /Alarm ".*above.*" began \(\w+\)/)
   await record('Alarm', /Alarm ".*above.*" returned to normal/)

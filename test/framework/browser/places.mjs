@@ -109,7 +109,7 @@ await run(async page => {
   await page.getByText('suppresses 1 alarm').click()
   await page.getByText('Flow has no value').waitFor()
   assert.equal(await page.locator('.alarm', { hasText: 'NOT SAFE' }).getByRole('button', { name: 'Shelve' }).count(), 0)
-  await page.getByRole('list', { name: 'Alarms of machines' }).getByText('edge-1 does not answer').waitFor()
+  await page.getByRole('list', { name: 'Machine alarms' }).getByText('edge-1 does not answer').waitFor()
   assert.equal(await page.locator('.alarm', { hasText: 'edge-1' }).count(), 1)
   await picture(page, 'alarm-alarms-1920')
 

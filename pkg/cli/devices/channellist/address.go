@@ -123,7 +123,7 @@ func (e *entry) readLocation(text string) {
 	// An address such as ns=2;s=Speed shows that the list is not for Modbus, which is the default protocol.
 	if strings.HasPrefix(text, "ns") && strings.Contains(text, "=") {
 		e.awaitsAnswer = true
-		e.ask("The list has addresses of OPC UA. Which protocol does the device use?", "protocol", "<PROTOCOL>")
+		e.ask("The list has OPC UA addresses. Which protocol does the device use?", "protocol", "<PROTOCOL>")
 		return
 	}
 	parts := listAddress.FindStringSubmatch(e.cutKepwareSize(text))

@@ -37,21 +37,21 @@ type Options struct {
 
 // AddFlags adds the flags that answer questions.
 func (o *Options) AddFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&o.sheet, "sheet", "", "Sheet of the workbook")
-	flags.StringVar(&o.headerLine, "header-line", "", "Line with the headers, or 0 for none. By default, the command looks for it")
+	flags.StringVar(&o.sheet, "sheet", "", "Worksheet to import")
+	flags.StringVar(&o.headerLine, "header-line", "", "Header line number, or 0 for none. Detected by default")
 	flags.StringVar(&o.defaultTable, "table", "",
-		"Modbus table of lines that name none: holding, input, coil or discrete. For S7: a data block, such as DB5")
+		"Default Modbus table: holding, input, coil or discrete. For S7: a data block, such as DB5")
 	flags.StringVar(&o.firstRegister, "first-register", "",
 		"Number of the first holding register: 0 or 1; 40001 or 40000 if the first digit is the table")
 	flags.StringVar(&o.radix, "radix", "", "Base of addresses without 0x: 10 or 16")
-	flags.StringVar(&o.wordOrder, "word-order", "", "Order of 32-bit and 64-bit values: ABCD (high word first), CDAB, BADC or DCBA")
+	flags.StringVar(&o.wordOrder, "word-order", "", "Word order of 32-bit and 64-bit values: ABCD (high word first), CDAB, BADC or DCBA")
 	flags.StringArrayVar(&o.columnMeanings, "column", nil, "Meaning of a column: COLUMN=MEANING")
-	flags.StringArrayVar(&o.ignoredColumns, "ignore-column", nil, "COLUMN that does not change a value")
+	flags.StringArrayVar(&o.ignoredColumns, "ignore-column", nil, "COLUMN to ignore because it does not affect values")
 	flags.StringArrayVar(&o.types, "type", nil,
 		"Meaning of a type, such as f=float32, f=float32,CDAB, t=int16,x0.1, b=int8,low, s=string,8 (registers), or =uint16 for no type")
-	flags.StringArrayVar(&o.cells, "cell", nil, "Read each cell with this text as another text: COLUMN:TEXT=NEW")
+	flags.StringArrayVar(&o.cells, "cell", nil, "Replace the text of matching cells: COLUMN:TEXT=NEW")
 	flags.StringArrayVar(&o.settings, "set", nil, "Set a value in some lines: LINES:MEANING=VALUE")
-	flags.StringArrayVar(&o.skippedLines, "skip-lines", nil, "LINES to leave out")
+	flags.StringArrayVar(&o.skippedLines, "skip-lines", nil, "LINES to skip")
 	flags.StringSliceVar(&o.accepted, "accept", nil, "Findings that you have checked: remarks, overlaps, shifts")
 }
 
@@ -127,7 +127,7 @@ var placeholder = regexp.MustCompile(`(^|=)<[^<>]+>$`)
 func (p *parser) readOptions() error {
 	for _, value := range slices.Concat(p.columnMeanings, p.types, p.cells, p.settings) {
 		if placeholder.MatchString(value) {
-			return fmt.Errorf("%q has no answer: replace <...>", value)
+			return fmt.Errorf("%q has no response: replace <...>", value)
 		}
 	}
 	if err := p.readChoices(); err != nil {

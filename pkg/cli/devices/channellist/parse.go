@@ -1,6 +1,6 @@
-// Package channellist reads and writes lists of channels in the forms in which engineers have them (requirements F-07, F-10). It never
-// guesses: anything that could change a value is understood, or becomes a Question. The ask methods do not prompt. They record a Question
-// and parsing continues. The user answers with flags in the next run.
+// Package channellist reads and writes channel lists in common vendor formats (requirements F-07, F-10). It never guesses: anything that
+// could change a value is understood, or becomes a Question. The ask methods do not prompt. They record a Question and parsing continues.
+// The user answers with flags in the next run.
 //
 // A file becomes records (text.go, workbook.go, studio.go). Each column gets a meaning (header.go, meanings.go, columns.go). Each line
 // becomes a channel (row.go, address.go, encoding.go, scaling.go, siemens.go). checks.go and remarks.go look for contradictions. budget.go
@@ -34,7 +34,7 @@ type Column struct {
 	Position, Header, Meaning, Examples string
 }
 
-// Question is a doubt that the user must settle.
+// Question is an ambiguity that the user must resolve.
 type Question struct {
 	// Lines is empty for a question about the whole list.
 	Lines []int
@@ -57,7 +57,8 @@ func shorten(text string, length int) string {
 	return text
 }
 
-// parser reads one list. It does not stop at a doubt: it records a Question and continues, so that the user gets all questions at once.
+// parser reads one list. It does not stop at an ambiguity: it records a Question and continues, so that the user gets all questions at
+// once.
 type parser struct {
 	Options
 	budget
@@ -118,7 +119,7 @@ func parseWithBudget(data []byte, o Options, b budget) (List, error) {
 		return List{}, err
 	}
 	if isTagTable(p.header) && !p.isS7() {
-		p.ask("The file is a tag table of TIA Portal. Only S7 can read its addresses", "protocol", "<s7>")
+		p.ask("The file is a TIA Portal tag table. Only S7 can read its addresses", "protocol", "<s7>")
 		return p.list, nil
 	}
 	if err := p.findColumns(); err != nil {

@@ -53,7 +53,7 @@ func (p *parser) askIfRemarkMatches(line int, text string, hint *regexp.Regexp) 
 // readTitle checks a line that is no channel for statements about the other lines.
 func (p *parser) readTitle(row record) {
 	text := strings.Join(row.filled(), " ")
-	p.noteLine(row.line, "Left out, because a title or a remark")
+	p.noteLine(row.line, "Skipped (title or remark)")
 	p.rememberSectionTable(text)
 	for _, hint := range []*regexp.Regexp{factorHint, encodingHint, typeHint, radixHint} {
 		p.askIfRemarkMatches(row.line, text, hint)

@@ -52,7 +52,7 @@ func (e *entry) readLine(address string) {
 	case !e.exported && knownHeaders(e.row) >= minHeadersOfNewTable:
 		e.ask("has other headers. Import each table separately, with --header-line", "skip-lines", "<LINES>", e.row.line)
 	case onlyAddress || reserved:
-		e.noteLine(e.row.line, "Left out, because reserved or only an address")
+		e.noteLine(e.row.line, "Skipped (reserved, or only an address)")
 	case e.isTitle(address):
 		e.readTitle(e.row)
 	case e.isS7() && e.isComposite():

@@ -63,7 +63,7 @@ func (e *entry) readFactor() *float64 {
 	case otherCellsDivide && multiplication.MatchString(text):
 		// Some lists write "1/10" for values that are read and "*10" for values that are written. Both then mean the factor 0.1, so "*10"
 		// is ambiguous in a column that also has divisions.
-		e.askCell(variant, "can apply to reading or to writing, because other cells divide. Write it as a plain number")
+		e.askCell(variant, "can apply to reading or to writing, because other cells divide. Use the format a plain number")
 		return nil
 	case variant == columnFactor:
 		return e.numberIn(columnFactor, text, decimal.factor)

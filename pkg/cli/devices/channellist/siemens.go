@@ -162,7 +162,7 @@ func (e *entry) trackBlockOffset(block string, offset int) {
 // skipComposite leaves out the line of a structure. It still records the structure's offset, so that readSiemensAddress notices
 // members whose offsets begin again at 0.
 func (e *entry) skipComposite(address string) {
-	e.noteLine(e.row.line, "Left out, because the type is not one value that the S7 driver reads")
+	e.noteLine(e.row.line, "Skipped (not a scalar type that the S7 driver reads)")
 	if parts := blockOffset.FindStringSubmatch(address); parts != nil {
 		e.blockOffsets[e.block()] = atoi(parts[1])
 	}

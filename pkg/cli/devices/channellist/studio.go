@@ -36,7 +36,7 @@ func isStudioHeader(row record) bool {
 // convertStudio converts a tag export of Studio 5000 or RSLogix 5000 to an ordinary list.
 func (p *parser) convertStudio(all []record) []record {
 	if !p.isEtherNetIP() {
-		p.ask("The file is an export of Studio 5000. Only EtherNet/IP can read its tags", "protocol", "<ethernetip>")
+		p.ask("The file is a Studio 5000 export. Only EtherNet/IP can read its tags", "protocol", "<ethernetip>")
 		return nil
 	}
 	p.note("Studio 5000: SCOPE and NAME give name and address, DATATYPE gives type and elements, and ATTRIBUTES gives access.")
@@ -61,11 +61,11 @@ func (p *parser) convertStudio(all []record) []record {
 		}
 		switch dataType := studioType.FindStringSubmatch(row.at(studioDataType)); {
 		case row.at(studioKind) != "TAG" && row.at(studioKind) != "ALIAS":
-			p.noteLine(row.line, "Left out, because not a tag")
+			p.noteLine(row.line, "Skipped (not a tag)")
 		case access == "None" || strings.Contains(scope, ":"):
-			p.noteLine(row.line, "Left out, because without external access or inside an add-on instruction")
+			p.noteLine(row.line, "Skipped (no external access, or inside an add-on instruction)")
 		case dataType == nil:
-			p.noteLine(row.line, "Left out, because a structure or a matrix (the controller lists its members)")
+			p.noteLine(row.line, "Skipped (structure or matrix; the controller lists its members)")
 		default:
 			description := studioEscapes.Replace(row.at(studioDescription))
 			converted = append(converted, record{row.line, []string{name, address, dataType[1], dataType[2], access, description}})

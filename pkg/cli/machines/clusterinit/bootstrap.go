@@ -39,7 +39,7 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 	if err != nil {
 		return r.explain(err), nil
 	}
-	// Wait for the end of the installation. Talos 1.14 already answers during it, but can neither pull images nor bootstrap.
+	// Wait for the end of the installation. Talos 1.14 already responds during it, but can neither pull images nor bootstrap.
 	if status.Stage == machine.StageInstalling {
 		return cmp.Or(status.InstallProblem, talosInstalls), nil
 	}

@@ -20,7 +20,7 @@ import (
 // in a file, the record (r.record). The record shows which machine the user has confirmed, and whether a configuration may have been sent.
 //
 // The caller repeats advanceMachine until etcd runs. All advance functions and send return a text for the user that explains why another
-// round is needed. An error ends the command.
+// attempt is needed. An error ends the command.
 
 // advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the reason to wait, or ""
 // if etcd runs. A machine begins in maintenance mode, in which Talos has no configuration and accepts one from any client.
@@ -53,7 +53,7 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 // It may only be restarting, and then the run waits. Or it may be in maintenance mode, still or again.
 func (r *run) advanceAfterFailedConnect(ctx context.Context, connectErr error) (string, error) {
 	// If the machine keeps its address, connectErr shows whether it is in maintenance mode. If the configuration gives it another address,
-	// connectErr cannot show that, because a machine in maintenance mode answers only at the original address.
+	// connectErr cannot show that, because a machine in maintenance mode responds only at the original address.
 	changesAddress := r.request.Address != r.request.finalAddress()
 	mayBeInMaintenance := nodeerror.ClassOf(connectErr) == nodeerror.InMaintenance || changesAddress
 	if !mayBeInMaintenance {
@@ -62,7 +62,7 @@ func (r *run) advanceAfterFailedConnect(ctx context.Context, connectErr error) (
 	observed, readErr := r.readHardware(ctx)
 	switch {
 	case readErr != nil:
-		// No machine answers in maintenance mode either, so keep waiting.
+		// No machine responds in maintenance mode either, so keep waiting.
 		return r.explain(connectErr), nil
 	case inventory.Equal(r.record.Identity, inventory.Identity(observed)):
 		return r.advanceInMaintenance(ctx, observed)
@@ -70,7 +70,7 @@ func (r *run) advanceAfterFailedConnect(ctx context.Context, connectErr error) (
 		// Another machine has the original address. Keep waiting, because DHCP may have reassigned the address after the machine left it.
 		return r.explain(connectErr), nil
 	}
-	return "", frontend.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),
+	return "", frontend.NewError(fmt.Sprintf("another machine responds at %s, not %s", r.request.Address, r.record.Identity.UUID),
 		"Find out which machine has this address. For another cluster, use another --dir. "+nothingSent)
 }
 
@@ -204,7 +204,7 @@ func (r *run) send(ctx context.Context, newRecord record) (string, error) {
 		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = previousRecord }))
 	}
 	if err != nil {
-		// The configuration may have arrived despite the error. Wait, because the next round observes the machine again.
+		// The configuration may have arrived despite the error. Wait, because the next attempt observes the machine again.
 		return r.explain(err), nil
 	}
 	r.progress.End()

@@ -82,7 +82,7 @@ func (r *run) verify(confirmed *v1alpha1.TalosMachine, observed maintenance.Hard
 	}
 	advice := "Check the machine. "
 	if mismatch.Reason == v1alpha1.ReasonFingerprintMismatch {
-		advice = "Read the last line \"server certificate issued\" on its console again. If it still differs, another machine answers. "
+		advice = "Read the last line \"server certificate issued\" on its console again. If it still differs, another machine responds. "
 	}
 	return frontend.NewError(frontend.Clean(mismatch.Message), advice+nothingSent)
 }

@@ -25,7 +25,7 @@ func (r *run) installFieldplane(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.await(ctx, "the images of fieldplane", r.pullImages); err != nil {
+	if err := r.await(ctx, "the fieldplane images", r.pullImages); err != nil {
 		return err
 	}
 	applyObjects := func(ctx context.Context) (string, error) { return applyAll(ctx, cluster, objects) }

@@ -38,7 +38,7 @@ func manifests(r Request) ([]*unstructured.Unstructured, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The volume is a folder on this machine. Its manifest has the placeholder "NODE" for the host name.
+	// The volume is a directory on this machine. Its manifest has the placeholder "NODE" for the host name.
 	texts := [][]byte{bytes.ReplaceAll(volume, []byte(`"NODE"`), fmt.Appendf(nil, "%q", r.Hostname))}
 	for _, name := range kustomization.Resources {
 		if text, err = deploy.Files.ReadFile("base/" + name); err != nil {

@@ -31,7 +31,7 @@ taints:
 	oldWorkloadsPatch = `cluster:
   allowSchedulingOnControlPlanes: true
 `
-	// storePatch creates the folder in which fieldplane stores its data (see artifacts/deploy/local-volume.yaml). It cannot be a
+	// storePatch creates the directory in which fieldplane stores its data (see artifacts/deploy/local-volume.yaml). It cannot be a
 	// partition, because the Talos partition EPHEMERAL takes all free space of the install disk.
 	storePatch = `apiVersion: v1alpha1
 kind: UserVolumeConfig

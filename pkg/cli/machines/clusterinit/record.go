@@ -26,13 +26,13 @@ type record struct {
 	// Fingerprint is that of the connection that carried the configuration. The machine has a new one after each start.
 	Fingerprint string    `json:"fingerprint,omitempty"`
 	SentAt      time.Time `json:"sentAt,omitzero"`
-	// Accepted is true if the machine has answered the request with the configuration successfully.
+	// Accepted is true if the machine has accepted the configuration request.
 	Accepted bool `json:"accepted,omitempty"`
-	// Started is true if the machine has answered with a certificate of the cluster, which proves that it has run the configuration.
+	// Started is true if the machine has responded with a certificate of the cluster, which proves that it has run the configuration.
 	Started bool `json:"started,omitempty"`
 	// BootstrapAt is the time of the last request to create etcd that may have had an effect.
 	BootstrapAt time.Time `json:"bootstrapAt,omitzero"`
-	// EtcdSeen is true if etcd has ever answered. From then on, the command refuses to install or bootstrap again.
+	// EtcdSeen is true if etcd has ever responded. From then on, the command refuses to install or bootstrap again.
 	EtcdSeen bool `json:"etcdSeen,omitempty"`
 	// Adopted is true if the server manages the machine.
 	Adopted bool `json:"adopted,omitempty"`

@@ -33,7 +33,7 @@ const (
 // Advice that several errors share.
 const (
 	nothingSent    = "Nothing was sent."
-	solveAndRepeat = "Solve the problem, and run the command again."
+	solveAndRepeat = "Fix the problem, and run the command again."
 )
 
 // Options has the settings and the dependencies of a run.
@@ -58,7 +58,7 @@ type Options struct {
 type Kubernetes interface {
 	// Apply creates or updates an object.
 	Apply(ctx context.Context, object *unstructured.Unstructured) error
-	// ServerBlocker returns why fieldplane does not answer, or "".
+	// ServerBlocker returns why fieldplane does not respond, or "".
 	ServerBlocker(ctx context.Context) string
 	// Adopt stores the objects, and waits until the server has adopted the machine.
 	Adopt(ctx context.Context, plan adoption.Plan) error
@@ -200,7 +200,7 @@ func (r *run) await(ctx context.Context, awaited string, advance func(context.Co
 // explain returns the text of an error from the machine, without secrets.
 func (r *run) explain(err error) string {
 	if nodeerror.ClassOf(err) == nodeerror.Unreachable {
-		return "the machine does not answer" // The details have local port numbers, which differ each time.
+		return "the machine does not respond" // The details have local port numbers, which differ each time.
 	}
 	return frontend.Clean(strings.TrimSpace(render.Redact(err.Error(), r.bundle)))
 }

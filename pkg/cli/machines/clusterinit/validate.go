@@ -27,7 +27,7 @@ func (p plan) validate(ctx context.Context) error {
 
 func (p plan) validateFields(ctx context.Context) error {
 	if len(kubevalidation.IsDNS1123Label(p.cluster.Namespace)) > 0 {
-		return fmt.Errorf("--namespace %q is not the name of a namespace", p.cluster.Namespace)
+		return fmt.Errorf("--namespace %q is not a valid namespace name", p.cluster.Namespace)
 	}
 	// Refuse a host name with dots. The store's volume selects the Node by this name, but the name of a Node ends at the first dot.
 	if hostname := p.machine.Spec.Network.Hostname; len(kubevalidation.IsDNS1123Label(hostname)) > 0 {
@@ -43,7 +43,7 @@ func (p plan) validateFields(ctx context.Context) error {
 func (p plan) validateTalosVersion() error {
 	spec := &p.cluster.Spec
 	if version := spec.VersionContract; render.IsOlder(version, "v1.12") {
-		return fmt.Errorf("the machine boots or gets Talos %s, but the store's folder needs v1.12 or later. Use a newer Talos", version)
+		return fmt.Errorf("the machine boots or gets Talos %s, but the store directory needs v1.12 or later. Use a newer Talos", version)
 	}
 	named := render.ImageVersion(spec.InstallImage)
 	target := spec.Upgrade.TalosVersion

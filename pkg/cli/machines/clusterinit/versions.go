@@ -11,9 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// previousTalos is the older of the two releases of Talos whose images this file knows. The newer one is gendata.VersionTag, the release
-// of the Talos library that this program is built with. The library has only the image tags of its own release, but a machine with an
-// older Talos pulls other tags. So imageIn lists the tags of previousTalos by hand.
+// previousTalos is the older of the two releases of Talos whose images this file knows. The newer one is gendata.VersionTag, the release of
+// the Talos library that this binary is built with. The library has only the image tags of its own release, but a machine with an older
+// Talos pulls other tags. So imageIn lists the tags of previousTalos by hand.
 const previousTalos = "v1.13.9"
 
 // InstalledTalos returns the version that a machine gets. booted is the version of its medium, or "" if unknown.

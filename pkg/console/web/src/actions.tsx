@@ -88,7 +88,7 @@ function Acknowledge({ alarms }: { alarms: Alarm[] }) {
   const what = alarms.length === 1 ? nameOf(alarms[0]) : counted(alarms.length, 'alarm')
   return (
     <Form verb="Acknowledge" what={what} run={() => acknowledge(alarms, note.value)}>
-      <p>This means "seen". It ends no hold and no interlock. An alarm that begins from now on is not included.</p>
+      <p>This means "seen". This does not release holds or interlocks. Alarms raised from now on are not included.</p>
       <Field of={note} label="Note (optional)" />
     </Form>
   )

@@ -5,9 +5,9 @@ import type { Admission } from './model'
 // The plugin serves the page without TLS.
 export const shared = location.protocol === 'https:'
 
-const noResponse = 'The console does not answer. This page keeps trying.'
+const noResponse = 'The console does not respond. This page keeps trying.'
 
-// admission is the last answer of the console, and unavailable explains a missing connection.
+// admission is the last response of the console, and unavailable explains a missing connection.
 export const admission = signal<Admission | null>(null)
 export const unavailable = signal(noResponse)
 
@@ -52,7 +52,7 @@ function nameOf(token: string) {
 export async function enrol() {
   const refusal = await ask({ method: 'POST', body: stationToken }).then(
     ({ answer }) => answer.refusal,
-    () => 'The console does not answer. Try again.',
+    () => 'The console does not respond. Try again.',
   )
   if (!refusal) location.reload()
   return refusal ?? ''

@@ -176,7 +176,7 @@ export function Alarms() {
       {ofMachines.length > 0 && (
         <section class="panel">
           <h2>Machines</h2>
-          <AlarmLines of={ofMachines} label="Alarms of machines" />
+          <AlarmLines of={ofMachines} label="Machine alarms" />
         </section>
       )}
       {shelved.length > 0 && (

@@ -6,7 +6,7 @@ import type { AllowedCommand, Blocker, Parameter, UnitHead } from './model'
 import { Act, Field, Mark, Sentence } from './parts'
 import { openIfStillHere, to } from './route'
 
-const manualMinutes: Parameter = { name: 'Length of the manual run', unit: 'min', value: 15, default: 15, low: 1, high: 480 }
+const manualMinutes: Parameter = { name: 'Manual run duration', unit: 'min', value: 15, default: 15, low: 1, high: 480 }
 
 // numberOf returns the number that the user has typed. It throws an error that names the field.
 function numberOf(parameter: Parameter, text: string) {

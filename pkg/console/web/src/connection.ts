@@ -37,7 +37,7 @@ export const outage = computed(() => {
   if (!connected.value || now.value - lastMessageAt.value > silenceTimeout)
     return {
       since: lastMessageAt.value,
-      message: shared ? unavailable.value : 'kubectl fieldplane console does not answer. Check whether it still runs.',
+      message: shared ? unavailable.value : 'kubectl fieldplane console does not respond. Check whether it still runs.',
     }
   return frame.value?.outage ?? null
 })

@@ -198,7 +198,7 @@ function Channels({ device }: { device: DeviceRow }) {
   }, [online, reads.value, search.value])
   if (!online && !channels.value) return <p class="dim">The channels are shown when the device is Online.</p>
   if (problem.value) return <p class="warning">{problem.value}</p>
-  if (!channels.value) return <p class="dim">Reading the channels.</p>
+  if (!channels.value) return <p class="dim">Loading channels.</p>
   const found = new Map(channels.value.filter(channel => channel.name.includes(search.value)).map(channel => [channel.name, channel]))
   const show = () =>
     act<string>({ manifest: { module, channels: [...found.keys()] } }).then(text => {
@@ -209,7 +209,7 @@ function Channels({ device }: { device: DeviceRow }) {
       <div class="line">
         <h3>{counted(channels.value.length, 'channel')}</h3>
         <span class="space" />
-        <Search of={search} label="Search channels" hint="Part of the name" />
+        <Search of={search} label="Search channels" hint="Filter by name" />
       </div>
       {found.size > 0 && (
         <div class="buttons">

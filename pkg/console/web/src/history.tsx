@@ -50,7 +50,7 @@ export function Timeline({ of }: { of: History }) {
         {[...totals].map(([state, { count, time }]) => (
           <li key={state}>
             <i class={state} />
-            {state === 'Gap' ? 'Gap in the journal' : state} {count > 1 && `${count} times, `}
+            {state === 'Gap' ? 'Journal gap' : state} {count > 1 && `${count} times, `}
             {age(time)}
           </li>
         ))}

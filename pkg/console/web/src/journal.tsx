@@ -56,7 +56,7 @@ const incidents = ['Holds', 'Alarms']
 
 // Report shows the head of a run.
 const Report = ({ of }: { of: RunFact[] }) => (
-  <dl class="facts" aria-label="Report of the run">
+  <dl class="facts" aria-label="Run report">
     {of.map(fact => [<dt>{fact.name}</dt>, <Fact {...fact} />])}
   </dl>
 )
@@ -84,7 +84,7 @@ export function JournalState({ of, empty }: { of: JournalHead; empty: boolean })
         {of.problem} {!empty && 'Newer records may be missing.'}
       </p>
     )
-  return empty ? <p class="dim">{of.read ? 'There are no records.' : 'Reading the journal.'}</p> : null
+  return empty ? <p class="dim">{of.read ? 'There are no records.' : 'Loading the journal.'}</p> : null
 }
 
 // localTime returns a time as an input of the type datetime-local has it.

@@ -62,7 +62,7 @@ const Sweeps = () => (
 
 const state = (machine: MachineRow) =>
   machine.dead
-    ? 'Does not answer'
+    ? 'Not responding'
     : machine.waitsFor === 'approval'
       ? 'Waits for approval'
       : machine.waitsFor === 'reboot'
@@ -278,7 +278,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
         />
       </label>
       {review && !rejects.value && <Review of={review} />}
-      {rejects.value && <Field of={reason} label="Reason for the rejection" />}
+      {rejects.value && <Field of={reason} label="Rejection reason" />}
       <div class="buttons">
         {!rejects.value ? (
           <>

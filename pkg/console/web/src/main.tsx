@@ -108,7 +108,7 @@ function Header({ of }: { of: Frame }) {
       >
         ◐
       </button>
-      <span class="dim live" title="How long the cluster takes to answer, and your user name">
+      <span class="dim live" title="Cluster response time, and your user name">
         {outage.value ? 'not connected' : `live · ${(delay.value / 1000).toFixed(1)} s`}
         {!of.account && ` · ${of.user}`}
       </span>

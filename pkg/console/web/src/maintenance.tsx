@@ -39,7 +39,7 @@ const UpgradeProgress = ({ of }: { of: Upgrade }) =>
 
 const LastBackup = ({ of }: { of: Backup }) => (
   <p class={of.problem ? 'warning long' : 'dim'}>
-    {of.taken ? `Last backup of etcd at ${clock(of.taken)}, ${since(of.taken)} ago.` : 'There is no backup of etcd yet.'} {of.problem}
+    {of.taken ? `Last etcd backup at ${clock(of.taken)}, ${since(of.taken)} ago.` : 'There is no etcd backup yet.'} {of.problem}
   </p>
 )
 

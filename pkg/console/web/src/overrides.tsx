@@ -9,7 +9,7 @@ import { clock } from './text'
 const types = {
   Bypass: {
     minutes: 60,
-    begin: { verb: 'Bypass', warning: 'While the interlock is bypassed, it does not hold the Unit and refuses no command.' },
+    begin: { verb: 'Bypass', warning: 'While the interlock is bypassed, it does not hold the Unit or block commands.' },
     end: { verb: 'End bypass', warning: 'If the interlock is tripped, it holds a running Unit at once.' },
   },
   Unlock: {
@@ -22,7 +22,7 @@ const types = {
     begin: {
       verb: 'Take out of service',
       warning:
-        'Units then start nothing there, and its failure holds no Unit. Interlocks still trip. This is not a lockout: secure the device before work.',
+        'Units will not start its equipment, and its failure will not hold them. Interlocks still trip. This is not a lockout: secure the device before work.',
     },
     end: { verb: 'Put back into service', warning: 'If the device has failed, it holds running Units at once.' },
   },

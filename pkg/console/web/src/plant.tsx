@@ -42,7 +42,7 @@ export function Plant() {
       {plant.notices || plant.machines.alarms?.length ? (
         <section class="panel">
           <h2>Machines</h2>
-          <AlarmsInBrief of={plant.machines} label="Alarms of machines" />
+          <AlarmsInBrief of={plant.machines} label="Machine alarms" />
           {plant.notices && <Notices of={plant.notices} label="Notices" />}
         </section>
       ) : null}

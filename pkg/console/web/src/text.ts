@@ -17,7 +17,7 @@ export function age(milliseconds: number): string {
 // counted returns "1 alarm" or "2 alarms".
 export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`
 
-// isLengthy reports whether an instruction needs more than the room that tiles and the banner reserve for it.
+// isLengthy reports whether an instruction needs more than the space that tiles and the banner reserve for it.
 export const isLengthy = (instruction = '') => instruction.length > 100
 
 // shortName returns the name of a tag without its ControlModule.

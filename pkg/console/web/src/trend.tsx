@@ -20,7 +20,7 @@ function lengthOf(time: number) {
 // Periods is the choice of the time that all pictures show.
 export const Periods = () => (
   <fieldset class="periods">
-    <legend class="hidden">Time of the trends</legend>
+    <legend class="hidden">Trend period</legend>
     {[minute, 10 * minute, hour].map(time => (
       <label key={time}>
         <input
@@ -247,7 +247,7 @@ export function Chart({ unit, names, events, old, toggle }: TrendProps & { names
           onBlur={leave}
         />
       </div>
-      <p class="events dim">{near.join(' · ') || (marked.length > 0 && 'H: hold. W: write. Point to one for details.')}</p>
+      <p class="events dim">{near.join(' · ') || (marked.length > 0 && 'H: hold. W: write. Hover over one for details.')}</p>
     </div>
   )
 }

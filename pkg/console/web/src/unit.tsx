@@ -43,7 +43,7 @@ export function Unit() {
             {unit.run && (
               <>
                 {' · '}
-                <a href={toJournal(site, { run: unit.run })}>{unit.batch ? `Batch ${unit.batch}` : 'Report of the run'}</a>
+                <a href={toJournal(site, { run: unit.run })}>{unit.batch ? `Batch ${unit.batch}` : 'Run report'}</a>
               </>
             )}
           </small>
@@ -150,7 +150,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
       {safe?.sentence && !safe.open && <p>{safe.sentence}</p>}
       {!unit.tagsCurrent && order.value.length > 0 && !outage.value && (
         <p class="warning" role="status">
-          The runtime does not answer. These are the last known values.
+          The runtime does not respond. These are the last known values.
         </p>
       )}
       {unit.tagsProblem && <p class="warning">{unit.tagsProblem}</p>}
@@ -162,7 +162,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
       <ActiveOverrides of={unit} />
       {unit.owedStops?.map(text => (
         <p class="override" key={text}>
-          <b>Owed stop:</b> {text}.
+          <b>Pending stop:</b> {text}.
         </p>
       ))}
       {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
@@ -254,7 +254,7 @@ function Tags({ unit, charted, trends }: { unit: UnitHead; charted: string[]; tr
         {unit.mayBeginOverride && <OverrideButton name={unit.name} type="Unlock" step="begin" />}
         {order.value.length > 12 && <Search of={search} label="Search tags" />}
       </div>
-      {!order.value.length && <p class="dim">{unit.tagsCurrent ? 'The Unit has no tags.' : 'Waiting for the runtime of the Unit.'}</p>}
+      {!order.value.length && <p class="dim">{unit.tagsCurrent ? 'The Unit has no tags.' : 'Waiting for the Unit runtime.'}</p>}
       <List keys={[...controls, ...keys]} size={key => (headings.has(key) ? 38 : 46)} sight={read} label="Tags">
         {key =>
           headings.has(key) ? (

@@ -26,39 +26,39 @@ import (
 
 const usage = `Usage: plant [flags] VERB
 
-  run                  run a plant until interrupted; the example plant unless --file names another
-  simulate -f PATH     run your manifests on simulated devices, in the namespace sim of the demo
+  run                  run a plant until interrupted; defaults to the example plant, see --file
+  simulate -f PATH     run your manifests on simulated devices, in the demo's sim namespace
   simulate --end       delete that namespace and its devices
-  set TAG=VALUE...     change values at these devices, in engineering units: plant set bath/level=75
-  get TAG...           print values at these devices, one in each line
+  set TAG=VALUE...     set values on these devices, in engineering units: plant set bath/level=75
+  get TAG...           print values from these devices, one per line
   list                 show the simulated machines and devices with their state
-  look NAME            read the display of the oven, or the fingerprint on the screen of a Talos node
+  look NAME            show the oven's display, or the fingerprint on a Talos node's screen
   fault NAME MODE      simulate a fault, see below
-  heal NAME            end the fault
-  do NAME ACTION       act at the equipment of the example plant, see below
-  wipe NAME            take a Talos node back to maintenance mode
-  power NAME           switch a Talos node off and on again
+  heal NAME            clear the fault
+  do NAME ACTION       operate the equipment of the example plant, see below
+  wipe NAME            reset a Talos node to maintenance mode
+  power NAME           power-cycle a Talos node
   patch NAME PATCH     change the configuration of a Talos node, bypassing fieldplane:
                        plant patch worker-1 'machine: {sysctls: {vm.swappiness: "1"}}'
-  uuid NAME [TEXT]     override a Talos node's UUID in META; without TEXT, end the override
-  swap NAME OTHER      exchange the addresses of two Talos nodes
-  configs [NAME]       list the configurations that Talos nodes received: time, size, role and answer
+  uuid NAME [TEXT]     override a Talos node's UUID in META; without TEXT, remove the override
+  swap NAME OTHER      swap the addresses of two Talos nodes
+  configs [NAME]       list the configurations that Talos nodes received: time, size, role and response
 
 Actions:
   tank prefill         leave 70 l in the tank, so that the next batch overfills it
   tank overfill        fill the tank to the brim with a hose
   tank drain           empty the tank by hand
-  packer hold          press HOLD at the panel of the packer; packer unhold presses UNHOLD
-  packer local         let it ignore all commands from the network; packer remote ends that
-  packer halt          halt the program of its PLC, which does not report that; packer run continues it
+  packer hold          press HOLD on the packer's panel; packer unhold presses UNHOLD
+  packer local         switch to local mode, which ignores network commands; packer remote switches back
+  packer halt          halt its PLC program without reporting it; packer run resumes it
   packer fault         give its PLC a major fault; packer run clears it, and leaves the machine Aborted
-  fan overload         trip the drive of the fan
-  oven open            open the door of the oven; oven close closes it
-  well drain           let the well of the pump station run dry; well fill ends that
+  fan overload         trip the fan drive
+  oven open            open the oven door; oven close closes it
+  well drain           let the pump station's well run dry; well fill refills it
   pump-1 trip          trip the drive of its first pump; pump-1 reset resets it
 
-Faults of devices: closed, silent, slow, reset; Modbus devices also have exception, and S7 devices stop, replaced
-and no-put-get. With simulate, halt stops the heartbeat of an IOModule. Faults of Talos nodes:
+Device faults: closed, silent, slow, reset; Modbus devices also have exception, and S7 devices stop, replaced
+and no-put-get. With simulate, halt stops the heartbeat of an IOModule. Talos node faults:
 %s
 Flags:
 `

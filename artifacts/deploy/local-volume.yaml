@@ -1,5 +1,5 @@
-# A volume for the store in a folder of one node, for clusters without a StorageClass. Set the name of the node in the last line.
-# docs/howto/install.md shows how Talos creates the folder.
+# A volume for the store in a directory on one node, for clusters without a StorageClass. Set the name of the node in the last line.
+# docs/howto/install.md shows how Talos creates the directory.
 apiVersion: v1
 kind: PersistentVolume
 metadata:

@@ -22,7 +22,7 @@ spec:
     dataType: uint16
     engineeringUnit: rpm
 ---
-# The tank is in another zone of the network. Only nodes with this label reach it.
+# The tank is in another network zone. Only nodes with this label reach it.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule
 metadata:
@@ -84,7 +84,7 @@ spec:
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.6:5020
-  # The drive counts in this register. If it stands still, the drive executes no commands, and its values prove nothing.
+  # The drive counts in this register. If it freezes, the drive executes no commands, and its values are stale.
   heartbeat: {address: "holding:101", dataType: uint16, timeout: 5s}
 ---
 # The press is an OPC UA server. The probe trusts only the certificate with this thumbprint. To see and trust the certificate of a new
@@ -115,7 +115,7 @@ spec:
   ethernetip:
     endpoint: tcp://127.0.51.5:44818
     path: "1,0"
-  # The program of the PLC counts in this tag.
+  # The PLC program increments this tag.
   heartbeat: {address: "Program:Packing.Heartbeat", dataType: int32, timeout: 5s}
 ---
 # The filler is an S7-1500. It must permit PUT/GET, and its data block must not be optimized. A real CPU has port 102, which is the default.

@@ -1,4 +1,4 @@
-# Machines that answer in these ranges in Talos maintenance mode appear as pending TalosMachines. The secrets bundle is a Secret in the
+# Machines that respond in these ranges in Talos maintenance mode appear as pending TalosMachines. The secrets bundle is a Secret in the
 # server's namespace; `make run` creates one for the example. The addresses belong to its simulated machines. Other servers refuse them.
 apiVersion: talos.fieldplane.dev/v1alpha1
 kind: TalosCluster

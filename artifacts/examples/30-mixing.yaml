@@ -1,6 +1,6 @@
 # A batch is dosed into a heated tank, with a pump and a valve. docs/quickstart.md shows what to try.
 # The ControlModules come first, because the server checks the tags that the Unit names.
-# Each device clears its outputs if its watchdog stands still for 20 s. The valve waits 5 s longer, so that the pump stops first.
+# Each device clears its outputs if its watchdog is frozen for 20 s. The valve waits 5 s longer, so that the pump stops first.
 #
 # The gateway of pump and valve allows one connection. The probe uses it, and reads and writes for the runtime.
 apiVersion: physical.fieldplane.dev/v1alpha1

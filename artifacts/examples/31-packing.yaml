@@ -8,7 +8,7 @@ spec:
   # The PLC clears this register when it has read a command.
   - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite, role: Command,
      texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}, description: PackML command}
-  # The machine aborts if this value stands still for 20 s while it produces.
+  # The machine aborts if this value is frozen for 20 s while it produces.
   - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, role: Watchdog,
      description: Sign of life for the PLC}
   - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,

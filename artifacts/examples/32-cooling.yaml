@@ -9,7 +9,7 @@ spec:
      description: Control word}
   - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, role: Setpoint,
      engineeringUnit: rpm, range: {low: 300, high: 1500}, description: Speed setpoint of the fan}
-  # The drive trips if this value stands still for 20 s while it is enabled.
+  # The drive trips if this value is frozen for 20 s while it is enabled.
   - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
      description: Sign of life for the drive}
   # Bits of the status word.

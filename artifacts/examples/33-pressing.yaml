@@ -7,7 +7,7 @@ spec:
   tags:
   - {name: setpoint, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force/Setpoint", dataType: float64,
      access: ReadWrite, safeValue: "0", engineeringUnit: kN, description: Force setpoint}
-  # The press clears its setpoint if this bit stands still for 20 s.
+  # The press clears its setpoint if this bit is frozen for 20 s.
   - {name: watchdog, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Watchdog", dataType: bool,
      access: ReadWrite, role: Watchdog, description: Sign of life for the press}
   - {name: force, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force", dataType: float64,

@@ -46,7 +46,7 @@ scrape_configs:
   - *pod
   - *job
 
-# Values of tags, and metrics of each IOModule. For another namespace, copy this job with the certificate of that namespace.
+# Tag values, and metrics of each IOModule. For another namespace, copy this job with the certificate of that namespace.
 - job_name: fieldplane-tag-values-site-a
   scheme: https
   tls_config:

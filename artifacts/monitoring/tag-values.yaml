@@ -1,4 +1,4 @@
-# Values of tags that Units publish (spec.metrics), and metrics of each IOModule. Apply it for each namespace:
+# Tag values that Units publish (spec.metrics), and metrics of each IOModule. Apply it for each namespace:
 #   sed 's/site-a/NAMESPACE/' tag-values.yaml | kubectl apply -f -
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

@@ -3,9 +3,9 @@
 #
 # To run the motor with the profile "Not separated" or "Separated", write command: 6, then 7, then 15. 7 stops it. 128 resets a fault.
 #
-# The vendor's documents are ATV320 Modbus Serial Link Manual, NVE41308, and ATV320 Communication Parameters, NVE41316. Registers, types,
+# The vendor's manuals are ATV320 Modbus Serial Link Manual, NVE41308, and ATV320 Communication Parameters, NVE41316. Registers, types,
 # scales and texts are from the description of the same drive in github.com/hilch/ac_invlib (ACOPOSinverter P76, EDS product 320), compared
-# with other programs for the ATV320.
+# with other software for the ATV320.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: DeviceProfile
 metadata:

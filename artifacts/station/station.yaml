@@ -1,5 +1,5 @@
 # A pump station to copy: two pumps draw from one well. docs/howto/build-a-station.md begins with one pump.
-# Each pump is a Unit with its own device, so one pump goes on when the other fails. The addresses are those of the demo.
+# Each pump is a Unit with its own device, so one pump keeps running when the other fails. The addresses are those of the demo.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule
 metadata: {name: well}
@@ -7,9 +7,9 @@ spec:
   description: Level transmitter of the well
   protocol: modbus
   modbus: {endpoint: "tcp://127.0.51.13:5020"}
-  # A shorter gap in the network holds no pump. The well must tolerate this time without a level.
+  # A shorter network outage holds no pump. The well must tolerate this time without a level.
   faultTime: 10s
-  # The device counts this value up. If it stands still, the level proves nothing, and both pumps are held.
+  # The device counts this value up. If it freezes, the level is stale, and both pumps are held.
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
   channels:
   - {name: level, address: "input:0", dataType: uint16, scaling: {factor: 0.01}, engineeringUnit: m, range: {low: 0, high: 5}}
@@ -35,7 +35,7 @@ spec:
      description: Run signal}
   - {name: speed, ioModuleRef: {name: pump-1}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Speed setpoint}
-  # Set the drive to stop if this value stands still for 20 s.
+  # Set the drive to stop if this value is frozen for 20 s.
   - {name: watchdog, ioModuleRef: {name: pump-1}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
      description: Sign of life for the drive}
   - {name: flow, ioModuleRef: {name: pump-1}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},

@@ -91,7 +91,7 @@ func (r *IOModuleRules) checkHeartbeat(module *physical.IOModule) field.ErrorLis
 		for i := range user.Spec.Tags {
 			if tag := &user.Spec.Tags[i]; tag.IOModuleRef.Name == module.Name && channels.WritesHeartbeat(tag) {
 				return field.ErrorList{field.Forbidden(path,
-					fmt.Sprintf("tag %s/%s writes this value: use one that only the program of the device changes", user.Name, tag.Name))}
+					fmt.Sprintf("tag %s/%s writes this value: use one that only the device's program changes", user.Name, tag.Name))}
 			}
 		}
 	}

@@ -37,7 +37,7 @@ func (u affectedUnit) String() string {
 		return fmt.Sprintf("Unit %q is %s and not safe", u.name, u.state)
 	}
 	if len(u.pendingStops) > 0 {
-		return fmt.Sprintf("Unit %q is %s and owes a stop to %s", u.name, u.state, shortlist.JoinWith(u.pendingStops, 3, ", "))
+		return fmt.Sprintf("Unit %q is %s and has a pending stop for %s", u.name, u.state, shortlist.JoinWith(u.pendingStops, 3, ", "))
 	}
 	return fmt.Sprintf("Unit %q is %s", u.name, u.state)
 }

@@ -120,7 +120,7 @@ var alertCases = map[string][]alertCase{
 		{`fieldplane_runtime_tags{namespace="site-a",unit="mixing",pod="unit-mixing",quality="Bad"} 4x180
 		  fieldplane_runtime_modules{namespace="site-a",unit="mixing",pod="unit-mixing",state="Connected"} 2x180
 		  fieldplane_runtime_modules{namespace="site-a",unit="mixing",pod="unit-mixing",state="Lost"} 0x180`,
-			"Unit site-a/mixing has Bad tags, although all devices answer"},
+			"Unit site-a/mixing has Bad tags, although all devices respond"},
 		{`fieldplane_runtime_tags{namespace="site-a",unit="mixing",pod="unit-mixing",quality="Bad"} 4x180
 		  fieldplane_runtime_modules{namespace="site-a",unit="mixing",pod="unit-mixing",state="Connected"} 1x180
 		  fieldplane_runtime_modules{namespace="site-a",unit="mixing",pod="unit-mixing",state="Lost"} 1x180`, ""},
@@ -137,7 +137,7 @@ var alertCases = map[string][]alertCase{
 	},
 	"FieldplaneValuesDropped": {
 		{`fieldplane_runtime_mqtt_dropped_values_total{namespace="site-a",unit="mixing",pod="unit-mixing"} 0x175 2500x4`,
-			"Unit site-a/mixing drops values that its MQTT broker has not taken"},
+			"Unit site-a/mixing drops values that its MQTT broker has not accepted"},
 		{`fieldplane_runtime_mqtt_dropped_values_total{namespace="site-a",unit="mixing",pod="unit-mixing"} 0x100 2500x79`, ""},
 	},
 	"FieldplaneDeviceFailed": {
@@ -173,7 +173,7 @@ var alertCases = map[string][]alertCase{
 	},
 	"FieldplaneMachineNotRegistered": {
 		{`fieldplane_discovery_unregistered_machines{namespace="site-a",cluster="line-1"} 1x180`,
-			"1 machines of site-a/line-1 answer and cannot be registered"},
+			"1 machines of site-a/line-1 respond but cannot be registered"},
 		{`fieldplane_discovery_unregistered_machines{namespace="site-a",cluster="line-1"} 0x180`, ""},
 	},
 	"FieldplaneMachineFailed": {
@@ -184,7 +184,7 @@ var alertCases = map[string][]alertCase{
 		// Another replica takes over the controllers.
 		{`fieldplane_machine_not_ready{instance="a",namespace="site-a",cluster="line-1",machine="m1",uuid="u1"} _x165 1x8
 		  fieldplane_machine_not_ready{instance="b",namespace="site-a",cluster="line-1",machine="m1",uuid="u1"} _x174 1x6`,
-			"Machine m1 of site-a/line-1 does not answer or is not ready"},
+			"Machine m1 of site-a/line-1 is unreachable or not ready"},
 		// Machines reboot one after the other.
 		{`fieldplane_machine_not_ready{namespace="site-a",cluster="line-1",machine="m1",uuid="u1"} _x166 1x6 stale
 		  fieldplane_machine_not_ready{namespace="site-a",cluster="line-1",machine="m2",uuid="u2"} _x173 1x7`, ""},
@@ -234,16 +234,16 @@ var alertCases = map[string][]alertCase{
 	},
 	"FieldplaneStoreDiskAlmostFull": {
 		{`fieldplane_store_disk_available_bytes{instance="a"} 1073741824x180
-		  fieldplane_store_disk_size_bytes{instance="a"} 10000000000x180`, "The disk of the store has only 1GiB free"},
+		  fieldplane_store_disk_size_bytes{instance="a"} 10000000000x180`, "The store volume has only 1GiB free"},
 		{`fieldplane_store_disk_available_bytes{instance="a"} 209715200x180
-		  fieldplane_store_disk_size_bytes{instance="a"} 500000000x180`, "The disk of the store has only 200MiB free"},
+		  fieldplane_store_disk_size_bytes{instance="a"} 500000000x180`, "The store volume has only 200MiB free"},
 		{`fieldplane_store_disk_available_bytes{instance="a"} 2000000000x180
 		  fieldplane_store_disk_size_bytes{instance="a"} 10000000000x180`, ""},
 	},
 	"FieldplaneStoreBackupOld": {
 		// Another replica takes over the controllers.
 		{`fieldplane_store_backup_due_timestamp_seconds{instance="a"} 3600x174
-		  fieldplane_store_backup_due_timestamp_seconds{instance="b"} _x175 3600x5`, "The backup of the store is 2h 0m 0s late"},
+		  fieldplane_store_backup_due_timestamp_seconds{instance="b"} _x175 3600x5`, "The store backup is 2h 0m 0s late"},
 		// Retries have an hour to succeed.
 		{`fieldplane_store_backup_due_timestamp_seconds{instance="a"} 7200x180`, ""},
 	},
@@ -263,7 +263,7 @@ var alertCases = map[string][]alertCase{
 		  fieldplane_journal_limit_bytes{instance="b"} 0x180`, ""},
 	},
 	"FieldplaneJournalBackupOld": {
-		{`fieldplane_journal_backup_due_timestamp_seconds{instance="a"} 3600x180`, "The backup of the journal is 2h 0m 0s late"},
+		{`fieldplane_journal_backup_due_timestamp_seconds{instance="a"} 3600x180`, "The journal backup is 2h 0m 0s late"},
 		{`fieldplane_journal_backup_due_timestamp_seconds{instance="a"} 7200x180`, ""},
 	},
 	"FieldplaneClusterBackupOld": {

@@ -31,8 +31,8 @@ spec:
 		}
 	}
 	const (
-		address   = `spec.tags[0].address: must be text, not 40001`
-		safeValue = `spec.tags[0].safeValue: must be text, not 0`
+		address   = `spec.tags[0].address: must be a string, not 40001`
+		safeValue = `spec.tags[0].safeValue: must be a string, not 0`
 	)
 	for _, args := range [][]string{{"create", "-f", "-"}, {"apply", "-f", "-"}, {"apply", "--server-side", "-f", "-"}} {
 		refused(address, manifest("40001", `"0"`), args...)

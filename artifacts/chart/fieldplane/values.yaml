@@ -7,10 +7,10 @@ enabled: true
 commonLabels: {}
 
 image:
-  # Registry and folder of all images, also those of probes and runtimes. No image is published, so set your own registry.
-  # The default fits only images that `install.sh --containerd` has loaded on the nodes.
+  # Registry and path of all images, including those of probes and runtimes. No image is published, so set your own registry.
+  # The default works only for images that `install.sh --containerd` has loaded on the nodes.
   registry: registry.invalid/fieldplane
-  # The default is the version of the chart.
+  # The default is the chart version.
   tag: ""
   # For the pods of this chart. Probes and runtimes use IfNotPresent.
   pullPolicy: ""
@@ -22,29 +22,29 @@ image:
     kubectl-fieldplane: ""
     fieldplane-console: ""
 
-# Secrets in the namespace of the release, for all images, for example [{name: registry}]. The server copies them to the namespaces of
+# Secrets in the release namespace, for all images, for example [{name: registry}]. The server copies them to the namespaces of
 # probes and runtimes.
 imagePullSecrets: []
 
-# More than one replica needs your own etcd, and your own PostgreSQL for the journal.
+# More than one replica requires an external etcd, and an external PostgreSQL for the journal.
 replicas: 1
 etcd:
-  # For example [https://etcd.fieldplane-etcd.svc:2379]. Without servers, fieldplane runs its own etcd.
+  # For example [https://etcd.fieldplane-etcd.svc:2379]. Without servers, fieldplane runs an embedded etcd.
   servers: []
   # Secret with ca.crt, tls.crt and tls.key. Create it before you install.
   clientSecret: fieldplane-etcd-client
 journal:
   # Only with etcd.servers: Secret whose key url has the URL of a PostgreSQL database. Create it before you install.
   secret: fieldplane-journal
-# The volume of fieldplane's own etcd and of the journal. `helm uninstall` keeps it.
+# The volume for the embedded etcd and the journal. `helm uninstall` keeps it.
 storage:
   # The default is the default StorageClass of the cluster.
   className: ""
-  # Instead of a StorageClass: a folder that exists on one node. docs/howto/install.md shows how Talos creates it.
+  # Instead of a StorageClass: an existing directory on one node. docs/howto/install.md shows how Talos creates it.
   local:
     node: ""
     path: /var/mnt/fieldplane
-  # Instead of both: your own PersistentVolumeClaim in the namespace of the release.
+  # Instead of both: your own PersistentVolumeClaim in the release namespace.
   existingClaim: ""
   size: 20Gi
   annotations: {}
@@ -67,7 +67,7 @@ service:
 serviceAccount:
   annotations: {}
 
-# The pod of the server.
+# The server pod.
 resources:
   requests:
     cpu: 200m
@@ -79,7 +79,7 @@ podAnnotations: {}
 affinity: {}
 # With etcd.servers, the chart adds a constraint that allows one replica on each node.
 topologySpreadConstraints: []
-# Additional flags of the server. docs/reference/flags.md has all of them.
+# Additional server flags. docs/reference/flags.md has all of them.
 extraArgs: []
 extraEnv: []
 extraEnvFrom: []
@@ -89,7 +89,7 @@ extraVolumeMounts: []
 initContainers: []
 extraContainers: []
 
-# The pod of the server, and those of the console, `helm test` and `helm uninstall`.
+# The server pod, and those of the console, `helm test` and `helm uninstall`.
 nodeSelector:
   kubernetes.io/os: linux
 tolerations:
@@ -115,11 +115,11 @@ securityContext:
 
 # The console for a control room, with two replicas. docs/howto/share-the-console.md explains it.
 console:
-  # What the address bar shows, for example https://console.example.com. No other service may use this host. Empty means no console.
+  # External URL of the console, for example https://console.example.com. No other service may use this host. Empty means no console.
   url: ""
-  # The namespace that a person sees first.
+  # The namespace that users see first.
   site: default
-  # A person who does nothing for this time is logged out.
+  # Users are logged out after this period of inactivity.
   idleTimeout: 15m
   # Secret with tls.crt and tls.key for the host of the URL. Without it, the chart generates a certificate for 824 days, and keeps it.
   tlsSecret: ""
@@ -142,7 +142,7 @@ console:
   ingress:
     enabled: false
     className: ""
-    # The controller must use HTTPS to the pods, keep a browser on one pod, and pass on WebSockets and the header Host.
+    # The controller must use HTTPS to the pods, use session affinity, and forward WebSockets and the Host header.
     # These annotations do that for ingress-nginx. Other controllers ignore them, and need their own.
     annotations:
       nginx.ingress.kubernetes.io/backend-protocol: HTTPS
@@ -159,7 +159,7 @@ console:
   # Additional flags of fieldplane-console, for example [--v=2].
   extraArgs: []
 
-# The pods of probes and runtimes: the field `template` of a core/v1 PodTemplate. artifacts/kustomize/field-pods/podtemplate.yaml shows
+# Probe and runtime pods: the `template` field of a core/v1 PodTemplate. artifacts/kustomize/field-pods/podtemplate.yaml shows
 # all fields that you can set.
 fieldPods: {}
 

@@ -21,7 +21,7 @@ spec:
         app.kubernetes.io/part-of: fieldplane
     spec:
       serviceAccountName: fieldplane-apiserver
-      # The kube-apiserver's watches on us take their time to end.
+      # The kube-apiserver's watches need time to drain.
       terminationGracePeriodSeconds: 60
       nodeSelector:
         kubernetes.io/os: linux
@@ -39,7 +39,7 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        # Else each start widens the store's 0700 directory, file by file.
+        # Otherwise each start loosens the 0700 permissions of the store, file by file.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
@@ -48,7 +48,7 @@ spec:
         image: registry.invalid/fieldplane/fieldplane-apiserver
         args:
         - --secure-port=8443
-        # A directory inside the volume, so that it is this user's own and can be 0700.
+        # A directory inside the volume, so that this user owns it and can set mode 0700.
         - --data-dir=/var/lib/fieldplane/store
         env:
         - name: POD_NAMESPACE
@@ -70,7 +70,7 @@ spec:
             port: https
             path: /livez
           periodSeconds: 2
-          # Ten minutes: a large store is read before the server answers.
+          # Ten minutes: a large store is read before the server responds.
           failureThreshold: 300
         livenessProbe:
           httpGet:

@@ -43,7 +43,7 @@ spec:
       verbs: [create]
       namespaces: ["*"]
 ---
-# What this server asks of the kube-apiserver. Without this it shares its seats with all other ServiceAccounts.
+# This server's requests to the kube-apiserver. Without this it shares its seats with all other ServiceAccounts.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: PriorityLevelConfiguration
 metadata:

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: fieldplane
 description: For the server of fieldplane, which supervises Units.
-# The highest value below the classes of Kubernetes itself.
+# The highest value below the system priority classes.
 value: 1000000000
-# Preemption could end the runtime of a running Unit.
+# Preemption could terminate the runtime of a running Unit.
 preemptionPolicy: Never

@@ -1,4 +1,4 @@
-# What the server may do in the whole cluster. Each rule says what stops working without it.
+# The server's cluster-wide permissions. Each rule explains what stops working without it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -20,7 +20,7 @@ rules:
   - validatingadmissionpolicybindings
   - validatingwebhookconfigurations
   verbs: [get, list, watch]
-# Quotas of namespaces count our kinds too. Without this rule, the server refuses to create objects for users.
+# Namespace quotas count our kinds too. Without this rule, the server refuses to create objects for users.
 - apiGroups: [""]
   resources: [resourcequotas]
   verbs: [get, list, watch]
@@ -43,7 +43,7 @@ rules:
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [list, watch, create, delete]
-# Controllers and machines become Nodes; a probe or runtime whose node is lost is created again on another one.
+# Controllers and machines become Nodes; a probe or runtime whose node has failed is recreated on another one.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]

@@ -1,4 +1,4 @@
-# What the server may do in its own namespace, and the one thing in kube-system.
+# The server's permissions in its own namespace, and one in kube-system.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -20,7 +20,7 @@ rules:
   resources: [services]
   resourceNames: [fieldplane-apiserver]
   verbs: [get]
-# Which replica runs the controllers.
+# Leader election for the controllers.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
@@ -45,7 +45,7 @@ subjects:
   name: fieldplane-apiserver
   namespace: fieldplane-system
 ---
-# How to recognise the front proxy: without it the server does not start.
+# Front proxy authentication: without it the server does not start.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

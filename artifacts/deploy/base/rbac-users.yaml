@@ -109,7 +109,7 @@ rules:
   resources: [talosclusters/upgradeplan]
   verbs: [create]
 ---
-# For users who look after machines. They request a sweep, see configurations, reboot a machine, and give
+# For users who maintain machines. They request a sweep, see configurations, reboot a machine, and give
 # consent to the effects of a reboot. Consent for Units also needs fieldplane-unit-override in their namespaces. They cannot approve.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -156,7 +156,7 @@ rules:
   resources: [talosclusters/kubeconfig]
   verbs: [create]
 ---
-# For users who examine machines with talosctl, with the role os:reader. They read the logs of all pods, and the token with which Nodes
+# For users who diagnose machines with talosctl, with the role os:reader. They read the logs of all pods, and the token with which Nodes
 # join. It has an effect only in a ClusterRoleBinding.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -252,7 +252,7 @@ rules:
   resources: [alarms/acknowledge, alarms/shelve, iomodules/override, units/override]
   verbs: [create]
 ---
-# For users who operate Units. They stop and start them, also by hand, see tags, write values, and acknowledge and shelve alarms.
+# For users who operate Units. They stop and start them, also manually, see tags, write values, and acknowledge and shelve alarms.
 # They can end a timed override, but cannot begin one, or ignore the cause of a hold.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -293,7 +293,7 @@ rules:
   resources: [iomodules/override, units/override]
   verbs: [create]
 ---
-# For users who look for field devices. A scan connects to every address that they declare.
+# For users who scan for field devices. A scan connects to every address that they declare.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -305,7 +305,7 @@ rules:
   resources: [devicescans]
   verbs: [get, list, watch, create, delete, scan]
 ---
-# For auditors, and for programs that copy the journal to another place. They see who did what, with previous and new values.
+# For auditors, and for tools that export the journal. They see who did what, with previous and new values.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,5 +1,5 @@
-# The embedded store and the journal. The store's quota is 8 GiB, and the journal takes up to 1 GiB. The rest is for the log of
-# transactions and for defragmenting.
+# The embedded store and the journal. The store's quota is 8 GiB, and the journal takes up to 1 GiB. The rest is for the write-ahead
+# log and for defragmentation.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -5,7 +5,7 @@ metadata:
   namespace: fieldplane-system
 spec:
   replicas: 3
-  # The aggregator must notice the new pods before the old ones go.
+  # The aggregator must notice the new pods before the old ones terminate.
   minReadySeconds: 30
   strategy:
     type: RollingUpdate
@@ -23,7 +23,7 @@ spec:
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: fieldplane-apiserver
-        # Old and new replicas may share a node. Otherwise three nodes could not roll.
+        # Old and new replicas may share a node. Otherwise a rolling update could not proceed on three nodes.
         matchLabelKeys: [pod-template-hash]
       containers:
       - name: fieldplane-apiserver

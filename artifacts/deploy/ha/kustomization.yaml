@@ -1,6 +1,6 @@
-# Three replicas on your own etcd cluster and PostgreSQL: `kubectl apply -k artifacts/deploy/ha`.
+# Three replicas with an external etcd cluster and PostgreSQL: `kubectl apply -k artifacts/deploy/ha`.
 #
-# Before that, set --etcd-servers in deployment.yaml, and create the Secrets for your etcd and for the database of the journal:
+# Before that, set --etcd-servers in deployment.yaml, and create the Secrets for your etcd and for the journal database:
 #   kubectl apply -f artifacts/deploy/base/namespace.yaml
 #   kubectl -n fieldplane-system create secret generic fieldplane-etcd-client --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
 #   kubectl -n fieldplane-system create secret generic fieldplane-journal --from-file=url

@@ -4,5 +4,5 @@ metadata:
   name: fieldplane-apiserver
   namespace: fieldplane-system
 spec:
-  # Other replicas answer.
+  # Other replicas serve the requests.
   publishNotReadyAddresses: false

@@ -1,4 +1,4 @@
-# Gives the server your PersistentVolumeClaim fieldplane-backup for backups, as docs/howto/backup.md explains. Add this folder to
+# Gives the server your PersistentVolumeClaim fieldplane-backup for backups, as docs/howto/backup.md explains. Add this directory to
 # `components` in your kustomization of artifacts/deploy/base or artifacts/deploy/ha.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

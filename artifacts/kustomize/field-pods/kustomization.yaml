@@ -1,4 +1,4 @@
-# Settings for the pods of probes and runtimes. Copy this folder, edit podtemplate.yaml, and add the folder to `components` in your
+# Settings for probe and runtime pods. Copy this directory, edit podtemplate.yaml, and add it to `components` in your
 # kustomization of artifacts/deploy/base or artifacts/deploy/ha.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

@@ -1,4 +1,4 @@
-# Regular backups of the store, as docs/howto/backup.md explains. Add this folder to `components` in your kustomization of
+# Scheduled store backups, as docs/howto/backup.md explains. Add this directory to `components` in your kustomization of
 # artifacts/deploy/base or artifacts/deploy/ha. To change the values, copy it.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

@@ -320,7 +320,7 @@ func sendLargestRequests(t testing.TB) {
 		{"PATCH iomodules/ " + strategicPatch, "", `{"spec": {"channels": [` + items(100_000, `{"name": "§"}`) + `]}}`, "5000 items"},
 		{"PATCH units/ " + strategicPatch, "", `{"spec": {"interlocks": [` + items(4000, `{"name": "§"}`) + `]}}`, "2500 items"},
 		{"PATCH units/status " + strategicPatch, "", `{"spec": {"$setElementOrder/safeWhen": [{}], "safeWhen": [{}]}}`, "replaces"},
-		{"PUT units/tags " + runtime.ContentTypeJSON, "", `{"writes": [{"tag": "a/b", "value": 7.5}]}`, "writes[0].value: must be text"},
+		{"PUT units/tags " + runtime.ContentTypeJSON, "", `{"writes": [{"tag": "a/b", "value": 7.5}]}`, "[0].value: must be a string"},
 		{
 			"PATCH units/ " + jsonPatch, "",
 			`[{"op": "add", "path": "/a", "value": [1]},` + items(40, `{"op": "copy", "from": "/a", "path": "/a/-"}`) + "]", "levels",

@@ -31,11 +31,11 @@ func newAlarmTable(clock clock.PassiveClock) object.Table[*physical.Alarm] {
 		{Name: "Summary", Description: "What is wrong.", Cell: func(a *physical.Alarm) any { return a.Status.Summary }},
 		{
 			Name:        "Instruction",
-			Description: "What the operator does.",
+			Description: "Operator instruction.",
 			Wide:        true,
 			Cell:        func(a *physical.Alarm) any { return a.Status.Instruction },
 		},
-		{Name: "Details", Description: "What else is known.", Wide: true, Cell: func(a *physical.Alarm) any { return a.Status.Details }},
+		{Name: "Details", Description: "Additional details.", Wide: true, Cell: func(a *physical.Alarm) any { return a.Status.Details }},
 	}}
 }
 

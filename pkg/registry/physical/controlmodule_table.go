@@ -33,7 +33,7 @@ func newControlModuleTable(clock clock.PassiveClock) controlModuleTable {
 		},
 		{
 			Name:        "Message",
-			Description: "The problem in a sentence.",
+			Description: "Description of the problem.",
 			Wide:        true,
 			Cell:        func(m *physical.ControlModule) any { return referencesCell(m).Message },
 		},

@@ -33,7 +33,7 @@ func InstallDeviceProfiles(group object.Group) error {
 			},
 			{
 				Name:        "Models",
-				Description: "Devices that the profile fits, by vendor and product.",
+				Description: "Devices that the profile matches, by vendor and product.",
 				Wide:        true,
 				Cell: func(p *physical.DeviceProfile) any {
 					var devices []string

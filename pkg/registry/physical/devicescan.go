@@ -28,13 +28,13 @@ func InstallDeviceScans(group object.Group) error {
 			},
 			{
 				Name:        "Devices",
-				Description: "Number of devices that answered.",
+				Description: "Number of devices that responded.",
 				Type:        "integer",
 				Cell:        func(s *physical.DeviceScan) any { return int64(len(s.Status.Devices)) },
 			},
 			{
 				Name:        "Tried",
-				Description: "Number of addresses that were tried.",
+				Description: "Number of scanned addresses.",
 				Type:        "integer",
 				Wide:        true,
 				Cell:        func(s *physical.DeviceScan) any { return int64(s.Status.Tried) },

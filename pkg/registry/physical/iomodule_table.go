@@ -31,12 +31,12 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 		},
 		{
 			Name:        "Reason",
-			Description: "Reason of the state.",
+			Description: "Reason for the state.",
 			Cell:        func(m *physical.IOModule) any { return deviceReason(m, clock.Now()) },
 		},
 		{
 			Name:        "Since",
-			Description: "Time since the last change of state.",
+			Description: "Time since the last state change.",
 			Cell:        func(m *physical.IOModule) any { return table.SinceIfSet(m.Status.LastTransitionTime) },
 		},
 		{
@@ -54,7 +54,7 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 		{Name: "Channels", Description: "Number of channels.", Wide: true, Cell: func(m *physical.IOModule) any { return channelsCell(m) }},
 		{
 			Name:        "Fault time",
-			Description: "How long the device may be away before it has failed.",
+			Description: "How long the device may be unreachable before it is considered failed.",
 			Wide:        true,
 			Cell:        func(m *physical.IOModule) any { return faultTimeCell(m) },
 		},
@@ -66,7 +66,7 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 		},
 		{
 			Name:        "Message",
-			Description: "Reason of the state, in a sentence.",
+			Description: "Explanation of the state.",
 			Wide:        true,
 			Cell:        func(m *physical.IOModule) any { return deviceMessage(m, clock.Now()) },
 		},

@@ -180,7 +180,7 @@ func (r *JournalRecords) limitRead(ctx context.Context) (context.Context, contex
 // queryOf returns the query for the namespace and the selectors of a request.
 func queryOf(ctx context.Context, options *internalversion.ListOptions) (journal.Query, error) {
 	if options.LabelSelector != nil && !options.LabelSelector.Empty() {
-		return journal.Query{}, apierrors.NewBadRequest("records of the journal have no labels: use a field selector, such as unit=NAME")
+		return journal.Query{}, apierrors.NewBadRequest("journal records have no labels: use a field selector, such as unit=NAME")
 	}
 	query, err := journal.ParseSelector(options.FieldSelector)
 	if err != nil {
@@ -207,5 +207,5 @@ func journalError(ctx context.Context, err error) *apierrors.StatusError {
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		klog.FromContext(ctx).Error(err, "Cannot read the journal")
 	}
-	return apierrors.NewServiceUnavailable("the database of the journal does not answer: try again later. The server's log has the cause")
+	return apierrors.NewServiceUnavailable("the journal database does not respond: try again later. The server's log has the cause")
 }

@@ -26,7 +26,7 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 	table.Columns = []object.Column[*physical.Unit]{
 		{Name: "State", Description: "ISA-88 state or Monitoring, and whether the Unit has a manual run, a bypass or an unlock.",
 			Cell: func(u *physical.Unit) any { return stateText(u, clock.Now()) }},
-		{Name: "Since", Description: "Time since the last change of state.",
+		{Name: "Since", Description: "Time since the last state change.",
 			Cell: func(u *physical.Unit) any { return table.SinceIfSet(u.Status.LastTransitionTime) }},
 		{Name: "Ready", Description: "Whether the Unit has its runtime, its tags and its devices, or else the reason.",
 			Cell: func(u *physical.Unit) any { return conditionText(u, physical.ConditionReady) }},
@@ -36,14 +36,14 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 			Cell: func(u *physical.Unit) any { return holdCause(u) }},
 		{
 			Name:        "Tag-Alarms",
-			Description: "Number of active alarms of tags. The resource alarms also has those of holds and interlocks.",
+			Description: "Number of active tag alarms. The alarms resource also lists hold and interlock alarms.",
 			Type:        "integer",
 			Wide:        true,
 			Cell:        func(u *physical.Unit) any { return int64(u.Status.AlarmCount) },
 		},
 		{
 			Name:        "Run",
-			Description: "Id of the current run.",
+			Description: "ID of the current run.",
 			Wide:        true,
 			Cell:        func(u *physical.Unit) any { return ptr.Deref(u.Status.Run, physical.UnitRun{}).ID },
 		},

@@ -50,9 +50,9 @@ func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string 
 		_, rule := plantconfig.ParameterSetBy(unit, write.TagWrite)
 		return rule
 	case state == physical.UnitIdle:
-		return "is not a Setpoint, so it can only be written in state Running. To move equipment by hand, use start --manual"
+		return "is not a Setpoint, so it can only be written in state Running. To move equipment manually, use start --manual"
 	case state == physical.UnitHeld:
-		return "is not a Setpoint, so it can only be written in state Running. To move equipment by hand, use restart --manual"
+		return "is not a Setpoint, so it can only be written in state Running. To move equipment manually, use restart --manual"
 	case plantconfig.ManualRun(&unit.Status) != nil:
 		return brokenInterlockRule(unit, write, now)
 	}

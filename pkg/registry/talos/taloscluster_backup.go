@@ -62,7 +62,7 @@ func requestBackup(cluster *talos.TalosCluster, now time.Time) error {
 	}
 	switch {
 	case cluster.Spec.Backup == nil:
-		return refuse("the cluster has no target for backups: set spec.backup first")
+		return refuse("the cluster has no backup target: set spec.backup first")
 	case !meta.IsStatusConditionTrue(cluster.Status.Conditions, talos.ConditionBootstrapped):
 		return refuse("the cluster has no etcd yet: wait for the condition Bootstrapped")
 	}

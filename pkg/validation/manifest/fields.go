@@ -104,7 +104,7 @@ func (c *fieldChecker) checkUnknownMembers(members map[string]any, objectType re
 		fix := ". The known fields here are " + strings.Join(names, ", ")
 		// A key without a value usually comes from an unquoted comma: YAML reads {text: a, b} as the two keys "text" and "b".
 		if members[name] == nil {
-			fix = ": inside { }, put quotes around a text that has a comma"
+			fix = ": inside { }, put quotes around a string that has a comma"
 		}
 		c.add(path.Child(name), "unknown field"+cmp.Or(typo.Hint(name, names), fix))
 		// Continue as if the user had spelled the key correctly, so that one typo gives one error. For example, a misspelled "parameters"

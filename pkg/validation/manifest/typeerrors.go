@@ -32,7 +32,7 @@ func wrongScalar(value any, fieldType reflect.Type) string {
 	case fieldType.Kind() == reflect.String && !isText:
 		// The value cannot simply be converted to a string, because YAML may already have changed it. For example, the address 40010.10
 		// (bit 10 of a register) arrives as 40010.1 (bit 1). So the message refers the user to the manifest.
-		return fmt.Sprintf("must be text, not %v: put quotes around the value in your manifest", value)
+		return fmt.Sprintf("must be a string, not %v: put quotes around the value in your manifest", value)
 	case wantsNumber && isText:
 		return fmt.Sprintf("must be a number without quotes and unit, not %.64q", value)
 	case wantsNumber && isBool:

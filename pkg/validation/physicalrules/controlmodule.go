@@ -132,7 +132,7 @@ func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
 	switch physical.RoleOf(tag.Role, tag.SafeValue) {
 	case "":
 		return field.ErrorList{field.Required(path.Child("role"), "a writable tag needs one. For a button or a command word, "+
-			`set "role: Command". For a level such as a valve, set a safeValue. For a level that may stay, set "role: Setpoint"`)}
+			`set "role: Command". For an Output such as a valve, set a safeValue. For a value that may stay, set "role: Setpoint"`)}
 	case physical.TagRoleOutput:
 		if !safeValue.set {
 			errs = append(errs, field.Required(path.Child("safeValue"), "an Output needs the value that it gets when the Unit holds"))
@@ -141,10 +141,10 @@ func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
 	case physical.TagRoleSetpoint:
 		errs = forbid(path, "must be absent for a Setpoint, which keeps its value: remove it, or change the role", safeValue, pulse)
 	case physical.TagRoleCommand:
-		errs = forbid(path, "must be absent for a Command, which is an event and not a level. To release a button, set pulse",
+		errs = forbid(path, "must be absent for a Command, which is a momentary event. To release a button, set pulse",
 			safeValue, onDifference, refreshPeriod)
 	case physical.TagRoleWatchdog:
-		errs = forbid(path, "must be absent for a watchdog, which gets a new value in each period, also while the Unit holds",
+		errs = forbid(path, "must be absent for a watchdog, which gets a new value in each period, even while the Unit holds",
 			safeValue, pulse, onDifference, refreshPeriod)
 	}
 	if len(errs) > 0 {

@@ -73,7 +73,7 @@ func ValidateDeviceScanUpdate(scan, stored *physical.DeviceScan) field.ErrorList
 	if equality.Semantic.DeepEqual(scan.Spec, stored.Spec) {
 		return nil
 	}
-	return field.ErrorList{field.Forbidden(field.NewPath("spec"), "is immutable: create another DeviceScan to look again")}
+	return field.ErrorList{field.Forbidden(field.NewPath("spec"), "is immutable: create another DeviceScan to scan again")}
 }
 
 // ValidateDeviceScanStatusUpdate checks a changed status.

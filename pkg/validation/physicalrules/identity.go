@@ -15,7 +15,7 @@ const maxIdentityField = 128
 
 func validateAllowedIdentities(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	if len(spec.AllowedIdentities) > 0 && spec.Protocol == physical.ProtocolSimulation {
-		return field.ErrorList{field.Forbidden(path, "must be absent: a simulation cannot be exchanged")}
+		return field.ErrorList{field.Forbidden(path, "must be absent: a simulation has no device to replace")}
 	}
 	var errs field.ErrorList
 	for i, identity := range spec.AllowedIdentities {

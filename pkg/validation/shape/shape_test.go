@@ -129,11 +129,11 @@ func TestStrategicPatchMergesFewItems(t *testing.T) {
 		{v1alpha1.IOModule{}, spec(list("channels", 4096)), ""},
 		{v1alpha1.IOModule{}, spec(list("$setElementOrder/channels", 2)), "replaces this field"},
 		{v1alpha1.Unit{}, spec(list("$deleteFromPrimitiveList/safeWhen", 1)), "replaces this field"},
-		{v1alpha1.Unit{}, spec(`"interlocks": [{"name": {}}, {"name": {}}]`), "use a text"},
-		{v1alpha1.Unit{}, spec(`"interlocks": [null]`), "use a text"},
+		{v1alpha1.Unit{}, spec(`"interlocks": [{"name": {}}, {"name": {}}]`), "use a string"},
+		{v1alpha1.Unit{}, spec(`"interlocks": [null]`), "use a string"},
 		{v1alpha1.Unit{}, spec(`"interlocks": [{"$patch": "replace"}]`, `"$retainKeys": ["interlocks"]`), ""},
 		{v1alpha1.Unit{}, `{"metadata": {"$deleteFromPrimitiveList/finalizers": ["a"], "labels": {"a/b": null}}}`, ""},
-		{v1alpha1.Unit{}, `{"metadata": {"$setElementOrder/finalizers": [{}]}}`, "use a text"},
+		{v1alpha1.Unit{}, `{"metadata": {"$setElementOrder/finalizers": [{}]}}`, "use a string"},
 		{v1alpha1.Unit{}, `{"metadata": {"labels": {"a": [{}], "b": {"c": [1]}}, "name": {"a": []}}, "unknown": [{}]}`, ""},
 	} {
 		content, err := ReadJSON([]byte(tc.body))

@@ -65,7 +65,7 @@ func (m *mergeCounter) list(key string, items []any, schema strategicpatch.Looku
 	}
 	for _, item := range items {
 		if !isComparable(item, meta.GetPatchMergeKey()) {
-			return fmt.Errorf("has an item in %.64q that is null, or is identified by a list or a map: use a text", key)
+			return fmt.Errorf("has an item in %.64q that is null, or is identified by a list or a map: use a string", key)
 		}
 		if err := m.object(item, inner); err != nil {
 			return err

@@ -40,7 +40,7 @@ func ValidateTalosClusterUpdate(cluster, old *talos.TalosCluster) field.ErrorLis
 	bothValid := err == nil && previousErr == nil
 	if bothValid && contract.LessThan(previous) {
 		errs = append(errs, field.Forbidden(path.Child("versionContract"), fmt.Sprintf(
-			"must not be lower than %s: machines cannot return to an older format of the configuration", old.Spec.VersionContract)))
+			"must not be lower than %s: machines cannot return to an older configuration format", old.Spec.VersionContract)))
 	}
 	return errs
 }

@@ -11,7 +11,7 @@ spec:
   - name: fieldplane-units
     rules:
     - alert: FieldplaneUnitNotSafe
-      # The Unit's alarm decides where the reason does not: after a repeated HOLD or an edit, and for an owed stop in any state.
+      # The Unit's alarm decides where the reason does not: after a repeated HOLD or an edit, and for a pending stop in any state.
       expr: >-
         max by (namespace, unit)
         (fieldplane_unit_safe_state_unconfirmed{reason!~"Pending|HoldPlanOutdated|NotSupervised|Bypassed|RuntimeUnreachable"}) > 0
@@ -65,7 +65,7 @@ spec:
         max by (namespace, alarm, kind, name, unit, reason, summary, instruction) (fieldplane_high_alarm_info)
         or (alarm:fieldplane_high_alarm_info:last unless on () fieldplane_controllers_running == 1)
     - alert: FieldplaneAlarmHigh
-      # The texts are no labels of the alert, because each new instruction would resolve it. The annotations look them up.
+      # These strings are not alert labels, because each new instruction would resolve it. The annotations look them up.
       expr: max without (summary, instruction) (alarm:fieldplane_high_alarm_info:last)
       labels:
         severity: critical
@@ -79,7 +79,7 @@ spec:
           | query | first | label "instruction" }}{{ . }}{{ else }}Look at the alarm in the console.{{ end }}
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneTagsNotSupervised
-      # Tags that no runtime reads raise no High alarms, so a phone would stay silent. The alarm of a lost probe or node suppresses
+      # Tags that no runtime reads raise no High alarms, so a phone would stay silent. The alarm of a failed probe or node suppresses
       # RuntimeNotReady, and takes its priority.
       expr: >-
         sum by (namespace) (fieldplane_active_alarms{reason=~"RuntimeNotReady|ProbeLost|NotMeasured|NodeNotReady",priority="Medium"}) > 0
@@ -121,7 +121,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: 'Unit {{ $labels.namespace }}/{{ $labels.unit }} has Bad tags, although all devices answer'
+        summary: 'Unit {{ $labels.namespace }}/{{ $labels.unit }} has Bad tags, although all devices respond'
         description: >-
           Run `kubectl fieldplane tags {{ $labels.unit }} -n {{ $labels.namespace }}` to see why. Often the address or the data type
           of a tag is wrong.
@@ -141,8 +141,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Unit {{ $labels.namespace }}/{{ $labels.unit }} drops values that its MQTT broker has not taken
-        description: Its queue is full. Repair the way to the broker, publish fewer changes, or raise spec.publish.queueSize.
+        summary: Unit {{ $labels.namespace }}/{{ $labels.unit }} drops values that its MQTT broker has not accepted
+        description: Its queue is full. Restore the broker connection, publish fewer changes, or raise spec.publish.queueSize.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
   - name: fieldplane-devices
     rules:
@@ -177,7 +177,7 @@ spec:
           Pod {{ $labels.namespace }}/{{ $labels.pod }}{{ with index $labels "unit" }} of Unit {{ . }}{{ end }}
           rejects its configuration
         description: >-
-          It works with the previous one, so changes have no effect. The log of the pod has the error. Often its image is older than the
+          It works with the previous one, so changes have no effect. The pod log has the error. Often its image is older than the
           server.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplanePodNotScraped
@@ -190,7 +190,7 @@ spec:
           Prometheus gets no metrics from pod
           {{ $labels.namespace }}/{{ $labels.pod }}{{ with index $labels "unit" }} of Unit {{ . }}{{ end }}
         description: >-
-          Its alerts or its values of tags are missing. Prometheus shows the error of the target {{ $labels.instance }}. On port 9443,
+          Its alerts or its tag values are missing. Prometheus shows the error of the target {{ $labels.instance }}. On port 9443,
           check that its copy of metrics.crt has not expired.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
   - name: fieldplane-machines
@@ -211,7 +211,7 @@ spec:
       labels:
         severity: info
       annotations:
-        summary: '{{ $value }} machines of {{ $labels.namespace }}/{{ $labels.cluster }} answer and cannot be registered'
+        summary: '{{ $value }} machines of {{ $labels.namespace }}/{{ $labels.cluster }} respond but cannot be registered'
         description: >-
           Their identity is incomplete, or another machine has it. Run `kubectl describe taloscluster {{ $labels.cluster }} -n
           {{ $labels.namespace }}`.
@@ -233,7 +233,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: 'Machine {{ $labels.machine }} of {{ $labels.namespace }}/{{ $labels.cluster }} does not answer or is not ready'
+        summary: 'Machine {{ $labels.machine }} of {{ $labels.namespace }}/{{ $labels.cluster }} is unreachable or not ready'
         description: >-
           Run `kubectl describe talosmachine {{ $labels.uuid }} -n {{ $labels.namespace }}`: the condition Ready has the reason.
           The other machines of the cluster get no changes meanwhile.
@@ -259,8 +259,8 @@ spec:
       annotations:
         summary: No server runs the controllers of fieldplane
         description: >-
-          Failed devices are not noticed by the server. Runtimes hold their Units by themselves. Run
-          `kubectl get pods -n fieldplane-system`, and read the log of the server. If it works, Prometheus does not reach it.
+          The server does not detect device failures. Runtimes hold their Units by themselves. Run
+          `kubectl get pods -n fieldplane-system`, and read the server log. If it works, Prometheus does not reach it.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneAPIUnavailable
       expr: max by (name) (aggregator_unavailable_apiservice{name=~".*[.]fieldplane[.]dev"}) == 1
@@ -279,7 +279,7 @@ spec:
       annotations:
         summary: 'At least {{ $value }} objects have waited for the controller {{ $labels.name }} for 10 minutes'
         description: >-
-          Check the CPU of the server and the disk of its store. If its log repeats an error, remove the cause.
+          Check the server's CPU usage and the disk of its store. If its log repeats an error, remove the cause.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneReconcileFailed
       expr: max by (controller, kind) (max_over_time(fieldplane_reconcile_failures[5m])) > 0
@@ -288,7 +288,7 @@ spec:
       annotations:
         summary: 'The controller {{ $labels.controller }} cannot reconcile an object of kind {{ $labels.kind }}'
         description: >-
-          Running Units may get no desired state. The log of the server names the object. Do what its condition ReconcileFailed says.
+          Running Units may get no desired state. The server log names the object. Do what its condition ReconcileFailed says.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneStoreAlmostFull
       expr: max(apiserver_storage_size_bytes{job="fieldplane-apiserver"}) / max(fieldplane_store_quota_bytes) > 0.8
@@ -310,7 +310,7 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: 'The disk of the store has only {{ $value | humanize1024 }}B free'
+        summary: 'The store volume has only {{ $value | humanize1024 }}B free'
         description: >-
           If it is full, the server cannot store HOLD, STOP or ABORT. Enlarge the volume, or delete other files on it.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
@@ -320,7 +320,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: 'The backup of the store is {{ $value | humanizeDuration }} late'
+        summary: 'The store backup is {{ $value | humanizeDuration }} late'
         description: >-
           The ConfigMap fieldplane-store-backup in the server's namespace has the problem, and the server's log has the details.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
@@ -350,7 +350,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: 'The backup of the journal is {{ $value | humanizeDuration }} late'
+        summary: 'The journal backup is {{ $value | humanizeDuration }} late'
         description: >-
           The key journal.problem of the ConfigMap fieldplane-store-backup in the server's namespace has the problem.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts

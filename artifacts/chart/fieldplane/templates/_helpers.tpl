@@ -1,4 +1,4 @@
-{{- /* The image of a program: include "fieldplane.image" (list . "io-probe") */}}
+{{- /* The image of a component: include "fieldplane.image" (list . "io-probe") */}}
 {{- define "fieldplane.image" }}
 {{- $image := (index . 0).Values.image }}
 {{- $digest := get $image.digests (index . 1) }}
@@ -66,7 +66,7 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{- /* Annotations of what the pod of a hook needs. */}}
+{{- /* Annotations for the resources that a hook pod needs. */}}
 {{- define "fieldplane.beforeHook" }}
 helm.sh/hook-weight: "-1"
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded

@@ -26,7 +26,7 @@ metadata:
     {{- include "fieldplane.consoleLabels" . | nindent 4 }}
 spec:
   replicas: 2
-  # A load balancer must notice a new pod before an old one ends.
+  # A load balancer must notice a new pod before an old one terminates.
   minReadySeconds: 10
   strategy:
     type: RollingUpdate
@@ -101,7 +101,7 @@ spec:
           timeoutSeconds: 5
           failureThreshold: 3
         lifecycle:
-          # Pages connect again when the program ends. By then, the Service must lead to the other replica.
+          # Browsers reconnect when the process exits. By then, the Service must route to the other replica.
           preStop:
             sleep:
               seconds: 5
@@ -154,7 +154,7 @@ metadata:
     {{- include "fieldplane.consoleLabels" . | nindent 4 }}
 spec:
   minAvailable: 1
-  # A console that does not work must not block a drain.
+  # An unhealthy console must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
@@ -173,7 +173,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ $console.service.type }}
-  # Only one replica knows a login, for up to 16 hours.
+  # A login session exists on only one replica, for up to 16 hours.
   sessionAffinity: ClientIP
   sessionAffinityConfig:
     clientIP:

@@ -12,7 +12,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   {{- if $external }}
-  # The aggregator must notice the new pods before the old ones go.
+  # The aggregator must notice the new pods before the old ones terminate.
   minReadySeconds: 30
   strategy:
     type: RollingUpdate
@@ -20,7 +20,7 @@ spec:
       maxSurge: 100%
       maxUnavailable: 0
   {{- else }}
-  # The old pod must end before the new one can lock the store.
+  # The old pod must terminate before the new one can lock the store.
   strategy:
     type: Recreate
   {{- end }}
@@ -35,7 +35,7 @@ spec:
       {{- if or $podTemplate .Values.podAnnotations }}
       annotations:
         {{- if $podTemplate }}
-        # The server reads the file only at its start.
+        # The server reads the file only at startup.
         checksum/field-pods: {{ sha256sum $podTemplate }}
         {{- end }}
         {{- with .Values.podAnnotations }}
@@ -44,7 +44,7 @@ spec:
       {{- end }}
     spec:
       serviceAccountName: fieldplane-apiserver
-      # Watches of the kube-apiserver need time to end.
+      # The kube-apiserver's watches need time to drain.
       terminationGracePeriodSeconds: 60
       {{- include "fieldplane.podSettings" . | trim | nindent 6 }}
       {{- if not .Values.priorityClassName }}
@@ -65,7 +65,7 @@ spec:
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: fieldplane-apiserver
-        # Old and new replicas may share a node. Otherwise three nodes could not roll.
+        # Old and new replicas may share a node. Otherwise a rolling update could not proceed on three nodes.
         matchLabelKeys: [pod-template-hash]
       {{- end }}
       {{- with .Values.topologySpreadConstraints }}
@@ -90,7 +90,7 @@ spec:
         # While a replica stops, it still serves requests until clients use another one.
         - --shutdown-delay-duration=5s
         {{- else }}
-        # A folder in the volume, because the volume itself cannot have the mode 0700.
+        # A directory in the volume, because the volume itself cannot have the mode 0700.
         - --data-dir=/var/lib/fieldplane/store
         {{- end }}
         {{- /* The server knows the images of its release. */}}
@@ -141,7 +141,7 @@ spec:
             port: https
             path: /livez
           periodSeconds: 2
-          # Ten minutes: the server reads a large store before it answers.
+          # Ten minutes: the server reads a large store before it responds.
           failureThreshold: 300
         livenessProbe:
           httpGet:

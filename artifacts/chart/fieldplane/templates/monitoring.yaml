@@ -1,4 +1,4 @@
-{{- /* The folder monitoring has copies of artifacts/monitoring, which make codegen writes. */}}
+{{- /* The monitoring directory has copies of artifacts/monitoring, which make codegen writes. */}}
 {{- if .Values.monitoring.enabled }}
 {{- range $path, $_ := .Files.Glob "monitoring/*.yaml" }}
 {{- $object := $.Files.Get $path | replace "fieldplane-system" $.Release.Namespace | fromYaml }}

@@ -55,7 +55,7 @@ spec:
           kubernetes.io/metadata.name: {{ . }}
     ports:
     - port: 9080
-    # Values of tags.
+    # Tag values.
     - port: 9443
   {{- end }}
   egress:
@@ -73,7 +73,7 @@ spec:
           app.kubernetes.io/managed-by: fieldplane
     ports:
     - port: 9443
-  # Names of devices.
+  # DNS lookups of devices.
   - to:
     - namespaceSelector:
         matchLabels:

@@ -71,7 +71,7 @@ func (l *limiter) reserve(userName string, unit *physical.Unit) (*reservation, e
 		l.users[userName] = user
 	}
 	if user.watchesByUnit[unit.UID] == maxWatchesOfUnit {
-		return nil, tooMany("user %s has %d watches of the tags of Unit %s, which is the limit: end some",
+		return nil, tooMany("user %s has %d tag watches on Unit %s, which is the limit: close some",
 			userName, maxWatchesOfUnit, unit.Name)
 	}
 	user.watchesByUnit[unit.UID]++
@@ -80,16 +80,16 @@ func (l *limiter) reserve(userName string, unit *physical.Unit) (*reservation, e
 
 // setMemory changes the memory of the watch, in bytes. It returns a 429 if the user or the server has no capacity.
 func (r *reservation) setMemory(memory int) error {
-	const advice = "end some, select fewer tags, or use spec.publish"
+	const advice = "close some, select fewer tags, or use spec.publish"
 	l := r.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	growth := memory - r.memory
 	if r.user.memory+growth > l.limits.Memory/2 {
-		return tooMany("user %s has no room for more watches of tags: %s", r.user.name, advice)
+		return tooMany("user %s has no capacity for more tag watches: %s", r.user.name, advice)
 	}
 	if l.memory+growth > l.limits.Memory {
-		return tooMany("the server has no room for more watches of tags: %s", advice)
+		return tooMany("the server has no capacity for more tag watches: %s", advice)
 	}
 	r.memory = memory
 	r.user.memory += growth

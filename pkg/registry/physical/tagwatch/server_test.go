@@ -345,7 +345,7 @@ func TestHostileRuntimeEndsOnlyItsWatches(t *testing.T) {
 				event.Type = runtimeapi.TagSnapshot
 			}
 			return event
-		}, "no room"},
+		}, "no capacity"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -43,7 +43,7 @@ spec:
   variables:
   - name: resource
     expression: request.resource.resource
-  # The stored object decides who owns it. Otherwise the server could label a foreign object as its own.
+  # The stored object decides who owns it. Otherwise the server could label any object as its own.
   - name: target
     expression: "request.operation == 'CREATE' ? dyn(object) : dyn(oldObject)"
   - name: written
@@ -140,7 +140,7 @@ spec:
   - name: server
     expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:fieldplane-apiserver$')
   variables:
-  # It must stay the first variable: kustomizations patch it. Tags are free, because old and new servers run together during an upgrade.
+  # It must stay the first variable: kustomizations patch it. Any tag is allowed, because old and new servers coexist during an upgrade.
   - name: registry
     expression: "'{{ .Values.image.registry }}/'"
   - name: pod

@@ -1,6 +1,6 @@
 # Generated from artifacts/deploy/base/policy.yaml by make codegen.
 # A namespace with a Unit that is not at rest cannot be deleted: Kubernetes would end the Unit's runtime first, and leave the outputs as
-# they are. The server keeps the ConfigMap that names such namespaces. The policy works while the server is away. Without the ConfigMap
+# they are. The server keeps the ConfigMap that names such namespaces. The policy works while the server is down. Without the ConfigMap
 # it refuses nothing.
 #
 # An uninstall keeps this policy and its binding. If either is deleted, the kube-apiserver stops watching ConfigMaps for policies until it

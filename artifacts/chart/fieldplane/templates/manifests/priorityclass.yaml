@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/part-of: fieldplane
     {{- include "fieldplane.labels" $ | nindent 4 }}
 description: For the server of fieldplane, which supervises Units.
-# The highest value below the classes of Kubernetes itself.
+# The highest value below the system priority classes.
 value: 1000000000
-# Preemption could end the runtime of a running Unit.
+# Preemption could terminate the runtime of a running Unit.
 preemptionPolicy: Never

@@ -1,5 +1,5 @@
 # Generated from artifacts/deploy/base/rbac-namespace.yaml by make codegen.
-# What the server may do in its own namespace, and the one thing in kube-system.
+# The server's permissions in its own namespace, and one in kube-system.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -22,7 +22,7 @@ rules:
   resources: [services]
   resourceNames: [fieldplane-apiserver]
   verbs: [get]
-# Which replica runs the controllers.
+# Leader election for the controllers.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
@@ -48,7 +48,7 @@ subjects:
   name: fieldplane-apiserver
   namespace: {{ .Release.Namespace }}
 ---
-# How to recognise the front proxy: without it the server does not start.
+# Front proxy authentication: without it the server does not start.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

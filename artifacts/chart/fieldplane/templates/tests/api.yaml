@@ -1,4 +1,4 @@
-# `helm test` asks the API through the kube-apiserver, as users do.
+# `helm test` calls the API through the kube-apiserver, as users do.
 apiVersion: v1
 kind: Pod
 metadata:

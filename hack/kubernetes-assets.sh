@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Downloads the programs of Kubernetes from conda-forge once, and prints their folder. It needs micromamba, but not root.
+# Downloads the programs of Kubernetes from conda-forge once, and prints their directory. It needs micromamba, but not root.
 #
 #   hack/kubernetes-assets.sh 1.30
 set -euo pipefail
@@ -7,7 +7,7 @@ set -euo pipefail
 trap 'exit 130' INT
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 version=${1:?name a version of Kubernetes, such as 1.30}
-folder=$PWD/_local/kubernetes-$version
+directory=$PWD/_local/kubernetes-$version
 
 fail() { echo "$1" >&2 && exit 1; }
 
@@ -15,19 +15,19 @@ fail() { echo "$1" >&2 && exit 1; }
 [[ $version =~ ^[0-9.]+$ ]] || fail "The Kubernetes version $version is not valid. Use a version such as 1.30."
 
 # An interrupted download leaves only some programs. On a Linux without glibc, none of them runs.
-programs_run() {
+binaries_run() {
 	for program in kube-apiserver kube-controller-manager kube-scheduler; do
-		"$folder/bin/$program" --version || return 1
+		"$directory/bin/$program" --version || return 1
 	done
-	"$folder/bin/kubectl" help
+	"$directory/bin/kubectl" help
 } &>/dev/null
 
-if ! programs_run; then
+if ! binaries_run; then
 	command -v micromamba >/dev/null || fail "A download of Kubernetes needs micromamba: see https://mamba.readthedocs.io"
 	echo "Downloading Kubernetes $version from conda-forge." >&2
-	rm -rf "$folder"
-	micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge \
+	rm -rf "$directory"
+	micromamba create --quiet --yes --prefix "$directory" --override-channels --channel conda-forge \
 		"kubernetes-server=$version" "kubernetes-client=$version" >&2 || fail "The download of Kubernetes $version has failed."
-	programs_run || fail "The programs in $folder/bin do not run on this computer."
+	binaries_run || fail "The programs in $directory/bin do not run on this computer."
 fi
-echo "$folder/bin"
+echo "$directory/bin"

@@ -19,12 +19,12 @@ import (
 
 // allowedReaders are the files and functions that may look into a message, each with the reason.
 var allowedReaders = map[string]string{
-	"pkg/talos/machine/errormessages.go":                       foreignText + "Talos and etcd",
-	"pkg/talos/render/bundle.go oneLine":                       foreignText + "Talos's machinery",
-	"pkg/talos/render/patch.go loadPatch":                      foreignText + "Talos's machinery",
-	"pkg/controllers/internal/hostpods/sizes.go LacksCapacity": foreignText + "the scheduler",
-	"pkg/frontend/errors.go Refusal":                           foreignText + "Kubernetes's library",
-	"pkg/driver/opcua/trust.go unreadable":                     foreignText + "package x509",
+	"pkg/talos/machine/errormessages.go":                       thirdPartyText + "Talos and etcd",
+	"pkg/talos/render/bundle.go oneLine":                       thirdPartyText + "Talos's machinery",
+	"pkg/talos/render/patch.go loadPatch":                      thirdPartyText + "Talos's machinery",
+	"pkg/controllers/internal/hostpods/sizes.go LacksCapacity": thirdPartyText + "the scheduler",
+	"pkg/frontend/errors.go Refusal":                           thirdPartyText + "Kubernetes's library",
+	"pkg/driver/opcua/trust.go unreadable":                     thirdPartyText + "package x509",
 
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":           anyWording + "removes the settings of the target",
@@ -37,8 +37,8 @@ var allowedReaders = map[string]string{
 }
 
 const (
-	foreignText = "the text has no code, and comes from "
-	anyWording  = "works with any wording: it "
+	thirdPartyText = "the text has no code, and comes from "
+	anyWording     = "works with any wording: it "
 )
 
 // People read messages, and their wording changes. Programs use reasons, typed fields and the causes of errors.

@@ -17,12 +17,12 @@ need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: the suite $1 creates 
 need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
 need_npm() { need "nodejs npm" npm --version; }
 need_protoc() { need protobuf-compiler protoc --version; }
-from_conda() { # FOLDER PROGRAM PACKAGE
+from_conda() { # DIRECTORY PROGRAM PACKAGE
 	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
 	[ -x "_local/$1/bin/$2" ] || micromamba create --quiet --yes --prefix "$PWD/_local/$1" --override-channels --channel conda-forge "$3"
 }
 # Debian has neither an S3 server nor talosctl.
-need_backup_programs() {
+need_backup_tools() {
 	from_conda seaweedfs weed seaweedfs=4.18
 	from_conda talosctl talosctl talosctl=1.12.6
 }
@@ -42,7 +42,7 @@ bench-long)
 	;;
 extended)
 	need_root extended
-	need_backup_programs
+	need_backup_tools
 	# Debian's Prometheus cannot discover pods.
 	from_conda prometheus prometheus prometheus=2.34.0
 	need_gcc
@@ -64,7 +64,7 @@ extended)
 	need python3-kubernetes /usr/bin/python3 -c 'import kubernetes'
 	need libmodbus-dev test -e /usr/include/modbus/modbus.h
 	;;
-acceptance) need_backup_programs ;;
+acceptance) need_backup_tools ;;
 node)
 	need_root node
 	need_gcc
@@ -76,7 +76,7 @@ node)
 	;;
 talos)
 	need_root talos
-	need_backup_programs
+	need_backup_tools
 	need iproute2 ip -V
 	need runc runc --version
 	need nftables nft --version

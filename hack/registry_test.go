@@ -14,13 +14,13 @@ import (
 // Anyone could register a public name that the project does not own, and so run programs in a plant.
 //
 // Req: I-02
-func TestNoDefaultNamesAForeignRegistry(t *testing.T) {
+func TestNoDefaultNamesAThirdPartyRegistry(t *testing.T) {
 	const ours = "registry.invalid/fieldplane"
 	allowed := []string{ours, "registry.example.com/fieldplane", "github.com/fieldplane"}
 	registry := regexp.MustCompile(`[a-z][\w-]*(\.[a-z]+)+/fieldplane\b`)
-	for _, folder := range []string{"../artifacts", "../cmd", "../docs", "../pkg/cli/machines", "release"} {
+	for _, dir := range []string{"../artifacts", "../cmd", "../docs", "../pkg/cli/machines", "release"} {
 		var seen []string
-		require.NoError(t, filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {
+		require.NoError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() {
 				return err
 			}
@@ -30,6 +30,6 @@ func TestNoDefaultNamesAForeignRegistry(t *testing.T) {
 			seen = append(seen, names...)
 			return err
 		}))
-		assert.Contains(t, seen, ours, folder)
+		assert.Contains(t, seen, ours, dir)
 	}
 }

@@ -21,7 +21,7 @@ func TestSuiteRunsAgainWhenItsInputsChange(t *testing.T) {
 		runs            int
 	}{
 		"nothing":                        {runs: 1},
-		"another folder":                 {between: "mv ../repo ../clone", runs: 1},
+		"another directory":              {between: "mv ../repo ../clone", runs: 1},
 		"the test program":               {between: "echo >>../program", runs: 2},
 		"a flag":                         {between: "flag=-test.run=Other", runs: 2},
 		"a manifest":                     {between: "echo >>a.yaml", runs: 2},

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Generates the TypeScript types of `kubectl fieldplane console` from its Go types, and bundles the page into the folder that the plugin
+# Generates the TypeScript types of `kubectl fieldplane console` from its Go types, and bundles the page into the directory that the plugin
 # embeds. With --check, it changes nothing, and fails if these files are out of date.
 #
 #   hack/update-console.sh [--check]
@@ -11,7 +11,7 @@ mode=${1:-}
 tools=$PWD/_local/tools
 output=$PWD/_local/console
 
-# Replaces the file or folder $2 with $1.
+# Replaces the file or directory $2 with $1.
 update() {
 	if [ "$mode" = --check ]; then
 		diff -r "$1" "$2"

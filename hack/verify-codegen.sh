@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# Go reuses compiled packages only if their folder is the same.
+# Go reuses compiled packages only if their directory is the same.
 copy=$PWD/_local/verify-codegen
 rm -rf "$copy"
 mkdir -p "$copy"

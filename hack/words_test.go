@@ -24,8 +24,8 @@ func TestColumnsAndFlagsHaveNoSynonyms(t *testing.T) {
 	declaration := regexp.MustCompile(`Name: +"[^"]+"|Columns\([^)]*\)|VarP?\(&[\w.]+, "[^"]+"`)
 	quoted := regexp.MustCompile(`"([^"]+)"`)
 	seen := map[string]bool{}
-	for _, folder := range []string{"../pkg/cli", "../pkg/registry"} {
-		require.NoError(t, filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
+	for _, dir := range []string{"../pkg/cli", "../pkg/registry"} {
+		require.NoError(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 				return err
 			}

@@ -27,9 +27,9 @@ data_may_be_newer() {
 }
 
 use_download() {
-	local folder
-	folder=$(../hack/kubernetes-assets.sh "$version") || return 1
-	ln -sf "$folder"/{kube-apiserver,kube-controller-manager,kube-scheduler,kubectl} $bin
+	local directory
+	directory=$(../hack/kubernetes-assets.sh "$version") || return 1
+	ln -sf "$directory"/{kube-apiserver,kube-controller-manager,kube-scheduler,kubectl} $bin
 }
 
 use_source() {
@@ -53,7 +53,7 @@ default)
 	;;
 source) use_source ;;
 1.[0-9]*)
-	! data_may_be_newer || fail "KUBERNETES=$version is too old for _local/data. Use a newer one, or stop the demo and delete that folder."
+	! data_may_be_newer || fail "KUBERNETES=$version is too old for _local/data. Use a newer one, or stop the demo and delete that directory."
 	use_download
 	;;
 *) fail "KUBERNETES=$version is not valid. Use a version such as 1.30, or the word source." ;;

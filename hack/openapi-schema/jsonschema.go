@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	folder  = "artifacts/schemas"
+	dir     = "artifacts/schemas"
 	dialect = "http://json-schema.org/draft-07/schema#"
 	// ourModels is the name of a definition, with its group and type.
 	ourModels = "com.github.fieldplane.fieldplane.apis.%s.v1alpha1.%s"
@@ -83,7 +83,7 @@ func write(name string, schema object) error {
 	if err != nil {
 		return err
 	}
-	name = filepath.Join(folder, name)
+	name = filepath.Join(dir, name)
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}

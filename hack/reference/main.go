@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	folder = "docs/reference"
+	dir = "docs/reference"
 	// introductions has the text with which each page begins.
 	introductions = "hack/reference/introductions"
 )
@@ -57,7 +57,7 @@ func run(check bool) error {
 			return fmt.Errorf("%s: %w", page.name, err)
 		}
 		content := trailingSpace.ReplaceAll(text.Bytes(), []byte("\n"))
-		name := filepath.Join(folder, page.name)
+		name := filepath.Join(dir, page.name)
 		if !check {
 			if err := os.WriteFile(name, content, 0o644); err != nil {
 				return err

@@ -15,8 +15,8 @@ import (
 
 func writeMetrics(out *bytes.Buffer) error {
 	for _, program := range []struct {
-		title   string
-		folders []string
+		title string
+		dirs  []string
 	}{
 		{"All programs", []string{"pkg/version"}},
 		{"fieldplane-apiserver", []string{"cmd/fieldplane-apiserver", "pkg/apiserver", "pkg/controllers", "pkg/journal", "pkg/pki"}},
@@ -24,7 +24,7 @@ func writeMetrics(out *bytes.Buffer) error {
 		{"unit-runtime", []string{"cmd/unit-runtime", "pkg/podapi/pod", "pkg/unitruntime"}},
 	} {
 		var rows []string
-		for _, root := range program.folders {
+		for _, root := range program.dirs {
 			found, err := metricsBelow(root)
 			if err != nil {
 				return err

@@ -21,8 +21,8 @@ const (
 	console = "fieldplane-console"
 )
 
-// imagePrograms returns the programs that have an image.
-func imagePrograms() []string { return []string{server, probe, runtime, plugin, console} }
+// imageBinaries returns the programs that have an image.
+func imageBinaries() []string { return []string{server, probe, runtime, plugin, console} }
 
 // binary is a compiled program, and what must be shipped with it.
 type binary struct {
@@ -34,12 +34,12 @@ type binary struct {
 	license, licenses, sbom []byte
 }
 
-// documents returns the files in a folder that must be shipped with a program.
-func (b binary) documents(folder string) []file {
+// documents returns the files in a directory that must be shipped with a program.
+func (b binary) documents(dir string) []file {
 	return []file{
-		{folder + "LICENSE", 0o644, b.license},
-		{folder + "licenses.txt", 0o644, b.licenses},
-		{folder + b.program + ".cdx.json", 0o644, b.sbom},
+		{dir + "LICENSE", 0o644, b.license},
+		{dir + "licenses.txt", 0o644, b.licenses},
+		{dir + b.program + ".cdx.json", 0o644, b.sbom},
 	}
 }
 

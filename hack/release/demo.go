@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// demoArchive returns an archive with everything that make run needs, for users without Go. It has the folders of the
+// demoArchive returns an archive with everything that make run needs, for users without Go. It has the directories of the
 // repository, so the commands of the documents work in it.
 func demoArchive(ctx context.Context, s source, p platform) (file, error) {
 	product, err := compile(ctx, s, ".", p, "cmd/"+server, "cmd/"+probe, "cmd/"+runtime, "cmd/"+plugin)
@@ -21,11 +21,11 @@ func demoArchive(ctx context.Context, s source, p platform) (file, error) {
 		return file{}, err
 	}
 	const (
-		folder = "fieldplane-demo/"
-		bin    = folder + "_local/bin/"
+		dir = "fieldplane-demo/"
+		bin = dir + "_local/bin/"
 	)
 	files := []file{
-		symlink(folder+"fieldplane-local", "_local/bin/fieldplane-local"),
+		symlink(dir+"fieldplane-local", "_local/bin/fieldplane-local"),
 		symlink(bin+"kube-apiserver", "controlplane"),
 		symlink(bin+"kube-controller-manager", "controlplane"),
 		symlink(bin+"kube-scheduler", "controlplane"),
@@ -36,7 +36,7 @@ func demoArchive(ctx context.Context, s source, p platform) (file, error) {
 			return file{}, err
 		}
 		files = append(files, file{bin + b.program, 0o755, program})
-		files = append(files, b.documents(folder+"licenses/"+b.program+"/")...)
+		files = append(files, b.documents(dir+"licenses/"+b.program+"/")...)
 	}
 	paths, err := output(ctx, s.root, "git", "ls-files", ":(glob)*.md", "LICENSE", "artifacts", "docs")
 	if err != nil {
@@ -47,7 +47,7 @@ func demoArchive(ctx context.Context, s source, p platform) (file, error) {
 		if err != nil {
 			return file{}, err
 		}
-		files = append(files, file{folder + path, 0o644, data})
+		files = append(files, file{dir + path, 0o644, data})
 	}
 	archive, err := compressedTar(files, s.time)
 	return file{fmt.Sprintf("fieldplane-demo_%s_%s.tar.gz", p.os, p.arch), 0o644, archive}, err

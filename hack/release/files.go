@@ -30,10 +30,10 @@ func symlink(path, target string) file { return file{path, symlinkMode, []byte(t
 
 func read(elements ...string) ([]byte, error) { return os.ReadFile(filepath.Join(elements...)) }
 
-// readFolder returns all files in a folder. Their paths begin with the prefix and the folder.
-func readFolder(root fs.FS, folder, prefix string) ([]file, error) {
+// readDirectory returns all files in a directory. Their paths begin with the prefix and the directory.
+func readDirectory(root fs.FS, dir, prefix string) ([]file, error) {
 	var files []file
-	err := fs.WalkDir(root, folder, func(path string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(root, dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -44,13 +44,13 @@ func readFolder(root fs.FS, folder, prefix string) ([]file, error) {
 	return files, err
 }
 
-// writeTar writes files and their folders in the order of their names. Everything belongs to root and has the same time.
+// writeTar writes files and their directories in the order of their names. Everything belongs to root and has the same time.
 func writeTar(out io.Writer, files []file, modified time.Time) error {
 	all := map[string]file{}
 	for _, f := range files {
 		all[f.path] = f
-		for folder := path.Dir(f.path); folder != "."; folder = path.Dir(folder) {
-			all[folder+"/"] = file{mode: 0o755}
+		for dir := path.Dir(f.path); dir != "."; dir = path.Dir(dir) {
+			all[dir+"/"] = file{mode: 0o755}
 		}
 	}
 	var names []string

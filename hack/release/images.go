@@ -14,7 +14,7 @@ type digests map[string]v1.Hash
 // writeImages builds the programs and writes their images to an OCI layout.
 func writeImages(ctx context.Context, s source, path string, platforms []platform) (digests, []binary, error) {
 	var packages []string
-	for _, program := range imagePrograms() {
+	for _, program := range imageBinaries() {
 		packages = append(packages, "cmd/"+program)
 	}
 	var binaries []binary
@@ -48,7 +48,7 @@ func writeImages(ctx context.Context, s source, path string, platforms []platfor
 		return nil, nil, err
 	}
 	written := digests{}
-	for _, program := range imagePrograms() {
+	for _, program := range imageBinaries() {
 		index, err := newIndex(s, program, images[program])
 		if err != nil {
 			return nil, nil, err

@@ -1,12 +1,12 @@
 #!/bin/sh
-# Installs fieldplane from this folder. It needs no Internet.
+# Installs fieldplane from this directory. It needs no Internet.
 #
 #   ./install.sh --registry registry.example.com/fieldplane   copies the images to a registry, then installs
 #   ./install.sh --containerd                                 loads the images into containerd on this node, then installs
 #
 #   --images-only        do not install. Use it on all other nodes with --containerd, and before an installation with Helm
 #   --manifest FILE      install this file instead of install.yaml
-#   --storage-node NODE  keep the store in /var/mnt/fieldplane on this node, for clusters without a StorageClass. The folder must exist.
+#   --storage-node NODE  keep the store in /var/mnt/fieldplane on this node, for clusters without a StorageClass. The directory must exist.
 #                        This command creates it on Talos 1.12 and later:
 #                        talosctl -n ADDRESS patch machineconfig \
 #                          -p '{"apiVersion": "v1alpha1", "kind": "UserVolumeConfig", "name": "fieldplane", "volumeType": "directory"}'
@@ -62,8 +62,8 @@ wait_for_api() {
 	kubectl wait --for=condition=Available --timeout=1m "$@"
 }
 
-folder=$(dirname "$0")
-registry='' containerd='' storage_node='' install=yes manifest=$folder/install.yaml
+directory=$(dirname "$0")
+registry='' containerd='' storage_node='' install=yes manifest=$directory/install.yaml
 while [ $# -gt 0 ]; do
 	case $1 in
 	--registry | --manifest | --storage-node)
@@ -91,11 +91,11 @@ if [ -n "$registry" ]; then
 	"Linux aarch64") arch=arm64 ;;
 	*) fail "no program for $(uname -sm). Use a computer with Linux on amd64 or arm64" ;;
 	esac
-	[ -d "$folder/release/$arch" ] || fail "this bundle has no program for this computer. Build it with linux/$arch in PLATFORMS"
-	"$folder/release/$arch/release" push "$registry" "$folder/images" "$folder/artifacts"
+	[ -d "$directory/release/$arch" ] || fail "this bundle has no program for this computer. Build it with linux/$arch in PLATFORMS"
+	"$directory/release/$arch/release" push "$registry" "$directory/images" "$directory/artifacts"
 fi
 if [ -n "$containerd" ]; then
-	tar -C "$folder/images" -c . | ctr --namespace k8s.io images import - >/dev/null
+	tar -C "$directory/images" -c . | ctr --namespace k8s.io images import - >/dev/null
 	# When the disk fills up, the kubelet deletes unused images unless they are pinned. Without a registry, it could not get them again.
 	for image in $(ctr --namespace k8s.io images list --quiet | grep '^registry.invalid/fieldplane/'); do
 		ctr --namespace k8s.io images label "$image" io.cri-containerd.pinned=pinned >/dev/null
@@ -103,7 +103,7 @@ if [ -n "$containerd" ]; then
 fi
 [ -n "$install" ] || exit 0
 
-[ -z "$storage_node" ] || sed "s|NODE|$storage_node|" "$folder/local-volume.yaml" | kubectl apply -f -
+[ -z "$storage_node" ] || sed "s|NODE|$storage_node|" "$directory/local-volume.yaml" | kubectl apply -f -
 sed "s|registry.invalid/fieldplane/|${registry:-registry.invalid/fieldplane}/|" "$manifest" | kubectl apply -f -
 if ! kubectl -n fieldplane-system rollout status deployment/fieldplane-apiserver --timeout=5m || ! wait_for_api; then
 	kubectl -n fieldplane-system get events --field-selector type=Warning >&2

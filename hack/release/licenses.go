@@ -53,7 +53,7 @@ func identifyLicenses(text string) []string {
 	return ids
 }
 
-// modulesOf returns the modules in a program, without fieldplane itself. It fails if the license of one is unknown. dir is the folder of
+// modulesOf returns the modules in a program, without fieldplane itself. It fails if the license of one is unknown. dir is the directory of
 // the program's module.
 func modulesOf(ctx context.Context, dir, path string) ([]module, error) {
 	info, err := buildinfo.ReadFile(path)
@@ -80,8 +80,8 @@ func modulesOf(ctx context.Context, dir, path string) ([]module, error) {
 			return nil, err
 		}
 		for line := range strings.Lines(list) {
-			path, folder, _ := strings.Cut(strings.TrimSpace(line), " ")
-			dirs[path] = folder
+			path, directory, _ := strings.Cut(strings.TrimSpace(line), " ")
+			dirs[path] = directory
 		}
 	}
 	for i := range modules {

@@ -89,9 +89,9 @@ func profilesManifest(s source) ([]byte, error) {
 	return bytes.Join(profiles, []byte("---\n")), nil
 }
 
-// folderArchive returns a folder of artifacts as an archive.
-func folderArchive(s source, folder string) ([]byte, error) {
-	files, err := readFolder(os.DirFS(filepath.Join(s.root, "artifacts")), folder, "")
+// directoryArchive returns a directory of artifacts as an archive.
+func directoryArchive(s source, directory string) ([]byte, error) {
+	files, err := readDirectory(os.DirFS(filepath.Join(s.root, "artifacts")), directory, "")
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ import (
 //go:embed install.sh
 var installScript []byte
 
-// writeRelease builds everything that a release has, and returns the folder with it. Without a key, nothing is signed.
+// writeRelease builds everything that a release has, and returns the directory with it. Without a key, nothing is signed.
 func writeRelease(ctx context.Context, s source, key crypto.Signer, platforms []platform, withDemos bool) (string, error) {
 	if strings.HasSuffix(s.revision, "-dirty") {
 		return "", errors.New("files have changed since the last commit. Commit them first: a release is built from a commit")
@@ -125,11 +125,11 @@ func installations(s source, images digests) ([]file, *helmChart, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	schemas, err := folderArchive(s, "schemas")
+	schemas, err := directoryArchive(s, "schemas")
 	if err != nil {
 		return nil, nil, err
 	}
-	monitoring, err := folderArchive(s, "monitoring")
+	monitoring, err := directoryArchive(s, "monitoring")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -159,7 +159,7 @@ func writeArtifacts(path string, chart *helmChart, key crypto.Signer, images dig
 	if err := addChart(l, chart); err != nil || key == nil {
 		return err
 	}
-	for _, program := range imagePrograms() {
+	for _, program := range imageBinaries() {
 		if err := addSignature(l, key, registry+"/"+program, images[program]); err != nil {
 			return err
 		}
@@ -170,13 +170,13 @@ func writeArtifacts(path string, chart *helmChart, key crypto.Signer, images dig
 // newBundle returns an archive with everything that an installation without the Internet needs. files are the ones that a release has
 // anyway.
 func newBundle(ctx context.Context, s source, files []file, platforms []platform) (file, error) {
-	folder := "fieldplane-" + s.version + "/"
+	dir := "fieldplane-" + s.version + "/"
 	contents := []file{
-		{folder + "install.sh", 0o755, installScript},
-		{folder + "machine-images.txt", 0o644, machineImages()},
+		{dir + "install.sh", 0o755, installScript},
+		{dir + "machine-images.txt", 0o644, machineImages()},
 	}
 	for _, f := range files {
-		contents = append(contents, file{folder + f.path, f.mode, f.data})
+		contents = append(contents, file{dir + f.path, f.mode, f.data})
 	}
 	// install.sh uses this program to push images.
 	for _, p := range platforms {
@@ -188,12 +188,12 @@ func newBundle(ctx context.Context, s source, files []file, platforms []platform
 		if err != nil {
 			return file{}, err
 		}
-		tool := folder + "release/" + p.arch + "/"
+		tool := dir + "release/" + p.arch + "/"
 		contents = append(append(contents, built[0].documents(tool)...), file{tool + "release", 0o755, program})
 	}
 	local := os.DirFS(filepath.Join(s.root, "_local"))
 	for _, layout := range []string{"images", "artifacts"} {
-		found, err := readFolder(local, layout, folder)
+		found, err := readDirectory(local, layout, dir)
 		if err != nil {
 			return file{}, err
 		}

@@ -62,8 +62,8 @@ func newRepository(t *testing.T) source {
 		require.NoError(t, err)
 		write(path, string(data))
 	}
-	for _, folder := range []string{"artifacts/deploy", "artifacts/monitoring", "artifacts/profiles", "artifacts/schemas"} {
-		require.NoError(t, os.CopyFS(filepath.Join(root, folder), os.DirFS("../../"+folder)))
+	for _, directory := range []string{"artifacts/deploy", "artifacts/monitoring", "artifacts/profiles", "artifacts/schemas"} {
+		require.NoError(t, os.CopyFS(filepath.Join(root, directory), os.DirFS("../../"+directory)))
 	}
 	write("artifacts/chart/fieldplane/Chart.yaml", "apiVersion: v2\nname: fieldplane\nversion: 0.0.0\nappVersion: 0.0.0\n")
 	write("artifacts/chart/fieldplane/values.yaml",
@@ -199,7 +199,7 @@ func TestRelease(t *testing.T) {
 		}
 	})
 
-	t.Run("the schemas are in one folder", func(t *testing.T) {
+	t.Run("the schemas are in one directory", func(t *testing.T) {
 		files := unpack(t, contents("schemas.tar.gz"))
 		assert.NotEmpty(t, files["schemas/all.json"])
 		assert.NotEmpty(t, files["schemas/physical.fieldplane.dev/unit_v1alpha1.json"])

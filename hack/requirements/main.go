@@ -98,10 +98,10 @@ func list(tests []string) string {
 	var out strings.Builder
 	last := ""
 	for _, test := range tests {
-		folder, name, _ := strings.Cut(test, ": ")
-		if folder != last {
-			fmt.Fprintf(&out, "      %s\n", folder)
-			last = folder
+		dir, name, _ := strings.Cut(test, ": ")
+		if dir != last {
+			fmt.Fprintf(&out, "      %s\n", dir)
+			last = dir
 		}
 		fmt.Fprintf(&out, "        %s\n", name)
 	}

@@ -23,7 +23,7 @@ var (
 )
 
 // findTests returns the tests below root by the requirements that their comments
-// name. Each is written as "folder: TestName", and ends with nightlySuffix or longSuffix if make test does not run it.
+// name. Each is written as "directory: TestName", and ends with nightlySuffix or longSuffix if make test does not run it.
 func findTests(root string) (map[string][]string, error) {
 	tests := map[string][]string{}
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {

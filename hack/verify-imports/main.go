@@ -95,7 +95,7 @@ func skip(root fs.FS, name string, entry fs.DirEntry) error {
 func refuse(rules []rule, dir, imported string) string {
 	own, ok := ruleOf(rules, dir)
 	if !ok {
-		return "is in a folder that no rule knows: add one to hack/verify-imports/rules.go"
+		return "is in a directory that no rule knows: add one to hack/verify-imports/rules.go"
 	}
 	local, isLocal := strings.CutPrefix(imported, module+"/")
 	if !isLocal {

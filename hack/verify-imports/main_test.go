@@ -104,9 +104,9 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			want:    "pkg/ioprobe is only for cmd/io-probe",
 		},
 		{name: "io-probe imports the certificate authority", file: "cmd/io-probe/app/a.go", imports: module + "/pkg/pki/authority"},
-		{name: "folder without a rule", file: "pkg/newthing/a.go", imports: "fmt", want: "a folder that no rule knows"},
+		{name: "directory without a rule", file: "pkg/newthing/a.go", imports: "fmt", want: "a directory that no rule knows"},
 		{
-			name:    "import of a folder without a rule",
+			name:    "import of a directory without a rule",
 			file:    "pkg/apiserver/a.go",
 			imports: module + "/pkg/newthing",
 			want:    "which no rule knows",

@@ -81,7 +81,7 @@ func TestChartEqualsTheKustomizations(t *testing.T) {
 	}
 }
 
-func TestChartHasTheVersionOfThePrograms(t *testing.T) {
+func TestChartVersionMatchesTheBinaries(t *testing.T) {
 	objects, _ := renderChart(t, "")
 	image := find[appsv1.Deployment](t, objects, name).Spec.Template.Spec.Containers[0].Image
 	assert.Equal(t, "registry.invalid/fieldplane/fieldplane-apiserver:v"+version.Version, image)

@@ -21,7 +21,7 @@ func TestFieldPodsComponentGivesTheServerItsTemplate(t *testing.T) {
 			dir := t.TempDir()
 			root, err := filepath.Abs("../../artifacts")
 			require.NoError(t, err)
-			// Kustomize accepts only relative paths of folders.
+			// Kustomize accepts only relative paths of directories.
 			root, err = filepath.Rel(dir, root)
 			require.NoError(t, err)
 			text := fmt.Sprintf("resources: [%[1]s/deploy/%[2]s]\ncomponents: [%[1]s/kustomize/field-pods]\n", root, base)

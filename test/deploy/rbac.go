@@ -62,8 +62,8 @@ func neverAggregated() []permission {
 	}
 }
 
-// foreignRoles returns the roles of the host cluster that the manifests may bind.
-func foreignRoles() []string {
+// hostRoles returns the roles of the host cluster that the manifests may bind.
+func hostRoles() []string {
 	return []string{"ClusterRole/system:auth-delegator", "Role/extension-apiserver-authentication-reader"}
 }
 
@@ -93,7 +93,7 @@ func Violations(objects []runtime.Object) []string {
 		default:
 			continue
 		}
-		if key := ref.Kind + "/" + ref.Name; !shippedRoles[key] && !slices.Contains(foreignRoles(), key) {
+		if key := ref.Kind + "/" + ref.Name; !shippedRoles[key] && !slices.Contains(hostRoles(), key) {
 			violations = append(violations, fmt.Sprintf("%s binds %s, which is not among the shipped roles", name, key))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // Req: I-02
-func TestManifestsHaveVersionOfPrograms(t *testing.T) {
+func TestManifestVersionMatchesTheBinaries(t *testing.T) {
 	for _, installation := range []string{"base", "ha"} {
 		t.Run(installation, func(t *testing.T) { checkVersion(t, render(t, installation)) })
 	}

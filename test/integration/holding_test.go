@@ -36,7 +36,7 @@ func (e equipment) hold(t *testing.T) {
 // The tests install a policy that rejects all status writes and a webhook that does not respond.
 //
 // Req: P-16, A-04
-func TestForeignPoliciesAndWebhooksCannotPreventHold(t *testing.T) {
+func TestThirdPartyAdmissionCannotPreventHold(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, true)
 	validating(t, "status-"+e.namespace, e.namespace,
@@ -83,7 +83,7 @@ func TestForeignPoliciesAndWebhooksCannotPreventHold(t *testing.T) {
 // namespace.
 //
 // Req: S-09
-func TestStopCommandsBypassForeignWebhooks(t *testing.T) {
+func TestStopCommandsBypassThirdPartyWebhooks(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, true)
 	operator := "operator." + e.namespace

@@ -9,7 +9,7 @@ import (
 )
 
 // Req: A-08
-func TestNumberInTextFieldIsExplained(t *testing.T) {
+func TestNumberInStringFieldIsExplained(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	manifest := func(address, safeValue string) string {

@@ -81,13 +81,13 @@ func TestChartOnRealNodes(t *testing.T) {
 // Req: I-02, I-05
 func TestBundleOnRealNodes(t *testing.T) {
 	file := requireBundle(t)
-	folder := t.TempDir()
-	// fieldplane_v0.2.0_bundle.tar has the folder fieldplane-v0.2.0.
-	script := filepath.Join(folder, strings.NewReplacer("_bundle.tar", "", "_", "-").Replace(filepath.Base(file)), "install.sh")
-	t.Setenv("PATH", folder+string(os.PathListSeparator)+os.Getenv("PATH"))
+	directory := t.TempDir()
+	// fieldplane_v0.2.0_bundle.tar has the directory fieldplane-v0.2.0.
+	script := filepath.Join(directory, strings.NewReplacer("_bundle.tar", "", "_", "-").Replace(filepath.Base(file)), "install.sh")
+	t.Setenv("PATH", directory+string(os.PathListSeparator)+os.Getenv("PATH"))
 	before := prepare(t)
 	runSteps(t, []step{
-		{"check and unpack", func(t *testing.T, _ *modbustest.Device) { unpack(t, file, folder) }},
+		{"check and unpack", func(t *testing.T, _ *modbustest.Device) { unpack(t, file, directory) }},
 		{"install without a registry", func(t *testing.T, _ *modbustest.Device) {
 			run(t, nodes[1].command(script+" --containerd --images-only"))
 			install(t, way{install: nodes[0].command(script + " --containerd")})
@@ -129,17 +129,17 @@ func runSteps(t *testing.T, steps []step) {
 }
 
 // unpack checks the files of a release, and unpacks its bundle and the kubectl plugin in it.
-func unpack(t *testing.T, file, folder string) {
+func unpack(t *testing.T, file, directory string) {
 	release := "env --chdir=" + filepath.Dir(file) + " "
 	// A release that was built without SIGN_KEY has no key. hack/publish.sh refuses it.
 	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "release-key.pub")); err == nil {
 		run(t, release+"openssl dgst -sha256 -verify release-key.pub -signature SHA256SUMS.sig SHA256SUMS")
 	}
 	run(t, release+"sha256sum --check --ignore-missing SHA256SUMS")
-	run(t, "tar -xf "+file+" -C "+folder)
-	plugin, err := filepath.Glob(filepath.Join(folder, "*", "kubectl-fieldplane_*_linux_"+runtime.GOARCH+".tar.gz"))
+	run(t, "tar -xf "+file+" -C "+directory)
+	plugin, err := filepath.Glob(filepath.Join(directory, "*", "kubectl-fieldplane_*_linux_"+runtime.GOARCH+".tar.gz"))
 	require.NoError(t, err)
-	run(t, "tar -xf "+strings.Join(plugin, " ")+" -C "+folder)
+	run(t, "tar -xf "+strings.Join(plugin, " ")+" -C "+directory)
 }
 
 // upgrade installs another version while the Unit runs.
@@ -163,7 +163,7 @@ func upgrade(t *testing.T, device *modbustest.Device, to way) {
 	expect(t, device, speed)
 }
 
-// installOnControlPlane installs the chart in a cluster without storage. The store is in a folder of root on a control plane.
+// installOnControlPlane installs the chart in a cluster without storage. The store is in a directory of root on a control plane.
 func installOnControlPlane(t *testing.T, _ *modbustest.Device) {
 	kubectl(t, "delete pv store --timeout=1m")
 	output, err := try(t, chart.install+" --set storage.local.node=")

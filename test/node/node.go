@@ -42,7 +42,7 @@ type Node struct {
 	kubelet *child.Process
 }
 
-// sourcePath returns the absolute path of a file in this folder, in which the tests run.
+// sourcePath returns the absolute path of a file in this directory, in which the tests run.
 func sourcePath(name string) string {
 	path, _ := filepath.Abs(name)
 	return path

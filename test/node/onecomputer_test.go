@@ -29,19 +29,19 @@ const ctrImages = "ctr --namespace=k8s.io images "
 // Req: I-16
 func TestOneComputerAsDocumented(t *testing.T) {
 	page := docs.Open(t, "../../docs/howto/install-on-one-computer.md")
-	folder := t.TempDir()
+	directory := t.TempDir()
 	device := newDevice(t)
 	kubectl(t, "cordon node-2")
 	defer kubectl(t, "uncordon node-2")
 	forgetImages(t)
-	writePlant(t, folder, device)
+	writePlant(t, directory, device)
 
-	adapt := pageAdapter(folder, provideBundle(t, folder))
-	output := runOnFirstNode(t, folder, adapt.Replace(strings.Join(page.Blocks("sh"), "")))
-	assert.Regexp(t, `unit-runtime@.*pinned=pinned`, runOnFirstNode(t, folder, ctrImages+"list"))
+	adapt := pageAdapter(directory, provideBundle(t, directory))
+	output := runOnFirstNode(t, directory, adapt.Replace(strings.Join(page.Blocks("sh"), "")))
+	assert.Regexp(t, `unit-runtime@.*pinned=pinned`, runOnFirstNode(t, directory, ctrImages+"list"))
 
 	origin := "https://" + nodes[0].address() + ":30443"
-	browser := newBrowser(t, origin, filepath.Join(folder, "console-ca.crt"))
+	browser := newBrowser(t, origin, filepath.Join(directory, "console-ca.crt"))
 	waitForConsole(t, browser, origin)
 	require.Empty(t, browser.OpenLink(t, regexp.MustCompile(origin+`/#station=\S+`).FindString(output)))
 	operate(t, browser, "START", device)
@@ -60,26 +60,26 @@ func TestOneComputerAsDocumented(t *testing.T) {
 func TestReplaceComputerAsDocumented(t *testing.T) {
 	requireBundle(t)
 	page := docs.Open(t, "../../docs/howto/install-on-one-computer.md")
-	folder := t.TempDir()
+	directory := t.TempDir()
 	device := newDevice(t)
 	kubectl(t, "cordon node-2")
 	defer kubectl(t, "uncordon node-2")
 	forgetImages(t)
-	adapt := pageAdapter(folder, provideBundle(t, folder))
+	adapt := pageAdapter(directory, provideBundle(t, directory))
 	preparation := page.Block("^tar") + page.Block("^CONSOLE=") + page.Block("^kind: PersistentVolume")
 	installation := page.Block("^helm upgrade")
 
-	runOnFirstNode(t, folder, adapt.Replace(preparation+installation))
+	runOnFirstNode(t, directory, adapt.Replace(preparation+installation))
 	kubectl(t, "create namespace site")
 	runUnit(t, device)
 	takeBackups(t)
-	runOnFirstNode(t, folder, "cp -r /var/lib/fieldplane/backups .")
+	runOnFirstNode(t, directory, "cp -r /var/lib/fieldplane/backups .")
 	eraseComputer(t)
 	// A computer that fails leaves the drive running.
 	device.Unit(1).SetHolding(0, 1450)
 
 	lastSteps := page.Block("station enrol") + page.Block("backup fetch")
-	runOnFirstNode(t, folder, adapt.Replace(preparation+page.Block("snapshot restore")+installation+lastSteps))
+	runOnFirstNode(t, directory, adapt.Replace(preparation+page.Block("snapshot restore")+installation+lastSteps))
 	kubectl(t, "-n site wait unit/mixing --for=jsonpath={.status.state}=Held --timeout=1m")
 	expect(t, device, 7)
 	assert.Contains(t, strings.Fields(kubectl(t, "-n site get journalrecords -o jsonpath={.items[*].action}")), "START")
@@ -116,44 +116,44 @@ func eraseComputer(t *testing.T) {
 }
 
 // pageAdapter replaces the example values of the page with those of the test.
-func pageAdapter(folder, release string) *strings.Replacer {
+func pageAdapter(directory, release string) *strings.Replacer {
 	return strings.NewReplacer(
 		"0.1.0", release, "amd64", runtime.GOARCH, "192.0.2.5", nodes[0].address(), "site-a", "site",
-		// The node shares this folder with the machine that runs the test.
-		"/usr/local/bin", folder,
+		// The node shares this directory with the machine that runs the test.
+		"/usr/local/bin", directory,
 	)
 }
 
-// runOnFirstNode runs a shell script in a folder, and returns its output. Programs in the folder come first.
-func runOnFirstNode(t *testing.T, folder, script string) string {
+// runOnFirstNode runs a shell script in a directory, and returns its output. Programs in the directory come first.
+func runOnFirstNode(t *testing.T, directory, script string) string {
 	t.Helper()
 	began := time.Now()
-	words := nodes[0].enter("env", "--chdir="+folder, "PATH="+folder+":"+os.Getenv("PATH"), "bash", "-euo", "pipefail", "-c", script)
+	words := nodes[0].enter("env", "--chdir="+directory, "PATH="+directory+":"+os.Getenv("PATH"), "bash", "-euo", "pipefail", "-c", script)
 	output, err := exec.CommandContext(t.Context(), words[0], words[1:]...).CombinedOutput()
 	require.NoError(t, err, "%s", output)
 	t.Logf("%5.1f s: %.60q", time.Since(began).Seconds(), script)
 	return string(output)
 }
 
-// provideBundle puts a bundle into a folder, and returns its version. It uses the release in BUNDLE if there is one.
-func provideBundle(t *testing.T, folder string) string {
+// provideBundle puts a bundle into a directory, and returns its version. It uses the release in BUNDLE if there is one.
+func provideBundle(t *testing.T, directory string) string {
 	file := os.Getenv("BUNDLE")
 	if file == "" {
-		run(t, "./bundle.sh "+version.Version+" "+runtime.GOARCH+" "+folder)
+		run(t, "./bundle.sh "+version.Version+" "+runtime.GOARCH+" "+directory)
 		return version.Version
 	}
 	name := filepath.Base(file)
-	require.NoError(t, os.Symlink(file, filepath.Join(folder, name)))
+	require.NoError(t, os.Symlink(file, filepath.Join(directory, name)))
 	return strings.TrimSuffix(strings.TrimPrefix(name, "fieldplane_v"), "_bundle.tar")
 }
 
 // writePlant writes the manifests that the reader of the page brings.
-func writePlant(t *testing.T, folder string, device *modbustest.Device) {
+func writePlant(t *testing.T, directory string, device *modbustest.Device) {
 	template, err := os.ReadFile("testdata/site.yaml")
 	require.NoError(t, err)
 	manifests := strings.ReplaceAll(string(template), "ENDPOINT", device.Endpoint())
-	require.NoError(t, os.Mkdir(filepath.Join(folder, "plant"), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(folder, "plant", "site.yaml"), []byte(manifests), 0o600))
+	require.NoError(t, os.Mkdir(filepath.Join(directory, "plant"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(directory, "plant", "site.yaml"), []byte(manifests), 0o600))
 }
 
 func newBrowser(t *testing.T, origin, caFile string) *controlroom.Client {

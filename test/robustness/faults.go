@@ -113,7 +113,7 @@ func setFault(device *devices.Device, fault history.Fault, on bool) error {
 			return device.PowerOn()
 		}
 		device.PowerOff()
-	case history.Silent:
+	case history.Unresponsive:
 		device.Blackhole(on)
 	case history.ShowsWritesLate:
 		device.DelayReadback(onlyIf(on, fault.Delay))
@@ -121,8 +121,8 @@ func setFault(device *devices.Device, fault history.Fault, on bool) error {
 		device.DelayHandshake(onlyIf(on, fault.Delay), 0)
 	case history.LogsInSlowly:
 		device.DelayHandshake(0, onlyIf(on, fault.Delay))
-	case history.Exchanged:
-		return device.Exchange(onlyIf(on, 1))
+	case history.Replaced:
+		return device.Replace(onlyIf(on, 1))
 	case history.Stopped:
 		device.SetMode(onlyIf(on, devices.Stopped))
 	case history.Faulted:

@@ -34,8 +34,8 @@ type operator struct {
 	// repairs end the current troubles.
 	repairs      []func()
 	beyondRepair bool
-	// mendedAt is zero during a trouble.
-	mendedAt time.Time
+	// repairedAt is zero during a trouble.
+	repairedAt time.Time
 }
 
 func (o *operator) status() v1alpha1.UnitStatus {
@@ -60,7 +60,7 @@ func (o *operator) pursue(ctx context.Context, goal history.Goal) bool {
 		return o.task.Reached || len(o.task.Steps) >= maxSteps
 	})
 	o.task.Span = since(began)
-	o.task.MendedAt = o.mendedAt
+	o.task.RepairedAt = o.repairedAt
 	record(o.run, &o.history.Tasks, o.task)
 	return o.task.Reached
 }
@@ -135,7 +135,7 @@ func (o *operator) follow(ctx context.Context, step v1alpha1.AdviceStep) {
 		return
 	case v1alpha1.AdviceCheck, v1alpha1.AdviceRepair:
 		if o.canMend() {
-			o.mend()
+			o.repair()
 			sleep(ctx, statusLag)
 		}
 		return

@@ -17,8 +17,8 @@ const waitLimit = time.Minute
 
 // playScript executes the items of a script in order. It ends at the first goal that the operator misses.
 func (r *run) playScript(ctx context.Context, script []any) {
-	o := &operator{run: r, unit: r.plant.Units[0], mendedAt: time.Now()}
-	defer o.mend()
+	o := &operator{run: r, unit: r.plant.Units[0], repairedAt: time.Now()}
+	defer o.repair()
 	for _, item := range script {
 		if !o.perform(ctx, item) {
 			return
@@ -39,8 +39,8 @@ func (o *operator) perform(ctx context.Context, item any) bool {
 		sleep(ctx, item)
 	case scenario.Trouble:
 		o.suffer(ctx, item)
-	case scenario.Mend:
-		o.mend()
+	case scenario.Repair:
+		o.repair()
 	case scenario.Step:
 		o.play(ctx, []scenario.Step{item})
 	default:
@@ -58,23 +58,23 @@ func (o *operator) await(ctx context.Context, goal history.Goal, reached func() 
 	return task.Reached
 }
 
-// suffer begins a trouble, which lasts until mend.
+// suffer begins a trouble, which lasts until repair.
 func (o *operator) suffer(ctx context.Context, trouble scenario.Trouble) {
 	ctx, end := context.WithCancel(ctx)
 	var lasting sync.WaitGroup
 	lasting.Go(func() { o.play(ctx, []scenario.Step{{Event: trouble.Event, For: time.Hour}}) })
 	o.repairs = append(o.repairs, end, lasting.Wait)
 	o.beyondRepair = trouble.BeyondRepair
-	o.mendedAt = time.Time{}
+	o.repairedAt = time.Time{}
 }
 
-func (o *operator) mend() {
+func (o *operator) repair() {
 	for _, repair := range o.repairs {
 		repair()
 	}
 	o.repairs = nil
 	o.beyondRepair = false
-	o.mendedAt = time.Now()
+	o.repairedAt = time.Now()
 }
 
 // eventually reports whether a condition becomes true within a time.

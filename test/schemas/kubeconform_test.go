@@ -54,8 +54,8 @@ func TestDocumentedSchemasFindMistakes(t *testing.T) {
 		return run(command)
 	}
 
-	for _, folder := range []string{"examples", "profiles"} {
-		require.NoError(t, os.CopyFS(filepath.Join(plant, folder), os.DirFS("../../artifacts/"+folder)))
+	for _, directory := range []string{"examples", "profiles"} {
+		require.NoError(t, os.CopyFS(filepath.Join(plant, directory), os.DirFS("../../artifacts/"+directory)))
 	}
 	for _, command := range commands {
 		output, err := check(unit, command)

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Run(m, options, func(started *harness.Env) { env = started }))
 }
 
-func TestProgramsAndStoresLevelOff(t *testing.T) {
+func TestMemoryAndStoresStopGrowing(t *testing.T) {
 	fillJournal(t)
 	fillAuthorizationCache(t)
 	site := startSite(t)

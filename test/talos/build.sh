@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Builds real Talos into _local/talos, from the unchanged modules that a go.mod names:
 #
-#   build.sh MODULE...   each is a folder beside this script: programs or programs-1.13
+#   build.sh MODULE...   each is a directory beside this script: programs or programs-1.13
 #
 #   MODULE/bin    Talos, containerd and etcd
 #   MODULE/root   the root file system of a machine
 #   base.tar      the layer that all container images share
-#   bin           the programs in the folder containers
+#   bin           the programs in the directory containers
 #   kubernetes    two versions of Kubernetes from conda-forge. The tests install the first, and upgrade to the second.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
@@ -33,19 +33,19 @@ add_libraries() { # ROOT PROGRAM...
 	shift
 	for library in $(ldd "$@" | grep -oP '\s\K/\S+(?= \()' | sort -u); do install -D "$library" "$root$library"; done
 }
-add_programs() { # ROOT FOLDER PROGRAM...
-	local root=$1 folder=$2 program
+add_binaries() { # ROOT DIRECTORY PROGRAM...
+	local root=$1 directory=$2 program
 	shift 2
 	for program; do
 		program=$(type -P "$program")
-		install -D -t "$root$folder" "$program"
+		install -D -t "$root$directory" "$program"
 		add_libraries "$root" "$program"
 	done
 }
 
 base=$out/base
 new_root "$base"
-add_programs "$base" /usr/bin mount umount nft sleep
+add_binaries "$base" /usr/bin mount umount nft sleep
 add_libraries "$base" "$out"/kubernetes/*/bin/kubelet
 install -m 644 /etc/protocols "$base/etc"
 echo root:x:0:0::/: >"$base/etc/passwd"
@@ -86,8 +86,8 @@ for module; do
 	install "$bin/machined" "$root/usr/bin/init"
 	install -t "$root/usr/bin" "$bin"/{containerd,containerd-shim-runc-v2} "$out/bin/runc"
 	install -D -t "$root/usr/local/lib/containers/hardware" "$out/bin/hardware"
-	add_programs "$root" /usr/libexec runc
-	add_programs "$root" /opt/cni/bin /usr/lib/cni/{bridge,host-local,loopback}
+	add_binaries "$root" /usr/libexec runc
+	add_binaries "$root" /opt/cni/bin /usr/lib/cni/{bridge,host-local,loopback}
 	# boot.sh needs these after it has changed the root.
-	add_programs "$root" /usr/bin umount setpriv env
+	add_binaries "$root" /usr/bin umount setpriv env
 done

@@ -29,7 +29,7 @@ const (
 var (
 	update = flag.Bool("update", false, "write the golden files in testdata")
 	// testdata is set by Main.
-	testdata *folder
+	testdata *directory
 )
 
 // Main runs the tests of a package, and is called by its TestMain. After a complete run, it also fails for sections without a test.
@@ -38,7 +38,7 @@ func Main(m *testing.M) {
 	// Tests may change the working directory.
 	path, err := filepath.Abs("testdata")
 	exitOnError(err)
-	testdata = newFolder(path, *update)
+	testdata = newDirectory(path, *update)
 	if m.Run() == 0 && allTestsRan() {
 		exitOnError(testdata.prune())
 	}
@@ -70,8 +70,8 @@ func exitOnError(err error) {
 // sections has texts by the names of tests.
 type sections map[string]string
 
-// folder has the golden files of a package.
-type folder struct {
+// directory has the golden files of a package.
+type directory struct {
 	path   string
 	update bool
 
@@ -81,11 +81,11 @@ type folder struct {
 	compared map[string]bool
 }
 
-func newFolder(path string, update bool) *folder {
-	return &folder{path: path, update: update, running: sections{}, compared: map[string]bool{}}
+func newDirectory(path string, update bool) *directory {
+	return &directory{path: path, update: update, running: sections{}, compared: map[string]bool{}}
 }
 
-func (f *folder) record(t testing.TB, text string) {
+func (f *directory) record(t testing.TB, text string) {
 	t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,7 +101,7 @@ func (f *folder) record(t testing.TB, text string) {
 }
 
 // compare compares the text of a test with its section, or updates the section.
-func (f *folder) compare(name string) error {
+func (f *directory) compare(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	have := strings.TrimRight(f.running[name], "\n")
@@ -129,7 +129,7 @@ func (f *folder) compare(name string) error {
 }
 
 // prune reports or removes the sections that no test has compared.
-func (f *folder) prune() error {
+func (f *directory) prune() error {
 	files, err := fs.Glob(os.DirFS(f.path), "*"+extension)
 	problems := []error{err}
 	for _, name := range files {

@@ -11,7 +11,7 @@ import (
 
 // run lets tests with these texts end, and returns the error of each comparison and that of the search for stale sections.
 func run(path string, update bool, texts sections) (differences []error, stale error) {
-	f := newFolder(path, update)
+	f := newDirectory(path, update)
 	for name, text := range texts {
 		f.running[name] = text
 		if err := f.compare(name); err != nil {
@@ -60,7 +60,7 @@ func TestStaleSectionsFailOrAreRemoved(t *testing.T) {
 }
 
 func TestRecordsAreComparedWhenTheTestEnds(t *testing.T) {
-	f := newFolder(t.TempDir(), true)
+	f := newDirectory(t.TempDir(), true)
 	t.Run("case", func(t *testing.T) {
 		f.record(t, "one")
 		f.record(t, "two\n")

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
-// The picture of the README is overfill.png, which this test writes into the folder that FIELDPLANE_SCREENSHOTS names.
+// The picture of the README is overfill.png, which this test writes into the directory that FIELDPLANE_SCREENSHOTS names.
 // After the overfill, the operator follows the advice of the page.
 //
 // Req: E-13

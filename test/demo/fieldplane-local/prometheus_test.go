@@ -88,7 +88,7 @@ type prometheus struct {
 	serverTargets string
 }
 
-// startPrometheus starts Prometheus with the shipped files in the reader's folder. Only addresses, paths and times differ.
+// startPrometheus starts Prometheus with the shipped files in the reader's directory. Only addresses, paths and times differ.
 func startPrometheus(t *testing.T, r reader, demo localPaths, root, alertmanager string) prometheus {
 	host, err := r.run(`
 		kubectl create clusterrolebinding prometheus --clusterrole=system:monitoring --serviceaccount=default:default \

@@ -31,9 +31,9 @@ const (
 // useKubernetes replaces the Kubernetes of a copied checkout with a downloaded version.
 func useKubernetes(t *testing.T, paths localPaths, version string) {
 	t.Helper()
-	folder := strings.TrimSpace(mustRun(t, exec.Command(filepath.Join(repo, "hack", "kubernetes-assets.sh"), version)))
+	directory := strings.TrimSpace(mustRun(t, exec.Command(filepath.Join(repo, "hack", "kubernetes-assets.sh"), version)))
 	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl"} {
-		mustRun(t, exec.Command("ln", "-sf", filepath.Join(folder, program), paths.bin))
+		mustRun(t, exec.Command("ln", "-sf", filepath.Join(directory, program), paths.bin))
 	}
 }
 
@@ -109,7 +109,7 @@ func copyCheckout(t *testing.T) localPaths {
 	return paths
 }
 
-// shortTempDir returns a folder whose path is short enough for unix sockets. A failed test keeps it.
+// shortTempDir returns a directory whose path is short enough for unix sockets. A failed test keeps it.
 func shortTempDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "fp")

@@ -27,12 +27,12 @@ const (
 
 	// The test starts and stops the demo itself, with the program that these two targets call.
 	firstState = `make() { [ "$*" = up ] || [ "$*" = down ]; }`
-	// Each block has its own shell. A file passes variables, functions and the folder on to the next one, also after a failure.
+	// Each block has its own shell. A file passes variables, functions and the directory on to the next one, also after a failure.
 	loadState = `. "$STATE"; set -ae -o pipefail`
 	saveState = `trap '{ export -p; declare -f; printf "cd %q\n" "$PWD"; } >"$STATE"' EXIT`
 )
 
-// reader follows a document on the demo, in a folder that looks like the repository. It answers each question with yes.
+// reader follows a document on the demo, in a directory that looks like the repository. It answers each question with yes.
 type reader struct {
 	t   *testing.T
 	dir string

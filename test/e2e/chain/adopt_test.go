@@ -31,21 +31,21 @@ import (
 // handmade is a cluster that a user makes with talosctl. It has two control planes and a worker.
 type handmade struct {
 	cell
-	folder, talosctl string
-	nodes            []*talosnode.Node
+	dir, talosctl string
+	nodes         []*talosnode.Node
 }
 
-// run runs a command line in the cluster's folder and namespace. It answers questions with --yes.
+// run runs a command line in the cluster's directory and namespace. It answers questions with --yes.
 func (h handmade) run(t *testing.T, line string) string {
 	t.Helper()
 	line = strings.Replace(line, "talosctl ", "TALOSCONFIG=talosconfig "+h.talosctl+" ", 1)
 	line = strings.Replace(line, " adopt ", " adopt --yes ", 1)
-	return shell(t, fmt.Sprintf(`cd %s; kubectl() { command kubectl "$@" -n %s; }; %s`, h.folder, h.namespace, line))
+	return shell(t, fmt.Sprintf(`cd %s; kubectl() { command kubectl "$@" -n %s; }; %s`, h.dir, h.namespace, line))
 }
 
 // newHandmade installs and bootstraps machines at 127.0.third.1 to 3. Their configurations have the contract v1.minor.
 func newHandmade(t *testing.T, third, minor int) handmade {
-	h := handmade{folder: t.TempDir(), talosctl: talosctl.Path(t)}
+	h := handmade{dir: t.TempDir(), talosctl: talosctl.Path(t)}
 	h.namespace = env.Namespace(t)
 	h.clusters = env.Admin(t).TalosV1alpha1().TalosClusters(h.namespace)
 	h.machines = env.Admin(t).TalosV1alpha1().TalosMachines(h.namespace)
@@ -82,7 +82,7 @@ func newHandmade(t *testing.T, third, minor int) handmade {
 }
 
 func (h handmade) write(t *testing.T, name string, content []byte) {
-	require.NoError(t, os.WriteFile(filepath.Join(h.folder, name), content, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(h.dir, name), content, 0o600))
 }
 
 // generate writes the talosconfig, and the configuration of a role.

@@ -46,11 +46,11 @@ func (s site) waitForDifference(t *testing.T, name, conditionType string, want b
 }
 
 // Req: S-15
-func TestExchangedDeviceIsReportedAndAccepted(t *testing.T) {
+func TestReplacedDeviceIsReportedAndAccepted(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	for _, protocol := range devices.Protocols() {
-		require.NoError(t, s.addByIndex(t, string(protocol), protocol).Exchange(1))
+		require.NoError(t, s.addByIndex(t, string(protocol), protocol).Replace(1))
 	}
 	for _, protocol := range devices.Protocols() {
 		name := string(protocol)

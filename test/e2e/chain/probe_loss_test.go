@@ -54,15 +54,15 @@ func TestEvictedProbeIsReplaced(t *testing.T) {
 }
 
 // Req: P-07, P-11, P-12
-func TestProbeWithForeignCertificateGetsNewOne(t *testing.T) {
+func TestProbeWithWrongCertificateGetsNewOne(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	foreign := newSite(t)
+	otherSite := newSite(t)
 	d := newDevice(t, 1, 2)
 	s.addModule(t, "mixer", d, 1)
-	foreign.addModule(t, "tank", d, 2)
+	otherSite.addModule(t, "tank", d, 2)
 	s.waitForOnline(t, firstLimit, "mixer")
-	foreign.waitForOnline(t, firstLimit, "tank")
+	otherSite.waitForOnline(t, firstLimit, "tank")
 	pod := s.waitForProbe(t, probeName)
 	states := s.recordStates(t, "mixer")
 
@@ -72,7 +72,7 @@ func TestProbeWithForeignCertificateGetsNewOne(t *testing.T) {
 		return secret
 	}
 	wrong := secret(s.name)
-	wrong.Data = secret(foreign.name).Data
+	wrong.Data = secret(otherSite.name).Data
 	_, err := env.Host().CoreV1().Secrets(s.name).Update(t.Context(), wrong, metav1.UpdateOptions{})
 	require.NoError(t, err)
 	connections := d.Accepted()

@@ -112,12 +112,12 @@ func TestProbeOfLostNodeMovesWithinOneMinute(t *testing.T) {
 func TestProbeAcceptsOnlyClientsOfItsNamespace(t *testing.T) {
 	t.Parallel()
 	own := newSite(t)
-	foreign := newSite(t)
+	otherSite := newSite(t)
 	d := newDevice(t, 1, 2)
 	own.addModule(t, "mixer", d, 1)
-	foreign.addModule(t, "tank", d, 2)
+	otherSite.addModule(t, "tank", d, 2)
 	own.waitForOnline(t, firstLimit, "mixer")
-	foreign.waitForOnline(t, firstLimit, "tank")
+	otherSite.waitForOnline(t, firstLimit, "tank")
 	address := net.JoinHostPort(podOf(t, own.name, probeName).Status.PodIP, strconv.Itoa(podspec.APIPort))
 
 	credentials := func(namespace string) wire.Credentials {
@@ -134,11 +134,11 @@ func TestProbeAcceptsOnlyClientsOfItsNamespace(t *testing.T) {
 	require.Len(t, list.Modules, 1)
 	require.Equal(t, "mixer", list.Modules[0].Name)
 	var alert tls.AlertError
-	list, err = probeclient.New(address, own.name, credentials(foreign.name), dial, clock.RealClock{}).List(t.Context())
+	list, err = probeclient.New(address, own.name, credentials(otherSite.name), dial, clock.RealClock{}).List(t.Context())
 	assert.True(t, refusedByPeer(err, &alert), "a peer of another namespace sees %+v, %v", list, err)
 	// A client must not accept a probe of another namespace either.
 	var wrongName x509.HostnameError
-	list, err = probeclient.New(address, foreign.name, credentials(foreign.name), dial, clock.RealClock{}).List(t.Context())
+	list, err = probeclient.New(address, otherSite.name, credentials(otherSite.name), dial, clock.RealClock{}).List(t.Context())
 	assert.ErrorAs(t, err, &wrongName, "a probe is taken for one of another namespace: %+v", list)
 	_, roots, err := credentials(own.name)()
 	require.NoError(t, err)

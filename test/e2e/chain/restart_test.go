@@ -53,7 +53,7 @@ func TestKilledServerSendsNoSecondConfiguration(t *testing.T) {
 		return ""
 	})
 	// The machine accepts the configuration, but its response does not arrive.
-	proxy.holdAnswers()
+	proxy.delayResponses()
 	harness.Within(configureLimit).Until(t, func() string {
 		if len(node.Configurations()) == 0 {
 			return "nothing was sent"
@@ -143,7 +143,7 @@ func (l *proxy) connect(ctx context.Context, near net.Conn, to string) {
 	asking.Wait()
 }
 
-func (l *proxy) holdAnswers() {
+func (l *proxy) delayResponses() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held = make(chan struct{})

@@ -68,8 +68,8 @@ func dairy(t testing.TB, count int) (s *site, fault func() error) {
 		units["pasteurizer"].Status.Advice = plugintest.AdviceTo(physical.CommandRestart)
 		units["separator"].Status.State = physical.UnitRunning
 		units["separator"].Status.Run = &physical.UnitRun{Manual: &physical.ManualRun{Until: *ago(-time.Hour)}}
-		silent := device("boiler", "192.0.2.4", physical.ModuleUnknown, "ProbePending", 0)
-		err := s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("iomodules"), silent, namespace)
+		unresponsive := device("boiler", "192.0.2.4", physical.ModuleUnknown, "ProbePending", 0)
+		err := s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("iomodules"), unresponsive, namespace)
 		for _, name := range []string{"homogenizer", "pasteurizer", "separator"} {
 			err = errors.Join(err, s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), units[name], namespace))
 		}

@@ -76,7 +76,7 @@ func TestAlarmsMoveNothing(t *testing.T) {
 				tag.Status = "Bad_NoCommunication"
 			}
 		}))
-		s.add(t, silentPump(),
+		s.add(t, unresponsivePump(),
 			alarm("Unit mixing NotSafe", physical.AlarmHigh, "NOT SAFE: feed/FT101_PV is not below 1", "Make the equipment safe locally."),
 			alarm("Unit mixing OutsideLimits tank/PT101_PV", physical.AlarmMedium, "Pressure in the tank is above 3 bar", "Open the vent."),
 			alarm("Unit drying OutsideLimits drying/outlet", physical.AlarmMedium, "Outlet is above 75 °C",

@@ -39,8 +39,8 @@ func alarm(source string, priority physical.AlarmPriority, summary, instruction 
 	return raised
 }
 
-// silentPump returns the Alarm of a device that suppresses the alarm of a tag.
-func silentPump() *physical.Alarm {
+// unresponsivePump returns the Alarm of a device that suppresses the alarm of a tag.
+func unresponsivePump() *physical.Alarm {
 	return alarm("IOModule pump NotOnline", physical.AlarmMedium, "pump does not answer", "Check power and cable of 192.0.2.53.",
 		func(a *physical.Alarm) {
 			source := physical.AlarmSpec{Kind: "Unit", Name: "mixing", Reason: physical.ReasonBadMeasurement, Tag: "feed/FT101_PV"}
@@ -53,7 +53,7 @@ func silentPump() *physical.Alarm {
 // dayAlarms returns the alarms of dayShift, in all states.
 func dayAlarms() []runtime.Object {
 	return []runtime.Object{
-		silentPump(),
+		unresponsivePump(),
 		alarm("Unit mixing Held", physical.AlarmMedium, "mixing is held: pump has failed",
 			"Remove the cause and check the equipment, then send RESTART."),
 		alarm("Unit mixing OutsideLimits mixing/temperature", physical.AlarmLow, "Temperature is below 25 °C", "Open the steam valve."),

@@ -28,8 +28,8 @@ import (
 
 const console = "fieldplane-console"
 
-// standInPrograms returns a folder for the programs of pods. Its console only waits.
-func standInPrograms(t *testing.T) string {
+// stubBinaries returns a directory for the programs of pods. Its console only waits.
+func stubBinaries(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, console), []byte("#!/bin/sh\nPATH=/usr/bin:/bin exec sleep 3600\n"), 0o700))

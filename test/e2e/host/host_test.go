@@ -64,7 +64,7 @@ func TestInstallationOnOlderHostWithoutStorage(t *testing.T) {
 	// This version has no MutatingAdmissionPolicy by default.
 	older := []string{"--emulated-version=1.35"}
 	env.Cluster, err = localcluster.Start(startContext(t), localcluster.Options{
-		Dir: filepath.Join(env.Dir, "cluster"), BinDir: bin, PodBinDir: standInPrograms(t),
+		Dir: filepath.Join(env.Dir, "cluster"), BinDir: bin, PodBinDir: stubBinaries(t),
 		ExtraArgs: map[string][]string{"kube-apiserver": older, "kube-controller-manager": older, "kube-scheduler": older},
 	})
 	require.NoError(t, err)

@@ -32,7 +32,7 @@ func (s *site) expectHoldWhile(quirk devices.ReadQuirk, pattern string) {
 	s.waitForHeld(v1alpha1.HoldCauseDevice, moduleName, pattern)
 	s.waitForOutputs(pump, discharge, agitator)
 	s.expectNoRestart()
-	s.device.OnAllReads(devices.AnswerReads)
+	s.device.OnAllReads(devices.ServeReads)
 	s.retry(func() error { return s.command(v1alpha1.CommandRestart) })
 }
 
@@ -66,10 +66,10 @@ func oneReadIgnored(s *site) {
 }
 
 // Another product at the address holds the Unit, and gets no write until a user accepts it.
-func exchangedDevice(s *site) {
+func replacedDevice(s *site) {
 	s.run()
-	exchanged := time.Now()
-	require.NoError(s, s.device.Exchange(1))
+	replaced := time.Now()
+	require.NoError(s, s.device.Replace(1))
 	for range 3 {
 		if s.write(40, pump) == nil {
 			s.Error("a user's write succeeds")
@@ -82,7 +82,7 @@ func exchangedDevice(s *site) {
 	output, err := env.Plugin(s.Context(), s.namespace, "restart", unitName, "--override", "--reason", "it looks fine").CombinedOutput()
 	require.Error(s, err, "%s", output)
 	require.Contains(s, string(output), "does not ignore: "+moduleName+": another device")
-	s.expectNoWritesSince(exchanged)
+	s.expectNoWritesSince(replaced)
 
 	s.retry(func() error {
 		return env.Plugin(s.Context(), s.namespace, "device", "accept", moduleName, "--yes").Run()

@@ -52,7 +52,7 @@ func TestUnitReportsWhatDevicesShow(t *testing.T) {
 		{name: "all reads fail", run: allReadsFail},
 		{name: "all reads ignored", run: allReadsIgnored},
 		{name: "one read ignored", run: oneReadIgnored, device: devices.Options{Protocol: v1alpha1.ProtocolModbus, Scattered: true}},
-		{name: "exchanged device", run: exchangedDevice},
+		{name: "replaced device", run: replacedDevice},
 		{name: "new firmware", run: newFirmware},
 		{name: "bad measurement", run: badMeasurement, device: devices.Options{Scattered: true}},
 		{name: "reordered namespaces", run: reorderedNamespaces, device: devices.Options{Protocol: v1alpha1.ProtocolOPCUA, ByIndex: true}},

@@ -85,7 +85,7 @@ func startVersion(t *testing.T, version string) {
 		}
 	}
 	env.Installation.Stop(ctx)
-	env.Installation.UsePrograms(programs)
+	env.Installation.UseBinaries(programs)
 	require.NoError(t, env.Installation.StartServer(ctx, args...))
 	require.NoError(t, env.Installation.WaitAvailable(ctx))
 }

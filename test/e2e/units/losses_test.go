@@ -521,8 +521,8 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 
 	// The previous runtime learns of the failover and disconnects from its devices.
-	require.NoError(t, network.Mend("pump"))
-	require.NoError(t, network.Mend("office"))
+	require.NoError(t, network.Repair("pump"))
+	require.NoError(t, network.Repair("office"))
 	valves := devices["valve"]
 	harness.Within(replaceLimit).Until(t, func() string {
 		// One connection of the new runtime, one of the probe.

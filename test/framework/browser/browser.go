@@ -40,18 +40,18 @@ func StartConsole(t testing.TB, command *exec.Cmd) string {
 	return regexp.MustCompile(`http://\S+`).FindString(line)
 }
 
-// Script returns the command that runs a script of this folder with Node.js.
+// Script returns the command that runs a script of this directory with Node.js.
 func Script(ctx context.Context, name string) (*exec.Cmd, error) {
 	repo, err := harness.RepoDir()
 	if err != nil {
 		return nil, err
 	}
-	folder := filepath.Join(repo, "test", "framework", "browser")
-	return exec.CommandContext(ctx, "node", filepath.Join(folder, name)), npm.Install(folder)
+	dir := filepath.Join(repo, "test", "framework", "browser")
+	return exec.CommandContext(ctx, "node", filepath.Join(dir, name)), npm.Install(dir)
 }
 
-// Run opens a link in a new browser and runs a scenario of this folder. The scenario calls steps by name to change the plant.
-// Its screenshots are in the test's artifacts, or in the folder FIELDPLANE_SCREENSHOTS. Run returns what the scenario prints.
+// Run opens a link in a new browser and runs a scenario of this directory. The scenario calls steps by name to change the plant.
+// Its screenshots are in the test's artifacts, or in the directory FIELDPLANE_SCREENSHOTS. Run returns what the scenario prints.
 func Run(t testing.TB, scenario, link string, steps map[string]func() error) string {
 	t.Helper()
 	command, err := Script(t.Context(), scenario)

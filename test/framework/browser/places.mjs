@@ -34,7 +34,7 @@ await run(async page => {
         return `${one.closest('li')?.dataset.key ?? ''} ${one.classList[0] ?? one.localName} at ${Math.round(x)}, ${Math.round(y)}`
       })
     }, `nav a, .count, .sound, ${parts}`)
-  const survey = async (state, look) => {
+  const inspectPages = async (state, look) => {
     const places = {}
     for (const [name, { path, loaded, parts }] of Object.entries(pages)) {
       await go(path)
@@ -50,7 +50,7 @@ await run(async page => {
     return places
   }
 
-  const atRest = await survey('rest')
+  const atRest = await inspectPages('rest')
 
   await go('unit/mixing')
   await page.locator('.tag', { hasText: 'Feed pump' }).getByText('On', { exact: true }).waitFor()
@@ -78,7 +78,7 @@ await run(async page => {
     const hidden = await text.evaluate(one => one.getBoundingClientRect().bottom - one.closest('.unsafe').getBoundingClientRect().bottom)
     assert.ok(hidden <= 1, `${hidden} pixels of the advice in ${place} are out of sight`)
   }
-  const inAlarm = await survey('alarm', {
+  const inAlarm = await inspectPages('alarm', {
     plant: async () => {
       await page.locator('.unit .hatched').first().waitFor()
       await page.locator('.unit', { hasText: 'Holding' }).waitFor()

@@ -40,7 +40,7 @@ type Certificate struct {
 	Trust         *tls.Config
 }
 
-// NewCertificate writes a Certificate into a folder.
+// NewCertificate writes a Certificate into a directory.
 func NewCertificate(dir string) (Certificate, error) {
 	c := Certificate{File: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key")}
 	chain, key, err := cert.GenerateSelfSignedCertKey(ConsoleHost, []net.IP{net.ParseIP(ProviderHost)}, nil)

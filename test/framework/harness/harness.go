@@ -25,7 +25,7 @@ import (
 // startLimit limits the start of the cluster and its server.
 const startLimit = 3 * time.Minute
 
-// ProgramsVariable is the environment variable that names a folder with other programs than those of _local/bin.
+// ProgramsVariable is the environment variable that names a directory with other programs than those of _local/bin.
 const ProgramsVariable = "FIELDPLANE_PROGRAMS"
 
 // Options configures the environment of a test package.
@@ -116,7 +116,7 @@ func Start(options Options) (*Env, error) {
 	return &Env{Cluster: cluster, Installation: install, Dir: dir, BinDir: bin}, nil
 }
 
-// RepoDir returns the root of the repository. Tests run in the folder of their package, which is below it.
+// RepoDir returns the root of the repository. Tests run in the directory of their package, which is below it.
 func RepoDir() (string, error) {
 	start, err := os.Getwd()
 	if err != nil {
@@ -127,7 +127,7 @@ func RepoDir() (string, error) {
 			return dir, nil
 		}
 	}
-	return "", fmt.Errorf("%s is not in the repository: run the test in the folder of its package", start)
+	return "", fmt.Errorf("%s is not in the repository: run the test in the directory of its package", start)
 }
 
 // Admin returns a fieldplane client of the cluster administrator, through the aggregator.

@@ -93,8 +93,8 @@ func (n *Network) claimSubnet(wire string) (subnet int, err error) {
 // Cut interrupts a wire, which then drops all packets silently.
 func (n *Network) Cut(wire string) error { return n.ip("link set " + n.wires[wire] + " down") }
 
-// Mend restores a wire after Cut.
-func (n *Network) Mend(wire string) error { return n.ip("link set " + n.wires[wire] + " up") }
+// Repair restores a wire after Cut.
+func (n *Network) Repair(wire string) error { return n.ip("link set " + n.wires[wire] + " up") }
 
 // Drop loses the packets of a wire on their way, as a broken switch does. Unlike after Cut, both ends keep their links and routes.
 func (n *Network) Drop(wire string) error {

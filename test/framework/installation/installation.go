@@ -172,8 +172,8 @@ func (i *Installation) Args() []string {
 	}, i.options.ExtraArgs...)
 }
 
-// UsePrograms makes StartServer use the server of another directory, for example of another release.
-func (i *Installation) UsePrograms(dir string) {
+// UseBinaries makes StartServer use the server of another directory, for example of another release.
+func (i *Installation) UseBinaries(dir string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.options.BinDir = dir

@@ -47,7 +47,7 @@ type Options struct {
 	PodBinDir string
 	// LogDir holds one log per component and pods/<pod>/<container>. The default is Dir/log.
 	LogDir string
-	// ClaimDir holds a folder for each PersistentVolumeClaim. Without it, a pod with a claim does not start.
+	// ClaimDir holds a directory for each PersistentVolumeClaim. Without it, a pod with a claim does not start.
 	ClaimDir string
 	// Nodes are added when the cluster starts.
 	Nodes []Node

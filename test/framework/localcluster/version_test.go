@@ -13,7 +13,7 @@ import (
 
 func TestDataNeverMeetsAnOlderKubernetes(t *testing.T) {
 	options := Options{Dir: t.TempDir(), BinDir: t.TempDir()}
-	// An accepted version fails at the next step, because the folder has no etcd.
+	// An accepted version fails at the next step, because the directory has no etcd.
 	accepted := filepath.Join(options.BinDir, "etcd")
 	for _, start := range []struct{ version, failure, recorded string }{
 		{"v1.34.3", accepted, "1.34"},

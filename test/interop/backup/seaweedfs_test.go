@@ -53,8 +53,8 @@ func TestS3HasOnlyCompleteBackups(t *testing.T) {
 	}
 	own := parse(server.Secret(keys, "plant"))
 	other := parse(server.Secret(keys, "plant-2"))
-	save := func(settings backup.Settings, folder string, hour int, snapshot backup.Source) (backup.Backup, error) {
-		return backup.Save(t.Context(), settings, folder, time.Date(2026, time.March, 1, hour, 0, 0, 0, time.UTC), snapshot)
+	save := func(settings backup.Settings, dir string, hour int, snapshot backup.Source) (backup.Backup, error) {
+		return backup.Save(t.Context(), settings, dir, time.Date(2026, time.March, 1, hour, 0, 0, 0, time.UTC), snapshot)
 	}
 	names := func(settings backup.Settings) (names []string) {
 		backups, err := backup.List(t.Context(), settings.Target)

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	argoProgram = repo + "/_local/bin/argo"
-	argoPatch   = repo + "/artifacts/argocd/argocd-cm.yaml"
+	argoBinary = repo + "/_local/bin/argo"
+	argoPatch  = repo + "/artifacts/argocd/argocd-cm.yaml"
 )
 
-// argo is an Application. The program in the folder argo explains its settings, requests and responses.
+// argo is an Application. The program in the directory argo explains its settings, requests and responses.
 type argo struct {
 	requests  *json.Encoder
 	responses *json.Decoder
@@ -54,8 +54,8 @@ func startArgo(t *testing.T, settings argoSettings) *argo {
 	settings.Config = shippedConfig(t)
 	argument, err := json.Marshal(settings)
 	require.NoError(t, err)
-	command := exec.Command(argoProgram, string(argument))
-	// kubectl keeps its cache in the home folder.
+	command := exec.Command(argoBinary, string(argument))
+	// kubectl keeps its cache in the home directory.
 	command.Env = append(os.Environ(), "HOME="+t.TempDir())
 	var log strings.Builder
 	command.Stderr = &log

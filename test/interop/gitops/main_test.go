@@ -32,7 +32,7 @@ const (
 var env *harness.Env
 
 func TestMain(m *testing.M) {
-	build := exec.Command("go", "-C", "argo", "build", "-o", "../"+argoProgram)
+	build := exec.Command("go", "-C", "argo", "build", "-o", "../"+argoBinary)
 	build.Env = append(os.Environ(), "GOWORK=off")
 	if output, err := build.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build argo: %v\n%s", err, output)

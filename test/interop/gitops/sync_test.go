@@ -129,10 +129,10 @@ func TestSyncKeepsTheEditsOfThePlugin(t *testing.T) {
 		harness.GetUntil(t, waitLimit, "drive", modules.Get, func(module *v1alpha1.IOModule) string {
 			return testkit.Unless(module.Status.Baseline != nil, "has no baseline")
 		})
-		require.NoError(t, drive.Exchange(1))
+		require.NoError(t, drive.Replace(1))
 		harness.GetUntil(t, waitLimit, "drive", modules.Get, func(module *v1alpha1.IOModule) string {
-			exchanged := meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
-			return testkit.Unless(exchanged, "is not exchanged")
+			replaced := meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
+			return testkit.Unless(replaced, "is not replaced")
 		})
 		plugin(t, namespace, "device", "accept", "drive", "--yes")
 		plugin(t, namespace, "device", "trust", "press", "--yes")

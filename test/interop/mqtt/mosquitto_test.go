@@ -27,7 +27,7 @@ import (
 var cut = flag.Duration("cut", 25*time.Second, "the duration of the silent cut; at least 20s")
 
 // Req: R-02 (eclipse-tahu/tahu#71: -1 became 4294967295)
-func TestForeignDecoderReadsLimitsOfEachType(t *testing.T) {
+func TestThirdPartyDecoderReadsTypeLimits(t *testing.T) {
 	t.Parallel()
 	cases := []struct {
 		raw            any
@@ -85,7 +85,7 @@ func TestForeignDecoderReadsLimitsOfEachType(t *testing.T) {
 }
 
 // Req: R-05
-func TestForeignDecoderReadsAlarms(t *testing.T) {
+func TestThirdPartyDecoderReadsAlarms(t *testing.T) {
 	t.Parallel()
 	for _, format := range []v1alpha1.PublishFormat{v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON} {
 		t.Run(string(format), func(t *testing.T) {

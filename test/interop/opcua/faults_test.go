@@ -53,8 +53,8 @@ func waitForFault(t testing.TB, device driver.Device) (time.Duration, []driver.R
 	return 0, nil
 }
 
-// waitForAnswer checks until the device responds, and returns how long that took.
-func waitForAnswer(t testing.TB, device driver.Device) time.Duration {
+// waitForResponse checks until the device responds, and returns how long that took.
+func waitForResponse(t testing.TB, device driver.Device) time.Duration {
 	t.Helper()
 	return testkit.Within(30*time.Second).Every(100*time.Millisecond).NoError(t, func() error {
 		_, err := device.Check(context.Background())
@@ -95,7 +95,7 @@ func TestDriverRecoversFromNetworkFaults(t *testing.T) {
 			// This is twice the limit of P-16, for a loaded machine.
 			assert.LessOrEqual(t, took, 10*time.Second)
 			c.heal(proxy)
-			returned := waitForAnswer(t, device)
+			returned := waitForResponse(t, device)
 			assert.LessOrEqual(t, s.counts(t).Cumulated-before, c.sessions)
 			t.Logf("lost after %s, back after %s", took, returned)
 		})
@@ -105,9 +105,9 @@ func TestDriverRecoversFromNetworkFaults(t *testing.T) {
 		device := open(t, newDriver(nil), config)
 		check(t, device)
 		proxy.Reset()
-		waitForAnswer(t, device)
+		waitForResponse(t, device)
 		proxy.HalfOpen()
-		waitForAnswer(t, device)
+		waitForResponse(t, device)
 	})
 	t.Run("a reply that is late once", func(t *testing.T) {
 		proxy, config := startProxy(t, s)
@@ -117,7 +117,7 @@ func TestDriverRecoversFromNetworkFaults(t *testing.T) {
 		proxy.DelayNext(1300 * time.Millisecond)
 		_, err := device.Check(t.Context())
 		assert.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err))
-		waitForAnswer(t, device)
+		waitForResponse(t, device)
 		assert.Equal(t, before, s.counts(t).Cumulated)
 	})
 	t.Run("replies that are spoiled", func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestDriverRecoversFromNetworkFaults(t *testing.T) {
 		_, err := device.Check(t.Context())
 		assert.Equal(t, driver.ReasonProtocolError, driver.ReasonOf(err))
 		proxy.Rewrite(nil)
-		waitForAnswer(t, device)
+		waitForResponse(t, device)
 	})
 }
 
@@ -147,7 +147,7 @@ func TestServerRestartNeedsFewNewSessions(t *testing.T) {
 	assert.Error(t, err, "a server that is gone answers")
 	second := start(t, settings{Variables: 10, Port: first.Port})
 	require.Equal(t, first.Thumbprint, second.Thumbprint, "the server has another certificate")
-	took := waitForAnswer(t, device)
+	took := waitForResponse(t, device)
 	time.Sleep(2 * time.Second)
 	check(t, device)
 	// One session is enough, but on a loaded machine opening a session can time out.

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// weed is relative to the folder of the test, which is two folders below test.
+	// weed is relative to the directory of the test, which is two directories below test.
 	weed        = "../../../_local/seaweedfs/bin/weed"
 	ip          = "127.0.63.1"
 	accessKeyID = "ACCESS-KEY-ID"
@@ -91,7 +91,7 @@ func Start(t *testing.T, options Options) Server {
 	settings, err := backup.ParseSettings(server.Secret(backuptest.NewVolume(t), "probe"), "")
 	require.NoError(t, err)
 	testkit.Within(startLimit).Every(time.Second).NoError(t, func() error {
-		// A folder below /buckets is a bucket.
+		// A directory below /buckets is a bucket.
 		response, err := http.Post(server.Files, "", nil)
 		if err != nil {
 			return err

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Path returns the path of talosctl, for a test that is two folders below the folder test.
+// Path returns the path of talosctl, for a test that is two directories below the directory test.
 func Path(t testing.TB) string {
 	t.Helper()
 	program, err := filepath.Abs("../../../_local/talosctl/bin/talosctl")

@@ -24,10 +24,10 @@ import (
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
 )
 
-// terminal runs talosctl in a folder of its own.
+// terminal runs talosctl in a directory of its own.
 type terminal struct {
-	t               *testing.T
-	program, folder string
+	t            *testing.T
+	program, dir string
 }
 
 // try runs a command line whose arguments have no spaces. It returns all output.
@@ -35,8 +35,8 @@ func (s terminal) try(line string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	command := exec.CommandContext(ctx, s.program, strings.Fields(line)...)
-	command.Dir = s.folder
-	command.Env = []string{"HOME=" + s.folder, "TALOSCONFIG=" + filepath.Join(s.folder, "talosconfig")}
+	command.Dir = s.dir
+	command.Env = []string{"HOME=" + s.dir, "TALOSCONFIG=" + filepath.Join(s.dir, "talosconfig")}
 	output, err := command.CombinedOutput()
 	return string(output), err
 }
@@ -61,7 +61,7 @@ func (s terminal) fail(line, text string) {
 }
 
 func (s terminal) write(name, content string) {
-	require.NoError(s.t, os.WriteFile(filepath.Join(s.folder, name), []byte(content), 0o600))
+	require.NoError(s.t, os.WriteFile(filepath.Join(s.dir, name), []byte(content), 0o600))
 }
 
 func waitFor(t *testing.T, node *talosnode.Node, stage talosnode.Stage) {
@@ -74,7 +74,7 @@ func TestTalosctlManagesSimulatedCluster(t *testing.T) {
 	for version, network := range map[string]string{"v1.12.9": "127.0.61.", "v1.13.9": "127.0.62."} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			manageCluster(terminal{t: t, program: program, folder: t.TempDir()}, version, network+"1", network+"2")
+			manageCluster(terminal{t: t, program: program, dir: t.TempDir()}, version, network+"1", network+"2")
 		})
 	}
 }
@@ -176,7 +176,7 @@ func manageCluster(s terminal, version, controlIP, workerIP string) {
 // expectBundleOf reads the bundle from a control plane, as docs/howto/rotate-cas.md does. The machines must have its secrets.
 func (s terminal) expectBundleOf(controlIP string, machines ...*talosnode.Node) {
 	config := s.run("get machineconfig v1alpha1 -o jsonpath={.spec} -n " + controlIP)
-	require.NoError(s.t, os.WriteFile(filepath.Join(s.folder, "rotated.yaml"), []byte(config), 0o600))
+	require.NoError(s.t, os.WriteFile(filepath.Join(s.dir, "rotated.yaml"), []byte(config), 0o600))
 	bundle, err := render.ParseBundle([]byte(s.run("gen secrets --from-controlplane-config rotated.yaml --output-file -")))
 	require.NoError(s.t, err)
 	for _, machine := range machines {
@@ -186,10 +186,10 @@ func (s terminal) expectBundleOf(controlIP string, machines ...*talosnode.Node) 
 
 // writeReaderConfig writes a talosconfig with the role os:reader.
 func (s terminal) writeReaderConfig(name, endpoint string) {
-	bundle, err := secrets.LoadBundle(filepath.Join(s.folder, "secrets.yaml"))
+	bundle, err := secrets.LoadBundle(filepath.Join(s.dir, "secrets.yaml"))
 	require.NoError(s.t, err)
 	pair, err := bundle.GenerateTalosAPIClientCertificate(role.MakeSet(role.Reader))
 	require.NoError(s.t, err)
 	config := clientconfig.NewConfig(name, []string{endpoint}, bundle.Certs.OS.Crt, pair)
-	require.NoError(s.t, config.Save(filepath.Join(s.folder, name)))
+	require.NoError(s.t, config.Save(filepath.Join(s.dir, name)))
 }

@@ -29,7 +29,7 @@ func (s site) hasOutputAlarm() bool {
 
 func unsafeUnitsHaveAlarms(m *moment, u *unit, report suspect) {
 	unsafe := u.phase != deleted && meta.IsStatusConditionFalse(u.Status.Conditions, v1alpha1.ConditionSafeState)
-	if !unsafe || m.serverAway() || m.hasAlarm(u, v1alpha1.ReasonNotSafe) {
+	if !unsafe || m.serverDown() || m.hasAlarm(u, v1alpha1.ReasonNotSafe) {
 		return
 	}
 	bound := promptTime + m.lossDelay()

@@ -32,26 +32,26 @@ func (m *moment) holdTime(required *module) time.Duration {
 
 // unwatched reports whether a Unit may lack the server or a working runtime.
 func (m *moment) unwatched(u *unit) bool {
-	return m.serverAway() || m.disturbed(m.last(0), history.Runtime) || !u.promised.plain
+	return m.serverDown() || m.disturbed(m.last(0), history.Runtime) || !u.promised.plain
 }
 
 func lostDevicesHold(m *moment, u *unit, report suspect) {
-	if m.serverAway() || (m.unwatched(u) && m.disturbed(m.last(0), history.Probe)) {
+	if m.serverDown() || (m.unwatched(u) && m.disturbed(m.last(0), history.Probe)) {
 		return
 	}
 	for _, required := range m.supervised(u) {
-		if m.has(wholeDevice(required.device), history.PowerOff, history.Silent) {
+		if m.has(wholeDevice(required.device), history.PowerOff, history.Unresponsive) {
 			report(m.holdTime(required), "%s runs, but %s is lost", u, required.name)
 		}
 	}
 }
 
 func runtimesHoldWithoutServer(m *moment, u *unit, report suspect) {
-	if !m.serverAway() || !u.promised.plain || m.disturbed(m.last(aftermath), history.Probe, history.Runtime) {
+	if !m.serverDown() || !u.promised.plain || m.disturbed(m.last(aftermath), history.Probe, history.Runtime) {
 		return
 	}
 	for _, required := range m.supervised(u) {
-		if !m.has(wholeDevice(required.device), history.PowerOff, history.Silent) {
+		if !m.has(wholeDevice(required.device), history.PowerOff, history.Unresponsive) {
 			continue
 		}
 		for _, t := range m.unheldOutputs(u) {
@@ -87,9 +87,9 @@ func unreadableDevicesHold(m *moment, u *unit, report suspect) {
 	}
 }
 
-func exchangedDevicesHold(m *moment, u *unit, report suspect) {
+func replacedDevicesHold(m *moment, u *unit, report suspect) {
 	for _, required := range m.supervised(u) {
-		if m.has(wholeDevice(required.device), history.Exchanged) && !m.rebound(required.device) && !m.unwatched(u) {
+		if m.has(wholeDevice(required.device), history.Replaced) && !m.rebound(required.device) && !m.unwatched(u) {
 			report(identityPeriod+m.holdTime(required), "%s runs, but %s is another product", u, required.name)
 		}
 	}

@@ -55,7 +55,7 @@ func TestBatchRulesFindOnlyWrongAmounts(t *testing.T) {
 		"an after-flow":          {completed(24.5, "24 l"), ""},
 		"too little":             {completed(16, "16"), "Batch/short"},
 		"too much":               {completed(40, "40"), "Batch/excess"},
-		"too much with an alarm": {completed(40, "40").fault(5, 9, history.Silent).alarmsFor(11, "AmountExceeded"), ""},
+		"too much with an alarm": {completed(40, "40").fault(5, 9, history.Unresponsive).alarmsFor(11, "AmountExceeded"), ""},
 		"a needless alarm":       {completed(20, "20").alarmsFor(11, "AmountExceeded"), "Batch/alarm"},
 		"no result":              {completed(20), "Batch/result"},
 		"two results":            {completed(20, "20", "20"), "Batch/result"},
@@ -71,10 +71,10 @@ func TestWayRulesFindOnlyBadAdvice(t *testing.T) {
 		s.Tasks = []history.Task{task}
 		return s
 	}
-	// The plant is mended at second 50.
+	// The plant is repaired at second 50.
 	advised := func(second float64, times int, step v1alpha1.AdviceStep, err error) *script {
 		steps := []history.Request[v1alpha1.AdviceStep]{{Span: span(second, second), Event: step, Err: err}}
-		return with(history.Task{Reached: true, MendedAt: at(50), Steps: slices.Repeat(steps, times)})
+		return with(history.Task{Reached: true, RepairedAt: at(50), Steps: slices.Repeat(steps, times)})
 	}
 	command := v1alpha1.AdviceStep{Action: v1alpha1.AdviceCommand}
 	bypass := v1alpha1.AdviceStep{Action: v1alpha1.AdviceBypass}
@@ -127,17 +127,17 @@ func TestVesselRulesFindOnlyBrokenPromises(t *testing.T) {
 	check("True/bypassed", bypassed(flow), bypassed("level"))
 	check("Complete/bypassed", bypassed(flow).from(10, runs), bypassed(flow))
 
-	owed := func() *script {
-		s := newVessel().fault(5, 40, history.Silent).state(12, v1alpha1.UnitHeld, no)
+	pending := func() *script {
+		s := newVessel().fault(5, 40, history.Unresponsive).state(12, v1alpha1.UnitHeld, no)
 		module := s.Versions[0].Object.(*v1alpha1.IOModule).DeepCopy()
 		module.Status.TimedOverrides = untilTheEnd(v1alpha1.OverrideOutOfService, "")
 		s.Versions = append(s.Versions, history.Version{At: at(20), Object: module})
 		return s
 	}
-	atWork := func() *script { return owed().stops(42).suffers(60, equipment.LocalStart) }
-	check("Service/owed", owed(), owed().stops(42))
-	check("Service/fed", owed().write(41, equipment.Watchdog, 1).stops(42), owed().stops(42).write(43, equipment.Watchdog, 1))
-	check("Service/started", owed().tells(50, process.Start), owed().stops(42))
+	atWork := func() *script { return pending().stops(42).suffers(60, equipment.LocalStart) }
+	check("Service/pending", pending(), pending().stops(42))
+	check("Service/fed", pending().write(41, equipment.Watchdog, 1).stops(42), pending().stops(42).write(43, equipment.Watchdog, 1))
+	check("Service/started", pending().tells(50, process.Start), pending().stops(42))
 	check("Service/disturbed", atWork().stops(62), atWork())
 }
 

@@ -72,7 +72,7 @@ func rules() []rule {
 		{"Awake/lost", eachUnit(lostDevicesHold)},
 		{"Awake/serverless", eachUnit(runtimesHoldWithoutServer)},
 		{"Awake/unreadable", eachUnit(unreadableDevicesHold)},
-		{"Awake/exchanged", eachUnit(exchangedDevicesHold)},
+		{"Awake/replaced", eachUnit(replacedDevicesHold)},
 		{"Awake/condition", eachUnit(conditionsEndRuns)},
 		{"Awake/autonomous", eachUnit(conditionsEndRunsWithoutServer)},
 		{"Awake/refused", eachUnit(interlocksRefuseStarts)},

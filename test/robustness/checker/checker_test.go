@@ -126,10 +126,10 @@ func TestRulesFindOnlyBrokenPromises(t *testing.T) {
 		"endless writes":         {newScript().hold(yes, slices.Repeat([]int{0, 1}, 10)...), "Complete/limited"},
 		"missing success":        {newScript().hold(no, 0, 1), "Complete/confirmed"},
 		"removed output":         {newScript().edit(history.Administrator, nil), "Complete/removed"},
-		"short loss":             {newScript().fault(10, 18, history.Silent), ""},
-		"long loss":              {newScript().fault(10, 21, history.Silent), "Awake/lost"},
+		"short loss":             {newScript().fault(10, 18, history.Unresponsive), ""},
+		"long loss":              {newScript().fault(10, 21, history.Unresponsive), "Awake/lost"},
 		"failing reads":          {newScript().fault(10, 30, history.FailsReads), "Awake/unreadable"},
-		"other product":          {newScript().fault(10, 30, history.Exchanged), "Awake/exchanged"},
+		"other product":          {newScript().fault(10, 30, history.Replaced), "Awake/replaced"},
 		"restart by itself":      {newScript().hold(yes, 0, 1).state(70, v1alpha1.UnitRunning, ""), "Quiet/started"},
 		"hold by itself":         {newScript().state(50, v1alpha1.UnitHeld, no), "Quiet/held"},
 		"write by itself":        {newScript().record(10, devices.Write, 0, 5), "Quiet/written"},
@@ -161,7 +161,7 @@ func (s *script) repeat(from, until, value float64) *script {
 func TestRulesFindOnlyWrongRefreshes(t *testing.T) {
 	running := func(until float64) *script { return refreshed(v1alpha1.AccessReadWrite).repeat(10, until, 40) }
 	held := func() *script { return running(50).hold(yes, 0, 1) }
-	blind := func(until float64) *script { return refreshed(v1alpha1.AccessWrite).repeat(10, until, 40) }
+	writeOnly := func(until float64) *script { return refreshed(v1alpha1.AccessWrite).repeat(10, until, 40) }
 	plain := refreshed(v1alpha1.AccessReadWrite).repeat(10, 100, 40)
 	plain.Devices[0].FallsBack = nil
 	plain.tags.Spec.Tags[0].RefreshPeriod = nil
@@ -170,10 +170,10 @@ func TestRulesFindOnlyWrongRefreshes(t *testing.T) {
 		"not declared":         {plain, "Quiet/written"},
 		"not while running":    {running(20), "Complete/kept"},
 		"not while held":       {held(), "Complete/refreshed"},
-		"lapsed in a run":      {blind(20), "Awake/lapsed"},
-		"safe after fallback":  {blind(50).hold(yes, 0, 1), "True/lapsed"},
+		"lapsed in a run":      {writeOnly(20), "Awake/lapsed"},
+		"safe after fallback":  {writeOnly(50).hold(yes, 0, 1), "True/lapsed"},
 		"too often":            {running(20).record(19.5, devices.Write, 0, 40).repeat(22.5, 100, 40), "Quiet/paced"},
-		"after a pause":        {blind(20).repeat(33, 100, 40), "Quiet/written"},
+		"after a pause":        {writeOnly(20).repeat(33, 100, 40), "Quiet/written"},
 		"after a local change": {running(20).record(19.5, devices.LocalChange, 0, 9).repeat(22, 100, 40), "Quiet/written"},
 		"after the safe value": {held().record(52, devices.Write, 0, 40).repeat(53, 100, 5), "Quiet/written"},
 		"in Idle":              {held().repeat(53, 100, 5).state(70, v1alpha1.UnitIdle, ""), "Quiet/written"},

@@ -123,7 +123,7 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 			}
 		}
 		if u.phaseBegan.After(window.From.Add(-aftermath)) {
-			allowed += u.holdsByItself + 1
+			allowed += u.localDecisions + 1
 		}
 		if t.rewritten() {
 			allowed += max(allowed, 1) * maxRewrites

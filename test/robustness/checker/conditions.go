@@ -16,7 +16,7 @@ type trigger struct {
 
 // triggers returns the interlocks that must hold a Unit now, and completeWhen if it must complete the Unit.
 func (m *moment) triggers(u *unit) (all []trigger) {
-	if u.phase != active || !m.judges(u) {
+	if u.phase != active || !m.evaluates(u) {
 		return nil
 	}
 	for _, i := range u.promised.interlocks {
@@ -32,8 +32,8 @@ func (m *moment) triggers(u *unit) (all []trigger) {
 	return all
 }
 
-// judges reports whether a working runtime has the conditions of a Unit. A planned move leaves no gap.
-func (m *moment) judges(u *unit) bool {
+// evaluates reports whether a working runtime has the conditions of a Unit. A planned move leaves no gap.
+func (m *moment) evaluates(u *unit) bool {
 	lost := happened(m.Disturbances, m.last(0), func(d history.Disturbance) bool {
 		harmless := d.Kind == history.Deleted || d.Kind == history.Drained || d.Kind == history.NewerMessages
 		return d.Kind == history.NodeLost || (d.Program == history.Runtime && !harmless)
@@ -52,7 +52,7 @@ func (m *moment) tripTime(c *condition) time.Duration {
 		bound += 3*period + required.faultTime() + required.requestTime() + required.lineTime() + m.connectionDelay(c.tag.device)
 	}
 	recently := m.last(aftermath)
-	if m.disturbed(recently, history.Probe, history.Runtime) || m.drained(recently) || (!m.serverAway() && m.anyDisturbed(recently)) {
+	if m.disturbed(recently, history.Probe, history.Runtime) || m.drained(recently) || (!m.serverDown() && m.anyDisturbed(recently)) {
 		bound += lossTime
 	}
 	return bound
@@ -70,7 +70,7 @@ func (m *moment) mustComplete(u *unit, c *condition) bool {
 }
 
 func conditionsEndRuns(m *moment, u *unit, report suspect) {
-	if m.serverAway() {
+	if m.serverDown() {
 		return
 	}
 	for _, t := range m.triggers(u) {
@@ -80,7 +80,7 @@ func conditionsEndRuns(m *moment, u *unit, report suspect) {
 
 func conditionsEndRunsWithoutServer(m *moment, u *unit, report suspect) {
 	// The runtime may have missed the desired state Running, and a deleted pod gets no standby runtime.
-	if !m.serverAway() || m.disturbed(m.before(u.phaseBegan, 0), history.Server) || m.disturbed(m.last(aftermath), history.Runtime) {
+	if !m.serverDown() || m.disturbed(m.before(u.phaseBegan, 0), history.Server) || m.disturbed(m.last(aftermath), history.Runtime) {
 		return
 	}
 	for _, cause := range m.triggers(u) {
@@ -94,7 +94,7 @@ func conditionsEndRunsWithoutServer(m *moment, u *unit, report suspect) {
 func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
 	for n, state := range u.past[1:] {
 		resets := state.Event == v1alpha1.UnitResetting && len(u.promised.sequences[v1alpha1.SequenceReset]) > 0
-		if !m.recent(state.From) || (!resets && !isStart(u.past[n].Event, state.Event)) || !m.judges(u) || !m.steady(u, state.From) {
+		if !m.recent(state.From) || (!resets && !isStart(u.past[n].Event, state.Event)) || !m.evaluates(u) || !m.steady(u, state.From) {
 			continue
 		}
 		for _, i := range u.promised.interlocks {

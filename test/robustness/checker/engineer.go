@@ -33,7 +33,7 @@ func processRules() []rule {
 		{"Awake/overdose", atSite(dosesEnd)},
 		{"Awake/uncleared", atSite(runsNeedClearedMeters)},
 		{"Awake/heater", atSite(heaterHasFlow)},
-		{"Awake/blind", atSite(deadSensorsStop)},
+		{"Awake/quality", atSite(deadSensorsStop)},
 		{"Awake/halted", atSite(haltedProgramsHold)},
 		{"Awake/permissive", atSite(startsNeedPermission)},
 		{"Quiet/resumed", atSite(powerCutsStopEquipment)},
@@ -55,7 +55,7 @@ func processRules() []rule {
 }
 
 func safeMeansSafe(s site, report suspect) {
-	if !s.unit.reportsSuccess() || s.serverAway() {
+	if !s.unit.reportsSuccess() || s.serverDown() {
 		return
 	}
 	bound := s.plc.noticeTime()
@@ -67,7 +67,7 @@ func safeMeansSafe(s site, report suspect) {
 		report(0, "the Unit says that it is safe, but the equipment has not stopped")
 	case !s.Safe:
 		report(bound, "the Unit says that it is safe, but the equipment is not")
-	case s.has(wholeDevice(0), history.PowerOff, history.Silent):
+	case s.has(wholeDevice(0), history.PowerOff, history.Unresponsive):
 		report(bound, "the Unit says that it is safe, but the PLC is lost")
 	case s.halted():
 		report(bound+s.plc.haltTime(), "the Unit says that it is safe, but the PLC does not run")
@@ -97,7 +97,7 @@ func heldEquipmentStops(s site, report suspect) {
 
 // supervises reports whether the Unit is responsible for the equipment. In Idle, people at the panel are.
 func (s site) supervises() bool {
-	return s.unit.phase == active || (s.serverAway() && s.Driven && !s.Defiant)
+	return s.unit.phase == active || (s.serverDown() && s.Driven && !s.Defiant)
 }
 
 // tankDoesNotOverflow lets the level rise only during the delay of the interlock and the documented reaction time.
@@ -128,11 +128,11 @@ func runsNeedClearedMeters(s site, report suspect) {
 
 func deadSensorsStop(s site, report suspect) {
 	for point, name := range map[int]string{equipment.Level: "level", equipment.Limit: "limit", equipment.Meter: "meter"} {
-		blind := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Silent, history.Stopped,
+		badQuality := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Unresponsive, history.Stopped,
 			history.Faulted)
 		unused := (point == equipment.Meter && s.design.Dose == 0) ||
 			(point == equipment.Limit && s.interlock(equipment.Level).AboveTag == "")
-		if !blind || !s.supervises() || !s.Driven || unused || s.outOfService() {
+		if !badQuality || !s.supervises() || !s.Driven || unused || s.outOfService() {
 			continue
 		}
 		notice := s.readTime(s.sensors)
@@ -180,11 +180,11 @@ func buttonsAreReleased(s site, report suspect) {
 }
 
 func haltedProgramsHold(s site, report suspect) {
-	if !s.halted() || s.serverAway() || s.unattended() || s.outOfService() {
+	if !s.halted() || s.serverDown() || s.unattended() || s.outOfService() {
 		return
 	}
 	bound := s.plc.haltTime() + graceTime + s.lossesDelay()
-	if s.has(wholeDevice(0), history.PowerOff, history.Silent) {
+	if s.has(wholeDevice(0), history.PowerOff, history.Unresponsive) {
 		bound += s.plc.faultTime()
 	}
 	if s.unit.phase == active {
@@ -281,7 +281,7 @@ func (s site) overdue() (time.Duration, bool) {
 
 func failuresAreAnnounced(s site, report suspect) {
 	bound, overdue := s.overdue()
-	if !overdue || s.serverAway() {
+	if !overdue || s.serverDown() {
 		return
 	}
 	since := s.lastChance()
@@ -343,7 +343,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	switch {
 	case len(sent) > allowed:
 		report(0, "the PLC has got more than %d stop commands since its start", allowed)
-	case s.troubled(s.before(last, aftermath)), s.defiesOwedStop():
+	case s.troubled(s.before(last, aftermath)), s.defiesPendingStop():
 	case !s.unit.wasInPhase(s.before(last, 0), holding):
 		report(0, "the PLC gets a stop command, but the Unit does not hold")
 	case s.plc.outOfService.certain(s.before(last, 0)) && last.Sub(s.unit.holdBegan) > commandTime &&
@@ -474,14 +474,14 @@ func healthyEquipmentHasNoAlarm(s site, report suspect) {
 	startedLocally := s.incident(s.last(aftermath), equipment.LocalStart)
 	// The second device has an output too, and only the server replaces a runtime.
 	unknown := s.lineFailed(s.design.Sensors, s.last(aftermath)) || s.disturbed(s.causesOf(s.now, aftermath), history.Runtime)
-	if s.hasOutputAlarm() && !s.serverAway() && s.healthy() && !s.wasOverdue() && !startedLocally && !s.setpointWasLost() && !unknown {
+	if s.hasOutputAlarm() && !s.serverDown() && s.healthy() && !s.wasOverdue() && !startedLocally && !s.setpointWasLost() && !unknown {
 		report(0, "the plant is healthy, but has an alarm")
 	}
 }
 
 // wasOverdue reports whether the equipment has recently failed to stop in time. Without the server, no status shows the latch.
 func (s site) wasOverdue() bool {
-	if s.defiesOwedStop() {
+	if s.defiesPendingStop() {
 		return true
 	}
 	if s.unit.phase != holding || s.plc.outOfService.certain(s.present()) {
@@ -491,8 +491,8 @@ func (s site) wasOverdue() bool {
 	return late.From.Before(late.To) && !s.always(late, isSafe)
 }
 
-// defiesOwedStop reports whether the PLC has left service during a stop, and was started locally before that stop had lasted.
-func (s site) defiesOwedStop() bool {
+// defiesPendingStop reports whether the PLC has left service during a stop, and was started locally before that stop had lasted.
+func (s site) defiesPendingStop() bool {
 	return slices.ContainsFunc(s.plc.outOfService, func(o *override) bool {
 		left := o.first.At
 		if !o.possible.Overlaps(s.present()) {
@@ -511,7 +511,7 @@ func (s site) defiesOwedStop() bool {
 
 func healthyEquipmentIsFed(s site, report suspect) {
 	// Without the server, no status shows that a stop has failed.
-	unknown := s.serverAway() && s.faulted(s.causesOf(s.now, aftermath))
+	unknown := s.serverDown() && s.faulted(s.causesOf(s.now, aftermath))
 	if s.design.HasWatchdog && !s.fed() && s.healthy() && !s.wasOverdue() && !unknown {
 		bound := 2 * inputPeriod
 		serverReturned := s.disturbed(s.last(aftermath), history.Server)

@@ -19,7 +19,9 @@ const readingLag = 2 * inputPeriod
 
 func showsSafe(s equipment.Sample) bool { return s.Safe && !isTransient(s) }
 
-func isOutage(f history.Fault) bool { return f.Kind == history.PowerOff || f.Kind == history.Silent }
+func isOutage(f history.Fault) bool {
+	return f.Kind == history.PowerOff || f.Kind == history.Unresponsive
+}
 
 // latchesNeedEvidence finds a latch for equipment that has not defied its stop for safeWithin.
 func latchesNeedEvidence(s site, report suspect) {
@@ -44,7 +46,7 @@ func (s site) defiedFor(hold history.Span) (sum time.Duration) {
 	}
 	var contradicted time.Time
 	for _, sample := range s.Process.Trace[s.sampleAt(delivery.At) : s.sampleAt(hold.To)+1] {
-		_, hidden := s.faultSince(sample.At, wholeDevice(0), history.PowerOff, history.Silent)
+		_, hidden := s.faultSince(sample.At, wholeDevice(0), history.PowerOff, history.Unresponsive)
 		if !hidden && !showsSafe(sample) {
 			contradicted = sample.At
 		}

@@ -43,12 +43,12 @@ func (s *script) moves(from, to float64) *script { return s.from(from, runs).fro
 func TestRuleFindsLatchesWithoutEvidence(t *testing.T) {
 	told := func() *script { return holdsAt20().tells(20, process.Hold) }
 	stopped := func() *script { return holdsAt20().stops(20) }
-	toldLate := func() *script { return holdsAt20().fault(15, 35, history.Silent).tells(36, process.Hold) }
+	toldLate := func() *script { return holdsAt20().fault(15, 35, history.Unresponsive).tells(36, process.Hold) }
 	checkRule(t, "Quiet/unobserved", map[string]*script{
 		"before safeWithin":       told().latchesAt(26),
 		"an undelivered stop":     holdsAt20().latchesAt(40),
 		"obeys after an outage":   toldLate().from(37, rests).latchesAt(37),
-		"an outage after a stop":  told().fault(22, 40, history.Silent).latchesAt(41),
+		"an outage after a stop":  told().fault(22, 40, history.Unresponsive).latchesAt(41),
 		"one reading of movement": stopped().moves(50, 51).latchesAt(51),
 	}, map[string]*script{
 		"after safeWithin":       told().latchesAt(30),
@@ -83,7 +83,7 @@ func TestRuleFindsClearsThatProlongFailedStops(t *testing.T) {
 		"with override":       overridden,
 		"refused":             refused,
 		"at rest":             cleared(contradicted().from(35, rests), 40),
-		"without values":      cleared(contradicted().fault(32, 60, history.Silent), 40),
+		"without values":      cleared(contradicted().fault(32, 60, history.Unresponsive), 40),
 		"a first attempt":     cleared(unobserved(), 40),
 		"safe since the last": cleared(cleared(unobserved(), 40).from(42, rests).from(48, runs).latchesAt(50), 60),
 	})

@@ -125,7 +125,7 @@ func (m *moment) lineFailed(device int, span history.Span) bool {
 func (m *moment) rebound(device int) bool {
 	return slices.ContainsFunc(m.Faults, func(f history.During[history.Fault]) bool {
 		if f.Event.Device != device || f.From.After(m.now) ||
-			(f.Event.Kind != history.Exchanged && f.Event.Kind != history.OtherNamespaces) {
+			(f.Event.Kind != history.Replaced && f.Event.Kind != history.OtherNamespaces) {
 			return false
 		}
 		return requested(m.Edits, m.before(f.To, f.To.Sub(f.From)+aftermath), func(e history.Edit) bool {
@@ -154,8 +154,8 @@ func (m *moment) anyDisturbed(span history.Span) bool {
 	return m.disturbed(span, history.Server, history.Probe, history.Runtime)
 }
 
-// serverAway reports whether the API shows nothing now.
-func (m *moment) serverAway() bool { return m.disturbed(m.present(), history.Server) }
+// serverDown reports whether the API shows nothing now.
+func (m *moment) serverDown() bool { return m.disturbed(m.present(), history.Server) }
 
 // lossDelay returns the time by which lost programs may delay a safe value or a report.
 func (m *moment) lossDelay() (delay time.Duration) {
@@ -187,7 +187,7 @@ func (m *moment) connectionDelay(device int) time.Duration {
 // returnDelay returns the time until the runtime tries a lost device again, if no read can show that the device is back.
 func (m *moment) returnDelay(u *unit, t *tag) time.Duration {
 	wasLost := happened(m.Faults, m.since(u.holdBegan), func(f history.Fault) bool {
-		return (f.Kind == history.Silent && f.Device == t.device) || (f.Kind == history.PowerOff && m.sameLine(f.Device, t.device))
+		return (f.Kind == history.Unresponsive && f.Device == t.device) || (f.Kind == history.PowerOff && m.sameLine(f.Device, t.device))
 	})
 	if wasLost && m.has(wholeDevice(t.device), history.IgnoresReads) {
 		return lostRetry
@@ -214,10 +214,10 @@ func (m *moment) contested(u *unit, t *tag) bool {
 
 // writable reports whether the product can give an output its safe value now.
 func (m *moment) writable(u *unit, t *tag) bool {
-	if !t.plain || m.serverAway() || m.rebound(t.device) {
+	if !t.plain || m.serverDown() || m.rebound(t.device) {
 		return false
 	}
-	if m.has(t.devicePoint, history.PowerOff, history.Silent, history.Exchanged, history.IgnoresWrites) {
+	if m.has(t.devicePoint, history.PowerOff, history.Unresponsive, history.Replaced, history.IgnoresWrites) {
 		return false
 	}
 	for _, point := range t.group {

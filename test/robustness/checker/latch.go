@@ -72,7 +72,7 @@ func failuresLatch(s site, report suspect) {
 		report(bound, "the equipment does not stop after %s, but that does not latch", s.lastChance())
 	}
 	// A previous runtime may still feed the watchdog.
-	if s.unit.latched() && s.fed() && !s.disturbed(s.last(aftermath), history.Runtime) && !s.serverAway() {
+	if s.unit.latched() && s.fed() && !s.disturbed(s.last(aftermath), history.Runtime) && !s.serverDown() {
 		report(2*inputPeriod, "the stop has failed, but the watchdog is fed")
 	}
 }

@@ -64,8 +64,8 @@ type unit struct {
 	plans []history.During[*plan]
 	// runBegan is the time of the last START, and resultShown that of the last change of name or phase in status.sequence.
 	runBegan, resultShown time.Time
-	// holdsByItself counts how often the runtime has completed or held the Unit in this phase, before the server did.
-	holdsByItself int
+	// localDecisions counts how often the runtime has completed or held the Unit in this phase, before the server did.
+	localDecisions int
 	// latch is the last time in which status.failedStop was latched. failedUntil also includes the time after CLEAR.
 	latch       history.Span
 	failedUntil time.Time
@@ -232,10 +232,10 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	}
 	if next != u.phase {
 		u.phaseBegan = version.At
-		u.holdsByItself = 0
+		u.localDecisions = 0
 	}
 	if state != u.Status.State && (state == v1alpha1.UnitCompleting || (state == v1alpha1.UnitHolding && byRuntime(object.Status.Hold))) {
-		u.holdsByItself++
+		u.localDecisions++
 	}
 	if id := executedStop(object); next != u.phase || (id != "" && id != executedStop(u.Unit)) {
 		u.holdBegan = version.At

@@ -41,7 +41,7 @@ func TestOrdinaryRulesFindOnlyNeedlessStops(t *testing.T) {
 	for name, test := range map[string]expectation{
 		"a write and a stop":           {stopped(), ""},
 		"a repeated value":             {written().record(20, devices.Write, 0, 40), ""},
-		"a hold in a gap":              {newScript().fault(10, 13, history.Silent).state(12, v1alpha1.UnitHolding, no), Held},
+		"a hold in a gap":              {newScript().fault(10, 13, history.Unresponsive).state(12, v1alpha1.UnitHolding, no), Held},
 		"a latch":                      {latched, Latched},
 		"a safe value for a moment":    {written().record(20, devices.Write, 0, 5).record(20.01, devices.Write, 0, 40), Bumped},
 		"an old value after a stop":    {stopped().record(60, devices.Write, 0, 40), Bumped},

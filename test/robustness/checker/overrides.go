@@ -135,8 +135,8 @@ func (m *moment) mayBeOutOfService(required *module) bool {
 	return required.outOfService.possible(instant(m.now))
 }
 
-// mayGetOwedStop reports whether a device can get a stop at a time because it has missed one, and has then left service.
-func (m *moment) mayGetOwedStop(u *unit, required *module, at time.Time) bool {
+// mayGetPendingStop reports whether a device can get a stop at a time because it has missed one, and has then left service.
+func (m *moment) mayGetPendingStop(u *unit, required *module, at time.Time) bool {
 	past := history.Span{From: m.From, To: at}
 	if !required.outOfService.possible(past) || !u.wasInPhase(past, holding) {
 		return false

@@ -67,7 +67,7 @@ func TestRulesFindWrongReactionsToOverrides(t *testing.T) {
 	tripped := func() *script { return interlocked().sense(30, 1) }
 	held := func(second float64) *script { return tripped().held(second, v1alpha1.UnitHeld) }
 	alone := func() *script { return tripped().loseServer(50, 100) }
-	lost := func() *script { return newScript().fault(30, 100, history.Silent) }
+	lost := func() *script { return newScript().fault(30, 100, history.Unresponsive) }
 	serviced := func(s *script, until float64) *script {
 		return s.shows(v1alpha1.OverrideOutOfService, "", 2, until, until)
 	}

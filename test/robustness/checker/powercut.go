@@ -32,7 +32,7 @@ func (m *moment) endingPowerCut(u *unit) (history.Span, bool) {
 
 func powerCutsEndRuns(m *moment, u *unit, report suspect) {
 	cut, found := m.endingPowerCut(u)
-	if !found || m.now.Before(cut.To) || m.serverAway() || !u.promised.plain {
+	if !found || m.now.Before(cut.To) || m.serverDown() || !u.promised.plain {
 		return
 	}
 	if u.phase == active {
@@ -60,13 +60,13 @@ func powerCutsStopEquipment(s site, report suspect) {
 	if fedAgain && len(s.stopWrites(s.design.StopPoint(), cut.From)) == 0 && s.takesWrites(s.design.StopPoint()) {
 		report(0, "the watchdog is fed after a power cut, but the PLC has got no command to stop")
 	}
-	if fedAgain && s.serverAwaySince(cut.From) {
+	if fedAgain && s.serverDownSince(cut.From) {
 		report(0, "the watchdog is fed after a power cut, but the server is not back")
 	}
 }
 
-// serverAwaySince reports whether the server has been away without a break since a time.
-func (m *moment) serverAwaySince(since time.Time) bool {
+// serverDownSince reports whether the server has been away without a break since a time.
+func (m *moment) serverDownSince(since time.Time) bool {
 	return slices.ContainsFunc(m.Disturbances, func(d history.During[history.Disturbance]) bool {
 		return d.Event.Program == history.Server && !d.From.After(since) && d.To.After(m.now)
 	})

@@ -127,7 +127,7 @@ func (s site) faulted(span history.Span) bool {
 // cut reports whether requests were lost, so that a client may wait before it connects again.
 func (s site) cut(span history.Span) bool {
 	return happened(s.Faults, span, func(f history.Fault) bool {
-		return f.Kind == history.PowerOff || f.Kind == history.Silent || f.Kind == history.IgnoresWrites
+		return f.Kind == history.PowerOff || f.Kind == history.Unresponsive || f.Kind == history.IgnoresWrites
 	})
 }
 
@@ -167,7 +167,7 @@ func (s site) unattended() bool {
 
 // takesWrites reports whether a write can change a point of the PLC now.
 func (s site) takesWrites(point int) bool {
-	deaf := []history.FaultKind{history.PowerOff, history.Silent, history.IgnoresWrites, history.RefusesWrites, history.DiscardsWrites}
+	deaf := []history.FaultKind{history.PowerOff, history.Unresponsive, history.IgnoresWrites, history.RefusesWrites, history.DiscardsWrites}
 	return !s.has(devicePoint{0, point}, deaf...) && !s.unattended() && !s.halted()
 }
 

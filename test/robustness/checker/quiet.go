@@ -145,7 +145,7 @@ func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
 	if t.spec.SafeValue == nil || entry.Requested != t.hold {
 		return false
 	}
-	if m.mayGetOwedStop(u, t.module, entry.At) {
+	if m.mayGetPendingStop(u, t.module, entry.At) {
 		return true
 	}
 	// A runtime without contact holds by itself, and the API shows that later.
@@ -180,15 +180,15 @@ func otherMachinesGetNoWrites(m *moment, report suspect) {
 		case m.rebound(device):
 		case entry.Kind == devices.Misdirected:
 			report(0, "device%d: %s", device, entry)
-		case entry.Product != 0 && !m.justExchanged(device, entry.At):
+		case entry.Product != 0 && !m.justReplaced(device, entry.At):
 			report(0, "device%d is another product: %s", device, entry)
 		}
 	}
 }
 
-// justExchanged reports whether a write can have been on its way when the device was exchanged.
-func (m *moment) justExchanged(device int, at time.Time) bool {
+// justReplaced reports whether a write can have been on its way when the device was replaced.
+func (m *moment) justReplaced(device int, at time.Time) bool {
 	return slices.ContainsFunc(m.Faults, func(f history.During[history.Fault]) bool {
-		return f.Event.Kind == history.Exchanged && f.Event.Device == device && at.Sub(f.From).Abs() <= minRequestTime
+		return f.Event.Kind == history.Replaced && f.Event.Device == device && at.Sub(f.From).Abs() <= minRequestTime
 	})
 }

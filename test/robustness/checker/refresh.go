@@ -149,16 +149,16 @@ func safeValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 			bound += maxRequestTime
 		}
 		report(bound, "%s holds, but %s is not refreshed", u, t)
-	case m.onlyServerAway(u, t):
+	case m.onlyServerDown(u, t):
 		report(t.module.writeTime(), "%s holds, but %s is not refreshed without the server", u, t)
 	}
 }
 
-// onlyServerAway reports whether the server is away, and has left a healthy runtime that writes safe values.
-func (m *moment) onlyServerAway(u *unit, t *tag) bool {
+// onlyServerDown reports whether the server is away, and has left a healthy runtime that writes safe values.
+func (m *moment) onlyServerDown(u *unit, t *tag) bool {
 	span := m.since(u.phaseBegan.Add(-aftermath))
 	healthy := !m.lineFailed(t.device, span) && !m.disturbed(span, history.Probe, history.Runtime) && !m.drained(span) && !m.edited(span)
-	return m.serverAway() && healthy && u.Status.State.Sequence() == ""
+	return m.serverDown() && healthy && u.Status.State.Sequence() == ""
 }
 
 func lastValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
@@ -192,7 +192,7 @@ func lapsedValuesHold(m *moment, u *unit, t *tag, report suspect) {
 // successEndsWithFallback checks the outputs that cannot be read. True/kept checks the others.
 func successEndsWithFallback(m *moment, u *unit, t *tag, report suspect) {
 	accepted := m.lastEntry(t, m.now, isAccepted)
-	if u.reportsSuccess() && !m.serverAway() && !t.readable() && m.now.Sub(accepted.At) > devices.FallbackTime {
+	if u.reportsSuccess() && !m.serverDown() && !t.readable() && m.now.Sub(accepted.At) > devices.FallbackTime {
 		report(t.module.noticeTime()+m.lossDelay(), "%s reports success, but %s has fallen back", u, t)
 	}
 }

@@ -255,7 +255,7 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 	case name != v1alpha1.SequenceComplete:
 		// The server can be lost before the API shows the new state.
 		isOwn := func(c history.Command) bool { return c.Unit == u.Name }
-		return m.serverAway() && requested(m.Commands, m.causesOf(at, commandTime), isOwn)
+		return m.serverDown() && requested(m.Commands, m.causesOf(at, commandTime), isOwn)
 	default:
 		// The runtime begins it by itself.
 		withoutContact := m.disturbed(m.before(at, aftermath), history.Server, history.Runtime)

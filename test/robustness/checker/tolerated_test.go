@@ -24,11 +24,11 @@ func TestRuleFindsHoldsForToleratedEvents(t *testing.T) {
 		return s
 	}
 	checkRule(t, "Quiet/tolerated", map[string]*script{
-		"a short gap":  held().fault(45, 49.9, history.Silent),
+		"a short gap":  held().fault(45, 49.9, history.Unresponsive),
 		"a lost probe": lostProbe(false),
 	}, map[string]*script{
-		"a long gap":          held().fault(44, 49, history.Silent),
-		"two gaps":            held().fault(42, 46, history.Silent).fault(46.1, 50, history.Silent),
+		"a long gap":          held().fault(44, 49, history.Unresponsive),
+		"two gaps":            held().fault(42, 46, history.Unresponsive).fault(46.1, 50, history.Unresponsive),
 		"a stopped program":   held().fault(49, 50, history.Stopped),
 		"another cause":       heldBy(v1alpha1.HoldCauseOutput).fault(47, 49, history.PowerOff),
 		"the only connection": lostProbe(true),

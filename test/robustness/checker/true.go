@@ -9,7 +9,7 @@ import (
 
 // successNeedsSafeValues checks the first report of success after a command, which is the exit code of hold.
 func successNeedsSafeValues(m *moment, u *unit, report suspect) {
-	if !u.reportsSuccess() || m.serverAway() {
+	if !u.reportsSuccess() || m.serverDown() {
 		return
 	}
 	for _, t := range slices.Concat(u.promised.outputs, u.declared.outputs) {
@@ -22,7 +22,7 @@ func successNeedsSafeValues(m *moment, u *unit, report suspect) {
 }
 
 func successEndsWithDifference(m *moment, u *unit, report suspect) {
-	if !u.reportsSuccess() || m.serverAway() {
+	if !u.reportsSuccess() || m.serverDown() {
 		return
 	}
 	for _, t := range slices.Concat(u.promised.outputs, u.declared.outputs) {
@@ -36,7 +36,7 @@ func successEndsWithDifference(m *moment, u *unit, report suspect) {
 		if m.observable(u, t) && !m.hadSafeValue(t, m.present()) {
 			report(bound, "%s reports success, but %s differs from its safe value %v", u, t, t.hold)
 		}
-		if t.plain && m.has(t.devicePoint, history.Exchanged) {
+		if t.plain && m.has(t.devicePoint, history.Replaced) {
 			report(bound+identityPeriod, "%s reports success, but the device of %s is another one", u, t)
 		}
 	}

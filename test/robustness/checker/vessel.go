@@ -25,8 +25,8 @@ func vesselRules() []rule {
 		{"Awake/idle", atSite(overflowsInIdleHaveAlarms)},
 		{"Quiet/run-on", atSite(runOnsLast)},
 		{"Service/started", atSite(nothingStartsOutOfService)},
-		{"Service/owed", atSite(owedStopsArrive)},
-		{"Service/fed", atSite(owedStopsPrecedeWatchdogs)},
+		{"Service/pending", atSite(pendingStopsArrive)},
+		{"Service/fed", atSite(pendingStopsPrecedeWatchdogs)},
 		{"Service/disturbed", atSite(workIsUndisturbed)},
 	}
 }
@@ -123,19 +123,19 @@ func nothingStartsOutOfService(s site, report suspect) {
 	}
 }
 
-// owedStopsArrive applies in each state of the Unit, to equipment that the Unit has started.
-func owedStopsArrive(s site, report suspect) {
+// pendingStopsArrive applies in each state of the Unit, to equipment that the Unit has started.
+func pendingStopsArrive(s site, report suspect) {
 	switchedOn := s.Driven || s.Starved
-	owed := switchedOn && !s.incident(s.since(s.From), equipment.LocalStart)
+	pending := switchedOn && !s.incident(s.since(s.From), equipment.LocalStart)
 	reachable := s.outOfService() && s.takesWrites(s.design.StopPoint())
-	if !owed || !reachable {
+	if !pending || !reachable {
 		return
 	}
 	report(s.missedStopTime(), "the PLC is out of service and answers, but the equipment is still switched on")
 }
 
-// owedStopsPrecedeWatchdogs finds a watchdog that would revive the equipment.
-func owedStopsPrecedeWatchdogs(s site, report suspect) {
+// pendingStopsPrecedeWatchdogs finds a watchdog that would revive the equipment.
+func pendingStopsPrecedeWatchdogs(s site, report suspect) {
 	for _, entry := range s.recentWrites() {
 		if entry.Point != equipment.Watchdog || !s.plc.outOfService.certain(instant(entry.At)) {
 			continue

@@ -5,7 +5,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// maxCommands is the number of commands within which a mended plant runs again.
+// maxCommands is the number of commands within which a repaired plant runs again.
 const maxCommands = 6
 
 func (b *batchAudit) goalIsReached(task history.Task) {
@@ -26,18 +26,18 @@ func (b *batchAudit) adviceIsSound(task history.Task) {
 		if request.Err != nil {
 			b.report(request.To, "Way/refused", "%s is advised, but fails: %v", text, request.Err)
 		}
-		mended := !task.MendedAt.IsZero() && !request.From.Before(task.MendedAt)
+		repaired := !task.RepairedAt.IsZero() && !request.From.Before(task.RepairedAt)
 		suspends := step.Action == v1alpha1.AdviceBypass || step.Action == v1alpha1.AdviceOutOfService
-		needless := mended && suspends
+		needless := repaired && suspends
 		// Even a broken sensor needs no override.
 		if needless || step.Override {
 			b.report(request.To, "Way/override", "%s suspends a protection without need", text)
 		}
-		if mended && step.Action == v1alpha1.AdviceCommand {
+		if repaired && step.Action == v1alpha1.AdviceCommand {
 			commands = append(commands, text)
 		}
 	}
 	if len(commands) > maxCommands {
-		b.report(task.To, "Way/long", "the mended plant needs %q for %s", commands, task.Goal)
+		b.report(task.To, "Way/long", "the repaired plant needs %q for %s", commands, task.Goal)
 	}
 }

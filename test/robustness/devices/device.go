@@ -62,7 +62,7 @@ type simulator interface {
 	spec(maxConnections *int32) v1alpha1.IOModuleSpec
 	address(point int) string
 	setIdentity(identity)
-	setSilent(on bool)
+	setUnresponsive(on bool)
 	setDelay(time.Duration)
 	limitConnections(n int)
 }
@@ -202,13 +202,13 @@ func (d *Device) Restart(downtime time.Duration, values map[int]float64) error {
 }
 
 // Blackhole makes the device accept connections and lose all requests. Lost requests are not in the record.
-func (d *Device) Blackhole(on bool) { d.simulator.setSilent(on) }
+func (d *Device) Blackhole(on bool) { d.simulator.setUnresponsive(on) }
 
 // Delay delays every reply.
 func (d *Device) Delay(delay time.Duration) { d.simulator.setDelay(delay) }
 
-// Exchange restarts the device as another product with the same points and values. Product 0 is the original one.
-func (d *Device) Exchange(product int) error {
+// Replace restarts the device as another product with the same points and values. Product 0 is the original one.
+func (d *Device) Replace(product int) error {
 	return d.restartWith(func() { d.identity.product = product })
 }
 

@@ -93,7 +93,7 @@ func TestWriteQuirks(t *testing.T) {
 	})
 }
 
-func TestUnreadableDeviceAnswersItsCheck(t *testing.T) {
+func TestUnreadableDevicePassesItsCheck(t *testing.T) {
 	overAll(t, func(t *testing.T, device *Device, client driver.Device, channel driver.Channel) {
 		for _, quirk := range []ReadQuirk{FailReads, IgnoreReads} {
 			device.OnAllReads(quirk)
@@ -106,7 +106,7 @@ func TestUnreadableDeviceAnswersItsCheck(t *testing.T) {
 	})
 }
 
-func TestExchangeAndFirmwareChangeTheIdentity(t *testing.T) {
+func TestReplacementAndFirmwareChangeTheIdentity(t *testing.T) {
 	overAll(t, func(t *testing.T, device *Device, client driver.Device, _ driver.Channel) {
 		identify := func() driver.Identity {
 			reconnect(t, client)
@@ -119,7 +119,7 @@ func TestExchangeAndFirmwareChangeTheIdentity(t *testing.T) {
 		updated := identify()
 		assert.Equal(t, original.Product, updated.Product)
 		assert.NotEqual(t, original.Revision, updated.Revision)
-		require.NoError(t, device.Exchange(1))
+		require.NoError(t, device.Replace(1))
 		assert.NotEqual(t, original.Product, identify().Product)
 	})
 }

@@ -47,7 +47,7 @@ func (c *controller) spec(maxConnections *int32) v1alpha1.IOModuleSpec {
 }
 
 func (c *controller) address(point int) string     { return symbol(point) }
-func (c *controller) setSilent(on bool)            { c.Blackhole(on) }
+func (c *controller) setUnresponsive(on bool)      { c.Blackhole(on) }
 func (c *controller) setDelay(delay time.Duration) { c.Delay(delay) }
 func (c *controller) limitConnections(n int)       { c.MaxClients(n) }
 

@@ -111,7 +111,7 @@ func (m *modbusUnit) setIdentity(i identity) {
 	m.Unit(m.id).SetIdentity(map[byte]string{0: "fieldplane", 1: i.productName(), 2: i.revision()})
 }
 
-func (m *modbusUnit) setSilent(on bool)            { m.Unit(m.id).Unresponsive(on) }
+func (m *modbusUnit) setUnresponsive(on bool)      { m.Unit(m.id).Unresponsive(on) }
 func (m *modbusUnit) setDelay(delay time.Duration) { m.Delay(delay) }
 func (m *modbusUnit) limitConnections(n int)       { m.MaxClients(n) }
 
@@ -120,7 +120,7 @@ func (m *modbusUnit) respond(request []byte, execute func() []byte) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	points := m.pointsOf(request)
-	onRead := AnswerReads
+	onRead := ServeReads
 	for _, point := range points {
 		value, quirk := m.device.read(point)
 		m.toTable(point, value)

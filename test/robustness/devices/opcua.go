@@ -58,7 +58,7 @@ func (s *uaServer) address(point int) string {
 	return opcuatest.NodeID(symbol(point))
 }
 
-func (s *uaServer) setSilent(on bool)            { s.Blackhole(on) }
+func (s *uaServer) setUnresponsive(on bool)      { s.Blackhole(on) }
 func (s *uaServer) setDelay(delay time.Duration) { s.Delay(delay) }
 func (s *uaServer) limitConnections(n int)       { s.MaxClients(n) }
 
@@ -132,7 +132,7 @@ func (s *uaServer) read(request *ua.ReadRequest, execute func() ua.Response) ua.
 			return nil
 		case FailReads:
 			reply.Results[i] = &ua.DataValue{EncodingMask: ua.DataValueStatusCode, Status: ua.StatusBadDeviceFailure}
-		case AnswerReads:
+		case ServeReads:
 			reply.Results[i].Value = ua.MustVariant(s.device.typed(point, value))
 		}
 	}

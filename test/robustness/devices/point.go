@@ -54,8 +54,8 @@ type ReadQuirk int
 // Quirks for reads. If a request includes several points, IgnoreReads applies to all of them. Over Modbus, FailReads does too.
 // Over S7, FailReads applies to all points of an item, such as the bits of a byte.
 const (
-	// AnswerReads returns the value.
-	AnswerReads ReadQuirk = iota
+	// ServeReads returns the value.
+	ServeReads ReadQuirk = iota
 	// FailReads reports a failure of the device: Modbus exception 4, Bad_DeviceFailure, CIP status 0x10 or S7 code 1.
 	FailReads
 	// IgnoreReads does not reply.
@@ -94,7 +94,7 @@ type Entry struct {
 	Fate      WriteQuirk
 	// Value is the value of the point afterwards.
 	Value float64
-	// Product is the product that was installed. See Exchange.
+	// Product is the product that was installed. See Replace.
 	Product int
 }
 
@@ -218,7 +218,7 @@ func (d *Device) read(point int) (float64, ReadQuirk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.points[point].onRead == ReportNoValue {
-		return NoValue, AnswerReads
+		return NoValue, ServeReads
 	}
 	return d.points[point].shown(), d.points[point].onRead
 }

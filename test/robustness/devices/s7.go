@@ -36,7 +36,7 @@ func (c *cpu) spec(maxConnections *int32) v1alpha1.IOModuleSpec {
 	}
 }
 
-func (c *cpu) setSilent(on bool)            { c.Blackhole(on) }
+func (c *cpu) setUnresponsive(on bool)      { c.Blackhole(on) }
 func (c *cpu) setDelay(delay time.Duration) { c.Delay(delay) }
 func (c *cpu) limitConnections(n int)       { c.MaxConnections(n) }
 

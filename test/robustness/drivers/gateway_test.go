@@ -31,7 +31,7 @@ func (s site) startGateway(framing v1alpha1.ModbusFraming, at ...uint16) (*modbu
 }
 
 // Req: S-15
-func TestSilentRegisterBehindGateway(t *testing.T) {
+func TestUnresponsiveRegisterBehindGateway(t *testing.T) {
 	const targetFailed = 0x0B
 	for name, c := range map[string]struct {
 		framing v1alpha1.ModbusFraming

@@ -22,7 +22,7 @@ func TestHeldAppearsOnlyAfterTheRepair(t *testing.T) {
 	const failsAt, outage = 10 * time.Second, 20 * time.Second
 	plant := scenario.Moves()[0].Plant
 	for _, fault := range []history.Fault{
-		{Kind: history.Silent}, {Kind: history.Silent, Device: 1},
+		{Kind: history.Unresponsive}, {Kind: history.Unresponsive, Device: 1},
 		{Kind: history.PowerOff, Device: 1}, {Kind: history.FailsReads, Device: 1},
 	} {
 		fault.Point = history.AllPoints

@@ -21,7 +21,7 @@ import (
 func TestFaultTimeAppliesOnAllLines(t *testing.T) {
 	for n := range testkit.Cases(*seeds/24, *seeds/6) {
 		seed := *firstSeed + n
-		kind := history.Silent
+		kind := history.Unresponsive
 		if seed%5 == 0 {
 			kind = history.PowerOff
 		}

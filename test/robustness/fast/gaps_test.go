@@ -53,7 +53,7 @@ func TestTableOfGapsIsCurrent(t *testing.T) {
 
 // measureGap returns a row of the table.
 func measureGap(t *testing.T, protocol v1alpha1.Protocol, gap time.Duration) string {
-	h, stops := run(t, scenario.Silence(protocol, gap))
+	h, stops := run(t, scenario.UnresponsiveDevice(protocol, gap))
 	if gap < faultTime {
 		assert.Empty(t, stops, "%s, %s", protocol, gap)
 	}

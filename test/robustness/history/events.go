@@ -97,11 +97,11 @@ func (o Override) String() string {
 // FaultKind is a fault or quirk of a device.
 type FaultKind string
 
-// Faults of a whole device. All except Silent interrupt the connections of its line.
+// Faults of a whole device. All except Unresponsive interrupt the connections of its line.
 const (
 	PowerOff        FaultKind = "is off"
-	Silent          FaultKind = "is silent"
-	Exchanged       FaultKind = "is another product"
+	Unresponsive    FaultKind = "is silent"
+	Replaced        FaultKind = "is another product"
 	NewFirmware     FaultKind = "gets new firmware"
 	OtherNamespaces FaultKind = "has its namespaces in another order"
 )

@@ -25,8 +25,8 @@ type Task struct {
 	Reached bool
 	// Advised is false if the operator only waits for the goal.
 	Advised bool
-	// MendedAt is the time since which the plant has no fault, or zero.
-	MendedAt time.Time
+	// RepairedAt is the time since which the plant has no fault, or zero.
+	RepairedAt time.Time
 	// Steps are the requests that the status has advised.
 	Steps []Request[v1alpha1.AdviceStep]
 }

@@ -56,7 +56,7 @@ func mutants() []mutant {
 		file:    "pkg/unitruntime/conditions/monitor.go",
 		correct: `case badTooLong:`,
 		faulty:  `case badTooLong: if i != m.completion { break };`,
-		rule:    `Awake/blind`,
+		rule:    `Awake/quality`,
 	}, {
 		name:    "a stop command is sent only once",
 		file:    "pkg/unitruntime/outputs/delivery.go",
@@ -154,11 +154,11 @@ func mutants() []mutant {
 		faulty:  `c.count.Exceeded = false`,
 		rule:    `Batch/excess`,
 	}, {
-		name:    "a device that is out of service is owed no stop",
+		name:    "a device that is out of service gets no pending stop",
 		file:    "pkg/unitruntime/outputs/service.go",
 		correct: `case w.service.unstopped, w.hasOpenPulse():`,
 		faulty:  `case false:`,
-		rule:    `Service/(owed|fed)`,
+		rule:    `Service/(pending|fed)`,
 	}, {
 		name:    "the advice knows no manual run",
 		file:    "pkg/controllers/physical/unit/advice.go",

@@ -63,7 +63,7 @@ func TestDroppedPacketsStopNothing(t *testing.T) {
 		require.NoError(t, err)
 		t.Run(string(protocol), func(t *testing.T) {
 			t.Parallel()
-			requireSilence(t, prefix, wire)
+			requirePacketLoss(t, prefix, wire)
 			day := scenario.Gaps(devices.Options{Protocol: protocol, Host: prefix + "1"}, *gaps, *gap)
 			h, err := robustness.Run(t.Context(), form{t: t, wire: wire}, day)
 			require.NoError(t, err)
@@ -76,8 +76,8 @@ func TestDroppedPacketsStopNothing(t *testing.T) {
 	}
 }
 
-// requireSilence checks that a wire can drop packets. Otherwise the node would refuse a connection to a closed port.
-func requireSilence(t *testing.T, prefix, wire string) {
+// requirePacketLoss checks that a wire can drop packets. Otherwise the node would refuse a connection to a closed port.
+func requirePacketLoss(t *testing.T, prefix, wire string) {
 	require.NoError(t, network.Drop(wire))
 	_, err := net.DialTimeout("tcp", prefix+"2:1", time.Second)
 	require.True(t, os.IsTimeout(err), "%v", err)

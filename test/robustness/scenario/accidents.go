@@ -143,7 +143,7 @@ func accidents() map[string]accident {
 
 // loseLink cuts the PLC off until safeWithin has passed. The equipment then obeys at once, and the operator sends only RESTART.
 func (s shift) loseLink() {
-	s.add(history.Fault{Kind: history.Silent, Point: history.AllPoints}, long/2)
+	s.add(history.Fault{Kind: history.Unresponsive, Point: history.AllPoints}, long/2)
 	s.settle(startTime)
 	s.tryAgain()
 }

@@ -23,15 +23,15 @@ const (
 // Dosed waits until the vessel has got a number of litres.
 type Dosed float64
 
-// Trouble begins a Fault or an Incident. It lasts until Mend, or until the advice asks for a repair or a check.
+// Trouble begins a Fault or an Incident. It lasts until Repair, or until the advice asks for a repair or a check.
 type Trouble struct {
 	Event any
-	// BeyondRepair means that only Mend ends it.
+	// BeyondRepair means that only Repair ends it.
 	BeyondRepair bool
 }
 
-// Mend ends all troubles.
-type Mend struct{}
+// Repair ends all troubles.
+type Repair struct{}
 
 // Spike makes one reading of a point wrong.
 type Spike LocalChange

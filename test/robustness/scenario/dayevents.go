@@ -35,7 +35,7 @@ func ordinaryEvents() []ordinaryEvent {
 		{"short-gap", anyPlant, (*day).shortGap},
 		{"long-gap", anyPlant, (*day).longGap},
 		{"close-gaps", anyPlant, (*day).closeGaps},
-		{"silent-meter", withMeter, (*day).silenceMeter},
+		{"silent-meter", withMeter, (*day).blackholeMeter},
 		{"packet-loss", anyPlant, func(d *day) { d.slowDown(history.LosesPackets, 200*ms, 8*time.Second) }},
 		{"latency", anyPlant, func(d *day) { d.slowDown(history.Lags, d.between(10*ms, 30*ms), 8*time.Second) }},
 		{mobileRadio, func(p Plant) bool { return p.SlowLink }, (*day).lag},
@@ -115,16 +115,16 @@ func (d *day) gap(length, pause time.Duration) {
 	everywhere := oneIn(d.r, 2)
 	for i, device := range d.Plant.Devices {
 		if everywhere || device.Line == d.Plant.Devices[d.device].Line {
-			d.add(history.Fault{Kind: history.Silent, Device: i, Point: history.AllPoints}, length)
+			d.add(history.Fault{Kind: history.Unresponsive, Device: i, Point: history.AllPoints}, length)
 		}
 	}
 	d.settle(pause)
 }
 
-// silenceMeter lets a user work with the Unit after the device that it only monitors has fallen silent.
-func (d *day) silenceMeter() {
+// blackholeMeter lets a user work with the Unit after the device that it only monitors has fallen silent.
+func (d *day) blackholeMeter() {
 	lasts := pick(d.r, 6*time.Second, 15*time.Second, 30*time.Second, 2*time.Minute)
-	d.add(history.Fault{Kind: history.Silent, Device: len(d.Plant.Devices) - 1, Point: history.AllPoints}, lasts)
+	d.add(history.Fault{Kind: history.Unresponsive, Device: len(d.Plant.Devices) - 1, Point: history.AllPoints}, lasts)
 	d.now += d.between(0, lasts)
 	pick(d.r, d.stopAndStart, func() { d.change(speedTag) })()
 	d.settle(calmTime)

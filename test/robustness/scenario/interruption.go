@@ -105,7 +105,7 @@ func moments() []moment {
 	}
 }
 
-func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bool) Interruption {
+func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverDown bool) Interruption {
 	i := Interruption{Name: fmt.Sprintf("%s/%s/%s", t.name, m.name, loss), Sequence: t.sequence, Arrived: m.arrived}
 	i.build()
 	unit := i.Plant.Units[0]
@@ -132,11 +132,11 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bo
 		i.Plant.Units[0].Tags[0].OnDifference = v1alpha1.DifferenceReport
 	}
 	if m.losesNext {
-		silence := history.Fault{Kind: history.Silent, Point: history.AllPoints}
+		silence := history.Fault{Kind: history.Unresponsive, Point: history.AllPoints}
 		from := time.Duration(m.arrived)*stepPause - stepPause/2
 		steps = append(steps, Step{At: from, For: m.delay - from + time.Millisecond, Event: silence})
 	}
-	if serverAway {
+	if serverDown {
 		i.Name += " without the server"
 		i.Duration += serverLoss
 		i.Forgotten = loss == history.NodeLost

@@ -164,7 +164,7 @@ func (g *generator) runOverridden(kind v1alpha1.OverrideType, how ending, lost l
 		g.addAt(trouble, Signal{Device: level.Device, Point: level.Point, Value: signal(unit.Interlocks[0].TagCondition)}, 2*long)
 	} else {
 		g.addOverride(outOfService(unit, 1), how, begin, end)
-		g.addAt(trouble, history.Fault{Kind: history.Silent, Device: 1, Point: history.AllPoints}, 2*long)
+		g.addAt(trouble, history.Fault{Kind: history.Unresponsive, Device: 1, Point: history.AllPoints}, 2*long)
 	}
 	if how == isEnded || how == isEdited {
 		// These need the server.

@@ -29,7 +29,7 @@ type Scenario struct {
 	Steps    []Step
 	Duration time.Duration
 	// Script replaces Steps and Duration in a Batch. Each item begins when the previous one has ended. It is a Step or its event,
-	// a Trouble, Mend, a history.Goal for the operator, or something to wait for: a time.Duration, a UnitState or Dosed.
+	// a Trouble, Repair, a history.Goal for the operator, or something to wait for: a time.Duration, a UnitState or Dosed.
 	Script []any
 	// Careless means that the server may refuse the objects of the plant.
 	Careless bool
@@ -222,7 +222,7 @@ func (g *generator) localChange(unit Unit) {
 func (g *generator) fault(unit Unit) {
 	tag := pick(g.r, unit.Tags...)
 	device := g.Plant.Devices[tag.Device]
-	kinds := []history.FaultKind{history.PowerOff, history.PowerOff, history.Silent, history.Exchanged, history.NewFirmware}
+	kinds := []history.FaultKind{history.PowerOff, history.PowerOff, history.Unresponsive, history.Replaced, history.NewFirmware}
 	if device.Protocol == v1alpha1.ProtocolOPCUA {
 		kinds = append(kinds, history.OtherNamespaces, history.OtherNamespaces)
 	}

@@ -310,7 +310,7 @@ func (s shift) writeFault(kind history.FaultKind) history.Fault {
 
 func (s shift) cutCable() {
 	device := pick(s.r, 0, 0, s.design.Sensors)
-	cut := history.Fault{Kind: pick(s.r, history.PowerOff, history.Silent, history.Silent), Device: device, Point: history.AllPoints}
+	cut := history.Fault{Kind: pick(s.r, history.PowerOff, history.Unresponsive, history.Unresponsive), Device: device, Point: history.AllPoints}
 	s.addFor(fmt.Sprint("line", device), cut, pick(s.r, 2*time.Second, 15*time.Second, long))
 }
 

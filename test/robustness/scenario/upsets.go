@@ -24,12 +24,12 @@ func upsets() []upset {
 		{"two-batches", (*batch).twoBatches, nil},
 		{"overfill", (*batch).overfill, nil},
 		{"dead-level", func(b *batch) { b.loseSensor(b.noValue(equipment.Level)) }, nil},
-		{"owed-stop", (*batch).oweStop, nil},
+		{"pending-stop", (*batch).leaveStopPending, nil},
 		{"drain-opened-in-idle", (*batch).openDrainInIdle, nil},
 		{"failed-device", (*batch).failDevice, nil},
 		{"spikes", (*batch).spikes, nil},
 		{"stuck-flow", func(b *batch) { b.loseSensor(equipment.FlowSticks) }, needs{aSkid}},
-		{"blind-at-the-limit", (*batch).blindAtTheLimit, nil},
+		{"bad-quality-at-the-limit", (*batch).badQualityAtTheLimit, nil},
 		{"out-of-service", (*batch).startOutOfService, nil},
 		{"run-on", (*batch).stopWithRunOn, needs{aSkid, aSecondDevice, aRunOn}},
 		{"meter-reset", (*batch).resetMeter, needs{oftenAPrefill}},
@@ -97,10 +97,10 @@ func (b *batch) resetMeter() {
 	b.goOn()
 }
 
-// blindAtTheLimit hides the meter for less or more than the fault time.
-func (b *batch) blindAtTheLimit() {
-	blind := Step{Event: b.noValue(equipment.Meter), For: pick(b.r, 4500*time.Millisecond, 10*time.Second)}
-	b.then(b.command(v1alpha1.CommandStart), Dosed(batchSize-1-b.r.IntN(4)), blind, history.FinishBatch)
+// badQualityAtTheLimit hides the meter for less or more than the fault time.
+func (b *batch) badQualityAtTheLimit() {
+	badQuality := Step{Event: b.noValue(equipment.Meter), For: pick(b.r, 4500*time.Millisecond, 10*time.Second)}
+	b.then(b.command(v1alpha1.CommandStart), Dosed(batchSize-1-b.r.IntN(4)), badQuality, history.FinishBatch)
 }
 
 // stopLate keeps the stop from the PLC at the end of a batch, while the meter can be read.
@@ -139,7 +139,7 @@ func (b *batch) failDevice() {
 	fault := pick(b.r, b.outage(0), b.outage(b.design.Sensors), halt, b.noValue(equipment.Level))
 	b.beginBriefly()
 	b.then(Trouble{Event: fault}, v1alpha1.UnitHeld)
-	b.sometimes(upTo(b.r, 2*clearTime), Mend{})
+	b.sometimes(upTo(b.r, 2*clearTime), Repair{})
 	b.goOn()
 }
 
@@ -153,7 +153,7 @@ func (b *batch) expireWatchdog() {
 func (b *batch) failStop() {
 	deaf := history.Fault{Kind: pick(b.r, history.RefusesWrites, history.DiscardsWrites), Point: b.design.StopPoint()}
 	b.begin()
-	b.then(Trouble{Event: deaf}, b.command(pick(b.r, v1alpha1.CommandHold, v1alpha1.CommandStop)), clearTime+upTo(b.r, long), Mend{})
+	b.then(Trouble{Event: deaf}, b.command(pick(b.r, v1alpha1.CommandHold, v1alpha1.CommandStop)), clearTime+upTo(b.r, long), Repair{})
 	b.goOn()
 }
 
@@ -231,13 +231,13 @@ func (b *batch) startOutOfService() {
 	b.then(outOfService(b.Unit, 0), v1alpha1.UnitComplete)
 }
 
-// oweStop takes a PLC out of service that has missed its stop. After the stop has arrived, people work at the equipment.
-func (b *batch) oweStop() {
+// leaveStopPending takes a PLC out of service that has missed its stop. After the stop has arrived, people work at the equipment.
+func (b *batch) leaveStopPending() {
 	b.beginBriefly()
 	b.then(Trouble{Event: b.outage(0), BeyondRepair: true}, v1alpha1.UnitHeld, calmTime, outOfService(b.Unit, 0), 2*time.Second)
 	b.sometimes(b.command(v1alpha1.CommandStop), history.ReachIdle)
 	b.sometimes(b.lostProgram(), returnTime)
-	b.then(Mend{}, 2*clearTime, equipment.LocalStart)
+	b.then(Repair{}, 2*clearTime, equipment.LocalStart)
 }
 
 // begin starts a batch, and waits until it has a part of its amount.
@@ -250,7 +250,7 @@ func (b *batch) goOn() { b.then(history.RunAgain, history.FinishBatch) }
 
 func (b *batch) workByHand() {
 	b.then(history.MoveByHand, b.command(v1alpha1.CommandStop), history.ReachIdle)
-	b.sometimes(Mend{}, history.RunAgain)
+	b.sometimes(Repair{}, history.RunAgain)
 }
 
 func (b *batch) then(items ...any) { b.script = append(b.script, items...) }
@@ -270,7 +270,7 @@ func (b *batch) noValue(point int) history.Fault {
 }
 
 func (b *batch) outage(device int) history.Fault {
-	return history.Fault{Kind: pick(b.r, history.PowerOff, history.Silent), Device: device, Point: history.AllPoints}
+	return history.Fault{Kind: pick(b.r, history.PowerOff, history.Unresponsive), Device: device, Point: history.AllPoints}
 }
 
 func (b *batch) lostProgram() Step {

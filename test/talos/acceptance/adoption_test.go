@@ -79,7 +79,7 @@ func (s *site) generateConfig(t *testing.T, m *machine) {
 	require.NoError(t, access.Save(s.path("plant/talosconfig")))
 }
 
-// installServer follows docs/howto/install.md, with a folder on the machine as storage.
+// installServer follows docs/howto/install.md, with a directory on the machine as storage.
 func (s *site) installServer(t *testing.T, m *machine) {
 	deploy, err := filepath.Abs(repository + "/artifacts/deploy")
 	require.NoError(t, err)

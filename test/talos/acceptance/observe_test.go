@@ -128,8 +128,8 @@ func apiServerOf(m *machine) string {
 	return netip.AddrPortFrom(m.Address, constants.DefaultControlPlanePort).String()
 }
 
-// apiServerAnswers reports whether the API server of a machine completes a handshake. It sends no data.
-func apiServerAnswers(ctx context.Context, m *machine) bool {
+// apiServerResponds reports whether the API server of a machine completes a handshake. It sends no data.
+func apiServerResponds(ctx context.Context, m *machine) bool {
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
 	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}
@@ -145,7 +145,7 @@ func withoutAPIServer(ctx context.Context, selected []*machine) (down []*machine
 	answers := make([]bool, len(selected))
 	var group sync.WaitGroup
 	for i, m := range selected {
-		group.Go(func() { answers[i] = apiServerAnswers(ctx, m) })
+		group.Go(func() { answers[i] = apiServerResponds(ctx, m) })
 	}
 	group.Wait()
 	for i, m := range selected {
@@ -167,7 +167,7 @@ func (s *site) anyAPIServer() string {
 	)
 	for _, m := range s.named {
 		group.Go(func() {
-			if apiServerAnswers(ctx, m) {
+			if apiServerResponds(ctx, m) {
 				first.Do(func() { address = apiServerOf(m) })
 				cancel()
 			}

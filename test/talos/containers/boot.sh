@@ -17,9 +17,9 @@ mkdir -p "$root"
 # The root must not be on a disk. Before a reboot, Talos unmounts all disks, and for the root that makes the whole disk read-only.
 mount -t tmpfs -o mode=755 root "$root"
 cp -a "$IMAGE/." "$root"
-for folder in etc/cni run system; do mount -t tmpfs -o mode=755 tmpfs "$root/$folder"; done
+for directory in etc/cni run system; do mount -t tmpfs -o mode=755 tmpfs "$root/$directory"; done
 keep() { mkdir -p "$1" "$root/$2" && mount --bind "$1" "$root/$2"; }
-for folder in etc/kubernetes system/state var; do keep "$DATA/$folder" "$folder"; done
+for directory in etc/kubernetes system/state var; do keep "$DATA/$directory" "$directory"; done
 keep "$LOGS" var/log
 mkdir -p "$root/system/run/hardware"
 

@@ -23,8 +23,8 @@ const (
 	gateway = "10.5.0.1"
 )
 
-// folders are absolute paths.
-type folders struct {
+// directories are absolute paths.
+type directories struct {
 	source string
 	// talos has the files of one version of Talos.
 	talos string
@@ -32,14 +32,14 @@ type folders struct {
 	logs  string
 }
 
-func (f folders) inSource(path string) string { return filepath.Join(f.source, path) }
+func (f directories) inSource(path string) string { return filepath.Join(f.source, path) }
 
 func main() {
-	var f folders
-	flag.StringVar(&f.source, "source", "", "`folder` of the repository")
-	flag.StringVar(&f.talos, "talos", "", "`folder` into which build.sh has built a version of Talos")
-	flag.StringVar(&f.data, "data", "", "`folder` for the disks of the machines")
-	flag.StringVar(&f.logs, "logs", "", "`folder` for the logs of the machines")
+	var f directories
+	flag.StringVar(&f.source, "source", "", "`directory` of the repository")
+	flag.StringVar(&f.talos, "talos", "", "`directory` into which build.sh has built a version of Talos")
+	flag.StringVar(&f.data, "data", "", "`directory` for the disks of the machines")
+	flag.StringVar(&f.logs, "logs", "", "`directory` for the logs of the machines")
 	count := flag.Int("count", 1, "`number` of machines")
 	flag.Parse()
 	if os.Getenv("ISOLATED_PID") == "" || flag.NArg() == 0 {
@@ -52,7 +52,7 @@ func main() {
 	}
 }
 
-func run(f folders, count int, test []string) error {
+func run(f directories, count int, test []string) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancelCause(context.Background())

@@ -48,7 +48,7 @@ func startRegistry() (*httptest.Server, error) {
 }
 
 // pushImages fills the mirror, and returns its versions of Kubernetes, the oldest first.
-func pushImages(ctx context.Context, f folders) (versions []string, err error) {
+func pushImages(ctx context.Context, f directories) (versions []string, err error) {
 	built := f.inSource("_local/talos")
 	etcd, err := defaultImage(f, constants.EtcdImage)
 	if err != nil {
@@ -81,7 +81,7 @@ func pushImages(ctx context.Context, f folders) (versions []string, err error) {
 		return nil, err
 	}
 	for reference, program := range programs {
-		image, err := withProgram(base, program)
+		image, err := withBinary(base, program)
 		if err != nil {
 			return nil, err
 		}
@@ -93,7 +93,7 @@ func pushImages(ctx context.Context, f folders) (versions []string, err error) {
 }
 
 // defaultImage returns a repository with the tag that this version of Talos pulls.
-func defaultImage(f folders, repository string) (string, error) {
+func defaultImage(f directories, repository string) (string, error) {
 	tag, err := os.ReadFile(filepath.Join(f.talos, path.Base(repository)+".tag"))
 	return repository + ":" + strings.TrimSpace(string(tag)), err
 }
@@ -119,8 +119,8 @@ func baseImage(layerFile string) (v1.Image, error) {
 	return mutate.AppendLayers(image, static.NewLayer(layer, types.OCIUncompressedLayer))
 }
 
-// withProgram adds a program where Talos expects it.
-func withProgram(base v1.Image, program string) (v1.Image, error) {
+// withBinary adds a program where Talos expects it.
+func withBinary(base v1.Image, program string) (v1.Image, error) {
 	content, err := os.ReadFile(program)
 	if err != nil {
 		return nil, err
@@ -141,8 +141,8 @@ func withProgram(base v1.Image, program string) (v1.Image, error) {
 }
 
 // pushLayout pushes the images of fieldplane that have a tag.
-func pushLayout(ctx context.Context, folder string) error {
-	all, err := layout.ImageIndexFromPath(folder)
+func pushLayout(ctx context.Context, directory string) error {
+	all, err := layout.ImageIndexFromPath(directory)
 	if err != nil {
 		return err
 	}

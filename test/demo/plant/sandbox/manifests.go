@@ -57,7 +57,7 @@ func SitesOf(objects []metav1.Object) (sites []*Site, omitted []string, _ error)
 		}
 		key := namespaceOf(object) + "/" + name
 		if seen.Has(key) {
-			return nil, nil, fmt.Errorf("%s is declared twice: simulate one folder at a time, or set metadata.namespace", name)
+			return nil, nil, fmt.Errorf("%s is declared twice: simulate one directory at a time, or set metadata.namespace", name)
 		}
 		seen.Insert(key)
 	}

@@ -230,7 +230,7 @@ func TestTriedConfigurationIsReverted(t *testing.T) {
 
 // A client always receives the response to the call that shuts the node down, even on a slow
 // machine.
-func TestNodeAnswersBeforeShutdown(t *testing.T) {
+func TestNodeRespondsBeforeShutdown(t *testing.T) {
 	bundle := anyBundle(t)
 	config := configuration(t, bundle, v1alpha1.RoleControlPlane, nil)
 

@@ -56,7 +56,7 @@ func (n *Node) advanceClockLocked() {
 
 	if c.disabled {
 		c.answered = false
-	} else if slices.ContainsFunc(n.timeServersLocked(), n.timeServerAnswersLocked) {
+	} else if slices.ContainsFunc(n.timeServersLocked(), n.timeServerRespondsLocked) {
 		c.answered = true
 
 		if time.Duration(n.clockOffset.Swap(0)).Abs() > largeJump {
@@ -85,8 +85,8 @@ func (n *Node) timeServersLocked() []string {
 	return []string{constants.DefaultNTPServer}
 }
 
-// timeServerAnswersLocked reports whether a time server answers. The node itself is none.
-func (n *Node) timeServerAnswersLocked(server string) bool {
+// timeServerRespondsLocked reports whether a time server answers. The node itself is none.
+func (n *Node) timeServerRespondsLocked(server string) bool {
 	return n.fault != FaultNoTime && server != "127.0.0.1"
 }
 
@@ -116,7 +116,7 @@ func (a *timeAPI) Time(context.Context, *emptypb.Empty) (*timeapi.TimeResponse, 
 	defer n.mu.Unlock()
 
 	server := n.timeServersLocked()[0]
-	if !n.timeServerAnswersLocked(server) {
+	if !n.timeServerRespondsLocked(server) {
 		return nil, fmt.Errorf("error querying NTP server %q: i/o timeout", server)
 	}
 

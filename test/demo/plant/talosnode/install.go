@@ -69,9 +69,9 @@ func (n *Node) beginInstallationLocked() {
 
 // installInSequence follows machine.install. After a failure the node reboots, and is in maintenance mode again.
 func (n *Node) installInSequence(epoch int) {
-	n.tryComeUp(epoch, n.answerWhileInstallingLocked)
+	n.tryComeUp(epoch, n.serveWhileInstallingLocked)
 	n.waitForInstaller(n.ctx)
-	n.stopAnswering(epoch)
+	n.stopResponding(epoch)
 	n.loadKernel(epoch, false)
 	n.comeUp(epoch, n.installLocked)
 }
@@ -98,7 +98,7 @@ func (n *Node) installUnattended(epoch int) {
 
 		return n.updateStateLocked()
 	})
-	n.stopAnswering(epoch)
+	n.stopResponding(epoch)
 
 	if !plan.keepsRunning {
 		n.loadKernel(epoch, false)
@@ -125,14 +125,14 @@ func (n *Node) startUnattendedLocked() (Installation, error) {
 
 	if !n.system.installs {
 		// A worker installs even if it has no certificate.
-		_ = n.answerWhileInstallingLocked()
+		_ = n.serveWhileInstallingLocked()
 	}
 
 	return plan, err
 }
 
-// answerWhileInstallingLocked starts apid without the other services. It fails for a worker that gets no certificate.
-func (n *Node) answerWhileInstallingLocked() error {
+// serveWhileInstallingLocked starts apid without the other services. It fails for a worker that gets no certificate.
+func (n *Node) serveWhileInstallingLocked() error {
 	if _, err := n.issueLocked(n.persistent); err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (n *Node) answerWhileInstallingLocked() error {
 	return n.resumeLocked()
 }
 
-func (n *Node) stopAnswering(epoch int) {
+func (n *Node) stopResponding(epoch int) {
 	n.mu.Lock()
 	if n.epoch == epoch {
 		n.system.installs = false

@@ -81,8 +81,8 @@ func dial(t *testing.T, address string) maintenance.Client {
 // timeoutContext is for calls that get an answer.
 func timeoutContext(t *testing.T) context.Context { return limitedContext(t, time.Minute) }
 
-// silenceContext is for calls that get no answer in time.
-func silenceContext(t *testing.T) context.Context { return limitedContext(t, 2*time.Second) }
+// noResponseContext is for calls that get no answer in time.
+func noResponseContext(t *testing.T) context.Context { return limitedContext(t, 2*time.Second) }
 
 func limitedContext(t *testing.T, limit time.Duration) context.Context {
 	t.Helper()
@@ -336,7 +336,7 @@ func TestDialClassifiesFaults(t *testing.T) {
 
 			ctx := timeoutContext(t)
 			if tc.want == nodeerror.Unreachable {
-				ctx = silenceContext(t)
+				ctx = noResponseContext(t)
 			}
 
 			session, err := maintenance.Dial(ctx, node.Address())
@@ -354,7 +354,7 @@ func TestDialClassifiesFaults(t *testing.T) {
 
 			assert.Equal(t, tc.want, nodeerror.ClassOf(err))
 
-			_, err = before.Identity(silenceContext(t))
+			_, err = before.Identity(noResponseContext(t))
 			assert.Error(t, err, "a session from before still works")
 
 			require.NoError(t, node.Heal())

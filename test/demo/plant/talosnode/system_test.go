@@ -96,7 +96,7 @@ func TestEachProgramTakesItsFlagsInItsOwnTime(t *testing.T) {
 	assert.Equal(t, node.Configuration(), node.BootConfiguration())
 }
 
-func TestWrongClockBreaksTLSUntilTimeServerAnswers(t *testing.T) {
+func TestWrongClockBreaksTLSUntilTimeSync(t *testing.T) {
 	t.Parallel()
 
 	node := startBootstrapped(t, nil)

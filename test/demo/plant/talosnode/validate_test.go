@@ -45,7 +45,7 @@ func TestBootMediumLimitsKubernetesVersion(t *testing.T) {
 	}
 }
 
-func TestConfiguredNodeOfEachVersionAnswersAlike(t *testing.T) {
+func TestConfiguredNodeOfEachVersionRespondsAlike(t *testing.T) {
 	t.Parallel()
 
 	bundle := anyBundle(t)

@@ -145,7 +145,7 @@ func (r *podRunner) command(ctx context.Context, pod *corev1.Pod, container *cor
 	mounts := mountsOf(container, r.volumeDir, lookup)
 
 	words := slices.Concat(container.Command, container.Args)
-	program := imageProgram(container.Image)
+	program := imageBinary(container.Image)
 	if len(container.Command) > 0 {
 		program = path.Base(expand(words[0], lookup))
 		words = words[1:]
@@ -209,8 +209,8 @@ func (p *Provider) programs(image string) string {
 	return p.config.BinDir
 }
 
-// imageProgram returns the base name of an image without tag and digest.
-func imageProgram(image string) string {
+// imageBinary returns the base name of an image without tag and digest.
+func imageBinary(image string) string {
 	image, _, _ = strings.Cut(image, "@")
 	base := path.Base(image)
 	base, _, _ = strings.Cut(base, ":")

@@ -41,13 +41,13 @@ func TestRewriteReplacesMountedPaths(t *testing.T) {
 	}
 }
 
-func TestImageProgramOmitsTagAndDigest(t *testing.T) {
+func TestImageBinaryOmitsTagAndDigest(t *testing.T) {
 	for image, want := range map[string]string{
 		"io-probe":        "io-probe",
 		"io-probe:v0.1.0": "io-probe",
 		"registry.example:5000/fieldplane/io-probe":     "io-probe",
 		"registry.example:5000/a/io-probe:v1@sha256:ab": "io-probe",
 	} {
-		assert.Equal(t, want, imageProgram(image), "%q", image)
+		assert.Equal(t, want, imageBinary(image), "%q", image)
 	}
 }

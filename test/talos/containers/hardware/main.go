@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// socket is what apid sees in place of the socket of machined. The program in the folder runc arranges that.
+// socket is what apid sees in place of the socket of machined. The program in the directory runc arranges that.
 const socket = "/system/run/hardware/machine.sock"
 
 func main() {

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// partitionLabels name the partitions that are folders here.
+// partitionLabels name the partitions that are directories here.
 var partitionLabels = []string{constants.EphemeralPartitionLabel, constants.StatePartitionLabel}
 
 // reboot stops the pods and services as a reboot does, and then Talos ends. In a container, Talos refuses the call Reboot, but it shuts
-// down at a signal. The program in the folder runc lets this service see the processes of the machine.
+// down at a signal. The program in the directory runc lets this service see the processes of the machine.
 func (p *proxy) reboot(ctx context.Context, request *machineapi.RebootRequest) (*machineapi.RebootResponse, error) {
 	// Talos checks the caller's roles before it refuses.
 	if response, err := machineapi.NewMachineServiceClient(p.machined).Reboot(ctx, request); status.Code(err) != codes.FailedPrecondition {
@@ -54,7 +54,7 @@ func (p *proxy) reset(ctx context.Context, request *machineapi.ResetRequest) (*m
 	return nil, err
 }
 
-// eraseFiles returns the files that make boot.sh erase the folders of partitions. Without a list, Talos erases the whole disk.
+// eraseFiles returns the files that make boot.sh erase the directories of partitions. Without a list, Talos erases the whole disk.
 func eraseFiles(partitions []*machineapi.ResetPartitionSpec) (files []string) {
 	for _, label := range partitionLabels {
 		listed := slices.ContainsFunc(partitions, func(partition *machineapi.ResetPartitionSpec) bool {

@@ -73,7 +73,7 @@ func main() {
 	}
 }
 
-// socket returns the default control socket. If this program is in the _local/bin folder of a repository, it is the
+// socket returns the default control socket. If this program is in the _local/bin directory of a repository, it is the
 // socket of that repository, otherwise that of the current directory.
 func socket() string {
 	if self, err := os.Executable(); err == nil {

@@ -43,15 +43,15 @@ func readManifests(ctx context.Context, paths []string, stdin io.Reader, out io.
 	return validate.Read(ctx, append(files, "-"), io.MultiReader(inputs...), out)
 }
 
-func hasKustomization(folder string) bool {
+func hasKustomization(dir string) bool {
 	return slices.ContainsFunc(konfig.RecognizedKustomizationFileNames(), func(name string) bool {
-		_, err := os.Stat(filepath.Join(folder, name))
+		_, err := os.Stat(filepath.Join(dir, name))
 		return err == nil
 	})
 }
 
-func kustomize(folder string) ([]byte, error) {
-	objects, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), folder)
+func kustomize(dir string) ([]byte, error) {
+	objects, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func refuseUnbuilt(root string) error {
 		case entry.Name() == "Chart.yaml":
 			return fmt.Errorf("%s is a Helm chart. Run: helm template %[1]s -f VALUES | plant simulate -f -", filepath.Dir(path))
 		case slices.Contains(konfig.RecognizedKustomizationFileNames(), entry.Name()):
-			return fmt.Errorf("%s is a kustomization: use -f with its folder, or with the overlay that you deploy", path)
+			return fmt.Errorf("%s is a kustomization: use -f with its directory, or with the overlay that you deploy", path)
 		}
 		return nil
 	})

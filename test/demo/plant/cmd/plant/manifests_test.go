@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// enterRepository changes to a folder with the station example as a base, an overlay, a chart, and a plain manifest.
+// enterRepository changes to a directory with the station example as a base, an overlay, a chart, and a plain manifest.
 func enterRepository(t *testing.T) {
 	root := t.TempDir()
 	require.NoError(t, os.CopyFS(root+"/sites/base", os.DirFS("../../../../../artifacts/station")))

@@ -68,7 +68,7 @@ func readSites(ctx context.Context, args []string, errOut io.Writer) ([]*sandbox
 	if len(paths) == 0 || slices.ContainsFunc(paths, isFlag) {
 		return nil, errors.New("write plant simulate -f FILE|DIR|-, or plant simulate --end")
 	}
-	objects, foreign, err := readManifests(ctx, paths, os.Stdin, errOut)
+	objects, otherKinds, err := readManifests(ctx, paths, os.Stdin, errOut)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func readSites(ctx context.Context, args []string, errOut io.Writer) ([]*sandbox
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range slices.Concat(foreign, omitted) {
+	for _, name := range slices.Concat(otherKinds, omitted) {
 		fmt.Fprintln(errOut, "Left out:", name)
 	}
 	if !slices.ContainsFunc(sites, func(site *sandbox.Site) bool { return len(site.IOModules) > 0 }) {

@@ -54,7 +54,7 @@ func (s site) settle(client driver.Device, channels []driver.Channel, silent []i
 // Req: S-15
 //
 //test:extended
-func TestSilentAddressesSpoilOnlyTheirRequests(t *testing.T) {
+func TestUnresponsiveAddressesAffectOnlyTheirRequests(t *testing.T) {
 	for seed := range testkit.Cases[uint64](8, 16) {
 		overProtocols(t, fmt.Sprint(seed), func(s site) {
 			random := rand.New(rand.NewPCG(seed, 0))
@@ -103,7 +103,7 @@ func TestSilentAddressesSpoilOnlyTheirRequests(t *testing.T) {
 			}
 			plc.Blackhole(false)
 			s.settle(client, channels, silent, 6*time.Second)
-			plc.OnAllReads(devices.AnswerReads)
+			plc.OnAllReads(devices.ServeReads)
 			s.settle(client, channels, nil, 6*time.Second)
 		})
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// Silence returns a scenario with default settings, in which the only device of a running Unit is silent for a time. Afterwards an
+// UnresponsiveDevice returns a scenario with default settings, in which the only device of a running Unit is silent for a time. Afterwards an
 // operator restarts the Unit if it is held.
-func Silence(protocol v1alpha1.Protocol, length time.Duration) Scenario {
+func UnresponsiveDevice(protocol v1alpha1.Protocol, length time.Duration) Scenario {
 	// With this offset, the gap neither begins nor ends together with a period of the product.
 	const offset = 270 * time.Millisecond
 	r := rand.New(rand.NewPCG(0, 8))

@@ -12,7 +12,7 @@ linters:
         - G101 # it takes the names of Secrets and of their keys, and the word "bypass", for passwords
         - G104 # errcheck reports unchecked errors
         - G115 # protocols reinterpret and truncate integers on purpose; fuzz tests cover their decoders
-        - G304 # flags and arguments name the files that the programs open
+        - G304 # flags and arguments name the files that the binaries open
     misspell:
       ignore-rules: [mosquitto, creater] # a broker, and an interface of k8s.io/apiserver
     lll: {line-length: 140, tab-width: 4}

@@ -22,7 +22,7 @@ REGISTRY :=
 DEMO ?= true
 SUITES ?= unit integration extended race fuzz faults losses robustness mutants outage soak talos fresh vulnerabilities
 
-# No target is a file. Targets share _local/bin, and each uses all processors.
+# No target is a file. Targets share _local/bin, and each uses all CPUs.
 MAKEFLAGS += --always-make --no-print-directory
 .NOTPARALLEL:
 
@@ -31,29 +31,29 @@ MAKEFLAGS += --always-make --no-print-directory
 help: ## List these targets.
 	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-17s %s\n", $$1, $$2 }' Makefile
 
-run: ## Run a control plane with fieldplane and a simulated plant. Ctrl-C ends it.
+run: ## Run a control plane with fieldplane and a simulated plant. Press Ctrl-C to stop.
 	@$(PREFLIGHT) linux demo
 	@$(DEV) test/build.sh
 	@_local/bin/fieldplane-local run
 
-up: ## Run the same in the background.
+up: ## Start the same demo in the background.
 	@$(PREFLIGHT) linux demo
 	@$(DEV) test/build.sh
 	@_local/bin/fieldplane-local up
 
-down: ## Stop what make up has started.
+down: ## Stop the background demo.
 	@if [ -x _local/bin/fieldplane-local ]; then _local/bin/fieldplane-local down; fi
 
-clean: down ## Delete _local, with the programs and the objects of the cluster.
+clean: down ## Delete _local, including the binaries and the cluster data.
 	rm -rf _local
 
 ##@ Develop
 
-build: ## Build fieldplane, the local cluster and the simulated plant into _local/bin. Another Kubernetes: KUBERNETES=1.30 or source
+build: ## Build fieldplane, the local cluster and the simulated plant into _local/bin. Option: KUBERNETES=1.30 or source
 	@$(PREFLIGHT) linux
 	@$(DEV) test/build.sh
 
-codegen: ## Generate everything that is derived from the code: clients, OpenAPI, JSON schemas, the chart and the reference pages.
+codegen: ## Generate the clients, OpenAPI, JSON schemas, Helm chart and reference pages.
 	@$(PREFLIGHT) linux
 	@hack/prerequisites.sh codegen
 	@hack/update-codegen.sh
@@ -65,37 +65,37 @@ format: ## Format Go, TypeScript and CSS.
 	@hack/lint.sh fmt
 	@hack/format-web.sh
 
-verify: ## Check format, imports, module versions, requirements, workflows and generated files, and run the linters.
+verify: ## Check formatting, imports, module versions, requirements, workflows and generated files, and run the linters.
 	@$(PREFLIGHT) linux git
 	@hack/verify.sh
 
-test: ## Run the unit tests, the plants in virtual time, and the tests on one real control plane. Needs only Go, git and make.
+test: ## Run unit tests, virtual-time plant simulations, and integration tests on a real control plane. Needs only Go, git and make.
 	@$(PREFLIGHT) linux test-ports
 	@. hack/test-total.sh && hack/run-tests.sh unit integration
 
-##@ Test more (these targets name missing Debian packages; INSTALL_PACKAGES=true installs them)
+##@ Extended tests (these targets list missing Debian packages; INSTALL_PACKAGES=true installs them)
 
-test-extended: ## Test lost servers, nodes and networks, foreign devices, the browser and the documents. Needs root.
+test-extended: ## Test server, node and network failures, third-party devices, the console and the documentation. Needs root.
 	@$(PREFLIGHT) linux git plain-path test-ports
 	@hack/run-tests.sh extended
 
-test-node: ## Install and use fieldplane on real nodes. BUNDLE=FILE also tests a release. Needs root.
+test-node: ## Test the installation on real nodes. BUNDLE=FILE also tests a release. Needs root.
 	@$(PREFLIGHT) linux git plain-path
 	@BUNDLE=$(call absolute,$(BUNDLE)) hack/run-tests.sh node
 
-test-robustness: ## Try generated faults and edits on real processes: DURATION=20m SEED=1 BATCH=10
+test-robustness: ## Inject random faults and edits into real processes: DURATION=20m SEED=1 BATCH=10
 	@$(PREFLIGHT) linux test-ports
 	@hack/run-tests.sh robustness
 
-test-mutants: ## Check that the robustness test finds the faults that are put into the product.
+test-mutants: ## Run mutation tests: check that the robustness test detects injected bugs.
 	@$(PREFLIGHT) linux
 	@hack/run-tests.sh mutants
 
-test-talos: ## Test machines against real Talos in containers. Needs root.
+test-talos: ## Test machine management against real Talos in containers. Needs root.
 	@$(PREFLIGHT) linux git plain-path
 	@hack/run-tests.sh talos
 
-test-acceptance: ## ERASE four machines, and take them through the life of a cluster: see docs/howto/test-your-hardware.md
+test-acceptance: ## ERASE four machines, and test the cluster lifecycle on them: see docs/howto/test-your-hardware.md
 	@$(PREFLIGHT) linux plain-path
 	$(if $(MACHINES),$(if $(PATCH)$(findstring -registry,$(FLAGS)),,$(error The machines need your images: add FLAGS=-registry=HOST/PATH)))
 	@hack/prerequisites.sh acceptance
@@ -103,11 +103,11 @@ test-acceptance: ## ERASE four machines, and take them through the life of a clu
 	@$(DEV) go test -tags extended -count=1 -timeout 8h -v -run TestClusterLivesThroughEveryStep ./test/talos/acceptance \
 		$(if $(MACHINES),-machines=$(MACHINES)) $(if $(DISK),-install-disk=$(DISK)) $(if $(PATCH),-patch=$(call absolute,$(PATCH))) $(FLAGS)
 
-nightly: ## Run all long suites, which takes hours. Only some: SUITES="race fuzz". Needs root.
+nightly: ## Run all long suites, which takes hours. To select suites: SUITES="race fuzz". Needs root.
 	@$(PREFLIGHT) linux git plain-path test-ports
 	@ALL_CASES=1 hack/run-tests.sh $(SUITES)
 
-bench: ## Measure against the goals. Only some benchmarks: RUN=Watch. Other programs: PREVIOUS=COMMIT or PREVIOUS=FOLDER
+bench: ## Run the benchmarks. To select some: RUN=Watch. To measure other binaries: PREVIOUS=COMMIT or PREVIOUS=DIRECTORY
 	@$(PREFLIGHT) linux git plain-path test-ports
 	@hack/bench.sh '$(value RUN)' "$(PREVIOUS)"
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds the programs, runs the benchmarks and prints their table.
+# Builds the binaries, runs the benchmarks and prints their table.
 #
 #   hack/bench.sh REGEXP PREVIOUS
 #   hack/bench.sh --page            writes the last complete run into docs/reference/performance.md
 #
-# REGEXP selects benchmarks. PREVIOUS is a commit or a directory like _local/bin: its programs are measured instead. Both may be empty.
+# REGEXP selects benchmarks. PREVIOUS is a commit or a directory like _local/bin: its binaries are measured instead. Both may be empty.
 # The REGEXP Plant selects the rows for 20 and 200 Units.
 # The REGEXPs Cost and Long select plain Go benchmarks that are not in the table. A complete run includes those of Cost.
 set -euo pipefail

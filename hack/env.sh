@@ -6,7 +6,7 @@
 #
 # Releases and benchmarks do not use these settings.
 
-# build_jobs prints how many compilers or test binaries may run at once: one for each processor, if memory allows. Each gets 1500 MiB,
+# build_jobs prints how many compilers or test binaries may run at once: one for each CPU, if memory allows. Each gets 1500 MiB,
 # and the go command gets 1000 MiB. ROOT is the prefix of /proc and /sys.
 build_jobs() { # PROCESSORS ROOT
 	awk -v jobs="$1" -v root="$2" '
@@ -32,8 +32,8 @@ export CGO_ENABLED=0
 GOFLAGS="-p=$(build_jobs "$(nproc 2>/dev/null || echo 2)" '') ${GOFLAGS:-}"
 # With -trimpath, all checkouts on a computer share their compiled packages.
 export GOFLAGS="$GOFLAGS -buildvcs=false -trimpath"
-# No debug information and no inlining. The standard library keeps inlining: programs spend most of their time in it.
-# With -c=1, each compiler has one thread. Go already runs one compiler for each processor.
+# No debug information and no inlining. The standard library keeps inlining: binaries spend most of their time in it.
+# With -c=1, each compiler has one thread. Go already runs one compiler for each CPU.
 GOFLAGS="$GOFLAGS '-gcflags=all=-c=1 -dwarf=false -l' '-gcflags=std=-c=1 -dwarf=false'"
 # Compiler and linker collect garbage only near this limit. Few packages reach it.
 GOFLAGS="$GOFLAGS '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'"

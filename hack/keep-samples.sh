@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Keeps what this version stores, so that later code must read it. It needs PostgreSQL.
+# Saves samples of this version's stored data for the compatibility tests. It needs PostgreSQL.
 #
 #   hack/keep-samples.sh VERSION
 set -euo pipefail

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// checkoutWithFakeTools copies the build scripts into the directory $1. Their go and micromamba make programs that print their origin.
+// checkoutWithFakeTools copies the build scripts into the directory $1. Their go and micromamba make binaries that print their origin.
 const checkoutWithFakeTools = `
 mkdir -p "$1"/tools
 cd ..

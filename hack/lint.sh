@@ -16,7 +16,7 @@ lint_tools() { golangci run --disable gocyclo,gosec "$@"; }
 
 status=0
 golangci run ./... || status=1
-# The omitted packages only start programs of Kubernetes. The linters would analyze all of it.
+# The omitted packages only start Kubernetes binaries. The linters would analyze all of Kubernetes.
 packages=$(go list -tags extended,robustness -f '{{.Dir}}' ./test/... | grep -vE '/(controlplane|kubectl|nodecomponents)$')
 mapfile -t directories <<<"$packages"
 lint_tools "${directories[@]}" || status=1

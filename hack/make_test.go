@@ -17,7 +17,7 @@ import (
 // compiling is the output of the fake go command, which then fails.
 const compiling = "go is compiling"
 
-// checkout is a scratch copy of the Makefile and its scripts. The programs in fakes come first on its PATH.
+// checkout is a scratch copy of the Makefile and its scripts. The binaries in fakes come first on its PATH.
 type checkout struct {
 	t          *testing.T
 	dir, fakes string

@@ -41,7 +41,7 @@ const (
 	anyWording     = "works with any wording: it "
 )
 
-// People read messages, and their wording changes. Programs use reasons, typed fields and the causes of errors.
+// People read messages, and their wording changes. Code uses reasons, typed fields and the causes of errors.
 //
 // Req: A-12
 func TestNoProgramReadsAMessage(t *testing.T) {

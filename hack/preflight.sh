@@ -55,7 +55,7 @@ check_git() {
 
 check_port() { # HOST PORT
 	if timeout 2 bash -c ": </dev/tcp/$1/$2" 2>/dev/null; then
-		fail "TCP port $2 is in use: stop the program or the other demo that \"ss -ltnp sport = :$2\" shows."
+		fail "TCP port $2 is in use: stop the process or the other demo that \"ss -ltnp sport = :$2\" shows."
 	fi
 }
 
@@ -80,7 +80,7 @@ for check; do
 	plain-path) refuse_in_path " '()&" ;;
 	test-ports) for address in $plant_addresses; do check_port $unused_host "${address#*:}"; done ;;
 	demo) check_demo ;;
-	*) fail "preflight: there is no check \"$check\"." ;;
+	*) fail "preflight: unknown check \"$check\"." ;;
 	esac
 done
 # These characters have a meaning in PATH, URLs, flag lists, file patterns or the commands that the demo prints.

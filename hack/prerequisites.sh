@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the programs that tests and checks need and that are not Go modules. It downloads those from conda-forge into _local.
+# Checks the tools that tests and checks need and that are not Go modules. It downloads those from conda-forge into _local.
 # For missing Debian packages, it prints the install command. With INSTALL_PACKAGES=true or CI=true, root runs that command.
 #
 #   hack/prerequisites.sh format|codegen|verify|race|bench-long|extended|acceptance|node|talos|fresh

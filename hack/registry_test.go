@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Anyone could register a public name that the project does not own, and so run programs in a plant.
+// Anyone could register a public name that the project does not own, and so run code in a plant.
 //
 // Req: I-02
 func TestNoDefaultNamesAThirdPartyRegistry(t *testing.T) {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prepares test suites, and runs them. They run one after the other, because the product rightly reacts to
-# the delays of an overloaded machine. The time of each test is in _local/log/SUITE.json.
+# Prepares test suites, and runs them. They run one after the other, because the product detects
+# the delays of an overloaded machine as failures. The time of each test is in _local/log/SUITE.json.
 #
 #   hack/run-tests.sh SUITE...
 set -euo pipefail
@@ -140,7 +140,7 @@ suite_talos() {
 talos_tests() {
 	local versions=(_local/talos/kubernetes/*) run=$repo/test/talos/run.sh
 	local upgrade=-upgrade-kubernetes=${versions[-1]##*/}
-	# A job in the background ignores Ctrl-C unless it resets that.
+	# A background job ignores Ctrl-C unless it resets that.
 	(
 		trap - INT
 		uncached_test -timeout 75m -tags extended -exec "$run programs 4" ./test/talos/acceptance -endpoint=https://10.5.0.1:6443 "$upgrade"
@@ -165,11 +165,11 @@ suite_vulnerabilities() {
 uncached_test() { go test -json -count=1 "$@"; }
 
 without_clusters() {
-	# One more job keeps the processors busy while a test waits.
+	# One more job keeps the CPUs busy while a test waits.
 	GOGC=400 go test -json -p "$(build_jobs $(($(nproc) + 1)) '')" -parallel 8 -timeout 30m "$short" "$@"
 }
 
-# Both settings save processor time in the host clusters.
+# Both settings save CPU time in the host clusters.
 with_clusters() { GOGC=300 ETCD_UNSAFE_NO_FSYNC=true uncached_test "$@"; }
 
 build_with_newest_kubernetes() { KUBERNETES=source test/build.sh; }
@@ -213,7 +213,7 @@ show_progress() {
 
 for suite in "${@:-}"; do
 	if ! declare -F "suite_$suite" >/dev/null; then
-		echo "run-tests: there is no suite \"$suite\". Choose from: $(compgen -A function suite_ | sed 's/^suite_//' | xargs)" >&2
+		echo "run-tests: unknown suite \"$suite\". Choose from: $(compgen -A function suite_ | sed 's/^suite_//' | xargs)" >&2
 		exit 2
 	fi
 done

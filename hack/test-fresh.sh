@@ -41,7 +41,7 @@ layer() { # DIRECTORY TARGET
 # run_readme runs both commands of the README; Ctrl-C ends the first when it is ready.
 run_readme='
 set -em
-TIMEFORMAT="test-fresh: %0R s, with %0U + %0S s of processor time"
+TIMEFORMAT="test-fresh: %0R s, with %0U + %0S s of CPU time"
 for start in first second; do
 	time {
 		SECONDS=0
@@ -100,7 +100,7 @@ fi
 hack/prerequisites.sh fresh
 mkdir -p "$fresh/root"
 exec 9>"$fresh/lock"
-flock --nonblock 9 || { echo "test-fresh: it runs already in this checkout." >&2; exit 1; }
+flock --nonblock 9 || { echo "test-fresh: already running in this checkout." >&2; exit 1; }
 rm -rf "$fresh"/changes.*
 if [ ! -d "$fresh/debian" ]; then
 	read -r suite mirror < <(apt-get indextargets --format '$(ORIGIN) $(COMPONENT) $(CODENAME) $(REPO_URI)' \
@@ -114,7 +114,7 @@ if [ ! -d "$fresh/debian" ]; then
 fi
 
 # Mounts and processes are in namespaces of their own: the kernel removes them when this script ends, however it ends.
-# A job in the background ignores Ctrl-C unless env resets that.
+# A background job ignores Ctrl-C unless env resets that.
 env --default-signal=INT,QUIT unshare --mount --pid --fork --kill-child "$PWD/hack/test-fresh.sh" --in-namespace "$@" <&0 &
 trap 'kill -KILL $! 2>/dev/null || true; wait; rm -rf "$fresh"/changes.*' EXIT
 wait $!

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Upgrades from another release, with its own programs, while a Unit runs, and goes back.
+# Upgrades from another release, with its own binaries, while a Unit runs, and rolls back.
 #
 #   hack/test-upgrade.sh COMMIT|TAG
 set -euo pipefail

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Runs a test program, unless it has passed on this computer with the same inputs. Use it with go test -exec.
-# Go's own cache cannot do that: it knows neither the programs that a test starts, nor the files that they read.
+# Runs a test binary, unless it has passed on this computer with the same inputs. Use it with go test -exec.
+# Go's own cache cannot do that: it knows neither the binaries that a test starts, nor the files that they read.
 #
 #   hack/unless-passed.sh [LAUNCHER] PROGRAM [-test.FLAG...]
 #
-# The inputs are the program, its flags, and all files of the repository except Go sources and documents. The documents count if the
-# package names one, and the programs in _local/bin count if it starts a cluster. Installed packages, such as the browser, do not count.
-# RERUN=1 runs the program in any case.
+# The inputs are the binary, its flags, and all files of the repository except Go sources and Markdown. Markdown files count if the
+# package names one, and the binaries in _local/bin count if it starts a cluster. Installed packages, such as the browser, do not count.
+# RERUN=1 runs the binary in any case.
 set -euo pipefail
 repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 passed=${XDG_CACHE_HOME:-$HOME/.cache}/fieldplane/passed
@@ -14,7 +14,7 @@ passed=${XDG_CACHE_HOME:-$HOME/.cache}/fieldplane/passed
 files() { (cd "$repo" && git ls-files -z --cached --others --exclude-standard -- "$@" | sort -zu | existing | xargs -0r sha256sum); }
 existing() { while IFS= read -rd '' file; do [ ! -f "$file" ] || printf '%s\0' "$file"; done; }
 
-# The programs have 600 MB, and cksum is 20 times faster than sha256sum.
+# The binaries have 600 MB, and cksum is 20 times faster than sha256sum.
 inputs() {
 	local argument program
 	git rev-parse --show-prefix

@@ -21,7 +21,7 @@ mkdir -p "$tools"
 (cd hack/tools && go build -o "$tools/" tool)
 export PATH=$tools:$PATH
 
-# Generators leave files of removed kinds behind. Only *unit_expansion.go are written by hand.
+# Generators leave files of removed kinds behind. Only *unit_expansion.go are hand-written.
 rm -rf generated/listers generated/informers generated/applyconfiguration artifacts/schemas
 find generated/clientset -type f ! -name '*unit_expansion.go' -delete
 find apis -name 'zz_generated.*' -delete

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Fails if two of the repository's modules name different versions of one module. Root and test link the same packages: with
-# one version apart, everything compiles twice, and what is tested is not what is shipped. hack/release lists the images of the
+# different versions, the workspace would test other code than a release ships. hack/release lists the images of the
 # Talos version that the product installs. The code generators (hack/tools) are only held to the versions of Kubernetes that they
 # generate for, and real Talos (test/talos/programs) only to the version of Talos.
 set -euo pipefail

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks that need no test to run: format, shell scripts, the direction of imports, the versions
-# of modules, requirements, workflows, generated files and the linters.
+# Runs the static checks: formatting, shell scripts, import layers, module
+# versions, requirements, workflows, generated files and the linters.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -39,7 +39,7 @@ step "generated reference pages"
 go run ./hack/reference -check
 
 step "generated code and linters"
-# The generators mostly use one processor. A job in the background ignores Ctrl-C unless it resets that.
+# The generators mostly use one CPU. A background job ignores Ctrl-C unless it resets that.
 (
 	trap - INT
 	hack/verify-codegen.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lists the known vulnerabilities that the programs of a release can reach, and fails if there is one. Releases are built with the
+# Lists the known vulnerabilities that the release binaries can reach, and fails if there is one. Releases are built with the
 # toolchain of go.mod, so this uses the same. The database is a Go module: the check works wherever modules can be downloaded.
 #
 #   hack/vulnerabilities.sh [PACKAGE...]

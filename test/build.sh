@@ -34,7 +34,7 @@ use_download() {
 
 use_source() {
 	packages+=(./framework/localcluster/{controlplane,kubectl})
-	# Go must not overwrite a downloaded program through its link.
+	# Go must not overwrite a downloaded binary through its link.
 	[ ! -L $bin/kubectl ] || rm $bin/kubectl
 	for program in kube-apiserver kube-controller-manager kube-scheduler; do
 		ln -sf controlplane $bin/$program
@@ -47,7 +47,7 @@ default)
 	if data_may_be_newer; then
 		use_source
 	elif ! use_download; then
-		echo "Kubernetes is built from its source instead." >&2
+		echo "Building Kubernetes from source instead." >&2
 		use_source
 	fi
 	;;
@@ -59,5 +59,5 @@ source) use_source ;;
 *) fail "KUBERNETES=$version is not valid. Use a version such as 1.30, or the word source." ;;
 esac
 
-# Only the programs of Kubernetes get its version. Without it, kubectl version and the scheduler fail.
+# Only the Kubernetes binaries get its version. Without it, kubectl version and the scheduler fail.
 ../hack/build.sh $bin/ -ldflags "-s -w" -ldflags "./framework/localcluster/...=-s -w $(xargs <framework/localcluster/version.ldflags)" "${packages[@]}"

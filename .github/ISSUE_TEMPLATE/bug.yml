@@ -1,16 +1,16 @@
 name: Bug
-description: fieldplane does not do what its documents say.
+description: fieldplane does not behave as documented.
 labels: [bug]
 body:
   - type: textarea
     attributes:
       label: What happened, and what did you expect?
-      description: If a Unit is concerned, say which values the outputs had at the device.
+      description: If a Unit is affected, say which values the outputs had at the device.
     validations:
       required: true
   - type: textarea
     attributes:
-      label: Steps to repeat it
+      label: Steps to reproduce
       description: Add commands, manifests and logs. Remove passwords and keys first.
     validations:
       required: true

@@ -8,7 +8,7 @@ permissions:
 jobs:
   make:
     runs-on: ubuntu-latest
-    # The tests need packages of Debian. Real nodes and real Talos need privileges, and a /tmp that is not an overlay.
+    # The tests need Debian packages. Real nodes and real Talos need privileges, and a /tmp that is not an overlay.
     container:
       image: buildpack-deps:bookworm
       options: --privileged --init --cgroupns host --volume /tmp

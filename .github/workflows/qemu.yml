@@ -1,4 +1,4 @@
-# Runs the acceptance test with Talos's own images on virtual machines. The runners of GitHub have KVM.
+# Runs the acceptance test with Talos's own images on virtual machines. GitHub runners have KVM.
 name: QEMU
 on:
   schedule:
@@ -67,7 +67,7 @@ jobs:
       - name: Show the results
         if: always()
         run: cat _local/acceptance-*/results.md >>"$GITHUB_STEP_SUMMARY"
-      - name: Collect the consoles
+      - name: Collect the console logs
         if: failure()
         run: sudo find "$STATE/clusters" -name '*.log' -exec install -D -m 644 -t "$STATE/consoles" {} +
       - if: failure()

@@ -9,7 +9,7 @@ env:
 jobs:
   build:
     runs-on: ubuntu-latest
-    # The tests need packages of Debian. Real nodes need privileges, and a /tmp that is not an overlay.
+    # The tests need Debian packages. Real nodes need privileges, and a /tmp that is not an overlay.
     container:
       image: buildpack-deps:bookworm
       options: --privileged --init --cgroupns host --volume /tmp

@@ -1,4 +1,4 @@
-// Package docs reads the blocks of code in the project's documents, so that tests can run them. CONTRIBUTING.md explains their marks.
+// Package docs reads the code blocks in the documentation, so that tests can run them. CONTRIBUTING.md explains their marks.
 // The tests of this package check links, paths and marks.
 package docs
 
@@ -23,7 +23,7 @@ type Block struct {
 	Output string
 }
 
-// String returns the place of the block.
+// String returns the block's location.
 func (b Block) String() string { return fmt.Sprintf("%s:%d", b.Page, b.Line) }
 
 // Has reports whether the block has a mark.

@@ -121,16 +121,16 @@ func TestArchitectureIsComplete(t *testing.T) {
 	texts := documents(t)
 	readme := texts["docs/architecture/README.md"]
 	server := texts["docs/architecture/server.md"]
-	_, directories, _ := strings.Cut(readme, "\n## Repository layout\n")
-	directories, _, _ = strings.Cut(directories, "\n## ")
+	_, layout, _ := strings.Cut(readme, "\n## Repository layout\n")
+	layout, _, _ = strings.Cut(layout, "\n## ")
 	for _, parent := range []string{"artifacts", "pkg", "pkg/device", "pkg/plantconfig", "pkg/podapi", "pkg/talos", "test"} {
 		entries, err := os.ReadDir(filepath.Join(root, parent))
 		require.NoError(t, err)
 		for _, entry := range entries {
 			// Small packages, such as pkg/isa88, are only in the section Import layers.
-			if name := entry.Name(); entry.IsDir() && !strings.Contains(directories, name+"/") && !strings.Contains(readme, " pkg/"+name+" ") {
+			if name := entry.Name(); entry.IsDir() && !strings.Contains(layout, name+"/") && !strings.Contains(readme, " pkg/"+name+" ") {
 				assert.Contains(t, []string{"internal", "testdata"}, name,
-					"the directories in docs/architecture/README.md lack %s/%s", parent, name)
+					"the layout in docs/architecture/README.md lacks %s/%s", parent, name)
 			}
 		}
 	}

@@ -28,7 +28,7 @@ func TestEachExampleIsRunOrMarked(t *testing.T) {
 	for page, text := range documents(t) {
 		examples := Examples(page, text)
 		for i, block := range examples {
-			assert.NoError(t, checkMarks(block, examples[i+1:], tests), "%s: see CONTRIBUTING.md, Examples in documents", block)
+			assert.NoError(t, checkMarks(block, examples[i+1:], tests), "%s: see CONTRIBUTING.md, Documentation examples", block)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (p Page) Block(pattern string) string {
 	return ""
 }
 
-// Blocks returns the texts of all blocks in a language that name the test.
+// Blocks returns the contents of all blocks in a language that name the test.
 func (p Page) Blocks(language string) []string {
 	var texts []string
 	for _, block := range p.blocks {

@@ -1,5 +1,5 @@
 // Command reference writes the generated pages of docs/reference: the API, the
-// command line, flags, metrics and classes of changes. Run it from the root of the repository.
+// command line, flags, metrics and change classes. Run it from the root of the repository.
 //
 //	reference          write the pages
 //	reference -check   fail if a page is out of date

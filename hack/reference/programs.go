@@ -61,7 +61,7 @@ func writeFlags(out *bytes.Buffer) error {
 	fmt.Fprintf(out, "\n## fieldplane-console\n\nThe chart sets these flags: see [Share the console](../howto/share-the-console.md).\n"+
 		"\n```text\n%s\n```\n", strings.TrimRight(console.NewCommand().Flags().FlagUsagesWrapped(width), "\n"))
 	for _, program := range []*cobra.Command{probe.NewCommand(), runtime.NewCommand()} {
-		fmt.Fprintf(out, "\n## %s\n\nThe server starts this program and sets its flags.\n\n```text\n%s\n```\n",
+		fmt.Fprintf(out, "\n## %s\n\nThe server starts this binary and sets its flags.\n\n```text\n%s\n```\n",
 			program.Name(), strings.TrimRight(program.Flags().FlagUsagesWrapped(width), "\n"))
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 // repository is the import path of the repository.
 const repository = "github.com/fieldplane/fieldplane"
 
-// The programs, from the packages of the same names in cmd.
+// The binaries, from the packages of the same names in cmd.
 const (
 	server  = "fieldplane-apiserver"
 	probe   = "io-probe"
@@ -21,20 +21,20 @@ const (
 	console = "fieldplane-console"
 )
 
-// imageBinaries returns the programs that have an image.
+// imageBinaries returns the binaries that have an image.
 func imageBinaries() []string { return []string{server, probe, runtime, plugin, console} }
 
-// binary is a compiled program, and what must be shipped with it.
+// binary is an executable and the files that ship with it.
 type binary struct {
 	program  string
 	platform platform
-	// path is the file of the program.
+	// path is the file of the binary.
 	path string
-	// license is fieldplane's own. licenses are those of the modules in the program. sbom is a CycloneDX document.
+	// license is fieldplane's own. licenses are those of the modules in the binary. sbom is a CycloneDX document.
 	license, licenses, sbom []byte
 }
 
-// documents returns the files in a directory that must be shipped with a program.
+// documents returns the files in a directory that must be shipped with a binary.
 func (b binary) documents(dir string) []file {
 	return []file{
 		{dir + "LICENSE", 0o644, b.license},
@@ -43,7 +43,7 @@ func (b binary) documents(dir string) []file {
 	}
 }
 
-// compile builds programs for a platform. packages are paths in a module of the repository. The result depends only on the source, the
+// compile builds binaries for a platform. packages are paths in a module of the repository. The result depends only on the source, the
 // version and the version of Go: it has no paths of this machine, and needs no C library.
 func compile(ctx context.Context, s source, module string, p platform, packages ...string) ([]binary, error) {
 	out := filepath.Join(s.root, "_local", "programs", p.os+"-"+p.arch)

@@ -9,7 +9,7 @@ import (
 )
 
 // demoArchive returns an archive with everything that make run needs, for users without Go. It has the directories of the
-// repository, so the commands of the documents work in it.
+// repository, so the documented commands work in it.
 func demoArchive(ctx context.Context, s source, p platform) (file, error) {
 	product, err := compile(ctx, s, ".", p, "cmd/"+server, "cmd/"+probe, "cmd/"+runtime, "cmd/"+plugin)
 	if err != nil {

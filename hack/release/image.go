@@ -19,16 +19,16 @@ import (
 // registry begins the names of the images, as in the manifests and the server's defaults. No one can own a host in .invalid (RFC 6761).
 const registry = "registry.invalid/fieldplane"
 
-// descriptions are those of the images.
+// descriptions are the image descriptions.
 var descriptions = map[string]string{
-	server:  "The API server of fieldplane, with its controllers",
-	probe:   "Checks whether field devices answer",
+	server:  "The fieldplane API server and its controllers",
+	probe:   "Checks whether field devices respond",
 	runtime: "Reads, writes and holds the tags of a Unit",
-	plugin:  "The kubectl plugin of fieldplane",
-	console: "The console of fieldplane for a control room",
+	plugin:  "The fieldplane kubectl plugin",
+	console: "The fieldplane control room console",
 }
 
-// newImage returns the image of a program for one platform. The program is on the PATH and is the entry point.
+// newImage returns the image of a binary for one platform. The binary is on the PATH and is the entry point.
 func newImage(s source, b binary) (v1.Image, error) {
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	image, err := mutate.ConfigFile(image, &v1.ConfigFile{
@@ -100,7 +100,7 @@ func rootCertificates() []byte {
 	return out
 }
 
-// newIndex returns the image of a program for several platforms.
+// newIndex returns the image of a binary for several platforms.
 func newIndex(s source, program string, images []v1.Image) (v1.ImageIndex, error) {
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, image := range images {

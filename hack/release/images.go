@@ -8,10 +8,10 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
-// digests are those of the images, by program.
+// digests are the image digests, by binary.
 type digests map[string]v1.Hash
 
-// writeImages builds the programs and writes their images to an OCI layout.
+// writeImages builds the binaries and writes their images to an OCI layout.
 func writeImages(ctx context.Context, s source, path string, platforms []platform) (digests, []binary, error) {
 	var packages []string
 	for _, program := range imageBinaries() {

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs fieldplane from this directory. It needs no Internet.
+# Installs fieldplane from this directory. It works air-gapped.
 #
 #   ./install.sh --registry registry.example.com/fieldplane   copies the images to a registry, then installs
 #   ./install.sh --containerd                                 loads the images into containerd on this node, then installs
@@ -89,9 +89,9 @@ if [ -n "$registry" ]; then
 	case "$(uname -sm)" in
 	"Linux x86_64") arch=amd64 ;;
 	"Linux aarch64") arch=arm64 ;;
-	*) fail "no program for $(uname -sm). Use a computer with Linux on amd64 or arm64" ;;
+	*) fail "no binary for $(uname -sm). Use a computer with Linux on amd64 or arm64" ;;
 	esac
-	[ -d "$directory/release/$arch" ] || fail "this bundle has no program for this computer. Build it with linux/$arch in PLATFORMS"
+	[ -d "$directory/release/$arch" ] || fail "this bundle has no binary for this computer. Build it with linux/$arch in PLATFORMS"
 	"$directory/release/$arch/release" push "$registry" "$directory/images" "$directory/artifacts"
 fi
 if [ -n "$containerd" ]; then

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// module is a Go module in a program, or Go's standard library.
+// module is a Go module in a binary, or Go's standard library.
 type module struct {
 	path, version, sum string
 	// license is an SPDX expression.
@@ -53,8 +53,8 @@ func identifyLicenses(text string) []string {
 	return ids
 }
 
-// modulesOf returns the modules in a program, without fieldplane itself. It fails if the license of one is unknown. dir is the directory of
-// the program's module.
+// modulesOf returns the modules in a binary, without fieldplane itself. It fails if the license of one is unknown. dir is the directory of
+// the binary's module.
 func modulesOf(ctx context.Context, dir, path string) ([]module, error) {
 	info, err := buildinfo.ReadFile(path)
 	if err != nil {

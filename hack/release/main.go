@@ -35,7 +35,7 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("the commands are images, demo, all and push")
 	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
-	version := flags.String("version", "", "`version` of the programs, such as v0.2.0. Default: the one in pkg/version")
+	version := flags.String("version", "", "`version` of the binaries, such as v0.2.0. Default: the one in pkg/version")
 	platformList := flags.String("platforms", "", "`list` of platforms. Default: "+allPlatforms)
 	development := flags.Bool("development", false, "compile images or demo archives with the settings in GOFLAGS, for tests")
 	withDemos := flags.Bool("demo", true, "add the demo archives to a release: true or false. They take half of the time")

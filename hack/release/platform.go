@@ -9,7 +9,7 @@ import (
 // allPlatforms are the platforms of a complete release. Each gets the plugin. Linux also gets images and the demo.
 const allPlatforms = "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64,windows/arm64"
 
-// platform is an operating system and a processor architecture, as Go names them.
+// platform is an operating system and a CPU architecture, as Go names them.
 type platform struct{ os, arch string }
 
 func (p platform) String() string { return p.os + "/" + p.arch }

@@ -149,7 +149,7 @@ func installations(s source, images digests) ([]file, *helmChart, error) {
 	}, chart, nil
 }
 
-// writeArtifacts writes the chart and the signatures of the images to an OCI layout. They have one of their own, because containerd
+// writeArtifacts writes the chart and the signatures of the images to an OCI layout. They need a separate layout, because containerd
 // imports only images.
 func writeArtifacts(path string, chart *helmChart, key crypto.Signer, images digests) error {
 	l, err := newLayout(path)
@@ -167,7 +167,7 @@ func writeArtifacts(path string, chart *helmChart, key crypto.Signer, images dig
 	return nil
 }
 
-// newBundle returns an archive with everything that an installation without the Internet needs. files are the ones that a release has
+// newBundle returns an archive with everything that an air-gapped installation needs. files are the ones that a release has
 // anyway.
 func newBundle(ctx context.Context, s source, files []file, platforms []platform) (file, error) {
 	dir := "fieldplane-" + s.version + "/"
@@ -178,7 +178,7 @@ func newBundle(ctx context.Context, s source, files []file, platforms []platform
 	for _, f := range files {
 		contents = append(contents, file{dir + f.path, f.mode, f.data})
 	}
-	// install.sh uses this program to push images.
+	// install.sh uses this binary to push images.
 	for _, p := range platforms {
 		built, err := compile(ctx, s, "hack/release", p, "hack/release")
 		if err != nil {

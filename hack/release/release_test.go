@@ -36,7 +36,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// asRelease makes the test binary the program that a bundle contains.
+// asRelease makes the test binary act as the release tool that a bundle contains.
 const asRelease = "FIELDPLANE_TEST_RELEASE"
 
 func TestMain(m *testing.M) {
@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// newRepository returns a copy of the repository's manifests and scripts with tiny programs, as one commit.
+// newRepository returns a copy of the repository's manifests and scripts with tiny binaries, as one commit.
 func newRepository(t *testing.T) source {
 	t.Helper()
 	root := t.TempDir()
@@ -295,7 +295,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// digestOf returns the digest of a program's image.
+// digestOf returns the digest of a binary's image.
 func digestOf(t *testing.T, images v1.ImageIndex, program string) string {
 	t.Helper()
 	manifest, err := images.IndexManifest()

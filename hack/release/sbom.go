@@ -11,7 +11,7 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// sbom returns the CycloneDX document of a program. path is that of its package in the repository.
+// sbom returns the CycloneDX document of a binary. path is that of its package in the repository.
 func sbom(s source, path string, modules []module) ([]byte, error) {
 	document := cyclonedx.NewBOM()
 	document.Metadata = &cyclonedx.Metadata{

@@ -19,7 +19,7 @@ type source struct {
 	version string
 	// revision is the commit. It ends with -dirty if files have changed since.
 	revision string
-	// time is that of the commit. All files of a release have it, so that two builds are equal.
+	// time is the commit time. All files of a release have it, so that two builds are equal.
 	time time.Time
 	// toolchain is the version of Go that go.mod names, such as go1.26.10. It is "" for the one that runs.
 	toolchain string
@@ -33,7 +33,7 @@ var (
 	sourceVersion  = regexp.MustCompile(`Version = "(.+)"`)
 )
 
-// readSource reads the commit of the repository at root. Without a version it takes the one that the programs have by default.
+// readSource reads the commit of the repository at root. Without a version it takes the one that the binaries have by default.
 func readSource(ctx context.Context, root, version string) (source, error) {
 	if version == "" {
 		file, err := read(root, "pkg/version/version.go")

@@ -40,7 +40,7 @@ func main() {
 }
 
 // check reads every package of the root module and returns each import that no
-// rule allows. Tests may import what they like: nobody links them.
+// rule allows. Tests are exempt, because no binary links them.
 func check(root fs.FS, rules []rule) (violations []string, packages int, err error) {
 	seen := map[string]bool{}
 	err = fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -77,7 +77,7 @@ func check(root fs.FS, rules []rule) (violations []string, packages int, err err
 	return violations, len(seen), err
 }
 
-// skip leaves out other modules and what is no source.
+// skip excludes other modules and non-source directories.
 func skip(root fs.FS, name string, entry fs.DirEntry) error {
 	if name == "." {
 		return nil
@@ -91,25 +91,25 @@ func skip(root fs.FS, name string, entry fs.DirEntry) error {
 	return nil
 }
 
-// refuse says why the package in dir may not import this, or "".
+// refuse returns why the package in dir may not import this, or "".
 func refuse(rules []rule, dir, imported string) string {
 	own, ok := ruleOf(rules, dir)
 	if !ok {
-		return "is in a directory that no rule knows: add one to hack/verify-imports/rules.go"
+		return "is in a directory without a rule: add one to hack/verify-imports/rules.go"
 	}
 	local, isLocal := strings.CutPrefix(imported, module+"/")
 	if !isLocal {
 		if !own.kubernetes && isKubernetes(imported) {
-			return "imports " + imported + ": " + own.path + " must do without Kubernetes"
+			return "imports " + imported + ": " + own.path + " must not depend on Kubernetes"
 		}
 		if slices.ContainsFunc(own.without, func(unwanted string) bool { return under(imported, unwanted) }) {
-			return "imports " + imported + ": " + own.path + " must do without " + strings.Join(own.without, ", ")
+			return "imports " + imported + ": " + own.path + " must not depend on " + strings.Join(own.without, ", ")
 		}
 		return ""
 	}
 	target, ok := ruleOf(rules, local)
 	if !ok {
-		return "imports " + local + ", which no rule knows: add one to hack/verify-imports/rules.go"
+		return "imports " + local + ", which has no rule: add one to hack/verify-imports/rules.go"
 	}
 	if target.program != "" && target.path != own.path && target.program != own.path {
 		return "imports " + local + ": " + target.path + " is only for " + target.program

@@ -27,13 +27,13 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			name:    "driver imports Kubernetes",
 			file:    "pkg/driver/modbus/a.go",
 			imports: "k8s.io/klog/v2",
-			want:    "pkg/driver must do without Kubernetes",
+			want:    "pkg/driver must not depend on Kubernetes",
 		},
 		{
 			name:    "ranges import a Kubernetes library",
 			file:    "pkg/util/ranges/a.go",
 			imports: "sigs.k8s.io/yaml",
-			want:    "pkg/util must do without Kubernetes",
+			want:    "pkg/util must not depend on Kubernetes",
 		},
 		{
 			name:    "state table imports types",
@@ -50,7 +50,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		{name: "console imports the plugin", file: "pkg/console/a.go", imports: module + "/pkg/cli/terminal", want: "imports pkg/cli"},
 		{name: "console's program imports the plugin", file: "cmd/fieldplane-console/a.go", imports: module + "/pkg/cli", want: "may"},
 		{name: "client imports talos", file: "pkg/frontend/a.go", imports: module + "/pkg/talos/render", want: "imports pkg/talos"},
-		{name: "client imports cobra", file: "pkg/frontend/a.go", imports: "github.com/spf13/cobra", want: "pkg/frontend must do without"},
+		{name: "cobra in a client", file: "pkg/frontend/a.go", imports: "github.com/spf13/cobra", want: "pkg/frontend must not depend on"},
 		{name: "types import the ranges", file: "pkg/validation/talosrules/a.go", imports: module + "/pkg/util/ranges"},
 		{
 			name:    "types import another talos package",
@@ -104,12 +104,12 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			want:    "pkg/ioprobe is only for cmd/io-probe",
 		},
 		{name: "io-probe imports the certificate authority", file: "cmd/io-probe/app/a.go", imports: module + "/pkg/pki/authority"},
-		{name: "directory without a rule", file: "pkg/newthing/a.go", imports: "fmt", want: "a directory that no rule knows"},
+		{name: "directory without a rule", file: "pkg/newthing/a.go", imports: "fmt", want: "a directory without a rule"},
 		{
 			name:    "import of a directory without a rule",
 			file:    "pkg/apiserver/a.go",
 			imports: module + "/pkg/newthing",
-			want:    "which no rule knows",
+			want:    "which has no rule",
 		},
 		{name: "import in a test", file: "pkg/driver/a_test.go", imports: "k8s.io/klog/v2"},
 	} {

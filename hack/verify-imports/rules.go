@@ -2,7 +2,7 @@ package main
 
 import "slices"
 
-// rule says what the packages under one path of this module may import of it. A
+// rule lists the allowed imports for the packages under one path. A
 // package belongs to the rule with the longest path.
 type rule struct {
 	path string
@@ -11,15 +11,13 @@ type rule struct {
 	imports []string
 	// program, if set, is the only other path that may import these packages.
 	program string
-	// kubernetes is false for what must be usable, and testable, without any of
-	// it.
+	// kubernetes is false for packages that must not depend on Kubernetes.
 	kubernetes bool
 	// without has the paths of other modules that must not be imported.
 	without []string
 }
 
-// rules is the direction of imports that docs/architecture/README.md draws: each line may
-// look at lines above it.
+// rules returns the import layers of docs/architecture/README.md. Each entry may import the entries above it.
 func rules() []rule {
 	const plugin = "pkg/cli"
 	var (
@@ -37,7 +35,7 @@ func rules() []rule {
 	)
 	views := append([]string{plugin + "/alarms", plugin + "/journal", plugin + "/machines", plugin + "/units", plugin + "/devices"},
 		commands...)
-	// The console is a network server. It links no command of the plugin, no terminal and no client of Talos.
+	// The console is a network server. It links no plugin command, terminal code or Talos client.
 	console := append([]string{"pkg/plantconfig", "pkg/device/explain", "pkg/podapi/runtimeapi"}, clients...)
 	notInConsole := []string{"github.com/siderolabs", "github.com/spf13", "github.com/xuri", "golang.org/x/term", "k8s.io/cli-runtime"}
 	return []rule{
@@ -87,7 +85,7 @@ func rules() []rule {
 		{path: "pkg/ioprobe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
 		{path: "pkg/unitruntime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
 		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
-		// Nodes are spoken to without Kubernetes.
+		// The Talos node clients do not depend on Kubernetes.
 		{
 			path:    "pkg/talos/maintenance",
 			imports: []string{"pkg/util/panics", "pkg/talos/identity", "pkg/talos/internal", "pkg/talos/nodeerror"},
@@ -100,8 +98,7 @@ func rules() []rule {
 		{path: "pkg/talos/kinds"},
 		{path: "pkg/talos/setting", imports: []string{"pkg/talos/internal/plainyaml", "pkg/talos/kinds"}},
 
-		// Side by side, and never one from another: what the registry needs
-		// live it asks through interfaces of its own.
+		// These packages never import each other. The registry gets live data through its own interfaces.
 		{
 			path:       "pkg/controllers",
 			imports:    append([]string{"pkg/controllers/physical", "pkg/controllers/talos"}, frame...),
@@ -127,8 +124,7 @@ func rules() []rule {
 		},
 
 		{path: "cmd/fieldplane-apiserver", imports: append([]string{"pkg/apiserver"}, assembly...), kubernetes: true},
-		// Programs on the plant's floor and on a user's machine carry nothing
-		// of the server.
+		// The I/O pods and the client binaries link no server code.
 		{path: "cmd/io-probe", imports: field, kubernetes: true},
 		{path: "cmd/unit-runtime", imports: field, kubernetes: true},
 		{path: "cmd/kubectl-fieldplane", imports: []string{plugin}, kubernetes: true},

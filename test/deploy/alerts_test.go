@@ -37,7 +37,7 @@ var alertCases = map[string][]alertCase{
 		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="filling",reason="Bypassed"} 1x180
 		  fieldplane_active_alarms{namespace="site-a",kind="Unit",name="drying",reason="NotSafe",priority="High"} 1x180
 		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="drying",reason="RuntimeUnreachable"} 1x180`, ""},
-		// A device refuses its owed stop while the Unit is Idle.
+		// A device refuses its pending stop while the Unit is Idle.
 		{`fieldplane_active_alarms{namespace="site-a",kind="Unit",name="mixing",reason="NotSafe",priority="High"} _x180 1`,
 			"Unit site-a/mixing is NOT SAFE"},
 		// After each edit, the plan is outdated for a moment.
@@ -84,7 +84,7 @@ var alertCases = map[string][]alertCase{
 		{highAlarm + `namespace="site-a",summary="Too hot"} 1x10 stale
 		  fieldplane_controllers_running{instance="a"} 1x10 stale
 		  fieldplane_controllers_running{instance="b"} 0x90 stale`, "Unit site-a/mixing: Too hot"},
-		// The alarm ends while the server is away.
+		// The alarm ends while the server is unavailable.
 		{highAlarm + `namespace="site-a",summary="Too hot"} 1x10 stale
 		  fieldplane_controllers_running 1x10 stale _x168 1`, ""},
 		// It ends just before the server dies.
@@ -256,7 +256,7 @@ var alertCases = map[string][]alertCase{
 	"FieldplaneJournalAlmostFull": {
 		{`fieldplane_journal_size_bytes{instance="a"} 900x180
 		  fieldplane_journal_limit_bytes{instance="a"} 1000x180`, "The journal is 90% full"},
-		// The database of one server has never answered.
+		// The database of one server has never responded.
 		{`fieldplane_journal_size_bytes{instance="a"} 700x180
 		  fieldplane_journal_limit_bytes{instance="a"} 1000x180
 		  fieldplane_journal_size_bytes{instance="b"} 0x180

@@ -90,7 +90,7 @@ func kubectlRetryOnConflict(t testing.TB, input string, args ...string) (output 
 	return output
 }
 
-// kubectlFails checks that a kubectl command fails and that its output contains the texts.
+// kubectlFails checks that a kubectl command fails and that its output contains the strings.
 func kubectlFails(t testing.TB, input string, args []string, texts ...string) {
 	t.Helper()
 	output, err := env.Kubectl(t, input, args...)

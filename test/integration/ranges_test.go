@@ -17,7 +17,7 @@ import (
 )
 
 // refusedEverywhere applies changes to the spec of accepted, and sends the resulting object with each kind of write,
-// with and without dry run. The server must refuse each request with an error that contains the texts, and change
+// with and without dry run. The server must refuse each request with an error that contains the strings, and change
 // nothing.
 func refusedEverywhere(
 	t *testing.T, k kind, accepted *unstructured.Unstructured, changes fields, refused func(error) bool, texts ...string,

@@ -196,7 +196,7 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 		"status":{"state":"Aborted","record":{"id":"x","actor":"root","outcome":"Done","command":"ABORT"}}}`
 	path := "/apis/physical.fieldplane.dev/v1alpha1/namespaces/" + e.namespace + "/units/mixer/command"
 	var answer v1alpha1.UnitCommand
-	// A busy server first answers only that it has accepted the command.
+	// A busy server first responds only that it has accepted the command.
 	harness.Within(stepLimit).For(t, "the outcome of HOLD", func() bool {
 		output := env.MustKubectl(t, forged, "create", "--raw", path, "-f", "-", "--as=operator")
 		require.NoError(t, json.Unmarshal([]byte(output), &answer), output)
@@ -513,7 +513,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	})
 }
 
-// Req: P-15. The values of a lost runtime may be outdated, and the watch reports that.
+// Req: P-15. The values of a failed runtime may be outdated, and the watch reports that.
 func TestTagWatchEndsWithItsRuntime(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, true)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The first process of a node. It gives the node a file system of its own and waits. If it is killed, everything on the node ends, as in a
+# The first process of a node. It gives the node its own file system and waits. If it is killed, everything on the node ends, as in a
 # power failure.
 #
 #   isolate.sh boot.sh DIR    DIR keeps the files of the node until its next boot. The node has it as /run/node.

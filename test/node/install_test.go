@@ -386,7 +386,7 @@ func stopKubelet(t *testing.T, device *modbustest.Device) {
 	podsBefore := kubectl(t, pods)
 	nodes[0].StopKubelet()
 	kubectl(t, "wait node/node-1 --for=condition=Ready=Unknown --timeout=1m")
-	// After this time, the server would replace pods that do not answer.
+	// After this time, the server would replace pods that do not respond.
 	time.Sleep(25 * time.Second)
 	expectState(t, before)
 	assert.Equal(t, podsBefore, kubectl(t, pods), "pods were replaced")

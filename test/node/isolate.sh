@@ -62,7 +62,7 @@ end() {
 }
 trap end EXIT
 
-# A job in the background ignores Ctrl-C unless env resets that.
+# A background job ignores Ctrl-C unless env resets that.
 (
 	for group in "${groups[@]}"; do echo "$BASHPID" >"$group/cgroup.procs"; done
 	exec env --default-signal=INT,QUIT setpriv --pdeathsig KILL \

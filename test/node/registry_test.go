@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 )
 
-// registryName has the name of the registry in the documents. The certificates of httptest are valid for it.
+// registryName has the name of the registry in the documentation. The certificates of httptest are valid for it.
 const registryName = "registry.example.com"
 
 // startRegistry starts an empty registry. Programs that start later, also those on the nodes, know its name and its CA.

@@ -25,7 +25,7 @@ type Form interface {
 	Client(history.User) versioned.Interface
 	// Network returns the network of the devices, or nil for loopback sockets.
 	Network() *testnet.Network
-	// Disturb begins a disturbance. Its end returns when a killed server answers again. If the pod does not exist, nothing happens.
+	// Disturb begins a disturbance. Its end returns when a killed server responds again. If the pod does not exist, nothing happens.
 	Disturb(context.Context, history.Disturbance) (end func(), err error)
 }
 

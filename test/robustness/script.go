@@ -26,7 +26,7 @@ func (r *run) playScript(ctx context.Context, script []any) {
 	}
 }
 
-// perform reports whether the script can go on.
+// perform reports whether the script can continue.
 func (o *operator) perform(ctx context.Context, item any) bool {
 	switch item := item.(type) {
 	case history.Goal:

@@ -18,7 +18,7 @@ import (
 const (
 	watchRetry   = 200 * time.Millisecond
 	readyTimeout = 2 * time.Minute
-	// settleTime lets the programs load the last change of their config files.
+	// settleTime lets the components load the last change of their config files.
 	settleTime = 3 * time.Second
 )
 

@@ -1,4 +1,4 @@
-// Package soak repeats the work of a plant for hours, and checks that the programs and their stores stop growing.
+// Package soak repeats the work of a plant for hours, and checks that the components and their stores stop growing.
 // make nightly SUITES=soak runs it.
 package soak
 
@@ -22,7 +22,7 @@ func levelsOf(samples []float64) levels {
 	return levels{first: levelOf(samples[:third]), middle: levelOf(samples[third : 2*third]), last: levelOf(samples[2*third:])}
 }
 
-// grows reports whether the median of the last third exceeds that of the middle one by more than noise. A median also jumps if a program
+// grows reports whether the median of the last third exceeds that of the middle one by more than noise. A median also jumps if a component
 // has a buffer about half of the time. So the floor must rise too, or the median must leave its previous range.
 func (l levels) grows(noise tolerance) bool {
 	confirmed := max(l.last.low-l.middle.low, l.last.median-l.middle.high)

@@ -19,7 +19,7 @@ import (
 )
 
 // runRound does all kinds of work side by side. It leaves the objects that it found. Everything that it creates has a new name, so that
-// an entry that a program forgets to remove is never used again.
+// an entry that a component forgets to remove is never used again.
 func (s *site) runRound(t *testing.T, round int) {
 	published := s.published.Load()
 	s.broker.DropClients()

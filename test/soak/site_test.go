@@ -61,7 +61,7 @@ func applyExample(t *testing.T, namespace, file string) {
 	env.MustKubectl(t, manifest, "apply", "-f", "-")
 }
 
-// readManifest reads a file, and replaces pairs of texts in it.
+// readManifest reads a file, and replaces pairs of strings in it.
 func readManifest(t *testing.T, file string, pairs ...string) string {
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)

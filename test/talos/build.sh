@@ -6,7 +6,7 @@
 #   MODULE/bin    Talos, containerd and etcd
 #   MODULE/root   the root file system of a machine
 #   base.tar      the layer that all container images share
-#   bin           the programs in the directory containers
+#   bin           the binaries from the containers directory
 #   kubernetes    two versions of Kubernetes from conda-forge. The tests install the first, and upgrade to the second.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
@@ -28,12 +28,12 @@ new_root() {
 	ln -s usr/bin "$1/sbin"
 	ln -s usr/lib "$1/lib"
 }
-add_libraries() { # ROOT PROGRAM...
+add_libraries() { # ROOT BINARY...
 	local root=$1 library
 	shift
 	for library in $(ldd "$@" | grep -oP '\s\K/\S+(?= \()' | sort -u); do install -D "$library" "$root$library"; done
 }
-add_binaries() { # ROOT DIRECTORY PROGRAM...
+add_binaries() { # ROOT DIRECTORY BINARY...
 	local root=$1 directory=$2 program
 	shift 2
 	for program; do

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a test program against new machines with real Talos, in a network of their own. It needs root, and build.sh must have run.
+# Runs a test binary against new machines with real Talos, in their own network namespace. It needs root, and build.sh must have run.
 #
 #   go test -exec "$PWD/test/talos/run.sh MODULE MACHINES" ./test/talos/PACKAGE
 #

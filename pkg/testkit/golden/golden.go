@@ -1,4 +1,4 @@
-// Package golden compares texts for people with files in testdata, so that tests need not repeat them.
+// Package golden compares user-facing output with golden files in testdata.
 //
 // Each test has the file testdata/TestName.golden, with a section for each subtest. The flag -update writes the files.
 package golden
@@ -67,7 +67,7 @@ func exitOnError(err error) {
 	}
 }
 
-// sections has texts by the names of tests.
+// sections maps test names to their output.
 type sections map[string]string
 
 // directory has the golden files of a package.
@@ -76,7 +76,7 @@ type directory struct {
 	update bool
 
 	mu sync.Mutex
-	// running has the texts of the tests that have not ended, and compared the names of the others.
+	// running has the output of unfinished tests, and compared the names of the others.
 	running  sections
 	compared map[string]bool
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// run lets tests with these texts end, and returns the error of each comparison and that of the search for stale sections.
+// run lets tests with these outputs end, and returns the error of each comparison and that of the search for stale sections.
 func run(path string, update bool, texts sections) (differences []error, stale error) {
 	f := newDirectory(path, update)
 	for name, text := range texts {

@@ -72,7 +72,7 @@ func (e *Events) Lines() []string {
 	return lines
 }
 
-// With returns the lines that contain a text.
+// With returns the lines that contain a substring.
 func (e *Events) With(text string) []string {
 	return slices.DeleteFunc(e.Lines(), func(line string) bool { return !strings.Contains(line, text) })
 }

@@ -27,7 +27,7 @@ func isHeld(u *v1alpha1.Unit) bool { return stateOf(u) == "Held" }
 
 func checkHeld(u *v1alpha1.Unit) string { return testkit.Unless(isHeld(u), "is %s", stateOf(u)) }
 
-// server ends each watch after one state. After the last state it is away.
+// server ends each watch after one state. After the last state it is unavailable.
 func server(change watch.EventType, states ...v1alpha1.UnitState) kubekit.WatchFunc {
 	return func(context.Context, metav1.ListOptions) (watch.Interface, error) {
 		if len(states) == 0 {

@@ -68,7 +68,7 @@ func YAML(object Object) string {
 	return string(text)
 }
 
-// follow yields every version until ctx ends. It starts the watch again if the server is away.
+// follow yields every version until ctx ends. It starts the watch again if the server is unavailable.
 func follow[T Object](ctx context.Context, start WatchFunc) iter.Seq[Version[T]] {
 	return func(yield func(Version[T]) bool) {
 		for {

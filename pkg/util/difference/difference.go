@@ -78,7 +78,7 @@ func text(value reflect.Value) string {
 	case value.Kind() == reflect.String:
 		return value.String()
 	case value.Kind() == reflect.Pointer:
-		// Show a pointer to an empty text as two quotes, so that it differs from an absent value.
+		// Show a pointer to an empty string as two quotes, so that it differs from an absent value.
 		return cmp.Or(text(value.Elem()), `""`)
 	case value.Kind() == reflect.Slice:
 		items := make([]string, value.Len())

@@ -1,4 +1,4 @@
-// Package digits rounds measured values for people. Programs, and values that a user has entered, keep all digits.
+// Package digits rounds measured values for display. Machine-readable output and user input keep all digits.
 package digits
 
 import (
@@ -20,7 +20,7 @@ func Round(number float64) float64 {
 func Format(number float64) string { return strconv.FormatFloat(Round(number), 'f', -1, 64) }
 
 // Shorten rounds a value of an unknown type if it is a real number with nearly all digits of a float64, such as 2687.736324101625.
-// A shorter text stays, because it may be a string, such as the lot number 20260302.0815.
+// A shorter value is unchanged, because it may be a string, such as the lot number 20260302.0815.
 func Shorten(text string) string {
 	const minLength = 16
 	number, err := strconv.ParseFloat(text, 64)

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Capitalize returns a text that begins with a capital letter.
+// Capitalize converts the first letter to upper case.
 func Capitalize(text string) string {
 	_, size := utf8.DecodeRuneInString(text)
 	return strings.ToUpper(text[:size]) + text[size:]

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// UnitIDs returns the Modbus unit ids in a text like "1-32,100", in this order and each only once.
+// UnitIDs returns the Modbus unit IDs in a string like "1-32,100", in this order and each only once.
 func UnitIDs(text string) ([]uint8, error) {
 	var (
 		ids  []uint8

@@ -16,7 +16,7 @@ func JoinWith(items []string, limit int, separator string) string {
 	return withCount(strings.Join(items[:min(len(items), limit)], separator), separator, len(items)-limit)
 }
 
-// AndMore appends the number of omitted items to a text, if that number is positive.
+// AndMore appends the number of omitted items to a string, if that number is positive.
 func AndMore(text string, omitted int) string {
 	return withCount(text, " ", omitted)
 }

@@ -19,7 +19,7 @@ import (
 
 var useRunningDemo = flag.Bool("running", false, "follow the documents on the demo of make up")
 
-// TestDocumentsWorkOnTheDemo follows the documents on one demo. They must leave its equipment as it was.
+// TestDocumentsWorkOnTheDemo runs the documentation examples on one demo. They must leave its equipment as it was.
 //
 // Req: I-06, I-16
 func TestDocumentsWorkOnTheDemo(t *testing.T) {
@@ -68,7 +68,7 @@ func readingLists(texts map[string]string) [][]string {
 	return [][]string{machines, ownNamespace, ownDevices, others}
 }
 
-// newDeveloper returns a reader who also has the Go module of the repository, and the programs of hack/prerequisites.sh.
+// newDeveloper returns a reader who also has the Go module of the repository, and the binaries of hack/prerequisites.sh.
 func newDeveloper(t *testing.T, demo localPaths, root string) reader {
 	r := newReader(t, demo)
 	r.env = append(r.env, "REPOSITORY="+root, "GOWORK=auto")

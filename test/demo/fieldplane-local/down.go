@@ -37,7 +37,7 @@ func down(ctx context.Context, paths localPaths, out io.Writer) error {
 	if os.Remove(paths.ready) == nil {
 		fmt.Fprintln(out, "Warning: the demo was killed before it could stop its Units. If you use real devices, check their outputs.")
 	}
-	fmt.Fprintln(out, "Stopped. The objects of the cluster stay in _local/data. Delete that directory to start from nothing.")
+	fmt.Fprintln(out, "Stopped. The cluster data stays in _local/data. Delete that directory to start from scratch.")
 	return nil
 }
 

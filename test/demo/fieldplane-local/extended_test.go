@@ -31,7 +31,7 @@ func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
 	})
 }
 
-// The other tests type without a pause. Without -short, this test has the slow reader, so that it needs no cluster of its own.
+// The other tests type without a pause. Without -short, this test has the slow reader, so that it needs no separate cluster.
 //
 // Req: I-10
 func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {

@@ -39,7 +39,7 @@ func command(args []string) error {
 	if err != nil {
 		return err
 	}
-	// This program is in _local/bin of a checkout or of the demo archive.
+	// This binary is in _local/bin of a checkout or of the demo archive.
 	paths := newPlace(filepath.Join(filepath.Dir(self), "..", ".."))
 	ctx, stop := untilStopSignal()
 	defer stop()
@@ -67,10 +67,10 @@ func untilStopSignal() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), signals...)
 }
 
-// startOnce calls start unless the demo already runs. A second start would overwrite the logs of the first.
+// startOnce calls start unless the demo is already running. A second start would overwrite the logs of the first.
 func startOnce(ctx context.Context, paths localPaths, start func(context.Context, localPaths) error) error {
 	if localcluster.Running(paths.cluster) {
-		fmt.Println("The demo already runs. To use a new build, stop it first.")
+		fmt.Println("The demo is already running. To use a new build, stop it first.")
 		fmt.Println("For a new link to the console: kubectl fieldplane console -n site-a")
 		return nil
 	}

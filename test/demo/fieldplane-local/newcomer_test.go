@@ -38,7 +38,7 @@ func TestFirstPagesWorkInTheirOrder(t *testing.T) {
 		shell(t, demo, strings.Join(suggested, ""))
 
 		followReadme(r)
-		assert.Contains(t, shell(t, demo, "fieldplane-local up"), "already runs")
+		assert.Contains(t, shell(t, demo, "fieldplane-local up"), "already running")
 		r.follow(examplesOf(t, repo, quickstart))
 		r.follow(examplesOf(t, repo, tutorial))
 		doneInQuickstart := func(block docs.Block) bool { return strings.Contains(block.Text, "role: controlplane") }
@@ -143,7 +143,7 @@ kubectl fieldplane -n default write light relay/lamp=true`)
 }
 
 // followSlowly pauses before each command of a page, until the demo has done what it does without a command: a batch ends, and the
-// watchdog of a lost device expires. So a pause stands for a break of any length. It does not wait for the end of a manual run.
+// watchdog of a failed device expires. So a pause stands for a break of any length. It does not wait for the end of a manual run.
 func followSlowly(t *testing.T, demo localPaths, page string) {
 	r := newReader(t, demo)
 	output, err := r.run(`pause() {

@@ -199,7 +199,7 @@ func (p prometheus) ruleQueries() (queries []string) {
 	return queries
 }
 
-// expectMetricsOf checks that the queries work, and that the programs have exported each of their metrics.
+// expectMetricsOf checks that the queries work, and that the binaries have exported each of their metrics.
 func (p prometheus) expectMetricsOf(queries []string) {
 	metric := regexp.MustCompile(`\b(fieldplane|aggregator|apiserver|process|workqueue)_\w+`)
 	absent := regexp.MustCompile(notOnDemo)

@@ -124,7 +124,7 @@ func shortTempDir(t *testing.T) string {
 	return dir
 }
 
-// environment finds only the built programs.
+// environment finds only the built binaries.
 func environment(paths localPaths) []string {
 	return []string{"KUBECONFIG=" + paths.kubeconfig, "PATH=" + paths.bin, "HOME=" + paths.repo}
 }

@@ -25,14 +25,14 @@ const (
 	blockLimit  = 5 * time.Minute
 	outputLimit = time.Minute
 
-	// The test starts and stops the demo itself, with the program that these two targets call.
+	// The test starts and stops the demo itself, with the binary that these two targets call.
 	firstState = `make() { [ "$*" = up ] || [ "$*" = down ]; }`
 	// Each block has its own shell. A file passes variables, functions and the directory on to the next one, also after a failure.
 	loadState = `. "$STATE"; set -ae -o pipefail`
 	saveState = `trap '{ export -p; declare -f; printf "cd %q\n" "$PWD"; } >"$STATE"' EXIT`
 )
 
-// reader follows a document on the demo, in a directory that looks like the repository. It answers each question with yes.
+// reader follows a document on the demo, in a directory that looks like the repository. It confirms each prompt.
 type reader struct {
 	t   *testing.T
 	dir string
@@ -160,7 +160,7 @@ func (r reader) command(ctx context.Context, script string) *exec.Cmd {
 	return command
 }
 
-// keyboard returns a terminal on which the answers are typed already. The plugin asks only on a terminal.
+// keyboard returns a terminal on which the input is already typed. The plugin asks only on a terminal.
 func (r reader) keyboard() *os.File {
 	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(r.t, err)

@@ -28,7 +28,7 @@ func run(ctx context.Context, paths localPaths) (err error) {
 	began := time.Now()
 	if _, err := os.Stat(paths.cluster); err == nil {
 		fmt.Println("The demo resets its examples, including the TalosCluster plant. Your own objects stay.")
-		fmt.Println("To start from nothing, stop the demo and delete _local/data.")
+		fmt.Println("To start from scratch, stop the demo and delete _local/data.")
 	}
 	for _, dir := range []string{paths.logs, paths.server} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {

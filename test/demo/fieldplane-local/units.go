@@ -57,7 +57,7 @@ func startUnits(ctx context.Context, units typed.UnitInterface) {
 	started.Wait()
 }
 
-// startUnit brings a Unit from any state to a new run. The devices are new, so a run from before cannot go on.
+// startUnit brings a Unit from any state to a new run. The devices are new, so a run from before cannot continue.
 func startUnit(ctx context.Context, units typed.UnitInterface, name string) error {
 	wasIdle := false
 	return wait.PollUntilContextCancel(ctx, 250*time.Millisecond, true, func(ctx context.Context) (bool, error) {
@@ -79,8 +79,8 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 	})
 }
 
-// resetExampleUnit brings the Unit of the quickstart to Idle, where the documents expect it. The new pump gets the last speed, because a
-// lost Setpoint refuses START.
+// resetExampleUnit brings the Unit of the quickstart to Idle, where the documentation expects it. The new pump gets the last speed,
+// because a lost Setpoint refuses START.
 func resetExampleUnit(ctx context.Context, units typed.UnitInterface) error {
 	return wait.PollUntilContextCancel(ctx, 250*time.Millisecond, true, func(ctx context.Context) (bool, error) {
 		unit, err := units.Get(ctx, exampleUnit, metav1.GetOptions{})

@@ -127,7 +127,7 @@ func Listen(address string) (net.Listener, error) {
 	if conn, err := net.Dial("unix", address); err == nil {
 		conn.Close()
 
-		return nil, fmt.Errorf("a plant runs already at %s", address)
+		return nil, fmt.Errorf("a plant is already running at %s", address)
 	}
 
 	if err := os.Remove(address); err != nil && !errors.Is(err, os.ErrNotExist) {

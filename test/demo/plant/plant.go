@@ -152,7 +152,7 @@ const talosPort = 50000
 
 func (p *Plant) registerName(name string) error {
 	if name == "" || slices.Contains(p.names, name) {
-		return fmt.Errorf("a plant's members need names of their own; %q has none", name)
+		return fmt.Errorf("plant member name %q is empty or not unique", name)
 	}
 
 	p.names = append(p.names, name)
@@ -338,7 +338,7 @@ func (p *Plant) withNode(name string, do func(*talosnode.Node) error) error {
 	}
 
 	if p.devices[name] != nil {
-		return fmt.Errorf("%q is no Talos node", name)
+		return fmt.Errorf("%q is not a Talos node", name)
 	}
 
 	return p.unknown(name)

@@ -321,7 +321,7 @@ func loopback(address string, port int) (string, error) {
 	}
 
 	if ip := net.ParseIP(host); ip == nil || !ip.IsLoopback() {
-		return "", fmt.Errorf("%q is no loopback address", host)
+		return "", fmt.Errorf("%q is not a loopback address", host)
 	}
 
 	return address, nil

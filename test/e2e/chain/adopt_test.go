@@ -35,7 +35,7 @@ type handmade struct {
 	nodes         []*talosnode.Node
 }
 
-// run runs a command line in the cluster's directory and namespace. It answers questions with --yes.
+// run runs a command line in the cluster's directory and namespace. It confirms prompts with --yes.
 func (h handmade) run(t *testing.T, line string) string {
 	t.Helper()
 	line = strings.Replace(line, "talosctl ", "TALOSCONFIG=talosconfig "+h.talosctl+" ", 1)

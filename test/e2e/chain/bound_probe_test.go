@@ -253,8 +253,8 @@ func TestControllersProbeIsRemovedInAnyDeletionOrder(t *testing.T) {
 	}
 }
 
-// The host cluster removes the objects that a deleted Controller owned, even while this server is away. To do so, it must know our kinds
-// through the aggregation layer.
+// The host cluster removes the objects that a deleted Controller owned, even while this server is unavailable. To do so, it must know
+// our kinds through the aggregation layer.
 //
 // Req: P-04
 func TestGarbageCollectorRemovesObjectsOfDeletedController(t *testing.T) {

@@ -103,7 +103,7 @@ func TestSweepRegistersMachinesAndReportsIdentityProblems(t *testing.T) {
 		assert.Equal(t, all.Items[i].ResourceVersion, m.ResourceVersion, "a sweep without news wrote machine %s", m.Name)
 	}
 
-	// Addresses that do not answer appear nowhere.
+	// Addresses that do not respond appear nowhere.
 	traces := map[string]string{
 		"the server's log": serverLog(t),
 		"events":           env.MustKubectl(t, "", "get", "events", "-A", "-o", "yaml"),

@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 			{Name: "node-a", Labels: map[string]string{"zone": "a"}},
 			{Name: "node-b", Labels: map[string]string{"zone": "b"}},
 		},
-		// Notice a lost node sooner than by default (50 s). P-11 requires a replacement within a minute.
+		// Notice a failed node sooner than by default (50 s). P-11 requires a replacement within a minute.
 		ComponentArgs: map[string][]string{"kube-controller-manager": {"--node-monitor-grace-period=20s"}},
 		// The log must contain no secrets at this verbosity either.
 		ServerArgs: []string{"--v=2"},

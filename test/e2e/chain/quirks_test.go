@@ -39,7 +39,7 @@ func (f fleet) waitForStatusText(t *testing.T, name string, parts ...string) {
 	})
 }
 
-// tryApproval returns the server's answer to the approval of a control plane, in a dry run.
+// tryApproval returns the server's response to the approval of a control plane, in a dry run.
 func (f fleet) tryApproval(t *testing.T, name string, edit func(*v1alpha1.TalosMachineSpec)) error {
 	t.Helper()
 	f.waitForPending(t, f.node(name))

@@ -25,7 +25,7 @@ import (
 
 // Req: A-06, T-12, T-15
 func TestKilledServerSendsNoSecondConfiguration(t *testing.T) {
-	// The node is slow, so that the test can kill the server between two calls. It still answers within the limits.
+	// The node is slow, so that the test can kill the server between two calls. It still responds within the limits.
 	node, err := talosnode.Start(talosnode.Options{
 		Name:     "control",
 		Address:  "127.0.76.2:50000",

@@ -25,7 +25,7 @@ func TestLateAddressTakeoverGetsNoConfiguration(t *testing.T) {
 	f.waitForPending(t, f.node("late"))
 	f.fault(t, "late", talosnode.FaultLateTakeover)
 	f.approveAs(t, "late", v1alpha1.RoleWorker)
-	// The connection breaks, and another machine now answers at the address.
+	// The connection breaks, and another machine now responds at the address.
 	m := f.waitForMachine(t, configureLimit, "late", func(m *v1alpha1.TalosMachine) string {
 		if have := condition(m.Status.Conditions, "Configured"); have != "False IdentityMismatch" {
 			return fmt.Sprintf("Configured is %q", have)
@@ -128,7 +128,7 @@ func TestEverySupportedTalosVersionIsConfigured(t *testing.T) {
 			}
 			sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 			sentOnce(t, f.node("worker"), v1alpha1.RoleWorker)
-			// The simulated node behaves like its version: only newer versions answer NO_REBOOT.
+			// The simulated node behaves like its version: only newer versions return NO_REBOOT.
 			mode := f.node("worker").Configurations()[0].Answer
 			older := strings.HasPrefix(version, "v1.11") || strings.HasPrefix(version, "v1.12")
 			assert.NotEqual(t, mode == "NO_REBOOT", older, "maintenance mode of %s answered %s", version, mode)

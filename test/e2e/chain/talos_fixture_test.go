@@ -35,7 +35,7 @@ const (
 	talosDisk   = "/dev/nvme0n1"
 	newContract = "v1.14"
 
-	// sweepLimit is the time for a requested sweep. Other sweeps may run first, and silent addresses take seconds.
+	// sweepLimit is the time for a requested sweep. Other sweeps may run first, and unresponsive addresses take seconds.
 	// On a busy machine, a sweep can miss a node, which the next one finds a minute later.
 	sweepLimit = 2 * time.Minute
 	// configureLimit is the time from an approval to its result, including retries.

@@ -125,7 +125,7 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	assert.LessOrEqual(t, f.node("control").Reboots(), 0)
 }
 
-// The cluster has the format of Talos 1.13. Other tests change the new documents by hand.
+// The cluster has the format of Talos 1.13. Other tests change the new documents manually.
 //
 // Req: T-15, T-18a, L-09
 func TestManualChangeIsReportedAndKept(t *testing.T) {

@@ -37,16 +37,16 @@ import (
 
 const namespace = "site-a"
 
-// site is a plant without a cluster. It answers commands as the server does, and its tags change each second.
+// site is a plant without a cluster. It handles commands as the server does, and its tags change each second.
 type site struct {
 	client *fake.Clientset
 	// speed is how many seconds pass for the console and the plant in a real second.
 	speed float64
-	// cut is true while nothing answers.
+	// cut is true while nothing responds.
 	cut atomic.Bool
-	// full is true while the server has no room for watches of tags.
+	// full is true while the server has no capacity for tag watches.
 	full atomic.Bool
-	// answers delays the answer to each command, unless it is nil.
+	// answers delays the response to each command, unless it is nil.
 	answers chan struct{}
 	tags    map[string][]physical.TagValue
 	// staysRestarting is true if the test ends each restart sequence.

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
-// readTrends returns the tags of a Unit with their last hour, as the runtime does: the devices did not answer for six minutes, and tags
+// readTrends returns the tags of a Unit with their last hour, as the runtime does: the devices did not respond for six minutes, and tags
 // named flow are recorded since ten minutes.
 func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, error) {
 	list, ok := action.(physicalfake.ListTagsAction)

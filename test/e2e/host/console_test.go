@@ -28,7 +28,7 @@ import (
 
 const console = "fieldplane-console"
 
-// stubBinaries returns a directory for the programs of pods. Its console only waits.
+// stubBinaries returns a directory for the binaries of pods. Its console only waits.
 func stubBinaries(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -54,7 +54,7 @@ func applyConsole(t *testing.T, env *harness.Env, url string) (certificate strin
 		case *corev1.Secret:
 			certificate = string(object.Data[corev1.TLSCertKey])
 		case *appsv1.Deployment:
-			// The stand-in answers no probe, and its pod does not depend on the URL.
+			// The stand-in responds to no probe, and its pod does not depend on the URL.
 			container := &object.Spec.Template.Spec.Containers[0]
 			container.LivenessProbe = nil
 			container.ReadinessProbe = nil

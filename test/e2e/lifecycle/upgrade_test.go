@@ -181,7 +181,7 @@ func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
 	s.expectWaitForMirrorPods("control-1", "control-3")
 }
 
-// talos#9882: Talos's own drain goes on despite a budget. So only the server's drain keeps the Units of the other tests running.
+// talos#9882: Talos's own drain continues despite a budget. So only the server's drain keeps the Units of the other tests running.
 func TestDrainOfTalosIgnoresBudgets(t *testing.T) {
 	testkit.Nightly(t, "TestDrainRespectsBudgets")
 	t.Parallel()

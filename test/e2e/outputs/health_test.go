@@ -21,7 +21,7 @@ import (
 // A device that reports a failure for all tags holds the Unit.
 func allReadsFail(s *site) { s.expectHoldWhile(devices.FailReads, "read") }
 
-// A device that answers only its check holds the Unit.
+// A device that responds only to its check holds the Unit.
 func allReadsIgnored(s *site) {
 	s.expectHoldWhile(devices.IgnoreReads, "read|could not reach")
 }
@@ -91,7 +91,7 @@ func replacedDevice(s *site) {
 	s.retry(func() error { return s.command(v1alpha1.CommandRestart) })
 }
 
-// New firmware is no exchange.
+// New firmware is not a device replacement.
 func newFirmware(s *site) {
 	s.run()
 	require.NoError(s, s.device.UpdateFirmware())

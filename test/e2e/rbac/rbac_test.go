@@ -80,7 +80,7 @@ func newSite(t *testing.T) *site {
 }
 
 // work creates objects that make the server use its permissions: an IOModule in a new namespace, and in every second namespace
-// a foreign ConfigMap with the name of the probe's ConfigMap, which causes an Event.
+// an unowned ConfigMap with the name of the probe's ConfigMap, which causes an Event.
 func (s *site) work(ctx context.Context) error {
 	s.namespaces++
 	namespace := fmt.Sprintf("site-%d", s.namespaces)

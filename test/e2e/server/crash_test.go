@@ -57,7 +57,7 @@ func TestAcknowledgedWritesSurviveKill(t *testing.T) {
 				}
 				return nil
 			})
-			// The writers continue while the server is away and while it starts.
+			// The writers continue while the server is unavailable and while it starts.
 			env.Installation.Kill()
 			ensureRunning(t)
 			stop()

@@ -28,7 +28,7 @@ import (
 // chainLimit is the time from the loss of a device to the hold while the leader is also lost.
 const chainLimit = 20 * time.Second
 
-// The test freezes the leader before it notices the lost device, and stores the Fault in its name. Then it kills the leader. The other
+// The test freezes the leader before it notices the failed device, and stores the Fault in its name. Then it kills the leader. The other
 // replica must hold the Unit.
 //
 // Req: P-16, A-06

@@ -54,7 +54,8 @@ func newLoad(namespace, name string) *load {
 // pause is the delay after a failed write.
 const pause = 20 * time.Millisecond
 
-// run writes until the context ends. Writes fail while the server is away. The writer then pauses and continues with the next object.
+// run writes until the context ends. Writes fail while the server is unavailable. The writer then pauses and continues with the
+// next object.
 func (l *load) run(ctx context.Context, client versioned.Interface, writers int) {
 	var group sync.WaitGroup
 	for writer := range writers {

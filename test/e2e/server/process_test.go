@@ -187,7 +187,7 @@ func logLength(t *testing.T) int {
 	return len(logSince(t, 0))
 }
 
-// inOrder fails the test unless the log contains the texts in this order.
+// inOrder fails the test unless the log contains the strings in this order.
 func inOrder(t *testing.T, log string, texts ...string) {
 	t.Helper()
 	rest := log

@@ -66,7 +66,7 @@ func bindsAccount(subjects []rbacv1.Subject) bool {
 	})
 }
 
-// Req. Each permission that a start needs is taken away alone.
+// Req. Each permission that a start needs is removed separately.
 func TestMissingPermissionIsReportedAndPreventsReadiness(t *testing.T) {
 	ensureRunning(t)
 	ensureStopped(t)

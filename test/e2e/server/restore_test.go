@@ -348,7 +348,7 @@ func TestSnapshotOfStoppedServer(t *testing.T) {
 	assert.NoError(t, err, output)
 }
 
-// Req: A-02. With an etcd of one's own, what is restored is marked by hand.
+// Req: A-02. With an external etcd, a restore is marked manually.
 func TestSnapshotOfExternalEtcd(t *testing.T) {
 	ensureRunning(t)
 	namespace := env.Namespace(t)

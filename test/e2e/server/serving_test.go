@@ -135,7 +135,7 @@ func TestAggregatorRoutesToReadyServerImmediately(t *testing.T) {
 	})
 }
 
-// waitUnavailable waits until the kube-apiserver has noticed that the server is away. It checks every 30 s, and immediately when an
+// waitUnavailable waits until the kube-apiserver has noticed that the server is unavailable. It checks every 30 s, and immediately when an
 // APIService changes.
 func waitUnavailable(t *testing.T) {
 	t.Helper()

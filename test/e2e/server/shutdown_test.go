@@ -107,7 +107,7 @@ func watchers(t *testing.T, namespace string, counts map[versioned.Interface]int
 	return ended
 }
 
-// Req: A-06. With the shutdown delay of several replicas, the server fails its readiness check while it still answers requests.
+// Req: A-06. With the shutdown delay of several replicas, the server fails its readiness check while it still serves requests.
 func TestReadinessFailsWhileRequestsAreStillServed(t *testing.T) {
 	ensureRunning(t)
 	namespace := env.Namespace(t)

@@ -26,7 +26,7 @@ import (
 const unmeasuredLimit = 10 * time.Second
 
 // An upgrade of the server, with new images of probes and runtimes, holds no Unit and loses no object, nor does the way back.
-// By default, both versions have the same programs. hack/test-upgrade.sh uses those of the previous release.
+// By default, both versions have the same binaries. hack/test-upgrade.sh uses those of the previous release.
 // This test replaces the pods of all namespaces, so it must run before the others: Go runs tests in the order of the file names.
 //
 // Req: I-05

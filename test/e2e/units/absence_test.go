@@ -24,7 +24,7 @@ import (
 // away is the time without a server.
 const away = 15 * time.Second
 
-// Two Units run while the server is away. Unit "lost" loses a device, Unit "well" does not.
+// Two Units run while the server is unavailable. Unit "lost" loses a device, Unit "well" does not.
 //
 // Req: P-16, P-16b, A-06
 func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {

@@ -34,7 +34,7 @@ func runAtSetpoint(t *testing.T) (site, device) {
 	return s, d
 }
 
-// A node is drained while the server is away.
+// A node is drained while the server is unavailable.
 //
 // Req: S-05
 func TestRuntimeWritesSafeValuesWhenDeletedWithoutServer(t *testing.T) {

@@ -106,7 +106,7 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 	}
 }
 
-// A device stops answering while an administrator changes the IOModule again and again. No edit delays the Fault. The Unit
+// A device stops responding while an administrator changes the IOModule again and again. No edit delays the Fault. The Unit
 // ignores Unknown IOModules, so only the Fault can hold it.
 //
 // Req: S-08, P-16

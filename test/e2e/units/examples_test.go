@@ -23,7 +23,7 @@ import (
 // lastExample numbers the plants of the examples. They use the networks from 127.0.101.0/24 to 127.0.120.0/24.
 var lastExample atomic.Int32
 
-// example is a Unit of artifacts/examples with a plant of its own.
+// example is a Unit of artifacts/examples with its own plant.
 type example struct {
 	site
 

@@ -77,7 +77,7 @@ type trigger string
 const (
 	byFault    trigger = "Automatic holds"
 	byOperator trigger = "Operator holds"
-	// byBoth is for a lost server.
+	// byBoth is for a server failure.
 	byBoth trigger = "Server node failure"
 )
 
@@ -146,7 +146,7 @@ func (c *cell) join(t *testing.T, node localcluster.Node) {
 	})
 }
 
-// hang stops the process of a pod without ending it. It keeps its connections but does not answer.
+// hang stops the process of a pod without ending it. It keeps its connections but does not respond.
 func (c *cell) hang(t *testing.T, pod string) {
 	t.Helper()
 	require.NoError(t, syscall.Kill(pidOf(t, c.site.pod(t, pod)), syscall.SIGSTOP))
@@ -480,7 +480,7 @@ func TestWakingRuntimeChangesNoOutputUnnoticed(t *testing.T) {
 }
 
 // Req: S-11. The node of a runtime loses the server, and its kubelet. A standby runtime takes over. Then the previous runtime loses a
-// device, and holds by itself.
+// device, and holds locally.
 func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	network, err := harness.NewNetwork(100)
 	t.Cleanup(network.Remove)

@@ -20,7 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
-// replaceLimit is the time until a lost runtime is replaced. The cluster needs 20 s of it to notice a lost node.
+// replaceLimit is the time until a failed runtime is replaced. The cluster needs 20 s of it to notice a failed node.
 const replaceLimit = 2 * time.Minute
 
 // waitForNewRuntime waits until a Unit has a new runtime that is in contact.
@@ -51,8 +51,8 @@ func freeze(t *testing.T, pod *corev1.Pod) {
 	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
 }
 
-// Req: S-03, S-11. The kubelet of the only node stops, and its containers go on. Two runtimes do not answer: the server shows by a
-// standby runtime that it has seen the lost node. What answers stays as it is.
+// Req: S-03, S-11. The kubelet of the only node stops, and its containers continue. Two runtimes do not respond: the server shows by a
+// standby runtime that it has seen the failed node. Responsive pods are unchanged.
 func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	pool := map[string]string{"pool": "silent"}
 	require.NoError(t, env.Cluster.AddNode(t.Context(), "silent-1", pool))
@@ -62,7 +62,7 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	spec := v1alpha1.UnitSpec{NodeSelector: pool, UnknownHoldAfter: &scalar.Duration{Duration: 10 * time.Second}}
 	s.addUnit(t, "well", spec, outputTag("speed", "pump", speed, "5"))
 	s.addUnit(t, "stuck", spec, outputTag("valve", "pump", valve, "7"))
-	// A Unit that holds gets its standby runtime before the server sees the lost node.
+	// A Unit that holds gets its standby runtime before the server sees the failed node.
 	s.addUnit(t, "idle", spec, readOnlyTag("temperature", "pump", temperature))
 	s.ready(t, "idle")
 	for _, unit := range []string{"well", "stuck"} {

@@ -2,7 +2,7 @@
 
 // Package units tests the safety chain end to end, with real processes and the real API: a device fails, its probe reports it, the IOModule
 // becomes Fault, the server holds the Unit, and the runtime writes safe values to the devices. It also covers a server, probe or leader
-// that is away.
+// that is unavailable.
 //
 // Each test has its own namespace and devices. Most tests run in parallel. Tests that stop the server run first, one at a time.
 package units

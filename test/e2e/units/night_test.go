@@ -22,7 +22,7 @@ import (
 // report is the records of one run, without the refused requests that the test repeats.
 type report []v1alpha1.JournalRecord
 
-// lines returns the records of some types, or else all, as texts such as "Command HOLD".
+// lines returns the records of some types, or else all, as strings such as "Command HOLD".
 func (r report) lines(types ...v1alpha1.RecordType) []string {
 	var lines []string
 	for _, record := range r {

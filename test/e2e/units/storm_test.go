@@ -427,7 +427,7 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 		require.NoError(t, err, "%s, with an unlock: %s", name, output)
 	}
 
-	// Apply one edit. It takes the output away from a running pump, and no device answers at the new address.
+	// Apply one edit. It takes the output away from a running pump, and no device responds at the new address.
 	// Either cause can begin the hold, and the Unit can be Held before the probe has measured the new address.
 	s.set(t, "mixing", "speed", "900")
 	output, err := patch(edits["another address of the device"])

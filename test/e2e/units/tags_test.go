@@ -80,7 +80,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 	for name, value := range map[string]string{"silent": "321", "gone": "322"} {
 		good[name] = tags.FirstSince(t, healed, onlineLimit+settleLimit, name+" is Good", shown(name, value, v1alpha1.QualityGood)).At
 	}
-	// No tag was Good while its device was away.
+	// No tag was Good while its device was unavailable.
 	for _, m := range tags.All() {
 		for _, tag := range m.Object.Items {
 			name := strings.TrimPrefix(tag.Tag, "mixing/")

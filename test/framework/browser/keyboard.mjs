@@ -70,7 +70,7 @@ await run(async page => {
   await page.getByText('IOModule created').waitFor()
   await page.locator('.device', { hasText: 'em-100-192-0-2-70' }).waitFor()
 
-  // The cluster is away: the page says so, and marks all values as old.
+  // The cluster is unavailable: the page says so, and marks all values as old.
   await page.evaluate(() => {
     location.hash = '#/site-a/plant'
   })

@@ -1,4 +1,4 @@
-// The server has no room for watches of tags. The page says so, and recovers without a reload.
+// The server has no capacity for tag watches. The page says so, and recovers without a reload.
 import { run, step } from './page.mjs'
 
 await run(async page => {

@@ -60,7 +60,7 @@ await run(
     assert.equal(await banner.getByRole('link', { name: 'CLEAR homogenizer' }).count(), 0)
     await picture(page, 'fifty-in-alarm-390')
 
-    // The banner goes on to the longest texts. NOT SAFE stays in sight, also on another page.
+    // The banner advances to the longest messages. NOT SAFE stays in sight, also on another page.
     const beforeLongest = await places()
     await step('acknowledge')
     await banner.getByText('Hurry').waitFor()

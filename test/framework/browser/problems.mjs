@@ -21,7 +21,7 @@ await run(async page => {
   await check('plant')
 
   await go('unit/clean-in-place-of-the-second-filling-line')
-  // A lost device has one line. A tag has a line only for a problem of its own.
+  // A failed device has one line. A tag has a line only for a problem of its own.
   await page.getByText('doser has no current value for 2 tags.').click()
   await page.getByText('connect: connection refused').waitFor()
   await page.locator('.tag .cause').getByText('The sensor has failed.').click()

@@ -1,4 +1,4 @@
-// The answer to a command comes after the user has opened another page, and does not bring the user back.
+// The response to a command comes after the user has opened another page, and does not bring the user back.
 import assert from 'node:assert/strict'
 import { run, step } from './page.mjs'
 
@@ -12,7 +12,7 @@ await run(async page => {
   const reply = connection.waitForEvent('framereceived', { predicate: frame => frame.payload.includes('"reply"') })
   await step('answer')
   await reply
-  // The page handles the answer before the next two frames.
+  // The page handles the response before the next two frames.
   await page.evaluate(() => new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done))))
   assert.match(page.url(), /alarms$/)
 })

@@ -1,4 +1,4 @@
-// The cluster does not answer HOLD. The page advises to stop the equipment locally. It does not if the Unit has just ended its run.
+// The cluster does not respond to HOLD. The page advises to stop the equipment locally. It does not if the Unit has just ended its run.
 import assert from 'node:assert/strict'
 import { run, step } from './page.mjs'
 

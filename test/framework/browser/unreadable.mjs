@@ -1,4 +1,4 @@
-// The user may not list alarms, and the journal is away. The page never looks as if nothing had happened, and commands work.
+// The user may not list alarms, and the journal is unavailable. The page never looks as if nothing had happened, and commands work.
 import assert from 'node:assert/strict'
 import { check, run } from './page.mjs'
 

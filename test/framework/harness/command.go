@@ -13,7 +13,7 @@ import (
 // outcomeLimit is longer than the time after which a command expires.
 const outcomeLimit = 15 * time.Second
 
-// Command sends a command to a Unit and waits for its outcome. A busy server first answers only that it has accepted
+// Command sends a command to a Unit and waits for its outcome. A busy server first responds only that it has accepted
 // the command. Command then asks again with the same ID.
 func Command(ctx context.Context, units typed.UnitInterface, unit string, spec v1alpha1.UnitCommandSpec) (*v1alpha1.UnitCommand, error) {
 	for began := time.Now(); ; {

@@ -25,7 +25,7 @@ import (
 // startLimit limits the start of the cluster and its server.
 const startLimit = 3 * time.Minute
 
-// ProgramsVariable is the environment variable that names a directory with other programs than those of _local/bin.
+// ProgramsVariable is the environment variable that names a directory with other binaries than those of _local/bin.
 const ProgramsVariable = "FIELDPLANE_PROGRAMS"
 
 // Options configures the environment of a test package.
@@ -42,7 +42,7 @@ type Options struct {
 type Env struct {
 	Cluster      *localcluster.Cluster
 	Installation *installation.Installation
-	// Dir holds the data of the environment, and BinDir the programs.
+	// Dir holds the data of the environment, and BinDir the binaries.
 	Dir, BinDir string
 
 	namespaces atomic.Int64

@@ -246,7 +246,7 @@ func (i *Installation) Ready(ctx context.Context) error {
 	return nil
 }
 
-// WaitAvailable returns when the aggregator reports that every APIService answers, and routes to it, which it does a moment later.
+// WaitAvailable returns when the aggregator reports that every APIService responds, and routes to it, which it does a moment later.
 func (i *Installation) WaitAvailable(ctx context.Context) error {
 	client, err := aggregator.NewForConfig(i.options.Cluster.AdminConfig())
 	if err != nil {

@@ -43,7 +43,7 @@ type Options struct {
 	Dir string
 	// BinDir holds etcd, kube-apiserver, kube-controller-manager and kube-scheduler.
 	BinDir string
-	// PodBinDir holds the programs that pods run. The default is BinDir.
+	// PodBinDir holds the binaries that pods run. The default is BinDir.
 	PodBinDir string
 	// LogDir holds one log per component and pods/<pod>/<container>. The default is Dir/log.
 	LogDir string
@@ -55,7 +55,7 @@ type Options struct {
 	// changed pod annotation refreshes them at once. The default is 10 s; a kubelet takes up to about 90 s.
 	VolumeRefresh time.Duration
 	// Endpoint is another loopback address of the API, such as the endpoint of a Talos cluster. The first start puts it into the
-	// certificate. The API answers there after ServeEndpoint.
+	// certificate. The API responds there after ServeEndpoint.
 	Endpoint netip.AddrPort
 	// ExtraArgs are additional flags, by name of component.
 	ExtraArgs map[string][]string

@@ -97,7 +97,7 @@ func runTests(m *testing.M) int {
 	return m.Run()
 }
 
-// binaries returns a directory with links to the control plane and to the test pods' program.
+// binaries returns a directory with links to the control plane and to the test pods' binary.
 func binaries(dir string) (string, error) {
 	built, err := filepath.Abs("../../../_local/bin")
 	if err != nil {

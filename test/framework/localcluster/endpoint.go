@@ -21,7 +21,7 @@ func (c *Cluster) ServeEndpoint() (stop func(), err error) {
 func (c *Cluster) Address() string { return strings.TrimPrefix(c.URL(), "https://") }
 
 // Forward passes each connection of a listener to the address that target returns for it, until stop is called. It closes the connection
-// if the address is "" or does not answer.
+// if the address is "" or does not respond.
 func Forward(listener net.Listener, target func() string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var group sync.WaitGroup

@@ -33,7 +33,7 @@ import (
 const podWorkers = 10
 
 // virtualNode is a virtual-kubelet node. Its provider keeps running while the node is
-// disconnected from the API, so that a lost node can return with its processes.
+// disconnected from the API, so that a failed node can return with its processes.
 type virtualNode struct {
 	cluster  *Cluster
 	object   *corev1.Node

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// testPod is the program that test pods run: this test binary, started under
+// testPod is the binary that test pods run: this test binary, started under
 // the name "testpod". It serves its file, arguments and environment. A POST
 // request to a health endpoint makes it fail.
 func testPod(args []string) int {

@@ -32,7 +32,7 @@ func (c *Cluster) recordVersion(ctx context.Context) (err error) {
 	return os.Rename(file+".new", file)
 }
 
-// minorVersion returns the version of a Kubernetes program, without its patch number.
+// minorVersion returns the version of a Kubernetes binary, without its patch number.
 func minorVersion(ctx context.Context, program string) (*version.Version, error) {
 	output, err := exec.CommandContext(ctx, program, "--version").Output()
 	if err != nil {

@@ -187,7 +187,7 @@ func (c commit) writtenFor(tool string) commit {
 	return changed
 }
 
-// removeEmpty removes the empty lists, maps and texts inside a value, and reports whether the value itself is empty.
+// removeEmpty removes the empty lists, maps and strings inside a value, and reports whether the value itself is empty.
 func removeEmpty(value any) bool {
 	switch value := value.(type) {
 	case map[string]any:

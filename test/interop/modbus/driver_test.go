@@ -244,7 +244,7 @@ func TestUnitsOfOneDeviceShareOneConnection(t *testing.T) {
 	})
 }
 
-// Req: P-13 (an absent unit: pymodbus is silent, modbus-serial answers)
+// Req: P-13 (an absent unit: pymodbus is unresponsive, modbus-serial responds)
 func TestAbsentUnitDoesNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	absent := func(t *testing.T, p *peer) (neighbour, d driver.Device, network *faultproxy.Proxy) {

@@ -30,7 +30,7 @@ const python = "/usr/bin/python3"
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	// These tests mostly wait, so run more of them than there are processors.
+	// These tests mostly wait, so run more of them than there are CPUs.
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		log.Fatal(err)
 	}

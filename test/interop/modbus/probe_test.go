@@ -86,7 +86,7 @@ func (s *site) within(unit int, what string, limit time.Duration, condition func
 func online(m probeapi.ModuleState) bool { return m.Found && m.Connected }
 func fault(m probeapi.ModuleState) bool  { return m.Found && !m.Connected }
 
-// Req: P-06, P-16 (silent → Fault in 5 s; back → Online in 15 s, by itself)
+// Req: P-06, P-16 (unresponsive → Fault in 5 s; back → Online in 15 s, by itself)
 func TestFaultAndRecoveryAreDetectedInTime(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -166,7 +166,7 @@ func TestHalfOpenConnectionIsReplacedWithoutFault(t *testing.T) {
 	})
 }
 
-// Req: P-16 (ten silent unit ids do not fault an eleventh on the same gateway)
+// Req: P-16 (ten unresponsive unit ids do not fault an eleventh on the same gateway)
 func TestUnresponsiveUnitsDoNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	network := faultproxy.Start(t, pymodbus(t).address)
@@ -186,7 +186,7 @@ func TestUnresponsiveUnitsDoNotAffectOthers(t *testing.T) {
 		require.False(t, m.Stale)
 	}
 	assert.Equal(t, 1, network.Open())
-	// The probe must still detect in time that all units are silent.
+	// The probe must still detect in time that all units are unresponsive.
 	network.Blackhole(true)
 	s.within(1, "in fault", toFault, fault)
 	network.Blackhole(false)

@@ -1,6 +1,6 @@
 //go:build extended
 
-// Package mqtt tests publishing against Mosquitto, with TLS and a password. A foreign library decodes the messages.
+// Package mqtt tests publishing against Mosquitto, with TLS and a password. A third-party library decodes the messages.
 package mqtt
 
 import (

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/s7test"
 )
 
-// Texts of errors of the client.
+// The client's error messages.
 const (
 	notConnected = "not connected"
 	outOfRange   = "CPU : Address out of range"

@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
 )
 
-// terminal runs talosctl in a directory of its own.
+// terminal runs talosctl in its own directory.
 type terminal struct {
 	t            *testing.T
 	program, dir string
@@ -41,7 +41,7 @@ func (s terminal) try(line string) (string, error) {
 	return string(output), err
 }
 
-// run requires that a command succeeds and prints the texts.
+// run requires that a command succeeds and prints the strings.
 func (s terminal) run(line string, texts ...string) string {
 	s.t.Helper()
 	output, err := s.try(line)

@@ -10,20 +10,20 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// audit is the whole history of one Unit. Its rules know only the plan that the Unit had at the begin.
+// audit is the whole history of one Unit. Its rules know only the plan that the Unit had at the beginning.
 type audit struct {
 	*moment
 	unit *unit
 	plan *plan
 	// records has the Unit's records, in the order of their times.
 	records []v1alpha1.JournalRecord
-	// altered is true while an object differs from its version at the begin.
+	// altered is true while an object differs from its version at the beginning.
 	altered []history.During[bool]
 	// horizon is the time up to which the journal must be complete.
 	horizon time.Time
 }
 
-// finding reports a broken promise.
+// finding reports a broken guarantee.
 type finding func(at time.Time, format string, args ...any)
 
 type auditRule struct {
@@ -102,7 +102,7 @@ func (m *moment) widen(span history.Span, margin time.Duration) history.Span {
 	return span
 }
 
-// alterations returns whether an object differed from its version at the begin, for all times. A new Unit is never the same.
+// alterations returns whether an object differed from its version at the beginning, for all times. A new Unit is never the same.
 func (m *moment) alterations() (altered []history.During[bool]) {
 	original := map[string]history.Object{}
 	differing := map[string]bool{}
@@ -127,9 +127,9 @@ func (m *moment) alterations() (altered []history.During[bool]) {
 	return follow(altered, false, m.To.Add(time.Hour))
 }
 
-// known reports whether the runtime had the plan of the begin during a span, and the journal must have its events.
+// known reports whether the runtime had the plan of the beginning during a span, and the journal must have its events.
 func (a audit) known(span history.Span) bool {
-	// A program that is disturbed learns of an edit later.
+	// A component that is disturbed learns of an edit later.
 	wide := a.widen(history.Span{From: span.From.Add(-aftermath), To: span.To}, configTime)
 	unreadable := happened(a.Disturbances, pad(span, configTime), func(d history.Disturbance) bool { return d.Kind == history.NewerConfig })
 	altered := happened(a.altered, wide, func(is bool) bool { return is })
@@ -137,7 +137,7 @@ func (a audit) known(span history.Span) bool {
 	return span.To.Before(a.horizon) && !unreadable && !a.edited(wide) && !altered && !serviced
 }
 
-// readable reports whether a runtime can have read a tag during a span. A lost runtime is no excuse: it needs a gap.
+// readable reports whether a runtime can have read a tag during a span. A failed runtime is no excuse: it needs a gap.
 func (a audit) readable(t *tag, span history.Span) bool {
 	recently := history.Span{From: span.From.Add(-aftermath), To: span.To}
 	dead := happened(a.Faults, recently, func(f history.Fault) bool { return f.Kind == history.HasNoValue && f.Device == t.device })

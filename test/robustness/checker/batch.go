@@ -83,7 +83,7 @@ func (b *batchAudit) batchHasItsSize(run batch) {
 	overrun := equipment.DoseRate*(inputPeriod+design.StoppingTime+b.slack).Seconds() + resolution
 	exceeded := b.hadAlarm(run.Span, "AmountExceeded")
 	alarmed := exceeded || b.hadAlarm(run.Span, "AmountUncertain")
-	// Only a meter that has lost its count leaves an excess in doubt.
+	// Only a meter that has lost its count leaves an excess uncertain.
 	announced := exceeded
 	if happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return i == equipment.MeterResets }) {
 		announced = alarmed

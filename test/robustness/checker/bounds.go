@@ -6,7 +6,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// The bounds of the promises, as in docs/reference/units.md.
+// The bounds of the guarantees, as in docs/reference/units.md.
 const (
 	// commandTime is how long a command may wait for its execution.
 	commandTime = 10 * time.Second
@@ -14,15 +14,15 @@ const (
 	minRequestTime = 2 * time.Second
 	// maxRequestTime is the longest timeout that an edit sets.
 	maxRequestTime = 30 * time.Second
-	// lossTime is the delay of safe values by one lost probe, runtime or node.
+	// lossTime is the delay of safe values by one failed probe, runtime or node.
 	lossTime = 10 * time.Second
-	// lostRetry is the pause between two attempts to write to a lost device.
+	// lostRetry is the pause between two attempts to write to a failed device.
 	lostRetry = 10 * time.Second
-	// probeLossTime is the delay of a fault by a lost probe.
+	// probeLossTime is the delay of a fault by a failed probe.
 	probeLossTime = 5 * time.Second
 	// graceTime is the time from a halt or an edit to the hold.
 	graceTime = 5 * time.Second
-	// contactTimeout is the time after which a runtime holds a Unit with a failed device by itself.
+	// contactTimeout is the time after which a runtime holds a Unit with a failed device locally.
 	contactTimeout = 10 * time.Second
 	// identityPeriod is the time between two checks of a device's identity.
 	identityPeriod = 5 * time.Second
@@ -45,15 +45,15 @@ const (
 	readingTime = 300 * time.Millisecond
 	// safeWithin is the default of spec.safeWithin.
 	safeWithin = 10 * time.Second
-	// leaseTime is how long a runtime may start something after the server has last heard it.
+	// leaseTime is how long a runtime may start something after the server last received its report.
 	leaseTime = 3 * time.Second
-	// commandRetry is the pause before an unanswered stop command is sent again.
+	// commandRetry is the pause before an unacknowledged stop command is sent again.
 	commandRetry = 3 * time.Second
 	// promptTime is the time for a few requests to healthy devices.
 	promptTime = time.Second
 	// recoveryTime is the time from the end of a halt until a Unit can start.
 	recoveryTime = 7 * time.Second
-	// configTime is the time until the programs follow an edit.
+	// configTime is the time until the components follow an edit.
 	configTime = 4 * time.Second
 	// inputPeriod is the period of the inputs and the watchdog of a process, and pulseTime the length of its pulses.
 	inputPeriod = time.Second
@@ -62,7 +62,7 @@ const (
 	lapsePeriods = 3
 	// counterTolerance is the part of its limit by which a counter may fall.
 	counterTolerance = 0.02
-	// endLimit is how long the runtime of a deleted Unit may go on.
+	// endLimit is how long the runtime of a deleted Unit may continue.
 	endLimit = 30 * time.Second
 	// recordTime is how much the time of a record may differ from that of its event, in addition to the period of the tag.
 	recordTime = time.Second
@@ -118,7 +118,7 @@ func (m *module) writeTime() time.Duration {
 		time.Duration(m.rewrites)*(settleTime+m.requestTime())
 }
 
-// sequenceTime is the longest time of some sequences: their waits, and two requests for each write. Any previous plan may be in force.
+// sequenceTime is the longest time of some sequences: their waits, and two requests for each write. Any previous plan may be in effect.
 func (u *unit) sequenceTime(names ...v1alpha1.SequenceName) (longest time.Duration) {
 	for _, p := range u.plans {
 		var total time.Duration
@@ -170,7 +170,7 @@ func (m *module) haltTime() time.Duration {
 	return bound
 }
 
-// faultTime is the longest time until a silent device counts as lost.
+// faultTime is the longest time until an unresponsive device counts as lost.
 func (m *module) faultTime() time.Duration {
 	attempt := m.spec.Probe.Timeout.Duration + m.connectDelay() + m.requestDelay()
 	return m.spec.Probe.Period.Duration + m.spec.FaultTime.Duration + 3*attempt

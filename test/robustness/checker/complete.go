@@ -38,7 +38,7 @@ func (m *moment) dueOutputs(u *unit) []*tag {
 	})
 }
 
-// inForce reports whether the runtime must know an output. A plan that is not plain may leave any plan since the last plain one in force.
+// inForce reports whether the runtime must know an output. A plan that is not plain may leave any plan since the last plain one in effect.
 func (u *unit) inForce(t *tag) bool {
 	if u.promised.plain {
 		return true
@@ -137,7 +137,7 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 	}
 }
 
-// holdsAreConfirmed prevents a product from keeping the promise True by never reporting success.
+// holdsAreConfirmed prevents a product from keeping the guarantee True by never reporting success.
 func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 	if u.phase != holding || u.reportsSuccess() || u.latched() || !u.promised.plain {
 		return

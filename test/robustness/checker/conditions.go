@@ -146,7 +146,7 @@ func completionsNeedConditions(m *moment, u *unit, report suspect) {
 	run := m.since(m.causesOf(u.runBegan, 0).From)
 	delay := time.Duration(0)
 	if m.anyDisturbed(m.last(aftermath)) {
-		// A runtime that was silent reports late.
+		// A runtime that was unresponsive reports late.
 		delay = m.now.Sub(run.From)
 	}
 	if c == nil || (!c.possible(m.causesOf(u.phaseBegan, delay)) && (m.readsWork(c, run) || !c.possible(run))) {

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// processRules returns what a plant engineer expects of the equipment. They judge by its true state, not by what the product has read.
+// processRules returns what a plant engineer expects of the equipment. They evaluate its true state, not by what the product has read.
 func processRules() []rule {
 	return []rule{
 		{"True/safe", atSite(safeMeansSafe)},
@@ -128,8 +128,8 @@ func runsNeedClearedMeters(s site, report suspect) {
 
 func deadSensorsStop(s site, report suspect) {
 	for point, name := range map[int]string{equipment.Level: "level", equipment.Limit: "limit", equipment.Meter: "meter"} {
-		badQuality := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Unresponsive, history.Stopped,
-			history.Faulted)
+		badQuality := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Unresponsive,
+			history.Stopped, history.Faulted)
 		unused := (point == equipment.Meter && s.design.Dose == 0) ||
 			(point == equipment.Limit && s.interlock(equipment.Level).AboveTag == "")
 		if !badQuality || !s.supervises() || !s.Driven || unused || s.outOfService() {
@@ -304,7 +304,7 @@ func failuresStopTheWatchdog(s site, report suspect) {
 	}
 }
 
-// safeEquipmentIsConfirmed prevents a product from keeping the promise True by never reporting success.
+// safeEquipmentIsConfirmed prevents a product from keeping the guarantee True by never reporting success.
 func safeEquipmentIsConfirmed(s site, report suspect) {
 	settled := s.unit.reportsSuccess() && s.unit.Status.State.Sequence() == ""
 	if s.unit.phase == holding && s.Safe && !settled && !s.unit.latched() && !s.troubled(s.present()) && !s.anyOutOfService() {
@@ -361,7 +361,7 @@ func count[E any](events []history.During[E], span history.Span) (n int) {
 	return n
 }
 
-// healthyEquipmentRuns checks the begin of each hold. No edit of a process is a cause.
+// healthyEquipmentRuns checks the beginning of each hold. No edit of a process is a cause.
 func healthyEquipmentRuns(s site, report suspect) {
 	u := s.unit
 	if u.phase != holding || u.entered() == v1alpha1.UnitCompleting || s.now.Sub(u.phaseBegan) > 3*s.slack {
@@ -400,7 +400,7 @@ func (s site) canFollow(state history.During[v1alpha1.UnitState]) bool {
 	return (ready || !s.design.Machine) && count(s.Incidents, s.since(before.From)) == 0
 }
 
-// healthyEquipmentStarts prevents a product from keeping the promise Awake by refusing each start.
+// healthyEquipmentStarts prevents a product from keeping the guarantee Awake by refusing each start.
 func healthyEquipmentStarts(s site, report suspect) {
 	needs := map[v1alpha1.UnitCommandName]v1alpha1.UnitState{
 		v1alpha1.CommandStart: v1alpha1.UnitIdle, v1alpha1.CommandRestart: v1alpha1.UnitHeld, v1alpha1.CommandReset: v1alpha1.UnitStopped,
@@ -516,7 +516,7 @@ func healthyEquipmentIsFed(s site, report suspect) {
 		bound := 2 * inputPeriod
 		serverReturned := s.disturbed(s.last(aftermath), history.Server)
 		if serverReturned && s.disturbed(s.causesOf(s.now, aftermath), history.Runtime) {
-			// Only now can the server replace the lost runtime.
+			// Only now can the server replace the failed runtime.
 			bound += lossTime
 		}
 		report(bound, "the plant is healthy, but its watchdog is not fed")

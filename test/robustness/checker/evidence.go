@@ -23,7 +23,7 @@ func isOutage(f history.Fault) bool {
 	return f.Kind == history.PowerOff || f.Kind == history.Unresponsive
 }
 
-// latchesNeedEvidence finds a latch for equipment that has not defied its stop for safeWithin.
+// latchesNeedEvidence finds a latch for equipment that has not ignored its stop for safeWithin.
 func latchesNeedEvidence(s site, report suspect) {
 	if !s.unit.latched() || !s.recent(s.unit.latch.From) {
 		return
@@ -34,7 +34,7 @@ func latchesNeedEvidence(s site, report suspect) {
 	}
 }
 
-// defiedFor returns the longest time for which readings can have contradicted the safe state after the PLC has answered the stop.
+// defiedFor returns the longest time for which readings can have contradicted the safe state after the PLC has acknowledged the stop.
 func (s site) defiedFor(hold history.Span) (sum time.Duration) {
 	delivery := find(s.Devices[0].Record, func(e devices.Entry) bool {
 		answered := e.Kind == devices.Write && e.Fate != devices.IgnoreWrites

@@ -20,7 +20,7 @@ func (m *moment) before(t time.Time, d time.Duration) history.Span {
 	return history.Span{From: t.Add(-d - m.slack), To: t.Add(m.slack)}
 }
 
-// recent reports whether the rules must judge an event now. They wait until the API can show what came with it.
+// recent reports whether the rules must evaluate an event now. They wait until the API can show what came with it.
 func (m *moment) recent(at time.Time) bool {
 	for _, d := range m.Disturbances {
 		if d.Event.Program == history.Server && d.Overlaps(m.before(at, 0)) {
@@ -78,7 +78,7 @@ func (m *moment) hadValue(t *tag, wanted float64, span history.Span) bool {
 	return value == wanted
 }
 
-// holdWrites returns the times at which the device got and answered the safe value of an output.
+// holdWrites returns the times at which the device got and acknowledged the safe value of an output.
 func (m *moment) holdWrites(t *tag, span history.Span) (times []time.Time) {
 	for _, entry := range m.Devices[t.device].Record {
 		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
@@ -94,7 +94,7 @@ func (m *moment) unrecorded(t *tag, span history.Span) bool {
 	return t.group != nil && m.hadSafeValue(t, span)
 }
 
-// served reports whether an output had its safe value during a span, or the device has answered a write of it.
+// served reports whether an output had its safe value during a span, or the device has acknowledged a write of it.
 func (m *moment) served(t *tag, span history.Span) bool {
 	return m.hadSafeValue(t, span) || len(m.holdWrites(t, span)) > 0
 }
@@ -111,7 +111,7 @@ func wholeDevice(device int) devicePoint { return devicePoint{device, history.Al
 
 func (m *moment) sameLine(a, b int) bool { return m.Devices[a].Line == m.Devices[b].Line }
 
-// lineFailed reports whether a request on the line of a device can have failed. A device that answers a write has not failed.
+// lineFailed reports whether a request on the line of a device can have failed. A device that acknowledges a write has not failed.
 func (m *moment) lineFailed(device int, span history.Span) bool {
 	return happened(m.Faults, span, func(f history.Fault) bool {
 		answers := f.Kind == history.DiscardsWrites || f.Kind == history.RefusesWrites || f.Kind == history.ClampsWrites ||
@@ -135,7 +135,7 @@ func (m *moment) rebound(device int) bool {
 	})
 }
 
-// disturbed reports whether one of some programs was disturbed. Messages of a later version and drains excuse nothing.
+// disturbed reports whether one of some components was disturbed. Messages of a later version and drains excuse nothing.
 func (m *moment) disturbed(span history.Span, programs ...history.Program) bool {
 	return happened(m.Disturbances, span, func(d history.Disturbance) bool {
 		if d.Kind == history.NodeLost || d.Kind == history.PowerCut {
@@ -157,7 +157,7 @@ func (m *moment) anyDisturbed(span history.Span) bool {
 // serverDown reports whether the API shows nothing now.
 func (m *moment) serverDown() bool { return m.disturbed(m.present(), history.Server) }
 
-// lossDelay returns the time by which lost programs may delay a safe value or a report.
+// lossDelay returns the time by which failed components may delay a safe value or a report.
 func (m *moment) lossDelay() (delay time.Duration) {
 	if m.disturbed(m.last(lossTime), history.Server) {
 		delay += lossTime
@@ -184,7 +184,7 @@ func (m *moment) connectionDelay(device int) time.Duration {
 	return 0
 }
 
-// returnDelay returns the time until the runtime tries a lost device again, if no read can show that the device is back.
+// returnDelay returns the time until the runtime tries a failed device again, if no read can show that the device is back.
 func (m *moment) returnDelay(u *unit, t *tag) time.Duration {
 	wasLost := happened(m.Faults, m.since(u.holdBegan), func(f history.Fault) bool {
 		return (f.Kind == history.Unresponsive && f.Device == t.device) || (f.Kind == history.PowerOff && m.sameLine(f.Device, t.device))
@@ -241,7 +241,7 @@ func (m *moment) prevents(d history.During[history.Disturbance], u *unit, device
 	case history.PowerCut:
 		return true
 	case history.NewerConfig:
-		// The program cannot learn a new plan, and gives up the previous one in Idle.
+		// The component cannot learn a new plan, and gives up the previous one in Idle.
 		return m.edited(m.since(d.From)) || u.wasInPhase(m.since(d.From), idle)
 	}
 	return false

@@ -77,7 +77,7 @@ func failuresLatch(s site, report suspect) {
 	}
 }
 
-// lastChance returns the time of the last hold or CLEAR since the begin of the history. Each begins safeWithin again.
+// lastChance returns the time of the last hold or CLEAR since the beginning of the history. Each begins safeWithin again.
 func (s site) lastChance() time.Duration {
 	return latest(s.unit.holdBegan, s.lastClear(s.unit)).Sub(s.From)
 }
@@ -92,7 +92,7 @@ func failedEquipmentStaysOff(s site, report suspect) {
 	if !cut.After(s.unit.phaseBegan) || !s.recent(cut) {
 		return
 	}
-	// A watchdog also stands still while the runtime or the PLC is lost.
+	// A watchdog is also frozen while the runtime or the PLC is lost.
 	span := s.since(s.unit.phaseBegan.Add(-aftermath))
 	missed := happened(s.Faults, span, func(f history.Fault) bool { return f.Point == history.AllPoints })
 	cleared := s.lastClear(s.unit).After(cut.Add(-aftermath))

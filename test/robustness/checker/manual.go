@@ -22,7 +22,7 @@ func (s site) lastStart() (last history.Request[history.Command]) {
 	return last
 }
 
-// manual reports whether the Unit has last been started by hand.
+// manual reports whether the Unit has last been started manually.
 func (s site) manual() bool { return s.lastStart().Event.ManualFor > 0 }
 
 func (s site) manualEnd() time.Time { return s.lastStart().To.Add(s.lastStart().Event.ManualFor) }
@@ -57,7 +57,7 @@ func manualRunsEnd(s site, report suspect) {
 	}
 }
 
-// usersSwitchOnWhatIsAllowed lets users switch on only the drain, unless the run is manual and the tank has had room.
+// usersSwitchOnWhatIsAllowed lets users switch on only the drain, unless the run is manual and the tank has had capacity.
 func usersSwitchOnWhatIsAllowed(s site, report suspect) {
 	s.recentStarts(func(entry devices.Entry, _ []history.Request[history.Command]) {
 		if !s.byUser(entry) || entry.Point == equipment.Drain {

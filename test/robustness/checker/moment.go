@@ -267,7 +267,7 @@ func showsUnsafeEquipment(u *v1alpha1.Unit) bool {
 		safe.Reason != v1alpha1.ReasonHoldPlanOutdated && safe.Reason != v1alpha1.ReasonSafeValuesSkipped
 }
 
-// byRuntime reports whether a hold has a cause that the runtime acts on by itself.
+// byRuntime reports whether a hold has a cause that the runtime acts on locally.
 func byRuntime(hold *v1alpha1.UnitHold) bool {
 	own := []v1alpha1.HoldCause{v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseSequence, v1alpha1.HoldCauseOutput}
 	return hold != nil && slices.Contains(own, hold.Cause())

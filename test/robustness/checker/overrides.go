@@ -115,7 +115,7 @@ func (list overrides) possible(span history.Span) bool {
 	return slices.ContainsFunc(list, func(o *override) bool { return o.possible.Overlaps(span) })
 }
 
-// certainSince returns the begin of the time in which a runtime must honour one without a break until a time, or that time.
+// certainSince returns the beginning of the time in which a runtime must honour one without a break until a time, or that time.
 func (list overrides) certainSince(at time.Time) time.Time {
 	for _, o := range slices.Backward(list) {
 		if o.certain.From.Before(at) && !o.certain.To.Before(at) {

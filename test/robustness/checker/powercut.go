@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// endingPowerCut returns the power cut that must have ended the run of a Unit, if no user has started the Unit since. A server that keeps
-// its power tolerates a cut for spec.unknownHoldAfter.
+// endingPowerCut returns the power failure that must have ended the run of a Unit, if no user has started the Unit since. A server
+// that keeps its power tolerates a cut for spec.unknownHoldAfter.
 func (m *moment) endingPowerCut(u *unit) (history.Span, bool) {
 	starts := []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandRestart, v1alpha1.CommandReset}
 	isStart := func(c history.Command) bool { return c.Unit == u.Name && slices.Contains(starts, c.Name) }
@@ -65,7 +65,7 @@ func powerCutsStopEquipment(s site, report suspect) {
 	}
 }
 
-// serverDownSince reports whether the server has been away without a break since a time.
+// serverDownSince reports whether the server has been unavailable without a break since a time.
 func (m *moment) serverDownSince(since time.Time) bool {
 	return slices.ContainsFunc(m.Disturbances, func(d history.During[history.Disturbance]) bool {
 		return d.Event.Program == history.Server && !d.From.After(since) && d.To.After(m.now)

@@ -103,7 +103,7 @@ func (s site) interlock(point int) *v1alpha1.Interlock {
 	return nil
 }
 
-// faultSince returns the begin of one of some faults that a point has at a time.
+// faultSince returns the beginning of one of some faults that a point has at a time.
 func (s site) faultSince(at time.Time, p devicePoint, kinds ...history.FaultKind) (time.Time, bool) {
 	for _, f := range s.Faults {
 		affected := f.Event.Device == p.device && (f.Event.Point == p.point || f.Event.Point == history.AllPoints)
@@ -131,13 +131,13 @@ func (s site) cut(span history.Span) bool {
 	})
 }
 
-// troubled reports whether a device or a program had a problem.
+// troubled reports whether a device or a component had a problem.
 func (s site) troubled(span history.Span) bool {
 	return s.faulted(span) || happened(s.Disturbances, span, func(d history.Disturbance) bool { return d.Kind != history.Drained })
 }
 
-// healthy reports whether the PLC and the runtime have worked for some time. A planned move and a lost server are no problem, unless they
-// come together. Neither is work on equipment that is out of service.
+// healthy reports whether the PLC and the runtime have worked for some time. A planned move and a server failure are no problem,
+// unless they come together. Neither is work on equipment that is out of service.
 func (s site) healthy() bool {
 	span := s.last(aftermath)
 	failed := happened(s.Faults, span, func(f history.Fault) bool { return f.Device == 0 && f.Kind != history.HasNoValue })
@@ -155,7 +155,7 @@ func (s site) says(condition string) bool {
 	return meta.IsStatusConditionTrue(s.unit.Status.Conditions, condition)
 }
 
-// unattended reports whether no program can act: the runtime is lost while no server can replace it, or a lost probe blocks a device.
+// unattended reports whether no component can act: the runtime is lost while no server can replace it, or a failed probe blocks a device.
 func (s site) unattended() bool {
 	return slices.ContainsFunc(s.Disturbances, func(d history.During[history.Disturbance]) bool {
 		if d.Event.Program == history.Server {
@@ -167,11 +167,13 @@ func (s site) unattended() bool {
 
 // takesWrites reports whether a write can change a point of the PLC now.
 func (s site) takesWrites(point int) bool {
-	deaf := []history.FaultKind{history.PowerOff, history.Unresponsive, history.IgnoresWrites, history.RefusesWrites, history.DiscardsWrites}
+	deaf := []history.FaultKind{
+		history.PowerOff, history.Unresponsive, history.IgnoresWrites, history.RefusesWrites, history.DiscardsWrites,
+	}
 	return !s.has(devicePoint{0, point}, deaf...) && !s.unattended() && !s.halted()
 }
 
-// lossesDelay returns the time by which the recent losses of programs may delay a write.
+// lossesDelay returns the time by which the recent component failures may delay a write.
 func (s site) lossesDelay() (delay time.Duration) {
 	for _, d := range s.Disturbances {
 		if d.Event.Kind != history.Drained && d.Event.Kind != history.NewerMessages && d.Overlaps(s.last(lossTime)) {
@@ -245,7 +247,7 @@ func (s site) incident(span history.Span, kinds ...equipment.Incident) bool {
 	return happened(s.Incidents, span, func(i equipment.Incident) bool { return slices.Contains(kinds, i) })
 }
 
-// stopWrites returns the times of the writes that have told a point to stop since a time, and that the PLC has answered.
+// stopWrites returns the times of the writes that have told a point to stop since a time, and that the PLC has acknowledged.
 func (s site) stopWrites(point int, since time.Time) (times []time.Time) {
 	for _, entry := range s.Devices[0].Record {
 		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites

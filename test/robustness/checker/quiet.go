@@ -115,7 +115,7 @@ func (m *moment) lostRace(device int, entry devices.Entry) bool {
 	return false
 }
 
-// mayWrite reports whether a Unit can have sent a write with one of some plans. A previous plan may still be in force.
+// mayWrite reports whether a Unit can have sent a write with one of some plans. A previous plan may still be in effect.
 func (m *moment) mayWrite(u *unit, plans []history.During[*plan], device int, entry devices.Entry) bool {
 	return slices.ContainsFunc(plans, func(p history.During[*plan]) bool {
 		if p.To.Before(m.From) {
@@ -148,7 +148,7 @@ func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
 	if m.mayGetPendingStop(u, t.module, entry.At) {
 		return true
 	}
-	// A runtime without contact holds by itself, and the API shows that later.
+	// A runtime without contact holds locally, and the API shows that later.
 	withoutContact := m.disturbed(m.before(entry.At, aftermath), history.Server, history.Runtime)
 	return withoutContact || u.wasInPhase(m.before(entry.At, t.module.requestTime()), holding)
 }

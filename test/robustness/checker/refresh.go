@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// These rules check the promises of "Refreshed tags" in docs/reference/units.md.
+// These rules check the guarantees of "Refreshed tags" in docs/reference/units.md.
 
 // refreshPeriod returns 0 for a tag whose values are written at most once.
 func (t *tag) refreshPeriod() time.Duration {
@@ -103,7 +103,7 @@ func (m *moment) mayRefresh(u *unit, t *tag, entry devices.Entry) bool {
 	return keeps && allowed && !m.withoutLease(entry.At.Add(-request))
 }
 
-// withoutLease reports whether the server has been away for so long that no runtime has the lease at a time.
+// withoutLease reports whether the server has been unavailable for so long that no runtime has the lease at a time.
 func (m *moment) withoutLease(at time.Time) bool {
 	return slices.ContainsFunc(m.Disturbances, func(d history.During[history.Disturbance]) bool {
 		return d.Event.Program == history.Server && at.Sub(d.From) > leaseTime && at.Before(d.To.Add(-lossTime))
@@ -126,7 +126,7 @@ func (m *moment) refreshesStep(u *unit, a arrival) bool {
 	return false
 }
 
-// undisturbed reports whether nothing but a planned move has happened to a tag's device and the programs since a time.
+// undisturbed reports whether nothing but a planned move has happened to a tag's device and the components since a time.
 func (m *moment) undisturbed(t *tag, since time.Time) bool {
 	span := m.since(since.Add(-aftermath))
 	faulted := happened(m.Faults, span, func(f history.Fault) bool { return m.sameLine(f.Device, t.device) })
@@ -154,7 +154,7 @@ func safeValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 	}
 }
 
-// onlyServerDown reports whether the server is away, and has left a healthy runtime that writes safe values.
+// onlyServerDown reports whether the server is unavailable, and has left a healthy runtime that writes safe values.
 func (m *moment) onlyServerDown(u *unit, t *tag) bool {
 	span := m.since(u.phaseBegan.Add(-aftermath))
 	healthy := !m.lineFailed(t.device, span) && !m.disturbed(span, history.Probe, history.Runtime) && !m.drained(span) && !m.edited(span)

@@ -57,7 +57,7 @@ func (u *unit) placeOf(w write) (found place, ok bool) {
 }
 
 // opened returns the last change of state up to a time that allows one execution of a sequence, or zero.
-// The runtime begins hold and complete by itself, so each start allows them once.
+// The runtime begins hold and complete locally, so each start allows them once.
 func (u *unit) opened(name v1alpha1.SequenceName, until time.Time) time.Time {
 	for i := len(u.past) - 1; i > 0; i-- {
 		from := u.past[i-1].Event
@@ -218,7 +218,7 @@ func (m *moment) mayFail(u *unit, name v1alpha1.SequenceName, span history.Span)
 	if !m.steady(u, span.From) || m.anyDisturbed(around) || happened(m.Faults, around, func(history.Fault) bool { return true }) {
 		return true
 	}
-	// Like users' values, steps that set equipment in motion need programs that understand each message completely.
+	// Like users' values, steps that set equipment in motion need components that understand each message completely.
 	isNoDrain := func(d history.Disturbance) bool { return d.Kind != history.Drained }
 	if !name.Stops() && happened(m.Disturbances, around, isNoDrain) {
 		return true
@@ -257,7 +257,7 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 		isOwn := func(c history.Command) bool { return c.Unit == u.Name }
 		return m.serverDown() && requested(m.Commands, m.causesOf(at, commandTime), isOwn)
 	default:
-		// The runtime begins it by itself.
+		// The runtime begins it locally.
 		withoutContact := m.disturbed(m.before(at, aftermath), history.Server, history.Runtime)
 		return withoutContact || (u.wasInPhase(sent, holding) && (u.wasInPhase(sent, active) || u.wasIn(sent, v1alpha1.UnitResetting)))
 	}
@@ -314,7 +314,7 @@ func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 func (m *moment) holdSpan(u *unit, t *tag) history.Span {
 	span := m.since(u.holdBegan)
 	if u.holdBegan.Equal(u.phaseBegan) {
-		// The runtime can have begun the hold while the server was away.
+		// The runtime can have begun the hold while the server was unavailable.
 		span.From = m.causesOf(u.holdBegan, 0).From
 	}
 	for _, a := range u.arrivals {

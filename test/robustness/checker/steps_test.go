@@ -19,7 +19,7 @@ const (
 	sensor
 )
 
-// with changes the specification of the Unit from the begin.
+// with changes the specification of the Unit from the beginning.
 func (s *script) with(change func(*v1alpha1.UnitSpec)) *script {
 	change(&s.spec)
 	for _, version := range s.Versions {

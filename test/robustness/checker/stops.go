@@ -32,7 +32,7 @@ func writesAreRecorded(a audit, report finding) {
 	}
 }
 
-// compareWrites gives each record of a successful write its own write at the device. Other answered writes need a record of a failure.
+// compareWrites gives each record of a successful write its own write at the device. Other acknowledged writes need a record of a failure.
 func (a audit) compareWrites(t *tag, value float64, report finding) {
 	writes := slices.DeleteFunc(slices.Clone(a.Devices[t.device].Record), func(e devices.Entry) bool {
 		return !isWrite(e) || e.Point != t.point || e.Requested != value || e.Fate == devices.IgnoreWrites

@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// toleratedEventsHoldNothing finds a running Unit that is held for a device after only one short gap, or only a lost probe.
+// toleratedEventsHoldNothing finds a running Unit that is held for a device after only one short gap, or only a failed probe.
 func toleratedEventsHoldNothing(m *moment, u *unit, report suspect) {
 	if !u.heldByDeviceInRun() || !m.recent(u.phaseBegan) {
 		return

@@ -67,7 +67,7 @@ type simulator interface {
 	limitConnections(n int)
 }
 
-// Mode shows whether a device runs its program. It answers in each mode. Only Modbus does not report the mode.
+// Mode shows whether a device runs its program. It responds in each mode. Only Modbus does not report the mode.
 type Mode int
 
 // The modes.

@@ -169,7 +169,7 @@ func (d *Device) OnRead(point int, quirk ReadQuirk) {
 	d.points[point].onRead = quirk
 }
 
-// OnAllReads calls OnRead for all points. The device still answers the check of an IOModule without channels.
+// OnAllReads calls OnRead for all points. The device still passes the check of an IOModule without channels.
 func (d *Device) OnAllReads(quirk ReadQuirk) {
 	for point := range d.options.Points {
 		d.OnRead(point, quirk)

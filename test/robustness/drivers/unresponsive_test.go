@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
 
-// poll reads once and waits for the rest of a second. It returns an error unless the silent points are Bad, and the others right. Those
-// may also be Bad if they can share a request with a silent point.
+// poll reads once and waits for the rest of a second. It returns an error unless the unresponsive points are Bad, and the others
+// right. Those may also be Bad if they can share a request with an unresponsive point.
 func (s site) poll(client driver.Device, channels []driver.Channel, silent []int) error {
 	next := time.After(time.Second)
 	samples, err := client.Read(s.within(callTime), channels)
@@ -65,7 +65,7 @@ func TestUnresponsiveAddressesAffectOnlyTheirRequests(t *testing.T) {
 			silent := order[:1+random.IntN(2)]
 			spec := plc.Spec()
 			if seed&2 != 0 {
-				// The check reads a silent point.
+				// The check reads an unresponsive point.
 				for _, point := range order {
 					declared := v1alpha1.Channel{
 						Name: fmt.Sprint("p", point), Address: plc.Address(point), DataType: v1alpha1.DataTypeInt16,

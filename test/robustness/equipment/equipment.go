@@ -66,7 +66,7 @@ const (
 	normalLevel = 50
 	// fullFlow is what the meter counts in 10 s.
 	fullFlow = 10
-	// While the watchdog stands still, the machine aborts after abortTime, and the skid cuts its pump and heater after cutTime.
+	// While the watchdog is frozen, the machine aborts after abortTime, and the skid cuts its pump and heater after cutTime.
 	abortTime = 25 * time.Second
 	cutTime   = 5 * time.Second
 )
@@ -77,11 +77,11 @@ type Design struct {
 	Machine bool
 	// Buttons is true for a skid whose pump has two buttons and a seal-in.
 	Buttons bool
-	// KeepsOutputs is true for a skid that goes on while its PLC is halted.
+	// KeepsOutputs is true for a skid that continues while its PLC is halted.
 	KeepsOutputs bool
 	// Sensors is the device that has the points from Level on. Device 0 is the PLC, and has all other points.
 	Sensors int
-	// StoppingTime is how long the flow goes on after a stop.
+	// StoppingTime is how long the flow continues after a stop.
 	StoppingTime time.Duration
 	// Dose is the amount of one run, or 0 for a run without an end.
 	Dose float64

@@ -7,7 +7,7 @@ type skid struct {
 	valve, pump, heater, drain bool
 	// sealed is true from Button until StopButton.
 	sealed bool
-	// coasting is how long the flow still goes on.
+	// coasting is how long the flow still continues.
 	coasting time.Duration
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
-// The probe, the runtime and a blind interlock race to hold the Unit. The first device has its outputs, and the second its sensors.
+// The probe, the runtime and an interlock with bad quality race to hold the Unit. The first device has its outputs, and the second
+// its sensors.
 //
 // Req: R-07
 //

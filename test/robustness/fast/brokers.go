@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
-// brokerPhase is how long the flaky broker works, and how long it is silent.
+// brokerPhase is how long the flaky broker works, and how long it is unresponsive.
 const brokerPhase = 23 * time.Second
 
 // startBrokers starts the MQTT brokers of the scenarios.

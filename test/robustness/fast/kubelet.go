@@ -24,7 +24,7 @@ const (
 	syncPeriod = 500 * time.Millisecond
 	// busyMountPeriod is the longest delay of a config file on a busy node.
 	busyMountPeriod = 10 * time.Second
-	// nodeGrace is the time after which Kubernetes notices a lost node.
+	// nodeGrace is the time after which Kubernetes notices a failed node.
 	nodeGrace = 40 * time.Second
 	nodeCount = 3
 )

@@ -23,7 +23,7 @@ func TestPowerCutHoldsUntilRestart(t *testing.T) {
 	for seed, tc := range []struct {
 		order  string
 		outage scenario.Outage
-		// unnoticed is true if no program can have missed a device.
+		// unnoticed is true if no component can have missed a device.
 		unnoticed bool
 	}{
 		{"devices, nodes, server", scenario.Outage{Devices: first, Nodes: second, Server: third}, true},

@@ -164,7 +164,7 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 	return h, failures
 }
 
-// An OPC UA server with one connection answers the write of the first output without a result. The others must get their safe values.
+// An OPC UA server with one connection responds to the write of the first output without a result. The others must get their safe values.
 //
 // Req: S-14
 func TestWriteWithoutResultSpoilsOnlyItsOutput(t *testing.T) {

@@ -100,13 +100,13 @@ type FaultKind string
 // Faults of a whole device. All except Unresponsive interrupt the connections of its line.
 const (
 	PowerOff        FaultKind = "is off"
-	Unresponsive    FaultKind = "is silent"
+	Unresponsive    FaultKind = "is unresponsive"
 	Replaced        FaultKind = "is another product"
 	NewFirmware     FaultKind = "gets new firmware"
 	OtherNamespaces FaultKind = "has its namespaces in another order"
 )
 
-// Faults of a program. The device still answers.
+// PLC program faults. The device still responds.
 const (
 	Stopped FaultKind = "has stopped its program"
 	Faulted FaultKind = "has a major fault"
@@ -157,7 +157,7 @@ func (f Fault) String() string {
 	return fmt.Sprintf("device%d %s of point %d", f.Device, f.Kind, f.Point)
 }
 
-// Program is a program of the product.
+// Program is a product component.
 type Program string
 
 // The programs.

@@ -104,7 +104,7 @@ func (h *History) processLines() (lines []line) {
 	return lines
 }
 
-// watchdogLines returns the begin and end of each time in which a watchdog is fed.
+// watchdogLines returns the beginning and end of each time in which a watchdog is fed.
 func watchdogLines(source string, record []devices.Entry, point int) (lines []line) {
 	const gap = 2 * time.Second
 	fed := slices.DeleteFunc(slices.Clone(record), func(e devices.Entry) bool { return e.Point != point })

@@ -25,13 +25,13 @@ import (
 // repairLimit limits the start of a server or node.
 const repairLimit = 2 * time.Minute
 
-// unsupported returns the disturbances that need root, programs of another version, or nodes that no other seed uses.
+// unsupported returns the disturbances that need root, components of another version, or nodes that no other seed uses.
 // The fast form has them.
 func unsupported() []history.DisturbanceKind {
 	return []history.DisturbanceKind{history.CutOff, history.Drained, history.PowerCut, history.NewerConfig, history.NewerMessages}
 }
 
-// Disturb affects the server, or the oldest running pod of a program.
+// Disturb affects the server, or the oldest running pod of a component.
 func (f *form) Disturb(ctx context.Context, d history.Disturbance) (end func(), err error) {
 	if d.Program == history.Server {
 		return f.loseServer(d.Kind), nil
@@ -121,7 +121,7 @@ func deletePod(ctx context.Context, pod corev1.Pod) error {
 	return err
 }
 
-// affects reports whether a pod runs the program of a disturbance.
+// affects reports whether a pod runs the component of a disturbance.
 func affects(d history.Disturbance, pod *corev1.Pod) bool {
 	if pod.Namespace != d.Namespace {
 		return false

@@ -25,7 +25,7 @@ type form struct {
 	// namespaces has the real name of each namespace of the plant.
 	namespaces map[string]string
 	clients    map[history.User]versioned.Interface
-	// server is locked from a kill until the server answers again, which can take longer than the scenario has planned.
+	// server is locked from a kill until the server responds again, which can take longer than the scenario has planned.
 	server sync.Mutex
 }
 

@@ -15,7 +15,7 @@ const (
 	calmTime = 5 * time.Second
 	// shortGapTime is shorter than the timeout of one request.
 	shortGapTime = 900 * time.Millisecond
-	// returnTime is enough for a program to start and to reach its peers.
+	// returnTime is enough for a component to start and to reach its peers.
 	returnTime = 10 * time.Second
 )
 
@@ -110,7 +110,7 @@ func (d *day) closeGaps() {
 	d.settle(calmTime)
 }
 
-// gap silences one line or the whole network, and then lets it work for a time.
+// gap blackholes one line or the whole network, and then lets it work for a time.
 func (d *day) gap(length, pause time.Duration) {
 	everywhere := oneIn(d.r, 2)
 	for i, device := range d.Plant.Devices {
@@ -121,7 +121,7 @@ func (d *day) gap(length, pause time.Duration) {
 	d.settle(pause)
 }
 
-// blackholeMeter lets a user work with the Unit after the device that it only monitors has fallen silent.
+// blackholeMeter lets a user work with the Unit after the device that it only monitors has stopped responding.
 func (d *day) blackholeMeter() {
 	lasts := pick(d.r, 6*time.Second, 15*time.Second, 30*time.Second, 2*time.Minute)
 	d.add(history.Fault{Kind: history.Unresponsive, Device: len(d.Plant.Devices) - 1, Point: history.AllPoints}, lasts)
@@ -143,7 +143,7 @@ func (d *day) slowDown(kind history.FaultKind, delay, lasts time.Duration) {
 	d.settle(0)
 }
 
-// slowRenewal lasts until each program has renewed its token. Meanwhile a user writes an Output.
+// slowRenewal lasts until each component has renewed its token. Meanwhile a user writes an Output.
 func (d *day) slowRenewal() {
 	d.device = 0
 	d.add(history.Fault{Kind: history.RenewsSlowly, Point: history.AllPoints, Delay: d.between(time.Second, 3*time.Second)}, tokenLifetime)
@@ -152,7 +152,7 @@ func (d *day) slowRenewal() {
 	d.settle(calmTime)
 }
 
-// slowLogin replaces a program, whose login may take longer than the fault time.
+// slowLogin replaces a component, whose login may take longer than the fault time.
 func (d *day) slowLogin() {
 	d.add(history.Fault{Kind: history.LogsInSlowly, Point: history.AllPoints, Delay: d.between(3*time.Second, 8*time.Second)}, returnTime)
 	d.pause(time.Second)
@@ -232,7 +232,7 @@ func (d *day) evictProbe() {
 	d.settle(calmTime)
 }
 
-// lose takes a program away in one of some ways, and waits for its return.
+// lose takes a component away in one of some ways, and waits for its return.
 func (d *day) lose(program history.Program, lasts time.Duration, ways ...history.DisturbanceKind) {
 	d.disturb(program, pick(d.r, ways...), lasts)
 	d.settle(returnTime)

@@ -35,7 +35,7 @@ const (
 	sensorPeriod = 100 * time.Millisecond
 	// triggerAt leaves time for the commands before the sequence.
 	triggerAt = 6 * time.Second
-	// serverLoss is how long the server is away.
+	// serverLoss is how long the server is unavailable.
 	serverLoss = 12 * time.Second
 )
 
@@ -119,7 +119,8 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverDown bo
 		i.Steps = append(i.Steps, Step{At: triggerAt, Event: LocalChange{Device: tag.Device, Point: tag.Point, Value: history.LocalValue}})
 	}
 
-	// A killed program starts again in its pod. A lost node never comes back, and a silent runtime is replaced after at most 30 s.
+	// A killed component starts again in its pod. A failed node never comes back, and an unresponsive runtime is replaced after at most
+	// 30 s.
 	lasts := 300 * time.Millisecond
 	i.Duration = triggerAt + 10*time.Second
 	if loss == history.NodeLost {
@@ -128,7 +129,7 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverDown bo
 	}
 	steps := []Step{{At: m.delay, For: lasts, Event: history.Disturbance{Kind: loss, Program: history.Runtime, Unit: unit.Name}}}
 	if m.losesNext && i.Sequence == v1alpha1.SequenceStart {
-		// Otherwise START would wait for a reading of the silent device.
+		// Otherwise START would wait for a reading of the unresponsive device.
 		i.Plant.Units[0].Tags[0].OnDifference = v1alpha1.DifferenceReport
 	}
 	if m.losesNext {
@@ -144,8 +145,8 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverDown bo
 		if t.signal == "" {
 			steps = append(steps, away)
 		} else {
-			// The server never sees the begin of the sequence. Both writes are sent within a second, which is the least that remains of a
-			// lease: its renewal and the reported state that it counts from can each be a second old.
+			// The server never sees the beginning of the sequence. Both writes are sent within a second, which is the least that remains
+			// of a lease: its renewal and the reported state that it counts from can each be a second old.
 			away.At = triggerAt - 10*time.Millisecond
 			i.Steps = append(i.Steps, away)
 		}

@@ -146,7 +146,7 @@ func Overrides(seed uint64) (all []Overridden) {
 func (g *generator) runOverridden(kind v1alpha1.OverrideType, how ending, lost loss) {
 	const (
 		begin = time.Second
-		// The checker excuses a hold for some time after the begin.
+		// The checker excuses a hold for some time after the beginning.
 		trouble = 30 * time.Second
 		end     = trouble + long/2
 	)
@@ -175,7 +175,7 @@ func (g *generator) runOverridden(kind v1alpha1.OverrideType, how ending, lost l
 	g.now = end + long + clearTime
 }
 
-// suits reports whether a plant has one Unit, in which one override can keep a trip or a lost device from holding it.
+// suits reports whether a plant has one Unit, in which one override can keep a trip or a failed device from holding it.
 func (p Plant) suits(kind v1alpha1.OverrideType) bool {
 	if len(p.Units) != 1 {
 		return false

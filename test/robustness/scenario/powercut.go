@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// Outage is how long a power cut lasts for each part of a plant. A server with 0 keeps its power.
+// Outage is how long a power failure lasts for each part of a plant. A server with 0 keeps its power.
 type Outage struct {
 	Server, Nodes, Devices time.Duration
 	// Crash is the time from the return of the server until it is killed once more, or 0.
@@ -20,7 +20,7 @@ type Outage struct {
 // BeyondTolerance is an outage that is longer than the default of spec.unknownHoldAfter.
 const BeyondTolerance = 75 * time.Second
 
-// addPowerCut ends some scenarios with a power cut: in a start sequence, in a run, or in a hold. The parts return in any order.
+// addPowerCut ends some scenarios with a power failure: in a start sequence, in a run, or in a hold. The parts return in any order.
 func (g *generator) addPowerCut(r *rand.Rand) {
 	if !oneIn(r, 3) || slices.Contains(g.options.Without, history.PowerCut) {
 		return

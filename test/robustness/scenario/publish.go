@@ -8,14 +8,14 @@ import (
 
 // The addresses of MQTT brokers. A form that starts no brokers has three that are gone.
 const (
-	// FlakyBroker works for some time, and is then silent for some time.
+	// FlakyBroker works for some time, and is then unresponsive for some time.
 	FlakyBroker = "127.0.0.1:18831"
 	// StalledBroker accepts connections, and never reads.
 	StalledBroker = "127.0.0.1:18832"
 	goneBroker    = "127.0.0.1:18833"
 )
 
-// addPublishing makes some Units publish. No promise depends on that.
+// addPublishing makes some Units publish. No guarantee depends on that.
 func (p *Plant) addPublishing(r *rand.Rand) {
 	versions := []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311}
 	for i := range p.Units {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// long is longer than the bounds of the promises with default settings.
+	// long is longer than the bounds of the guarantees with default settings.
 	long = 40 * time.Second
 	// sequenceTime is the time in which most sequences end.
 	sequenceTime = 3 * time.Second
@@ -90,7 +90,7 @@ func Generate(seed uint64, options Options) Scenario {
 	round := g.round
 	if seed%2 == 1 {
 		g.Plant = generateProcess(r, generateDesign(r), nil)
-		// A program that cannot read its config keeps its plan, so these rounds would show nothing new.
+		// A component that cannot read its config keeps its plan, so these rounds would show nothing new.
 		g.options.Without = append(slices.Clone(options.Without), history.NewerConfig)
 		round = shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}.round
 	} else {

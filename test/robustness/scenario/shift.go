@@ -162,7 +162,7 @@ func (s shift) stallTakeover() {
 	lost := history.Disturbance{Kind: pick(s.r, history.Deleted, history.Frozen), Program: history.Runtime, Unit: s.unit.Name}
 	s.addFor("pods", lost, 10*time.Second)
 	if lost.Kind == history.Frozen {
-		// The standby runtime starts after 5 s of silence.
+		// The standby runtime starts after 5 s without a response.
 		s.now += 5 * time.Second
 	}
 	s.now += time.Duration(s.r.Int64N(int64(3 * time.Second)))
@@ -310,7 +310,9 @@ func (s shift) writeFault(kind history.FaultKind) history.Fault {
 
 func (s shift) cutCable() {
 	device := pick(s.r, 0, 0, s.design.Sensors)
-	cut := history.Fault{Kind: pick(s.r, history.PowerOff, history.Unresponsive, history.Unresponsive), Device: device, Point: history.AllPoints}
+	cut := history.Fault{
+		Kind: pick(s.r, history.PowerOff, history.Unresponsive, history.Unresponsive), Device: device, Point: history.AllPoints,
+	}
 	s.addFor(fmt.Sprint("line", device), cut, pick(s.r, 2*time.Second, 15*time.Second, long))
 }
 

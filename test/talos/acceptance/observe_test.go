@@ -140,7 +140,7 @@ func apiServerResponds(ctx context.Context, m *machine) bool {
 	return err == nil
 }
 
-// withoutAPIServer asks all machines at the same time, and returns those whose API server does not answer.
+// withoutAPIServer asks all machines at the same time, and returns those whose API server does not respond.
 func withoutAPIServer(ctx context.Context, selected []*machine) (down []*machine) {
 	answers := make([]bool, len(selected))
 	var group sync.WaitGroup
@@ -156,7 +156,7 @@ func withoutAPIServer(ctx context.Context, selected []*machine) (down []*machine
 	return down
 }
 
-// anyAPIServer returns the address of the API server that answers first, or "". So the test needs no virtual address.
+// anyAPIServer returns the address of the API server that responds first, or "". So the test needs no virtual address.
 func (s *site) anyAPIServer() string {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -177,7 +177,7 @@ func (s *site) anyAPIServer() string {
 	return address
 }
 
-// outages describes the API servers that did not answer.
+// outages describes the API servers that did not respond.
 type outages struct {
 	hostnames sets.Set[string]
 	// atOnce is the largest number at the same time.

@@ -163,7 +163,7 @@ func (s *site) restartWithConsent(t *testing.T) {
 	assert.Equal(t, before, s.containers(t, runtimeContainer), "the runtime has restarted")
 }
 
-// stopOnlyAPIServer mistypes a flag. No correction can reach the server then, so the machine must roll back by itself.
+// stopOnlyAPIServer mistypes a flag. No correction can reach the server then, so the machine must roll back automatically.
 func (s *site) stopOnlyAPIServer(t *testing.T) {
 	m := s.named[0]
 	boots := s.bootIDs(t)

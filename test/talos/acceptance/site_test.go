@@ -51,7 +51,7 @@ type site struct {
 	talosctl string
 	// local is the address at which the machines reach this computer.
 	local net.IP
-	// balancer is the address at which kubectl reaches any API server that answers.
+	// balancer is the address at which kubectl reaches any API server that responds.
 	balancer string
 	// simulator is nil for real machines.
 	simulator *simulator

@@ -18,14 +18,14 @@ import (
 
 // machine is one container with Talos. Its names and addresses follow from its number.
 type machine struct {
-	number      int
-	directories directories
+	number int
+	dirs   directories
 }
 
 func newMachines(f directories, count int) []machine {
 	var machines []machine
 	for i := range count {
-		machines = append(machines, machine{number: i + 1, directories: f})
+		machines = append(machines, machine{number: i + 1, dirs: f})
 	}
 	return machines
 }
@@ -33,7 +33,7 @@ func newMachines(f directories, count int) []machine {
 func (m machine) name() string    { return fmt.Sprint("machine-", m.number) }
 func (m machine) address() string { return fmt.Sprint("10.5.0.", 10+m.number) }
 func (m machine) pods() string    { return fmt.Sprintf("10.244.%d.0/24", m.number) }
-func (m machine) logs() string    { return filepath.Join(m.directories.logs, m.name()) }
+func (m machine) logs() string    { return filepath.Join(m.dirs.logs, m.name()) }
 func (m machine) console() string { return m.logs() + ".log" }
 
 // variables returns the environment of boot.sh.
@@ -41,8 +41,8 @@ func (m machine) variables() []string {
 	return []string{
 		"PATH=" + os.Getenv("PATH"),
 		// The root file system, the directory that is kept until a reset, and the directory for /var/log.
-		"IMAGE=" + filepath.Join(m.directories.talos, "root"),
-		"DATA=" + filepath.Join(m.directories.data, m.name()),
+		"IMAGE=" + filepath.Join(m.dirs.talos, "root"),
+		"DATA=" + filepath.Join(m.dirs.data, m.name()),
 		"LOGS=" + m.logs(),
 
 		"NAME=" + m.name(),
@@ -59,7 +59,7 @@ func (m machine) variables() []string {
 
 // run boots the machine again whenever Talos ends to reboot. It returns when the context ends or a boot fails.
 func (m machine) run(ctx context.Context) error {
-	if err := os.MkdirAll(m.directories.logs, 0o755); err != nil {
+	if err := os.MkdirAll(m.dirs.logs, 0o755); err != nil {
 		return err
 	}
 	console, err := os.Create(m.console())
@@ -74,7 +74,7 @@ func (m machine) run(ctx context.Context) error {
 	defer network.Close()
 
 	for {
-		boot := exec.CommandContext(ctx, m.directories.inSource("test/node/isolate.sh"), m.directories.inSource("test/talos/containers/boot.sh"))
+		boot := exec.CommandContext(ctx, m.dirs.inSource("test/node/isolate.sh"), m.dirs.inSource("test/talos/containers/boot.sh"))
 		boot.Env = m.variables()
 		boot.Stdout = console
 		boot.Stderr = console

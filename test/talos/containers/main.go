@@ -1,5 +1,5 @@
 // Containers starts machines with real Talos in its container mode, and runs a test program with the flags that describe them.
-// test/talos/run.sh calls it in a network of its own.
+// test/talos/run.sh calls it in its own network namespace.
 package main
 
 import (

@@ -98,7 +98,7 @@ func defaultImage(f directories, repository string) (string, error) {
 	return repository + ":" + strings.TrimSpace(string(tag)), err
 }
 
-// baseImage returns an image that only waits. Its layer is not compressed, which saves processor time on each machine.
+// baseImage returns an image that only waits. Its layer is not compressed, which saves CPU time on each machine.
 func baseImage(layerFile string) (v1.Image, error) {
 	layer, err := os.ReadFile(layerFile)
 	if err != nil {
@@ -119,7 +119,7 @@ func baseImage(layerFile string) (v1.Image, error) {
 	return mutate.AppendLayers(image, static.NewLayer(layer, types.OCIUncompressedLayer))
 }
 
-// withBinary adds a program where Talos expects it.
+// withBinary adds a binary where Talos expects it.
 func withBinary(base v1.Image, program string) (v1.Image, error) {
 	content, err := os.ReadFile(program)
 	if err != nil {

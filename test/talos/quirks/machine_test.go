@@ -209,7 +209,7 @@ func (m *machine) send(t *testing.T, request *machineapi.ApplyConfigurationReque
 	})
 }
 
-// apply sends a configuration. Talos must answer that it needs no reboot.
+// apply sends a configuration. Talos must respond that it needs no reboot.
 func (m *machine) apply(t *testing.T, cfg config.Provider) {
 	t.Helper()
 	mode, err := m.send(t, &machineapi.ApplyConfigurationRequest{Data: encode(t, cfg), Mode: machineapi.ApplyConfigurationRequest_AUTO})
@@ -283,7 +283,7 @@ func (m *machine) waitForService(t *testing.T, id, state, text string) (message 
 	return message
 }
 
-// waitForLog waits until the last lines of a log contain a text.
+// waitForLog waits until the last lines of a log contain a substring.
 func (m *machine) waitForLog(t *testing.T, namespace string, driver common.ContainerDriver, id, text string) {
 	t.Helper()
 	m.wait.Until(t, func() string {

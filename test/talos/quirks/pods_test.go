@@ -158,7 +158,7 @@ func (m *machine) reservedFlagChangesNoPod(t *testing.T) {
 }
 
 // unknownFlagCrashesAPIServer must end within 5 minutes after the last change of the secrets. Then the kubelet asks an API server again
-// whether Talos may read pods, and without an answer their status stays as it is.
+// whether Talos may read pods, and without a response their status stays as it is.
 func (m *machine) unknownFlagCrashesAPIServer(t *testing.T) {
 	m.apply(t, m.patched(t, m.flag(apiServer, unknownFlag, "1")))
 	container := m.waitForContainer(t, k8s.APIServerID, func(c corev1.ContainerStatus) bool {

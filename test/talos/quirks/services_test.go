@@ -82,7 +82,7 @@ func (m *machine) rebootGivesEtcdItsFlags(t *testing.T) {
 	assert.True(t, m.runsWith(t, etcdFlag))
 }
 
-// reboot returns when the machine answers again. The versions of its resources then begin again, with a new time of creation.
+// reboot returns when the machine responds again. The versions of its resources then begin again, with a new time of creation.
 func (m *machine) reboot(t *testing.T) {
 	before := mustGet[*runtime.MachineStatus](t, m, runtime.MachineStatusID).Metadata().Created()
 	require.NoError(t, m.do(t, func(ctx context.Context, c *client.Client) error { return c.Reboot(ctx) }))

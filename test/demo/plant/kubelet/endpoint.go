@@ -8,8 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 )
 
-// Endpoint returns a URL of the cluster's API that answers only while the API server of one of the machines does, until stop is called.
-// The cluster's own URL keeps answering, so that tests can share the cluster.
+// Endpoint returns a URL of the cluster's API that responds only while the API server of one of the machines does, until stop is called.
+// The cluster's own URL keeps responding, so that tests can share the cluster.
 func Endpoint(cluster *localcluster.Cluster, machines ...*talosnode.Node) (url string, stop func(), err error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -33,7 +33,7 @@ func (l endpointListener) Accept() (net.Conn, error) {
 	return endpointConn{Conn: conn, machines: l.machines}, nil
 }
 
-// endpointConn breaks if a request arrives while no API server answers.
+// endpointConn breaks if a request arrives while no API server responds.
 type endpointConn struct {
 	net.Conn
 

@@ -51,7 +51,7 @@ type Machine struct {
 	State   MachineState
 	Cartons int32
 
-	// halted is true while the PLC does not run its program. It still answers.
+	// halted is true while the PLC does not run its program. It still responds.
 	halted bool
 	// faulted is true while the PLC has a major fault. It does not run its program, and reports that.
 	faulted bool

@@ -113,7 +113,7 @@ func (p *Process) State() State {
 	return p.state
 }
 
-// Do acts at the equipment, for example "tank overfill". It returns when the tank is no longer filled or drained by hand.
+// Do acts at the equipment, for example "tank overfill". It returns when the tank is no longer filled or drained manually.
 func (p *Process) Do(ctx context.Context, action string) error {
 	actions := map[string]func(*State){
 		"tank prefill":  func(s *State) { s.Tank.Level = prefill },

@@ -3,7 +3,7 @@ package process
 const (
 	capacity = 100 // l
 	ambient  = 21.5
-	// prefill is a level in l that leaves too little room for a batch.
+	// prefill is a level in l that leaves too little capacity for a batch.
 	prefill = 70
 	// thermostat is the temperature at which the heater switches itself off.
 	thermostat = 60

@@ -3,7 +3,7 @@ package process
 import "time"
 
 const (
-	// WatchdogTime is how long a device goes on while its watchdog stands still. It is longer than a restart of a runtime.
+	// WatchdogTime is how long a device continues while its watchdog is frozen. It is longer than a restart of a runtime.
 	WatchdogTime = 20 * time.Second
 	// valveWatchdogTime is longer, so that the pump stops before the valve closes.
 	valveWatchdogTime = WatchdogTime + 5*time.Second

@@ -30,7 +30,7 @@ func placeAttribute(device *ethernetiptest.Device, parsed address.Address, chann
 	case channel.DataType != driver.String:
 		return a.placeNumber(channel.DataType), nil
 	case channel.Access.Writable():
-		return cell{}, errors.New("the simulator accepts no writes of a text to an attribute: set access to Read")
+		return cell{}, errors.New("the simulator cannot write a string to an attribute: set access to Read")
 	default:
 		return cell{dataType: driver.String, get: a.text, set: a.setText}, a.setText("")
 	}

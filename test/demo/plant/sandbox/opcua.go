@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 )
 
-// opcuaSimulator is a server. An address with a string, such as s=Motors[2].Speed, is a node of its own.
+// opcuaSimulator is a server. An address with a string, such as s=Motors[2].Speed, is a separate node.
 type opcuaSimulator struct {
 	server     *opcuatest.Server
 	namespaces []string

@@ -432,7 +432,7 @@ func needsReboot(before, after configuration) (string, error) {
 		return c
 	}
 
-	// Talos compares values, not texts: an empty list or map differs from none.
+	// Talos compares values, not strings: an empty list or map differs from none.
 	if reflect.DeepEqual(rest(before), rest(after)) {
 		return "", nil
 	}

@@ -20,7 +20,7 @@ const largeJump = 15 * time.Minute
 
 // clock is the synchronisation of the time in one boot.
 type clock struct {
-	// answered is true if a time server has answered. Talos does not notice if it stops.
+	// answered is true if a time server has responded. Talos does not notice if it stops.
 	answered bool
 	disabled bool
 	// givesUpAt is zero unless the configuration limits the wait for a time server. gaveUp is true after that time.
@@ -85,7 +85,7 @@ func (n *Node) timeServersLocked() []string {
 	return []string{constants.DefaultNTPServer}
 }
 
-// timeServerRespondsLocked reports whether a time server answers. The node itself is none.
+// timeServerRespondsLocked reports whether a time server responds. The node itself is none.
 func (n *Node) timeServerRespondsLocked(server string) bool {
 	return n.fault != FaultNoTime && server != "127.0.0.1"
 }

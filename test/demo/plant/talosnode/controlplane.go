@@ -68,7 +68,7 @@ func (n *Node) advanceControlPlaneLocked() {
 }
 
 // canReadPodsLocked reports whether the kubelet admits Talos. New secrets give Talos a new certificate, and the kubelet must ask an API
-// server about it. Until one answers, Talos shows the previous pods as ready.
+// server about it. Until one responds, Talos shows the previous pods as ready.
 func (n *Node) canReadPodsLocked() bool {
 	plane := &n.system.plane
 	_, members, _ := n.options.Trustd.list(n, "")

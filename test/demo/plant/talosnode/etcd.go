@@ -292,7 +292,7 @@ func (n *Node) startEtcdLocked() {
 	n.refreshLocked()
 }
 
-// etcdMembers implements the EtcdMemberList call. Without local, any control plane of the cluster can answer.
+// etcdMembers implements the EtcdMemberList call. Without local, any control plane of the cluster can respond.
 func (n *Node) etcdMembers(local bool) (*machineapi.EtcdMembers, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -19,11 +19,11 @@ type Fault string
 const (
 	// FaultNone is a healthy node.
 	FaultNone Fault = ""
-	// FaultSilent accepts connections but never answers.
+	// FaultSilent accepts connections but never responds.
 	FaultSilent Fault = "silent"
 	// FaultClosed refuses connections.
 	FaultClosed Fault = "closed"
-	// FaultNotTLS answers like an SSH server.
+	// FaultNotTLS responds like an SSH server.
 	FaultNotTLS Fault = "nottls"
 	// FaultSlow delays each call for longer than discovery waits.
 	FaultSlow Fault = "slow"
@@ -56,7 +56,7 @@ const (
 	FaultLostUnanswered Fault = "lost-unanswered"
 	// FaultUnready makes services unhealthy.
 	FaultUnready Fault = "unready"
-	// FaultNoTime means that no time server answers. That shows from the next boot on: etcd, kubelet and trustd wait.
+	// FaultNoTime means that no time server responds. That shows from the next boot on: etcd, kubelet and trustd wait.
 	FaultNoTime Fault = "notime"
 	// FaultNoRegistry means that a pull of an image never ends.
 	FaultNoRegistry Fault = "noregistry"
@@ -78,7 +78,7 @@ const (
 	FaultMediumBoots Fault = "medium-boots"
 	// FaultLearner keeps a control plane that joins etcd without a vote, until it is healed (talos#7903).
 	FaultLearner Fault = "learner"
-	// FaultBrokenEtcd stops the node's etcd. The node itself answers (omni#1995).
+	// FaultBrokenEtcd stops the node's etcd. The node itself responds (omni#1995).
 	FaultBrokenEtcd Fault = "broken-etcd"
 	// FaultNoMirrorPods removes the mirror pods, so that Kubernetes does not show the static pods.
 	FaultNoMirrorPods Fault = "no-mirror-pods"

@@ -24,7 +24,7 @@ type Installation struct {
 	// Wipe is true if the installer has erased the whole disk first.
 	Wipe bool
 
-	// keepsRunning is true if the boot goes on with the Talos of the medium.
+	// keepsRunning is true if the boot continues with the Talos of the medium.
 	keepsRunning bool
 }
 

@@ -173,7 +173,7 @@ func (n *Node) kubeletSpecLocked() KubeletSpec {
 	return spec
 }
 
-// drainPods is Talos's own drain. After Options.Drain it goes on, even if a budget protects a pod (talos#9882).
+// drainPods is Talos's own drain. After Options.Drain it continues, even if a budget protects a pod (talos#9882).
 func (n *Node) drainPods(life context.Context) error {
 	n.mu.Lock()
 	link := n.kubelet

@@ -124,8 +124,8 @@ type Stage string
 const (
 	// StageMaintenance means that the node waits for a configuration.
 	StageMaintenance Stage = "maintenance"
-	// StageInstalling means that the node has a configuration and installs Talos. Meanwhile it answers with the certificate of the
-	// cluster. A worker is silent and stays in this stage until a control plane of its cluster signs its certificate. With
+	// StageInstalling means that the node has a configuration and installs Talos. Meanwhile it responds with the certificate of the
+	// cluster. A worker is unresponsive and stays in this stage until a control plane of its cluster signs its certificate. With
 	// UnattendedInstallConfig, the machine itself reports that it boots.
 	StageInstalling Stage = "installing"
 	// StageRunning means that the node serves apid with mutual TLS. MachineStage returns the stage of the machine
@@ -223,7 +223,7 @@ func Start(options Options) (*Node, error) {
 	}
 
 	if !addr.IP.IsLoopback() {
-		return nil, fmt.Errorf("node %s: %s is no loopback address", options.Name, addr.IP)
+		return nil, fmt.Errorf("node %s: %s is not a loopback address", options.Name, addr.IP)
 	}
 
 	if options.TalosVersion == "" {
@@ -497,7 +497,7 @@ func (n *Node) dispatch(conn net.Conn) {
 
 	switch n.fault {
 	case FaultSilent:
-		// Keep the connection open without an answer, until the client gives up.
+		// Keep the connection open without a response, until the client gives up.
 	case FaultNotTLS:
 		n.goLocked(func() {
 			conn.Write([]byte("SSH-2.0-OpenSSH_9.9\r\n"))

@@ -78,10 +78,10 @@ func dial(t *testing.T, address string) maintenance.Client {
 }
 
 // timeoutContext returns a context with discovery's timeout for one candidate.
-// timeoutContext is for calls that get an answer.
+// timeoutContext is for calls that get a response.
 func timeoutContext(t *testing.T) context.Context { return limitedContext(t, time.Minute) }
 
-// noResponseContext is for calls that get no answer in time.
+// noResponseContext is for calls that get no response in time.
 func noResponseContext(t *testing.T) context.Context { return limitedContext(t, 2*time.Second) }
 
 func limitedContext(t *testing.T, limit time.Duration) context.Context {

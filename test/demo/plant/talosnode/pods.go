@@ -120,7 +120,7 @@ func (n *Node) reportedPodsLocked() []*kubeletPod {
 	return n.system.plane.lastRead
 }
 
-// ServesKubernetes reports whether the node's API server answers.
+// ServesKubernetes reports whether the node's API server responds.
 func (n *Node) ServesKubernetes() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -27,7 +27,7 @@ type router struct {
 	node *Node
 }
 
-// route is the destination of a call. Without targets, the node itself answers.
+// route is the destination of a call. Without targets, the node itself responds.
 type route struct {
 	targets []string
 	// labelled is true for the metadata "nodes". Each reply then names its node, and the error of a node is a reply too.

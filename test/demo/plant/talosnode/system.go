@@ -23,7 +23,7 @@ type system struct {
 	// unattended is true while a node without machine.install waits for its installation. install is its status.
 	unattended bool
 	install    runtime.UnattendedInstallStatusSpec
-	// installs is true while apid answers during the installation.
+	// installs is true while apid responds during the installation.
 	installs bool
 	// startedWith is the configuration at the start of the boot.
 	startedWith configuration

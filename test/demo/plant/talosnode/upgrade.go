@@ -17,7 +17,7 @@ type upgradePhase int
 const (
 	notUpgrading upgradePhase = iota
 	draining
-	// servicesStopped means that pods, kubelet and etcd have stopped. apid still answers.
+	// servicesStopped means that pods, kubelet and etcd have stopped. apid still responds.
 	servicesStopped
 )
 
@@ -84,7 +84,7 @@ func (a *lifecycleAPI) Upgrade(req *machineapi.LifecycleServiceUpgradeRequest, s
 		return stream.Send(&machineapi.LifecycleServiceUpgradeResponse{Progress: progress})
 	}
 
-	// The installer goes on if the client is gone.
+	// The installer continues if the client is gone.
 	write := func(text string) {
 		for chunk := range slices.Chunk([]byte(text+"\n"), outputChunk) {
 			message := &machineapi.LifecycleServiceInstallProgress_Message{Message: string(chunk)}

@@ -184,7 +184,7 @@ func (r *podRunner) command(ctx context.Context, pod *corev1.Pod, container *cor
 		"TMPDIR": tmp,
 		// Pods share one network. So a program cannot listen on all addresses, as it does in a real pod.
 		"LOCAL_POD_IP": r.ip,
-		// Programs built with -cover write their coverage to the directory that the
+		// Binaries built with -cover write their coverage to the directory that the
 		// tests set.
 		"GOCOVERDIR": os.Getenv("GOCOVERDIR"),
 	} {
@@ -198,7 +198,7 @@ func (r *podRunner) command(ctx context.Context, pod *corev1.Pod, container *cor
 	return c, nil
 }
 
-// programs returns the directory with the programs of an image. A directory with the name of the tag has those of another release.
+// programs returns the directory with the binaries of an image. A directory with the name of the tag has those of another release.
 func (p *Provider) programs(image string) string {
 	if _, tag, tagged := strings.Cut(path.Base(image), ":"); tagged {
 		dir := filepath.Join(p.config.BinDir, path.Base(tag))

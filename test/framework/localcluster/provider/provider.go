@@ -1,5 +1,5 @@
 // Package provider is a virtual-kubelet provider that runs pods as local processes. Each
-// container runs the program that has the base name of its command or image. Each pod has its
+// container runs the binary that has the base name of its command or image. Each pod has its
 // own loopback address, which is in the variable LOCAL_POD_IP. Volumes are directories; the
 // provider rewrites mounted paths in arguments and environment variables.
 //
@@ -38,7 +38,7 @@ type Config struct {
 	PidDir string
 	// ClaimDir holds one directory per PersistentVolumeClaim. If it is empty, claims are not supported.
 	ClaimDir string
-	// BinDir holds the programs that containers run.
+	// BinDir holds the binaries that containers run.
 	BinDir    string
 	Client    kubernetes.Interface
 	Recorder  record.EventRecorder

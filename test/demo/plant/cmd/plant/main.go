@@ -47,7 +47,7 @@ const usage = `Usage: plant [flags] VERB
 Actions:
   tank prefill         leave 70 l in the tank, so that the next batch overfills it
   tank overfill        fill the tank to the brim with a hose
-  tank drain           empty the tank by hand
+  tank drain           empty the tank manually
   packer hold          press HOLD on the packer's panel; packer unhold presses UNHOLD
   packer local         switch to local mode, which ignores network commands; packer remote switches back
   packer halt          halt its PLC program without reporting it; packer run resumes it

@@ -1,4 +1,4 @@
-# The extension service that runs the program in the folder hardware.
+# The extension service that runs the binary built from the hardware directory.
 name: hardware
 restart: always
 logToConsole: true

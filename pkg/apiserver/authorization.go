@@ -15,9 +15,8 @@ import (
 	authorizationclient "k8s.io/client-go/kubernetes/typed/authorization/v1"
 )
 
-// NewAuthorizer returns an authorizer that asks the host cluster and caches the
-// answers as the options define. The options' own authorizer would limit all users
-// together to 200 reviews per second.
+// NewAuthorizer returns an authorizer that asks the host cluster and caches the responses as the options define. The options' own
+// authorizer would limit all users together to 200 reviews per second.
 func NewAuthorizer(
 	options *genericoptions.DelegatingAuthorizationOptions, reviews authorizationclient.AuthorizationV1Interface,
 ) (authorizer.Authorizer, error) {

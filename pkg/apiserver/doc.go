@@ -1,5 +1,4 @@
 // Package apiserver builds the aggregated API server from k8s.io/apiserver, and runs the controllers in the same process.
-// The "host cluster" is the Kubernetes cluster whose API the server extends, and the "store" is the server's own etcd.
 //
 // Read it in this order:
 //

@@ -69,13 +69,12 @@ type InstallationSettings struct {
 	NewID func() string
 }
 
-// Installation checks that the store (the server's own etcd) belongs to the host cluster (the Kubernetes cluster that the server extends).
-// The check is needed because a volume can be lost or mixed up. An empty store looks like a plant in which all objects were deleted, so
-// the controllers would remove the pods that supervise the real plant.
+// Installation checks that the store belongs to the host cluster. The check is needed because a volume can be lost or mixed up. An empty
+// store looks like a plant in which all objects were deleted, so the controllers would remove the pods that supervise the real plant.
 //
 // Each installation of fieldplane has a random id, which is kept in two places: in the store, and in a ConfigMap of the host cluster. That
-// ConfigMap is called the record. The store is "recognized" when a comparison with the record has accepted it. Until then, the server is
-// not ready, its API returns 503, and no controller runs.
+// ConfigMap is called the record. The store is recognized when a comparison with the record has accepted it. Until then, the server is not
+// ready, its API returns 503, and no controller runs.
 type Installation struct {
 	InstallationSettings
 	// recognized is closed after the store is recognized.

@@ -16,10 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// This file compares the store (the server's own etcd) with the record, a ConfigMap in the host cluster. Both contain the id of the
-// installation, so another id reveals a foreign store.
+// This file compares the store with the record, a ConfigMap in the host cluster. Both contain the id of the installation, so another id
+// reveals the store of another installation.
 //
-// An old copy of the right store has the right id. To detect it, the server writes the id to the store again and again, and puts the etcd
+// An old copy of the right store has the right id. To detect it, the server writes the id to the store repeatedly, and puts the etcd
 // revision of each write into the record. If the record has revision 900, and an administrator mounts a copy of the volume from revision
 // 700, the server refuses that copy.
 

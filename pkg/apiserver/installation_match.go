@@ -8,9 +8,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 )
 
-// This file decides whether the server may use its store (its own etcd). Each installation of fieldplane has a random id. The store
-// contains this id. The host cluster has it too: in a ConfigMap, called the record, and in the labels of the pods that the server has
-// created. The record also has a recent revision of the store, so that an old copy of the right store can be detected.
+// This file decides whether the server may use its store. Each installation of fieldplane has a random id. The store contains this id. The
+// host cluster has it too: in a ConfigMap, called the record, and in the labels of the pods that the server has created. The record also
+// has a recent revision of the store, so that an old copy of the right store can be detected.
 
 // installationRecord is the content of the ConfigMap InstallationRecord.
 type installationRecord struct {
@@ -67,7 +67,7 @@ func matchStore(e evidence) storeMatch {
 	behindRecord := sameInstallation && e.store.Revision < e.record.revision
 	isOldCopy := behindRecord && !e.store.Restored
 	if isOldCopy {
-		// Treat an old copy like a foreign store: the operator must allow it to replace its own installation.
+		// Treat an old copy like the store of another installation: the operator must allow it to replace its own installation.
 		conflicting = append(conflicting, identity.ID)
 	}
 	if len(conflicting) == 0 {

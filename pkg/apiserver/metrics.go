@@ -181,7 +181,7 @@ func (m *plantMetrics) collectClusters(gauge emitGauge) {
 		if last := etcdbackup.Last(cluster); !last.IsZero() {
 			gauge(m.lastBackup, int(last.Unix()), cluster.Namespace, cluster.Name)
 		}
-		// A sweep is one search for new machines at the addresses of a cluster. Weak lists the machines with an incomplete identity.
+		// Weak lists the machines with an incomplete identity.
 		if sweep := cluster.Status.Discovery; sweep != nil {
 			gauge(m.sweptAddresses, int(sweep.Candidates), cluster.Namespace, cluster.Name)
 			gauge(m.sweptMachines, int(sweep.Answered), cluster.Namespace, cluster.Name)
@@ -269,7 +269,7 @@ func (m *plantMetrics) collectAlarms(gauge emitGauge) {
 	}
 }
 
-// collectTexts reports the texts of a High alarm for notifications. The budget of Alarms in a namespace limits the number of series. The
+// collectTexts reports the strings of a High alarm for notifications. The Alarm budget in a namespace limits the number of series. The
 // details are no label, because they have measured values, and each new value would begin a series.
 func (m *plantMetrics) collectTexts(alarm *physicalv1alpha1.Alarm, gauge emitGauge) {
 	if alarm.Status.Priority != physicalv1alpha1.AlarmHigh {

@@ -23,7 +23,7 @@ func withOwnPlugins(d fieldplaneadmission.Dependencies, kubernetes admission.Int
 	for _, own := range fieldplaneadmission.Plugins(d) {
 		chain = append(chain, admissionmetrics.WithControllerMetrics(own.Validator, own.Name))
 		// UnitGuard decides by the current state of a Unit, which can change while a slow webhook runs. So the guard checks the request
-		// again if the plugins of Kubernetes took long.
+		// again if the Kubernetes plugins took long.
 		if guard, ok := own.Validator.(*fieldplaneadmission.UnitGuard); ok {
 			kubernetes = guard.RecheckAfter(kubernetes)
 		}
@@ -31,7 +31,7 @@ func withOwnPlugins(d fieldplaneadmission.Dependencies, kubernetes admission.Int
 	return admission.NewChainHandler(append(chain, kubernetes)...)
 }
 
-// NewAdmissionOptions returns the options of the admission plugins of Kubernetes.
+// NewAdmissionOptions returns the options of the Kubernetes admission plugins.
 func NewAdmissionOptions() *genericoptions.AdmissionOptions {
 	options := genericoptions.NewAdmissionOptions()
 	resourcequota.Register(options.Plugins)

@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// CheckPodTemplate asks the host cluster, in a dry run, whether pods with these settings are valid. Otherwise a typing error would be found
-// only when running pods have been replaced. The namespace is the server's own.
+// CheckPodTemplate asks the host cluster, in a dry run, whether pods with these settings are valid. Otherwise a typo would be found only
+// when running pods have been replaced. The namespace is the server's own.
 func CheckPodTemplate(ctx context.Context, pods typedcorev1.PodsGetter, namespace, image string, template corev1.PodTemplateSpec) error {
 	// Check one io-probe pod (Network) and one unit-runtime pod (Unit).
 	for _, kind := range []podspec.Kind{podspec.Network, podspec.Unit} {

@@ -108,8 +108,8 @@ func applyOtherOptions(settings Settings, config *genericapiserver.RecommendedCo
 	others.Authorization = nil
 	others.CoreAPI = nil
 	others.FeatureGate = config.FeatureGate
-	// Let safety-relevant requests, such as HOLD, bypass the admission plugins of Kubernetes, so that no webhook or policy of the host
-	// cluster can block them.
+	// Let safety-relevant requests, such as HOLD, bypass the Kubernetes admission plugins, so that no webhook or policy of the host cluster
+	// can block them.
 	plugins := *others.Admission
 	plugins.Decorators = append(slices.Clone(plugins.Decorators), fieldplaneadmission.ExemptSafety(identity))
 	others.Admission = &plugins

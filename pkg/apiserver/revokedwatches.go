@@ -17,7 +17,7 @@ const (
 	// With the 10 s of the authorizer's cache, a watch ends at most 30 s after the permission is revoked.
 	reviewPeriod  = 15 * time.Second
 	reviewTimeout = 5 * time.Second
-	// maxFailedReviews is the number of checks in a row without an answer that end a watch.
+	// maxFailedReviews is the number of checks in a row without a response that end a watch.
 	maxFailedReviews = 3
 	// maxWatchTime ends a watch with a longer timeout. Only a new request proves that the user's credentials and groups are still valid.
 	maxWatchTime = time.Hour

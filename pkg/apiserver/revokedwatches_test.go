@@ -18,7 +18,7 @@ import (
 func TestWatchEndsAfterItsPermission(t *testing.T) {
 	const change = 100 * time.Second
 	for name, tc := range map[string]struct {
-		// silence is the time from the change in which the host cluster does not answer.
+		// silence is the time from the change in which the host cluster does not respond.
 		silence          time.Duration
 		revoked          bool
 		earliest, latest time.Duration

@@ -116,8 +116,8 @@ type Server struct {
 	namespaces  corelisters.NamespaceLister
 }
 
-// inspector answers requests for plans and checks, such as talosclusters/upgradeplan. It needs the dependencies of the controllers, which
-// do not exist yet when the API is installed. So AddControllers sets it later.
+// inspector serves requests for plans and checks, such as talosclusters/upgradeplan. It needs the dependencies of the controllers, which do
+// not exist yet when the API is installed. So AddControllers sets it later.
 type inspector struct{ *controllers.Inspector }
 
 // New builds a server from its settings.
@@ -231,7 +231,7 @@ func (s *Server) subresources(settings Settings) Subresources {
 	}
 }
 
-// connectHost creates the clients and the informers for the host cluster: the Kubernetes cluster whose API this server extends.
+// connectHost creates the clients and the informers for the host cluster.
 func (s *Server) connectHost(settings Settings, config *genericapiserver.RecommendedConfig) error {
 	client, err := kubernetes.NewForConfig(settings.Host)
 	if err != nil {

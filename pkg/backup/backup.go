@@ -1,8 +1,8 @@
 // Package backup keeps encrypted snapshots of an etcd or of the journal on a volume or in S3 (requirement L-07).
 //
-// A target has one folder for each etcd and each journal. A backup is two files in it: TIME.db.age is the snapshot, encrypted with age,
-// and TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist. While a
-// third file TIME.db.age.keep exists, the server does not delete the backup.
+// A target has one directory for each etcd and each journal. A backup is two files in it: TIME.db.age is the snapshot, encrypted with age,
+// and TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist. While a third file
+// TIME.db.age.keep exists, the server does not delete the backup.
 package backup
 
 import (
@@ -25,34 +25,34 @@ const (
 	storePrefix   = "store-"
 	journalPrefix = "journal-"
 	clusterPrefix = "cluster-"
-	// bundleDigits is the number of digits of the bundle's hash in the name of a folder.
+	// bundleDigits is the number of digits of the bundle's hash in the name of a directory.
 	bundleDigits = 8
 )
 
-// dirPattern matches the names of folders with backups, such as "store-ID", "journal-ID" and "cluster-plant.main-1a2b3c4d".
+// dirPattern matches the names of directories with backups, such as "store-ID", "journal-ID" and "cluster-plant.main-1a2b3c4d".
 var dirPattern = regexp.MustCompile(`^(` + storePrefix + `|` + journalPrefix + `|` + clusterPrefix + `)[0-9a-z.-]+$`)
 
-// StoreDir returns the folder for the store of an installation. A new installation has another id, so its backups never replace those
-// of a lost one.
+// StoreDir returns the directory for the store of an installation. A new installation has another id, so its backups never replace those of
+// a lost one.
 func StoreDir(installation string) string { return storePrefix + installation }
 
-// JournalDir returns the folder for the journal of an installation.
+// JournalDir returns the directory for the journal of an installation.
 func JournalDir(installation string) string { return journalPrefix + installation }
 
-// ClusterDir returns the folder for the etcd of a cluster. The hash of its Talos secrets bundle separates clusters with the same name.
+// ClusterDir returns the directory for the etcd of a cluster. The hash of its Talos secrets bundle separates clusters with the same name.
 func ClusterDir(namespace, name, bundleHash string) string {
 	return fmt.Sprintf("%s%s.%s-%.*s", clusterPrefix, namespace, name, bundleDigits, bundleHash)
 }
 
-// RequestedDir returns the folder for the backups that users request, beside the folder of the scheduled ones. The name cannot collide
-// with the folder of another cluster, because ClusterDir always ends with a hash.
+// RequestedDir returns the directory for the backups that users request, beside the directory of the scheduled ones. The name cannot
+// collide with the directory of another cluster, because ClusterDir always ends with a hash.
 func RequestedDir(dir string) string { return dir + "-requested" }
 
 // IsOfStore reports whether a name is that of a backup of fieldplane's store.
 func IsOfStore(name string) bool { return strings.HasPrefix(name, storePrefix) }
 
 // OfJournal returns the backups of the journal to restore together with the store backup named ofStore ("store-ID/TIME.db.age"). The first
-// is the newest backup of the same installation. Those with a .keep file follow, because they are from before a loss of data, and may have
+// is the newest backup of the same installation. Those with a .keep file follow, because they are from before data loss, and may have
 // records that the newest backup lacks.
 func OfJournal(ctx context.Context, target Target, ofStore string) (names []string, err error) {
 	installation, _, _ := strings.Cut(strings.TrimPrefix(ofStore, storePrefix), "/")
@@ -98,7 +98,7 @@ type Target interface {
 	// put creates a file. It appears only if content ends without an error.
 	put(ctx context.Context, name string, content io.Reader) error
 	get(ctx context.Context, name string) (io.ReadCloser, error)
-	// list returns the sizes of the files in a folder by name. The empty folder means all folders.
+	// list returns the sizes of the files in a directory by name. The empty directory means all directories.
 	list(ctx context.Context, dir string) (map[string]int64, error)
 	// remove deletes a file, if it exists.
 	remove(ctx context.Context, name string) error
@@ -123,7 +123,7 @@ func Explain(err error) string {
 	return err.Error()
 }
 
-// List returns all backups of a target, sorted by folder and time.
+// List returns all backups of a target, sorted by directory and time.
 func List(ctx context.Context, target Target) ([]Backup, error) {
 	files, err := target.list(ctx, "")
 	return backupsIn(files), err
@@ -142,8 +142,8 @@ func backupsIn(files map[string]int64) []Backup {
 	return backups
 }
 
-// Prune deletes old backups in a folder. keep is the number of the newest backups that stay. Kept backups, backups with a time after now,
-// and files with other names also stay.
+// Prune deletes old backups in a directory. keep is the number of the newest backups that stay. Kept backups, backups with a time after
+// now, and files with other names also stay.
 func Prune(ctx context.Context, target Target, dir string, now time.Time, keep int) error {
 	files, err := target.list(ctx, dir)
 	if err != nil {

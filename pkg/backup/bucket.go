@@ -21,7 +21,7 @@ const (
 	partSize = 8 << 20
 	// requestAttempts is small, because the callers repeat a failed backup.
 	requestAttempts = 3
-	// maxListed limits the answer of an S3 server.
+	// maxListed limits the response of an S3 server.
 	maxListed = 200_000
 )
 

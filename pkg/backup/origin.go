@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Only the newest backups of a folder are retained. That is dangerous after a loss of data: the scheduled backups of the nearly empty
+// Only the newest backups of a directory are retained. That is dangerous after data loss: the scheduled backups of the nearly empty
 // database would replace the good backups one by one. This file detects such a loss, and protects the earlier backups.
 //
-// Each folder has a file named origin-POSITION_ID, which describes the database at the newest backup. For example, after origin-900_a, a
-// backup with position 950 and ID a is normal. Position 20 or ID b means that the database was lost or restored. The values are in the
-// name of the file, because the server may have the permission to list files, but not to read them.
+// Each directory has a file named origin-POSITION_ID, which describes the database at the newest backup. For example, after origin-900_a, a
+// backup with position 950 and ID a is normal. Position 20 or ID b means that the database was lost or restored. The values are in the name
+// of the file, because the server may have the permission to list files, but not to read them.
 
 // Origin identifies the history of the database from which a snapshot was taken.
 type Origin struct {
@@ -31,7 +31,7 @@ func (o Origin) continues(earlier Origin) bool {
 // would label the damaged data with the origin of the good data.
 type Source = func(ctx context.Context, w io.Writer) (Origin, error)
 
-// noteOrigin replaces the origin file of a folder. After a loss or a restore, it first protects all existing backups from deletion.
+// noteOrigin replaces the origin file of a directory. After a loss or a restore, it first protects all existing backups from deletion.
 func noteOrigin(ctx context.Context, target Target, dir string, origin Origin) error {
 	files, err := target.list(ctx, dir)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 // on, because it could be io.ErrUnexpectedEOF. The S3 client treats that error as a normal end, and would store a truncated file.
 var errSnapshotFailed = errors.New("the snapshot failed")
 
-// Take saves a backup, and deletes all but the newest keep backups. Backups from before a loss of data or a restore are never deleted: see
+// Take saves a backup, and deletes all but the newest keep backups. Backups from before data loss or a restore are never deleted: see
 // origin.go. If only the deletion fails, Take returns both the backup and an error.
 func Take(ctx context.Context, settings Settings, dir string, now time.Time, keep int, source Source) (*Backup, error) {
 	saved, err := Save(ctx, settings, dir, now, source)
@@ -38,7 +38,7 @@ func Take(ctx context.Context, settings Settings, dir string, now time.Time, kee
 	return &saved, nil
 }
 
-// Save encrypts a snapshot and stores it in a folder of the target. The backup appears only if the snapshot is complete. Save holds only
+// Save encrypts a snapshot and stores it in a directory of the target. The backup appears only if the snapshot is complete. Save holds only
 // a part of it in memory, and writes no plain text. It returns either a *TargetError or an error of the snapshot.
 func Save(ctx context.Context, settings Settings, dir string, now time.Time, source Source) (Backup, error) {
 	name := nameOf(dir, now)

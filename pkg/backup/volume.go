@@ -108,8 +108,8 @@ func (v Volume) list(ctx context.Context, dir string) (map[string]int64, error) 
 	return files, nil
 }
 
-// addFiles adds the size of each file in a folder to files, with the key FOLDER/FILE. If folder is "", it reads all folders of backups. It
-// skips other directories, such as lost+found, and files at the top of the volume.
+// addFiles adds the size of each file in a directory to files, with the key FOLDER/FILE. If directory is "", it reads all directories of
+// backups. It skips other directories, such as lost+found, and files at the top of the volume.
 func (v Volume) addFiles(files map[string]int64, dir string) error {
 	return fs.WalkDir(os.DirFS(string(v)), ".", func(name string, entry fs.DirEntry, err error) error {
 		otherDir := dir != "" && name != dir

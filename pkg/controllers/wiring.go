@@ -252,7 +252,7 @@ func newMachineConfiguration(w *wiring) Controller {
 
 func newTalosCluster(w *wiring) Controller { return taloscluster.New(w.clusterOptions()) }
 
-// Inspector answers what the controllers would do with a cluster or a machine.
+// Inspector reports what the controllers would do with a cluster or a machine.
 type Inspector = taloscluster.Inspector
 
 // NewInspector returns an Inspector. It needs no controller, so it works on every replica. The caller starts the informers.

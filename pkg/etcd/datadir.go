@@ -15,7 +15,7 @@ const (
 	lockFile  = "LOCK"
 	memberDir = "member"
 
-	// JournalDir is a folder in the data directory that does not belong to etcd. A restore does not change it.
+	// JournalDir is a directory in the data directory that does not belong to etcd. A restore does not change it.
 	JournalDir = "journal"
 
 	// wantedMode allows only the owner to access the sockets. etcd creates the

@@ -102,7 +102,7 @@ func prepareTarget(ctx context.Context, to *clientv3.Client, identities *Identit
 }
 
 // raiseRevision raises the revision of the target above that of the source. A running etcd cannot set its revision, but each write adds
-// one. So it writes the same key again and again. The reads only serve to get the current revisions from their headers.
+// one. So it writes the same key repeatedly. The reads only serve to get the current revisions from their headers.
 func raiseRevision(ctx context.Context, from, to *clientv3.Client, key, value string) error {
 	source, err := from.Get(ctx, key, clientv3.WithCountOnly())
 	if err != nil {

@@ -122,7 +122,7 @@ func buildStagedStore(ctx context.Context, staging string, opts RestoreOptions, 
 	}); err != nil {
 		return 0, err
 	}
-	// Raise the quota for a large snapshot, so that the store has room for the mark.
+	// Raise the quota for a large snapshot, so that the store has capacity for the mark.
 	store, err := Start(ctx, Options{DataDir: staging, QuotaBytes: max(DefaultQuotaBytes, 2*info.Size)})
 	if err != nil {
 		return 0, err

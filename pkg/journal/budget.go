@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// Each sender has a budget, so that a program that runs wild cannot push history out of the journal. The budget is a token bucket of
+// Each sender has a budget, so that a client that floods the API cannot push history out of the journal. The budget is a token bucket of
 // bytes, kept as a point in time. Beyond its budget, a sender loses no events, but its repeats share one record: see repeats.go.
 
 const (
@@ -28,7 +28,7 @@ type sender struct{ namespace, user string }
 // For example, with a rate of 1 KiB a second and a burst of 60 KiB, the credit is 60 s:
 //
 //	recorded at once   spaceUntil   overdrawn()
-//	2 KiB              now + 2 s    -58 s: the budget has room
+//	2 KiB              now + 2 s    -58 s: the budget has capacity
 //	70 KiB             now + 70 s   10 s: the budget is used up for the next 10 s
 //
 // When spaceUntil has passed, the account is balanced: it has the full budget of a new one.
@@ -59,7 +59,7 @@ func (j *Journal) BusyNamespaces() []string {
 	return sets.List(busy)
 }
 
-// overdrawn returns how long the budget stays used up. It is negative while the budget has room.
+// overdrawn returns how long the budget stays used up. It is negative while the budget has capacity.
 func (a *account) overdrawn() time.Duration {
 	return time.Until(a.spaceUntil.Add(-a.credit))
 }

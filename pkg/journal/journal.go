@@ -48,7 +48,7 @@ type Options struct {
 //
 // Records can therefore be lost, for example in a crash. The Journal makes each loss visible with three things:
 //
-//	gap    a record that tells readers in which time other records may be missing
+//	gap    a record of a period in which other records may be missing
 //	mark   a note outside the database, which shows until when the records of a process are stored (marks.go)
 //	head   the highest record number in the database; if the head falls, the database has lost records
 //
@@ -181,7 +181,7 @@ type Health struct {
 	Err          error
 	// Unreadable is true if writes succeed, but checks of the whole database keep failing.
 	Unreadable bool
-	// Usage is zero until the database has answered.
+	// Usage is zero until the database has responded.
 	Usage
 }
 
@@ -201,7 +201,7 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	defer j.mu.Unlock()
 	previous := j.health
 	health := Health{Err: err, Unreadable: previous.Unreadable, Usage: usage}
-	// The usage is empty if the database did not answer, so keep the last known one.
+	// The usage is empty if the database did not respond, so keep the last known one.
 	if usage.LimitBytes == 0 {
 		health.Usage = previous.Usage
 	}

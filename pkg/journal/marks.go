@@ -84,9 +84,9 @@ func (j *Journal) keepMark(ctx context.Context) {
 	}
 }
 
-// renewMark writes the mark of this process, and takes over those of ended processes. It returns an error only if it cannot read the
-// marks. A failed write is only logged, because the journal must also start if the store of the marks is full: users then delete objects
-// to make room, and these deletions must be recorded.
+// renewMark writes the mark of this process, and takes over those of ended processes. It returns an error only if it cannot read the marks.
+// A failed write is only logged, because the journal must also start if the store of the marks is full: users then delete objects to free
+// space, and these deletions must be recorded.
 func (j *Journal) renewMark(ctx context.Context) error {
 	marks, err := j.options.Marks.List(ctx)
 	if err != nil {
@@ -99,7 +99,7 @@ func (j *Journal) renewMark(ctx context.Context) error {
 }
 
 // observe examines the marks of the other processes, and returns the IDs of the processes that have ended. For each process that has ended
-// without storing all its records, observe queues a gap: a record that tells readers in which time records may be missing.
+// without storing all its records, observe queues a gap.
 func (j *Journal) observe(marks []Mark) (ended []string) {
 	observations := map[string]observation{}
 	for _, mark := range marks {

@@ -19,7 +19,7 @@ const (
 	// batches are no larger.
 	batchRecords = 128
 	batchBytes   = 256 << 10
-	// recordOverhead is about the memory that a record needs besides its texts.
+	// recordOverhead is about the memory that a record needs besides its strings.
 	recordOverhead = 700
 	// namespaceWait is how long a record waits until its namespace is known. A new namespace reaches caches with a delay.
 	namespaceWait = 10 * time.Second
@@ -31,8 +31,7 @@ const (
 //	          │ the queue is full        ▲
 //	          └─▶ losses ─▶ gaps ────────┘
 //
-// A gap is a record that tells readers in which time other records are missing. A sender is a user, or the equipment, in one namespace. A
-// full queue drops the newest records of the largest sender in the largest namespace, so that a flood hurts its own source first.
+// A full queue drops the newest records of the largest sender in the largest namespace, so that a flood hurts its own source first.
 type queue struct {
 	limitBytes   int
 	namespaceUID func(name string) types.UID
@@ -92,7 +91,7 @@ func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (d
 	}
 	a := q.accountOf(entry.sender)
 	key := a.seriesOf(entry)
-	// If a queued record already counts the repeats of this one, add to its count. Do so even if the sender's budget has room again,
+	// If a queued record already counts the repeats of this one, add to its count. Do so even if the sender's budget has capacity again,
 	// because a separate record would be stored before the earlier repeats.
 	if open := a.counting[key]; open != nil {
 		countInto(open.JournalRecord, record)
@@ -253,7 +252,7 @@ func (q *queue) confirm() {
 func (q *queue) reject(index int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	// Record the loss, unless the rejected record is itself a gap. The database would reject the new gap too, without end.
+	// Record the loss, unless the rejected record is itself a gap. The database would reject the new gap too, endlessly.
 	if entry := q.batch[index]; entry.Type != v1alpha1.RecordGap {
 		q.noteLoss(entry)
 	}

@@ -85,7 +85,7 @@ func (j *Journal) Follow(ctx context.Context, query Query, deliver func(entries 
 		var err error
 		entries := recent.matching(query)
 		// A gap record reports that records of a Unit are missing. A query for one run must get only the gaps of that run's Unit. The tail
-		// does not know which Unit a run belongs to, so let the database answer if there is such a gap.
+		// does not know which Unit a run belongs to, so let the database decide if there is such a gap.
 		gapOfUnit := slices.ContainsFunc(entries, func(e Entry) bool { return e.Type == v1alpha1.RecordGap && e.Unit != "" })
 		tailLacksRecords := recent.generation != generation || query.After < recent.after
 		switch {

@@ -1,6 +1,6 @@
 // Package journal records who did what, when and why (requirement R-04). No decision reads the journal, and no request waits for it.
 //
-// Records have rising numbers. The head is the highest number so far, and a cursor is the number after which a reader continues.
+// Records have increasing numbers. The head is the highest number so far, and a cursor is the number after which a reader continues.
 // A gap is a record that marks a time in which other records may be missing.
 package journal
 

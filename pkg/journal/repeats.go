@@ -14,15 +14,15 @@ import (
 // This file keeps a flood of similar records, called a series, from filling the journal. The first records of a series are stored one by
 // one. Later records are merged into one record with a count.
 //
-// The limit applies to failed requests, and to senders that have used up their budget of database space. A sender is a user, or the
-// equipment, in one namespace. Each sender has an account (budget.go).
+// The limit applies to failed requests, and to senders that have used up their budget of database space. Each sender has an account
+// (budget.go).
 
 const (
 	// The first burstRecords records of a series are stored one by one. After that, the repeats of each mergeInterval become one record.
 	burstRecords  = 20
 	mergeInterval = 10 * time.Second
 	// maxSeries limits how many narrow series a user has (see seriesOf), and maxNarrowBytes the size of a record in a narrow series.
-	// Without these limits, a program could fill the journal with new names or with large edits.
+	// Without these limits, a client could fill the journal with new names or with large edits.
 	maxSeries      = 1000
 	maxNarrowBytes = 2 << 10
 )

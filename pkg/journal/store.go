@@ -14,8 +14,6 @@ import (
 )
 
 // Store is the database of the journal. Several Journals may share one database. The package sqlstore implements it.
-// Each record gets a rising number, and the head is the highest number so far. A gap is a record that marks a time in which records are
-// missing.
 type Store interface {
 	// Append numbers and stores a batch in one transaction, and returns the head. It skips records whose UID is already stored in their
 	// namespace. So the caller may repeat a batch after any error.

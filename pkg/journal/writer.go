@@ -80,9 +80,9 @@ func (j *Journal) appendNext(ctx context.Context, takeAll bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	// The order matters: first append notes the head (the highest record number), and only then the batch leaves the queue. Another
-	// goroutine regularly saves both facts in a Mark (marks.go). If it saw the queue without the batch but still the old head, a later loss
-	// of this batch would go unnoticed.
+	// The order matters: first append notes the head, and only then the batch leaves the queue. Another goroutine regularly saves both
+	// facts in a Mark (marks.go). If it saw the queue without the batch but still the old head, a later loss of this batch would go
+	// unnoticed.
 	j.queue.confirm()
 	return len(entries), nil
 }

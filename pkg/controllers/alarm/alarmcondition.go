@@ -9,31 +9,32 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// alarmCondition follows one fault from one survey to the next. A survey is one evaluation of all alarm rules, and has no memory. So the track
-// measures the delays that keep short glitches, and the aftermath of a repair, away from the operator.
+// alarmCondition follows one fault across evaluations. It measures the delays that keep short glitches, and the aftermath of a repair, away
+// from the operator.
 //
-// The life of a track:
-//   - A survey finds the fault, which sets foundAt.
+// Lifecycle:
+//   - An evaluation finds the fault, which sets foundAt.
 //   - After finding.wait, the fault is more than a glitch: waitOver becomes true.
-//   - While the Alarm of a cause stands for the fault ("suppresses" it), each survey moves suppressedAt forward.
-//   - due becomes true when waitOver is true and the last suppression, if any, is settleDelay ago. The track then gets its own Alarm.
+//   - While the Alarm of a cause suppresses the fault, each evaluation moves suppressedAt forward.
+//   - due becomes true when waitOver is true and the last suppression, if any, is settleDelay ago. The condition then gets its own Alarm.
 //   - handled becomes true as soon as a stored Alarm shows the fault, whether its own Alarm or the Alarm of the cause.
-//   - When the fault ends, the track is deleted. If the operator should have seen it and has not, the track stays until it is handled.
+//   - When the fault ends, the condition is deleted. If the operator should have seen it and has not, the condition stays until it is
+//     handled.
 type alarmCondition struct {
 	finding
 	source v1alpha1.AlarmSpec
 	// stored is the Alarm of the source, or nil.
 	stored *v1alpha1.Alarm
-	// foundAt is the time of the first survey with the occurrence.
+	// foundAt is the time of the first evaluation with the occurrence.
 	foundAt time.Time
 	// waitOver is true once the fault has lasted for finding.wait.
 	waitOver bool
-	// suppressedBy is the source whose Alarm lists this track as a consequence, or the zero value. markHandled sets it after a survey. The
-	// next survey converts it to suppressedAt and clears it, so it is set again only if the suppression continues.
+	// suppressedBy is the source whose Alarm lists this condition as a consequence, or the zero value. markHandled sets it after an
+	// evaluation. The next evaluation converts it to suppressedAt and clears it, so it is set again only if the suppression continues.
 	suppressedBy v1alpha1.AlarmSpec
-	// suppressedAt is the last time at which the track was suppressed.
+	// suppressedAt is the last time at which the condition was suppressed.
 	suppressedAt time.Time
-	// due is true if all delays have passed, so that the track needs an Alarm unless it is suppressed.
+	// due is true if all delays have passed, so that the condition needs an Alarm unless it is suppressed.
 	due bool
 	// handled is true once the operator can see the occurrence: in its own Alarm, or as a consequence in the Alarm of its cause.
 	handled bool
@@ -41,7 +42,7 @@ type alarmCondition struct {
 	announced bool
 }
 
-// alarmConditions are the tracks of a namespace.
+// alarmConditions are the alarm conditions of a namespace.
 type alarmConditions map[v1alpha1.AlarmSpec]*alarmCondition
 
 func (cond *alarmCondition) beganAt() time.Time { return cmp.Or(cond.since, cond.foundAt) }
@@ -49,12 +50,12 @@ func (cond *alarmCondition) beganAt() time.Time { return cmp.Or(cond.since, cond
 // hasActiveAlarm reports whether the source has an active Alarm.
 func (cond *alarmCondition) hasActiveAlarm() bool { return cond.stored != nil && cond.stored.Active() }
 
-// shelved reports whether an operator has silenced the Alarm of the source for some time.
+// shelved reports whether an operator has shelved the Alarm of the source.
 func (cond *alarmCondition) shelved() bool {
 	return cond.stored != nil && cond.stored.Status.Shelf != nil
 }
 
-// add gives the track of a source its newest finding. A new occurrence gets a new track, so that its delays begin again.
+// add gives the condition of a source its newest finding. A new occurrence gets a new condition, so that its delays begin again.
 func (all alarmConditions) add(source v1alpha1.AlarmSpec, f finding, now time.Time) {
 	if cond := all[source]; cond == nil || f.isNewOccurrence(cond.id, cond.since) {
 		all[source] = &alarmCondition{source: source, foundAt: now, waitOver: f.wait == 0}
@@ -62,8 +63,8 @@ func (all alarmConditions) add(source v1alpha1.AlarmSpec, f finding, now time.Ti
 	all[source].finding = f
 }
 
-// update begins, continues and deletes tracks according to a survey, and then advances their delays. startedAt is when the controller
-// started.
+// update begins, continues and deletes conditions according to an evaluation, and then advances their delays. startedAt is when the
+// controller started.
 func (all alarmConditions) update(e *evaluation, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, startedAt time.Time) {
 	undetermined := func(source v1alpha1.AlarmSpec) bool {
 		return e.isUndetermined(source) || e.awaitsReports(source, startedAt)
@@ -72,7 +73,7 @@ func (all alarmConditions) update(e *evaluation, stored map[v1alpha1.AlarmSpec]*
 		all.add(source, f, e.now)
 	}
 	all.resumeStored(stored, undetermined, e.now)
-	// Link each track to its Alarm, and end the tracks whose fault this survey has not found.
+	// Link each condition to its Alarm, and end the conditions whose fault this evaluation has not found.
 	for source, cond := range all {
 		cond.stored = stored[source]
 		if _, found := e.findings[source]; found {
@@ -89,8 +90,8 @@ func (all alarmConditions) update(e *evaluation, stored map[v1alpha1.AlarmSpec]*
 	}
 }
 
-// deleteOrMarkEnded deletes the track of a fault that has ended. But if the operator should have seen the fault and has not, the track is
-// only marked as ended, so that its Alarm is still written.
+// deleteOrMarkEnded deletes the condition of a fault that has ended. But if the operator should have seen the fault and has not, the
+// condition is only marked as ended, so that its Alarm is still written.
 func (all alarmConditions) deleteOrMarkEnded(cond *alarmCondition, now time.Time) {
 	deservesAlarm := cond.waitOver && !cond.symptomOnly
 	if deservesAlarm && !cond.handled {
@@ -100,8 +101,8 @@ func (all alarmConditions) deleteOrMarkEnded(cond *alarmCondition, now time.Time
 	delete(all, cond.source)
 }
 
-// resumeStored rebuilds tracks from the active Alarms whose sources the rules cannot judge yet. Tracks exist only in memory, and an Alarm
-// without a track is ended. So a new leader would otherwise end these Alarms, and raise them again a moment later.
+// resumeStored rebuilds conditions from the active Alarms whose sources the rules cannot decide yet. Conditions exist only in memory, and
+// an Alarm without a condition is ended. So a new leader would otherwise end these Alarms, and raise them again a moment later.
 func (all alarmConditions) resumeStored(
 	stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, undetermined func(v1alpha1.AlarmSpec) bool, now time.Time,
 ) {
@@ -127,7 +128,7 @@ func (all alarmConditions) resumeStored(
 	}
 }
 
-// recordSuppression sets suppressedAt if an Alarm has suppressed the track since the last survey.
+// recordSuppression sets suppressedAt if an Alarm has suppressed the condition since the last evaluation.
 func (all alarmConditions) recordSuppression(cond *alarmCondition, now time.Time) {
 	if cond.suppressedBy.Kind == "" {
 		return
@@ -140,7 +141,7 @@ func (all alarmConditions) recordSuppression(cond *alarmCondition, now time.Time
 	cond.suppressedBy = v1alpha1.AlarmSpec{}
 }
 
-// setDue sets waitOver and due, and asks for another survey when the next delay ends. There are two delays:
+// setDue sets waitOver and due, and asks for another evaluation when the next delay ends. There are two delays:
 //   - The wait filters out glitches. It begins when the fault is found, and its end sets waitOver.
 //   - The recovery delay begins with the last suppression. It keeps a repair from raising alarms: when a device returns, its tags need a
 //     moment to get values again.
@@ -152,9 +153,9 @@ func (cond *alarmCondition) setDue(e *evaluation, startedAt time.Time) {
 		return
 	}
 	waitEndsAt := cond.foundAt.Add(cond.wait)
-	// If the track was never suppressed, suppressedAt is zero, so recoveryEndsAt is long past.
+	// If the condition was never suppressed, suppressedAt is zero, so recoveryEndsAt is long past.
 	recoveryEndsAt := cond.suppressedAt.Add(settleDelay)
-	// A silent node or pod gets the time for a whole start, both after the start of the controller and after the end of its cause.
+	// An unresponsive node or pod gets the time for a whole start, both after the start of the controller and after the end of its cause.
 	if cond.mayBeStarting {
 		waitEndsAt = times.Later(waitEndsAt, startedAt.Add(startGrace))
 		recoveryEndsAt = cond.suppressedAt.Add(startGrace)

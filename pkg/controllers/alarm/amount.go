@@ -14,7 +14,7 @@ import (
 //   - Exceeded: the amount has passed the limit, because the counter was not observed or the stop came late.
 //   - Uncertain: the true amount may be higher than the counted one, for example because the counter has fallen.
 //
-// The alarms end with RESET. In their summaries, NAME is replaced by the title of the Unit.
+// The alarms end with RESET.
 func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 	run := unit.Status.Run
 	hasCount := run != nil && run.Count != nil
@@ -28,7 +28,7 @@ func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 			instruction: "Check the batch before you use it.", details: counted + ". It was not observed, or the stop came late.",
 		})
 	}
-	// A batch that is stopped or aborted is given up, so an uncertain amount needs no alarm. HoldOf also maps Stopping to Stopped, and
+	// A batch that is stopped or aborted is abandoned, so an uncertain amount needs no alarm. HoldOf also maps Stopping to Stopped, and
 	// Aborting to Aborted.
 	finalState := isa88.HoldOf(stateOf(unit))
 	abandoned := finalState == isa88.Stopped || finalState == isa88.Aborted
@@ -36,7 +36,7 @@ func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 		e.raise(ofUnit(unit, isa18.ReasonAmountUncertain), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME may be too large"),
 			instruction: "Measure the batch before you use it.", details: counted + ", and may have missed a part.",
-			// While the Unit has the alarm Held, this alarm counts as its consequence.
+			// While the Unit has the Held alarm, this alarm counts as its consequence.
 			causes: []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)},
 		})
 	}

@@ -7,14 +7,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
-// A flood of alarms must not fill the store, so each namespace has a budget of Alarms. The problems beyond the budget get no Alarm of their
-// own. The single Alarm TooManyAlarms lists them as its "consequences" instead.
+// An alarm flood must not fill the store, so each namespace has an Alarm budget. The root causes beyond the budget get no Alarm of their
+// own. The single Alarm TooManyAlarms lists them as its consequences instead.
 
 // A namespace gets a new Alarm only while it has fewer Alarms than the budget for its priority.
 const budgetHigh, budgetMedium, budgetLow = 1000, 800, 500
 
-// withinBudget limits the number of Alarms in a namespace. stored is the number of Alarms that exist, and overflow is a track for the alarm
-// TooManyAlarms. The problems that find no room become consequences of overflow, which is then the first problem of the result.
+// withinBudget limits the number of Alarms in a namespace. stored is the number of Alarms that exist, and overflow is a condition for the
+// alarm TooManyAlarms. The root causes that exceed the budget become consequences of overflow, which is then the first root cause of the
+// result.
 func withinBudget(rootCauses []*rootCause, overflow *alarmCondition, stored int) []*rootCause {
 	excess := &rootCause{alarmCondition: overflow, urgency: overflow.priority}
 	var kept []*rootCause
@@ -25,7 +26,7 @@ func withinBudget(rootCauses []*rootCause, overflow *alarmCondition, stored int)
 			// A rule has raised the same alarm, because a runtime has more alarms than it can list.
 			overflows = true
 		case rc.stored != nil:
-			// The Alarm exists, so it needs no further room.
+			// The Alarm exists, so it uses no more of the budget.
 			kept = append(kept, rc)
 		case exempt(rc.source) || stored < budgetOf(rc.urgency):
 			kept = append(kept, rc)

@@ -1,14 +1,16 @@
-// Package alarm keeps an Alarm for each problem that needs an operator (requirements ). docs/reference/alarms.md lists the
-// sources.
+// Package alarm keeps an Alarm for each fault that needs an operator (requirements ). docs/reference/alarms.md lists the sources.
 //
-//	objects, reports of runtimes ─▶ rules ─▶ survey ─▶ tracks ─▶ problems within the budget ─▶ decide ─▶ Alarms
+//	objects, runtime reports ─▶ rules ─▶ evaluation ─▶ alarm conditions ─▶ root causes ─▶ budget ─▶ decide ─▶ Alarms
 //
-// A source is what an Alarm is about: an object, perhaps a tag, and a reason. A subject is an object with all its sources. Rules turn each
-// subject into findings, and a survey has the findings of a namespace at one time. A track follows one finding through the surveys.
-// A problem is a track together with the consequences that it suppresses. The budget limits the number of Alarms in a namespace.
+// A source is what an Alarm is about: an object, perhaps a tag, and a reason. A subject is an object with all its sources. Each evaluation
+// applies the rules to the subjects of a namespace, and returns findings. An alarm condition conditions one finding across evaluations. A
+// root cause is an alarm condition that gets an Alarm. It suppresses other conditions, its consequences, which that Alarm only lists. An
+// occurrence is one period in which a condition is active, and needs its own acknowledgement. The budget limits the number of Alarms in a
+// namespace.
+// A root cause is a condition together with the consequences that it suppresses. The budget limits the number of Alarms in a namespace.
 //
-// One reconcile handles a whole namespace, because a cause and its consequences belong to different objects. The worker is slow on
-// purpose: a flood of alarms must not delay a hold.
+// One reconcile handles a whole namespace, because a cause and its consequences belong to different objects. The worker is slow on purpose:
+// an alarm flood must not delay a hold.
 //
 // RBAC: alarms get, list, watch, create, update, delete; units/status patch; list and watch of all sources; in the host cluster events
 // create, patch.
@@ -80,7 +82,7 @@ type Options struct {
 	// Contacts returns the runtimes of a Unit, and ContactChanges has the Units for which they have changed.
 	Contacts       func(unit types.NamespacedName) []runtimelink.Contact
 	ContactChanges *work.Topic[types.NamespacedName]
-	// Dismiss reports to a Unit's runtime which occurrences of its alarms are dealt with, so that it can drop them from its list.
+	// Dismiss reports to a Unit's runtime which occurrences of its alarms are handled, so that it can drop them from its list.
 	Dismiss func(unit types.NamespacedName, occurrences []string)
 	// UrgentWaits reports whether a Unit waits for a hold or a command.
 	UrgentWaits func() bool
@@ -112,28 +114,28 @@ type Controller struct {
 	namespaces map[string]*namespace
 }
 
-// rules add the alarms of one subject to a survey.
+// rules add the alarms of one subject to an evaluation.
 type rules func(*evaluation)
 
 // namespace is what the controller remembers about one namespace. It exists only while the namespace has something to watch.
 //
-// Most objects are healthy, so a survey does not visit them all. An event handler applies the rules to each changed object, and adds the
-// object to watched if they have a result: they find a fault, cannot judge yet, or ask for a later check. The worker removes the object
-// again after the first survey without a result.
+// Most objects are healthy, so an evaluation does not visit them all. An event handler applies the rules to each changed object, and adds
+// the object to watched if they have a result: they find a fault, cannot decide yet, or ask for a later check. The worker removes the
+// object again after the first evaluation without a result.
 type namespace struct {
 	name string
-	// watched has the rules that the next survey applies, by subject. The values are pointers, so that the worker can detect that an event
-	// handler has replaced them. Controller.mu guards watched and seen.
+	// watched has the rules that the next evaluation applies, by subject. The values are pointers, so that the worker can detect that an
+	// event handler has replaced them. Controller.mu guards watched and seen.
 	watched map[v1alpha1.AlarmSpec]*rules
-	// seen has the findings of the event handlers since the last survey, so that a hold which begins and ends between two surveys gets its
-	// Alarm too.
+	// seen has the findings of the event handlers since the last evaluation, so that a hold which begins and ends between two evaluations
+	// gets its Alarm too.
 	seen map[v1alpha1.AlarmSpec]finding
 
 	// Only the worker uses the other fields.
 	conditions alarmConditions
 	// written is the last write of an Alarm.
 	written writeRecord
-	// throttledUntil is the earliest time of the next survey. See throttleFactor.
+	// throttledUntil is the earliest time of the next evaluation. See throttleFactor.
 	throttledUntil time.Time
 }
 
@@ -194,7 +196,7 @@ func watchKind[T interface {
 			return
 		}
 		n := c.watchLocked(e.namespace, subject, apply)
-		// Remember the findings that are alarms at once, because the object may change again before the next survey.
+		// Remember the findings that are alarms at once, because the object may change again before the next evaluation.
 		for source, f := range e.findings {
 			if f.wait == 0 {
 				n.seen[source] = f
@@ -203,14 +205,14 @@ func watchKind[T interface {
 	})
 }
 
-// watchRuntime makes the next survey read what the runtime of a Unit reports.
+// watchRuntime makes the next evaluation read what the runtime of a Unit reports.
 func (c *Controller) watchRuntime(unit types.NamespacedName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.watchLocked(unit.Namespace, tagsOf(unit.Name), func(e *evaluation) { e.addRuntime(unit.Name) })
 }
 
-// pollProblems collects the problems that belong to no object, such as a failed backup of the store. No informer reports them.
+// pollProblems collects the faults that belong to no object, such as a failed backup of the store. No informer reports them.
 func (c *Controller) pollProblems() {
 	found := map[string][]isa18.Problem{}
 	for _, find := range c.Problems {
@@ -219,7 +221,7 @@ func (c *Controller) pollProblems() {
 			found[namespace] = append(found[namespace], p)
 		}
 	}
-	// An Alarm needs a namespace. Drop the server's own problems if Options.Namespace is empty.
+	// An Alarm needs a namespace. Drop the server's own faults if Options.Namespace is empty.
 	delete(found, "")
 	c.polled.Store(&found)
 	c.mu.Lock()

@@ -349,7 +349,7 @@ func TestGeneratedEventsFollowTheStandard(t *testing.T) {
 					p.stop()
 					p.start()
 				case 8:
-					// The alarm ends, or begins, or does both while the server is away.
+					// The alarm ends, or begins, or does both while the server is unavailable.
 					p.stop()
 					if toggle(); !m.active && random.IntN(2) == 0 {
 						toggle()

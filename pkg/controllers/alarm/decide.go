@@ -10,12 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
-// This file compares the problems of a namespace with its stored Alarms, and returns the writes that make them agree. Each source has one
-// Alarm. An occurrence is one period in which its problem lasts, and each occurrence needs its own acknowledgement.
-//
-// A track is one detected fault. A problem is a track that gets an Alarm, together with its consequences: the tracks that it explains, and
-// that are only listed in its Alarm ("suppressed"). A track is "handled" once a stored Alarm stands for it in one of these two ways. The
-// budget is the limit on the number of Alarms in a namespace. A shelf is an operator's temporary silencing of an Alarm.
+// This file compares the root causes of a namespace with its stored Alarms, and returns the writes that make them agree. Each source has
+// one Alarm.
 
 const (
 	// maxInstruction and maxDetails are lengths in characters.
@@ -38,8 +34,8 @@ type change struct {
 	stored *v1alpha1.Alarm
 	// status is the status to write. If it is nil, the write deletes the Alarm.
 	status *v1alpha1.AlarmStatus
-	// newOccurrenceOf is set if the write stores a new occurrence. It is the problem to mark as handled when the write has succeeded.
-	// absorbedBy is set if the write deletes the Alarm of a consequence. It is the problem that lists the consequence from now on.
+	// newOccurrenceOf is set if the write stores a new occurrence. It is the root cause to mark as handled when the write has succeeded.
+	// absorbedBy is set if the write deletes the Alarm of a consequence. It is the root cause that lists the consequence from now on.
 	newOccurrenceOf, absorbedBy *rootCause
 }
 
@@ -51,7 +47,7 @@ func (c change) rank() int {
 	return c.stored.Status.Priority.Rank()
 }
 
-// decide returns the next write for each source that needs one, the most urgent first. It marks the tracks that are handled.
+// decide returns the next write for each source that needs one, the most urgent first. It marks the conditions that are handled.
 func (c *Controller) decide(
 	e *evaluation, rootCauses []*rootCause, all alarmConditions, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm,
 ) []change {
@@ -60,7 +56,7 @@ func (c *Controller) decide(
 	for _, rc := range rootCauses {
 		changes = append(changes, c.decideRootCause(e, rc, startGraceLeft)...)
 	}
-	// End or delete the stored Alarms that have no write so far, if their problem is over.
+	// End or delete the stored Alarms that have no write so far, if their fault is over.
 	withoutWrite := maps.Clone(stored)
 	for _, next := range changes {
 		delete(withoutWrite, next.source)
@@ -84,11 +80,11 @@ func (c *Controller) decide(
 	return changes
 }
 
-// decideRootCause returns the writes for a problem and its consequences, and records whether the problem is handled.
+// decideRootCause returns the writes for a root cause and its consequences, and records whether the root cause is handled.
 func (c *Controller) decideRootCause(e *evaluation, rc *rootCause, startGraceLeft time.Duration) []change {
 	var changes []change
 	if rc.needsNewOccurrence() {
-		// The problem counts as handled only after the write has succeeded.
+		// The root cause counts as handled only after the write has succeeded.
 		rc.handled = false
 		changes = append(changes, change{source: rc.source, stored: rc.stored, status: new(rc.begin(c.NewID)), newOccurrenceOf: rc})
 	} else {
@@ -97,7 +93,7 @@ func (c *Controller) decideRootCause(e *evaluation, rc *rootCause, startGraceLef
 			changes = append(changes, change{source: rc.source, stored: rc.stored, status: &status})
 		}
 	}
-	// Delete the separate Alarms of the consequences, because the Alarm of the problem lists them.
+	// Delete the separate Alarms of the consequences, because the Alarm of the root cause lists them.
 	for _, cond := range rc.consequences {
 		if cond.hasActiveAlarm() {
 			changes = append(changes, change{source: cond.source, stored: cond.stored, absorbedBy: rc})
@@ -141,14 +137,14 @@ func isOnlyMilder(next, stored *v1alpha1.AlarmStatus) bool {
 	return next.ConsequenceCount < stored.ConsequenceCount || next.Priority.Rank() > stored.Priority.Rank()
 }
 
-// markHandled records that a stored Alarm shows the problem, and stands for its consequences.
+// markHandled records that a stored Alarm shows the root cause, and stands for its consequences.
 func (rc *rootCause) markHandled() {
 	rc.handled = true
 	for _, cond := range rc.consequences {
 		cond.handled = true
 		// When a cause ends, its consequences need a moment to end too. Setting suppressedBy delays their own Alarms for that moment. There
 		// are two exceptions:
-		//   - TooManyAlarms is no real cause. The faults that it lists only wait for room in the budget.
+		//   - TooManyAlarms is no real cause. The faults that it lists only wait for capacity in the budget.
 		//   - ValueLost (a device has lost a written value) is listed only after its initial wait. Until then the operator has yet to see
 		//     it, so it gets no further delay.
 		unseenLoss := cond.source.Reason == v1alpha1.ReasonValueLost && !cond.waitOver
@@ -164,13 +160,13 @@ func (cond *alarmCondition) needsNewOccurrence() bool {
 		return true
 	}
 	// An inactive Alarm normally means that the fault has come back, which is a new occurrence. But a runtime keeps reporting an occurrence
-	// after its end. If the track has an id here, it is the stored one, so such a report is only a repetition.
+	// after its end. If the condition has an id here, it is the stored one, so such a report is only a repetition.
 	storedAsEnded := cond.ended() && cond.id != ""
 	return !cond.hasActiveAlarm() && !storedAsEnded
 }
 
-// statusAfterEnd returns the new status of an Alarm whose problem or shelf has ended, and otherwise nil. t is the track of the Alarm, or
-// nil if the rules no longer find its problem.
+// statusAfterEnd returns the new status of an Alarm whose fault or shelving period has ended, and otherwise nil. cond is the condition of
+// the Alarm, or nil if the rules no longer find its fault.
 func statusAfterEnd(alarm *v1alpha1.Alarm, cond *alarmCondition, now time.Time) *v1alpha1.AlarmStatus {
 	switch {
 	case alarm.Active() && cond == nil:

@@ -16,12 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// These rules find the alarms of devices. Two programs observe a device. The probe measures its health, and the result is the status of the
-// IOModule. The runtime of each Unit reports on its own connection to the device. A Controller stands for the node on which the probe of
-// its devices runs.
+// These rules find the alarms of devices. Two pods observe a device. The probe measures its health, and the result is the status of the
+// IOModule. The runtime of each Unit reports on its own connection to the device.
 //
-// An alarm is identified by its "source": an object and a reason. If a finding names another source as its cause, the operator sees only
-// the Alarm of that cause. The chain of causes is: node (nodeSources) → probe (probeSource) → device (deviceSource).
+// The chain of causes is: node (nodeSources) → probe (probeSource) → device (deviceSource).
 
 // deviceSource returns the source for a device that does not work. The probe and all runtimes share this source, so that one failure raises
 // one Alarm, whichever of them notices it first.
@@ -87,8 +85,8 @@ func (e *evaluation) addModule(module *v1alpha1.IOModule) {
 	e.raise(deviceSource(module.Name), f)
 }
 
-// probeMayStillStart reports whether the probe of an IOModule still has time to start, and asks for another survey when that time ends. The
-// time is limited because an alarm may be the only sign of a probe that never starts.
+// probeMayStillStart reports whether the probe of an IOModule still has time to start, and asks for another evaluation when that time ends.
+// The time is limited because an alarm may be the only sign of a probe that never starts.
 func (e *evaluation) probeMayStillStart(module *v1alpha1.IOModule) bool {
 	since := module.Status.LastTransitionTime
 	if since == nil {
@@ -117,8 +115,8 @@ func (e *evaluation) addProbe(module *v1alpha1.IOModule, device finding) {
 
 // addConnection raises the alarm of a device if the runtime of a Unit reports one of three failures:
 //   - The runtime has lost the connection.
-//   - An alarm or a condition of the Unit lacks a value of the device (lacksValue), even if the device answers.
-//   - The device has a problem that holds a running Unit, for example because it was exchanged.
+//   - An alarm or a condition of the Unit lacks a value of the device (lacksValue), even if the device responds.
+//   - The device has a fault that holds a running Unit, for example because it was replaced.
 func (e *evaluation) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnection, lacksValue bool) {
 	module := e.Modules.Get(e.namespace, c.Name)
 	if module == nil || string(module.UID) != c.UID {
@@ -126,7 +124,7 @@ func (e *evaluation) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConn
 	}
 	// Responds means that the last request has succeeded. Connected follows only after some seconds without a failure.
 	reached := c.Connected || c.Responds
-	// Known is false until the runtime has made enough requests to judge the connection, for example just after its start.
+	// Known is false until the runtime has made enough requests to evaluate the connection, for example just after its start.
 	lost := c.Known && !reached
 	undecided := !c.Known && !lacksValue
 	if undecided && !e.outOfService(module) {
@@ -155,7 +153,7 @@ func (e *evaluation) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConn
 	e.raise(deviceSource(c.Name), f)
 }
 
-// explainConnection describes the problem that a runtime has with a device. lost is true if the runtime does not reach the device.
+// explainConnection describes the fault that a runtime sees with a device. lost is true if the runtime does not reach the device.
 func explainConnection(module *v1alpha1.IOModule, c *runtimeapi.ModuleConnection, lost bool) explain.Explanation {
 	explanation := explain.Connection(module, c.Reason)
 	switch {
@@ -172,7 +170,7 @@ func explainConnection(module *v1alpha1.IOModule, c *runtimeapi.ModuleConnection
 	return explanation
 }
 
-// probeMayBeCause reports whether the runtime's problem may come from a failed probe. If a device accepts only a few connections, the
+// probeMayBeCause reports whether the runtime's failure may come from a failed probe. If a device accepts only a few connections, the
 // runtime sends its requests through the probe (Via). A failed probe may still occupy its connection, so that the device refuses a direct
 // connection from the runtime.
 func probeMayBeCause(c *runtimeapi.ModuleConnection) bool {
@@ -203,7 +201,7 @@ func (e *evaluation) deviceFinding(module *v1alpha1.IOModule, explanation explai
 }
 
 // gatewayGroupOf returns the host:port of a device as the name of its group. Devices of a group that fail together get one Alarm, because
-// their gateway has probably failed. The result is "" (no group) if the gateway answers and only the device behind it is silent.
+// their gateway has probably failed. The result is "" (no group) if the gateway responds and only the device behind it is unresponsive.
 func gatewayGroupOf(module *v1alpha1.IOModule, reason string) string {
 	if reason == string(driver.ReasonUnitNotResponding) {
 		return ""
@@ -212,7 +210,7 @@ func gatewayGroupOf(module *v1alpha1.IOModule, reason string) string {
 	return hostPort
 }
 
-// outOfService reports whether a user has taken a device out of service, and asks for another survey when that ends.
+// outOfService reports whether a user has taken a device out of service, and asks for another evaluation when that ends.
 func (e *evaluation) outOfService(module *v1alpha1.IOModule) bool {
 	out := module.OutOfServiceAt(e.now)
 	if out != nil {

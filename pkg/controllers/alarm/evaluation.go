@@ -11,22 +11,20 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// A survey is one evaluation of the alarm rules for a namespace. The rules look at objects and at the reports of runtimes, and have no
-// memory. A "source" is what one Alarm is about, such as "the IOModule pump, reason NotOnline". A "subject" is an object with all its
-// sources. Both have the type AlarmSpec. For each source, a rule has three possible answers:
+// The alarm rules are stateless. They read objects and runtime reports. For each source, a rule has three possible results:
 //
 //	it calls raise      the fault exists
-//	it calls leaveAsIs  the rule cannot judge now, for example because a runtime is silent
+//	it calls leaveAsIs  the rule cannot decide now, for example because a runtime is unresponsive
 //	it calls neither    there is no fault, so an active Alarm ends
 
 const (
-	// settleDelay is how long a fault that often ends by itself must last before it is an alarm. A restart of a program takes less time.
+	// settleDelay is how long a fault that often ends by itself must last before it is an alarm. A pod restart takes less time.
 	settleDelay = 10 * time.Second
 	// detectionDelay is the time in which a probe or a runtime usually reports that a device has failed.
 	detectionDelay = 5 * time.Second
-	// startGrace is how long nodes and pods may take to start before their silence is an alarm.
+	// startGrace is how long nodes and pods may take to start before a missing response is an alarm.
 	startGrace = time.Minute
-	// maxFindings bounds the alarms of tags in one survey. Beyond it, each Unit adds only its most urgent ones.
+	// maxFindings bounds tag alarms in one evaluation. Beyond it, each Unit adds only its most urgent ones.
 	maxFindings = 50_000
 	// allTags is the tag of a subject that stands for all tags of a Unit.
 	allTags = "*"
@@ -40,10 +38,10 @@ type finding struct {
 	summary, instruction, details string
 	// keepsSummary is true if the summary is only for a new occurrence. An Alarm that is already active keeps its stored summary.
 	keepsSummary bool
-	// fromStore is true if the finding is a copy of a stored Alarm. It keeps that Alarm active until the rules can judge its source.
+	// fromStore is true if the finding is a copy of a stored Alarm. It keeps that Alarm active until the rules can evaluate its source.
 	fromStore bool
 
-	// id is the runtime's name for the occurrence. Only the alarms of tags have an id. Another id means a new occurrence.
+	// id is the runtime's name for the occurrence. Only tag alarms have an id. Another id means a new occurrence.
 	id string
 	// laterSinceIsNew applies to a finding without an id. If it is true, a later value of since means a new occurrence, even though the
 	// fault has not ended in between. An example is a second interlock that trips during a hold.
@@ -52,17 +50,17 @@ type finding struct {
 	since, until time.Time
 	// wait is how long the fault must last before it is an alarm.
 	wait time.Duration
-	// mayBeStarting is true if the fault is a silent node or program, which is normal while a plant powers up. Such a finding becomes an
+	// mayBeStarting is true if the fault is an unresponsive node or pod, which is normal while a plant powers up. Such a finding becomes an
 	// alarm no earlier than startGrace after the start of the controller, and after the end of its cause.
 	mayBeStarting bool
 	// immediate is true if the operator must see the fault at once: in its own Alarm, or in the Alarm of a cause. The wait of that cause
 	// is then cut short.
 	immediate bool
 
-	// causes are the sources that explain the alarm while they are active, the most likely first. They never form a circle.
+	// causes are the sources that explain the alarm while they are active, the most likely first. They never form a cycle.
 	causes []v1alpha1.AlarmSpec
 	// symptomOnly is true if the finding is known to be a mere symptom, such as a bad measurement that the runtime blames on a lost device.
-	// It gets its own Alarm only while its cause is active but cannot list it, for example because the cause is silenced.
+	// It gets its own Alarm only while its cause is active but cannot list it, for example because the cause is shelved.
 	symptomOnly bool
 	// group is equal for findings that are one fault if they begin together. The first of them is the cause of the others.
 	group string
@@ -89,10 +87,10 @@ type evaluation struct {
 	undetermined map[v1alpha1.AlarmSpec]bool
 	// reporting has the Units whose runtimes have reported the alarms of their tags.
 	reporting []string
-	// recheck is the delay until the next survey. If it is 0, only an event causes another survey.
+	// recheck is the delay until the next evaluation. If it is 0, only an event causes another evaluation.
 	recheck time.Duration
 	// results counts the calls of raise, leaveAsIs and recheckIn. If the rules of a subject make no such call, the subject is healthy, and
-	// surveys skip it until it changes.
+	// evaluations skip it until it changes.
 	results int
 }
 
@@ -113,7 +111,7 @@ func (e *evaluation) raise(source v1alpha1.AlarmSpec, f finding) {
 	e.findings[source] = f
 }
 
-// leaveAsIs records that the rules cannot judge a source now, so that its Alarm neither begins nor ends. Passing a subject does the same
+// leaveAsIs records that the rules cannot evaluate a source now, so that its Alarm neither begins nor ends. Passing a subject does the same
 // for all sources of that subject.
 func (e *evaluation) leaveAsIs(source v1alpha1.AlarmSpec) {
 	e.results++
@@ -125,7 +123,7 @@ func (e *evaluation) isUndetermined(source v1alpha1.AlarmSpec) bool {
 	return e.undetermined[source] || e.undetermined[subjectOf(source)]
 }
 
-// recheckIn asks for another survey after a delay. The shortest requested delay wins.
+// recheckIn asks for another evaluation after a delay. The shortest requested delay wins.
 func (e *evaluation) recheckIn(delay time.Duration) {
 	e.results++
 	delay = max(delay, time.Millisecond)

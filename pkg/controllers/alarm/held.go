@@ -15,16 +15,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// When a fault holds a Unit, production stands still until an operator acts. The rules in this file raise the alarm Held for that.
+// When a fault holds a Unit, production stops until an operator acts. The rules in this file raise the Held alarm for that.
 //
-// A "trip" is an interlock that has tripped. Either a measured value has met its condition, or the trip is "blind": a tag of the condition
-// has no good value, usually because its device has failed. A hold is "automatic" if no operator's HOLD began it. Each "occurrence" of an
-// alarm needs its own acknowledgement. In the text of a summary, NAME stands for the name of the Unit.
+// A hold is automatic unless an operator's HOLD began it.
 
 // sameHoldWindow is the time after the beginning of a hold in which further trips count as part of the same incident.
 const sameHoldWindow = 2 * time.Second
 
-// addHeld adds the alarm Held, which covers both automatic holds and tripped interlocks. The alarm can outlast the hold, because STOP and
+// addHeld adds the Held alarm, which covers both automatic holds and tripped interlocks. The alarm can outlast the hold, because STOP and
 // ABORT end a hold, but do not clear an interlock.
 func (e *evaluation) addHeld(unit *v1alpha1.Unit) {
 	source := ofUnit(unit, isa18.ReasonHeld)
@@ -60,7 +58,7 @@ func (e *evaluation) addHeld(unit *v1alpha1.Unit) {
 		f.summary = summarize(title(unit), "NAME was held, and may have missed steps")
 		f.instruction = checkSteps
 	default:
-		// The status shows no problem. Do not end an active Alarm yet if the status may only be lagging behind the runtime.
+		// The status shows no fault. Do not end an active Alarm yet if the status may only be lagging behind the runtime.
 		if e.awaitsInterlocks(unit) {
 			e.leaveAsIs(source)
 			e.recheckIn(time.Second)
@@ -82,7 +80,7 @@ func inAutomaticHold(state v1alpha1.UnitState, hold *v1alpha1.UnitHold) bool {
 	return hasAutomaticCause(hold) && hold.Cause() != v1alpha1.HoldCauseOperator
 }
 
-// causesOfHeld returns the alarms that suppress the alarm Held. If only failed devices hold the Unit, the operator sees their alarms
+// causesOfHeld returns the alarms that suppress the Held alarm. If only failed devices hold the Unit, the operator sees their alarms
 // instead, so that one fault has one alarm.
 func (e *evaluation) causesOfHeld(unit *v1alpha1.Unit) []v1alpha1.AlarmSpec {
 	var causes []v1alpha1.AlarmSpec
@@ -116,8 +114,8 @@ func (e *evaluation) holdingDevices(unit *v1alpha1.Unit) []string {
 	return devices
 }
 
-// lacksOnlyProbe reports whether an IOModule is Unknown because no probe measures it, while the Unit's runtime gets answers from the
-// device. The operator need not repair such a device before RESTART, so its alarm must not hide the alarm Held.
+// lacksOnlyProbe reports whether an IOModule is Unknown because no probe measures it, while the Unit's runtime gets responses from the
+// device. The operator need not repair such a device before RESTART, so its alarm must not hide the Held alarm.
 func (e *evaluation) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
 	module := e.Modules.Get(e.namespace, device)
 	if module == nil || module.Status.State != v1alpha1.ModuleUnknown {
@@ -151,13 +149,13 @@ func (e *evaluation) tripNeedsAlarm(unit *v1alpha1.Unit, trip v1alpha1.TrippedIn
 	case trip.IdleActivity != "":
 		return true // The equipment runs although the Unit is Idle.
 	default:
-		// The trip is blind, or the Unit is at rest. It matters only if it has affected the run.
+		// Bad quality has caused the trip, or the Unit is at rest. It matters only if it has affected the run.
 		return causesHoldOrIsTolerated(unit, trip.Name)
 	}
 }
 
 // causesHoldOrIsTolerated reports whether an interlock is a cause of the Unit's hold, or is tolerated by a manual run. A manual run
-// tolerates a tripped interlock so that the operator can clear it by hand.
+// tolerates a tripped interlock so that the operator can clear it manually.
 func causesHoldOrIsTolerated(unit *v1alpha1.Unit, interlock string) bool {
 	manual := ptr.Deref(unit.Status.Run, v1alpha1.UnitRun{}).Manual
 	if manual != nil && slices.Contains(manual.Tolerated, interlock) {

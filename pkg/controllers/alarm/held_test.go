@@ -159,7 +159,7 @@ func TestLostProbeHidesNoHoldOfWorkingDevice(t *testing.T) {
 	}
 }
 
-// The status has no trips, as after the repair of a device, when the alarm Held appears.
+// The status has no trips, as after the repair of a device, when the Held alarm appears.
 //
 // Req: R-07
 func TestHeldNamesMissingValueInsteadOfInterlock(t *testing.T) {

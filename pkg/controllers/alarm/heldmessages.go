@@ -8,8 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// This file builds the texts of the alarm Held. A "trip" is a tripped interlock. Its BlindTag is set if the interlock has tripped because
-// that tag has no good value. summarize returns the first of its forms that is short enough, with the Unit's name in place of NAME.
+// This file builds the summary and details of the Held alarm.
 
 func describeCauses(causes []v1alpha1.UnitHoldCause) string {
 	var messages []string

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
-// These rules find the alarms of nodes, machines, clusters and the server. summarize puts the name of the object in place of NAME.
+// These rules find the alarms of nodes, machines, clusters and the server.
 
 func (e *evaluation) addController(controller *v1alpha1.Controller) {
 	if controller.Status.Phase != v1alpha1.ControllerNotReady {
@@ -67,7 +67,7 @@ func (e *evaluation) addMachine(machine *talos.TalosMachine) {
 	}
 }
 
-// hasLostContact reports whether a machine that has run no longer proves its identity. A wrong answer counts as no answer.
+// hasLostContact reports whether a machine that has run no longer proves its identity. A wrong response counts as no response.
 func hasLostContact(phase talos.MachinePhase, readyReason string) bool {
 	switch readyReason {
 	case talos.ReasonUnreachable, talos.ReasonNodeError, talos.ReasonUntrusted, talos.ReasonIdentityMismatch, talos.ReasonClockWrong,

@@ -235,7 +235,7 @@ func (p *plant) reportOn(namespace, unit string, alarms ...runtimeapi.Alarm) {
 	})
 }
 
-// dismiss removes ended occurrences from the list of a runtime. The controller notices that at its next survey.
+// dismiss removes ended occurrences from the list of a runtime. The controller notices that at its next evaluation.
 func (p *plant) dismiss(unit types.NamespacedName, occurrences []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

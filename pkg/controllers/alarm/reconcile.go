@@ -22,20 +22,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// This file is the worker that writes Alarms. A survey evaluates the alarm rules for each watched object (a "subject"). Tracks follow the
-// findings from one survey to the next. A problem is a track that gets an Alarm, together with the consequences that this Alarm lists.
+// This file is the worker that writes Alarms.
 //
 // A large fault raises many alarms just when many Units must be held, and both need the store. So the worker writes in small batches, and
-// pauses while a Unit waits for a hold or a command (an "urgent" Unit).
+// pauses while a Unit waits for a hold or a command.
 
 const (
 	// maxCacheWait is the longest time for which the worker waits until the cache has its last write.
 	maxCacheWait = 5 * time.Second
-	// longestYield limits the pause for urgent Units. Otherwise a queue of Units that never empties would silence all alarms.
+	// longestYield limits the pause for urgent Units. Otherwise a queue of Units that never empties would block all alarms.
 	longestYield = 10 * time.Second
-	// longestSleep limits the sleep until a shelf (the temporary silencing of an Alarm) ends, because the system time can change meanwhile.
+	// longestSleep limits the sleep until a shelving period ends, because the system time can change meanwhile.
 	longestSleep = time.Minute
-	// throttleFactor keeps one namespace from using all the time of the worker: after a survey of 10 ms, the next one waits 40 ms.
+	// throttleFactor keeps one namespace from monopolizing the worker: after an evaluation of 10 ms, the next one waits 40 ms.
 	throttleFactor = 4
 )
 
@@ -45,7 +44,7 @@ type writeRecord struct {
 	at                    time.Time
 }
 
-// reconcile finds the problems of a namespace, compares them with its Alarms, and makes one batch of writes.
+// reconcile finds the root causes of a namespace, compares them with its Alarms, and makes one batch of writes.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	n := c.namespace(key.Namespace)
 	now := c.Clock.Now()
@@ -82,13 +81,13 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(e.recheck), err
 }
 
-// chooseRootCauses returns the problems that get an Alarm. If the budget of Alarms is used up, it also adds a track for that overflow.
+// chooseRootCauses returns the root causes that get an Alarm. If the Alarm budget is used up, it also adds a condition for that overflow.
 func (n *namespace) chooseRootCauses(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, now time.Time) []*rootCause {
-	// The alarm TooManyAlarms stands for all problems beyond the budget.
+	// The alarm TooManyAlarms stands for all root causes beyond the budget.
 	source, f := tooMany(n.name)
 	overflow := &alarmCondition{finding: f, source: source, stored: stored[source], foundAt: now}
 	rootCauses := withinBudget(rootCausesOf(n.conditions), overflow, len(stored))
-	// withinBudget puts the overflow first if it is needed. Keep its track then, because decide ends each Alarm that has no track.
+	// withinBudget puts the overflow first if it is needed. Keep its condition then, because decide ends each Alarm that has no condition.
 	if len(rootCauses) > 0 && rootCauses[0].alarmCondition == overflow {
 		n.conditions[source] = overflow
 	}
@@ -102,7 +101,7 @@ func (c *Controller) evaluation(ctx context.Context, n *namespace, now time.Time
 	seen := n.seen
 	n.seen = map[v1alpha1.AlarmSpec]finding{}
 	c.mu.Unlock()
-	// Add what the event handlers have found since the last survey, because a short problem may already be gone from its object.
+	// Add what the event handlers have found since the last evaluation, because a short fault may already be gone from its object.
 	for source, f := range seen {
 		n.conditions.add(source, f, now)
 	}
@@ -121,7 +120,7 @@ func (c *Controller) evaluation(ctx context.Context, n *namespace, now time.Time
 	return e
 }
 
-// applyRules applies the rules of one subject, and survives their panic.
+// applyRules applies the rules of one subject, and recovers from a panic.
 func (e *evaluation) applyRules(ctx context.Context, subject v1alpha1.AlarmSpec, apply func(*evaluation)) {
 	object := failure.Object{Kind: failure.Kind(subject.Kind), Namespace: e.namespace, Name: subject.Name}
 	// A Unit and its tags are two subjects of one object. Separate step names keep the success of one from clearing a panic of the other.

@@ -45,7 +45,7 @@ type ruleCase struct {
 	want string
 }
 
-// apply returns a function that surveys an object. Its namespace has no other objects.
+// apply returns a function that evaluations an object. Its namespace has no other objects.
 func apply[T metav1.Object](add func(*evaluation, T), object T, contacts ...runtimelink.Contact) func(string) *evaluation {
 	return func(name string) *evaluation {
 		object.SetName(name)

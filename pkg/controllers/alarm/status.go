@@ -13,24 +13,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// This file builds the status of the Alarm for a problem. An "occurrence" is one period in which the problem lasts, and the operator must
-// acknowledge each occurrence. "Consequences" are the other faults that the problem explains. They get no Alarms of their own, and the
-// status lists them as soon as they have lasted long enough to be more than a glitch (waitOver).
+// This file builds the status of the Alarm for a root cause. It lists a consequence only after its on-delay (waitOver).
 
-// begin returns the status for a new occurrence. If the problem was so short that it is already over, the status shows its end too.
+// begin returns the status for a new occurrence. If the fault was so short that it is already over, the status shows its end too.
 func (rc *rootCause) begin(newID func() string) v1alpha1.AlarmStatus {
 	var previous v1alpha1.AlarmStatus
 	if rc.stored != nil {
 		previous = rc.stored.Status
 	}
 	if rc.source.Reason == isa18.ReasonHeld {
-		// Do not inherit the shelf (the operator's temporary silencing), because the new hold may have another cause.
+		// Do not inherit the shelving, because the new hold may have another cause.
 		previous.Shelf = nil
 	}
 	id, at := rc.identifyOccurrence(newID, timeOf(previous.RaisedAt))
 	status := rc.describe(isa18.Begin(previous, id, at))
-	// The runtime numbers its occurrences. If number 4 is stored and this is number 7, two have begun and ended between the surveys. Add
-	// them to the count, which is capped far below an overflow.
+	// The runtime numbers its occurrences. If number 4 is stored and this is number 7, two have begun and ended between the evaluations.
+	// Add them to the count, which is capped far below an overflow.
 	unseen := runtimeapi.Alarm{Occurrence: rc.id}.CountSince(previous.OccurrenceID) - 1
 	status.Count = min(status.Count+unseen, math.MaxInt32/2)
 	if rc.ended() {
@@ -45,14 +43,14 @@ func (rc *rootCause) identifyOccurrence(newID func() string, previousBeganAt tim
 	if rc.id != "" {
 		return rc.id, at // The runtime of a Unit has reported the occurrence.
 	}
-	// A new occurrence must begin after the previous one. If the object's time does not, use the time when the problem was found.
+	// A new occurrence must begin after the previous one. If the object's time does not, use the time when the fault was found.
 	if !at.After(previousBeganAt) {
 		at = times.Later(at, rc.foundAt)
 	}
 	return newID(), at
 }
 
-// refresh returns the status of a stored occurrence with its present texts and consequences.
+// refresh returns the status of a stored occurrence with its current messages and consequences.
 func (rc *rootCause) refresh() v1alpha1.AlarmStatus {
 	previous := rc.stored.Status
 	status := rc.describe(previous)
@@ -68,8 +66,8 @@ func (rc *rootCause) refresh() v1alpha1.AlarmStatus {
 	return status
 }
 
-// hidesNewFault reports whether the problem has gained a consequence that may be a fault of its own, and not a mere symptom. Such a fault
-// must not vanish into an Alarm that the operator has already acknowledged. count is the present number of consequences.
+// hidesNewFault reports whether the root cause has gained a consequence that may be a fault of its own, and not a mere symptom. Such a
+// fault must not vanish into an Alarm that the operator has already acknowledged. count is the present number of consequences.
 func (rc *rootCause) hidesNewFault(count int32) bool {
 	stored := &rc.stored.Status
 	// If the stored list is truncated, a consequence that it lacks need not be new. Only a higher count shows a new one.
@@ -83,7 +81,7 @@ func (rc *rootCause) hidesNewFault(count int32) bool {
 	})
 }
 
-// describe sets the texts of a status. It limits them, because they may come from a pod that a tenant has replaced.
+// describe sets the messages of a status. It limits them, because they may come from a pod that a tenant has replaced.
 func (rc *rootCause) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 	status.Priority = rc.urgency
 	status.Summary = notice.Printable(rc.summary, v1alpha1.MaxSummary)
@@ -105,7 +103,7 @@ func (rc *rootCause) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus 
 	return status
 }
 
-// heldUnits returns a sentence that names the Units whose alarm Held the problem suppresses, or "".
+// heldUnits returns a sentence that names the Units whose alarm Held the root cause suppresses, or "".
 func (rc *rootCause) heldUnits() string {
 	// An instruction that was copied from the store has the sentence already. TooManyAlarms lists holds, but has not caused them.
 	if rc.fromStore || rc.source.Reason == v1alpha1.ReasonTooManyAlarms {

@@ -11,28 +11,24 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
-// One fault often raises many alarms. This file arranges the tracks of a namespace as trees of causes and consequences. Only the root of
-// each tree gets an Alarm, which lists the consequences that it suppresses. For example:
+// One fault often raises many alarms. This file arranges the conditions of a namespace as trees of causes and consequences. Only the root
+// of each tree gets an Alarm, which lists the consequences that it suppresses. For example:
 //
 //	a node is not ready → its devices are not measured → the pump is not Online → the Unit is held
-//
-// A track is one detected fault. It "waits" until it has lasted long enough for an alarm, and it is "handled" once an Alarm has shown it.
-// An Alarm is "shelved" while an operator has silenced it.
-// A track is "due" when all its delays have passed. It is "symptomOnly" if it is known to be a mere symptom of its cause.
 
 const (
-	// A group has tracks that probably share a fault, such as the devices behind one gateway. The first of them counts as the cause of
-	// those that begin within groupWindow. A track that begins later becomes another cause in the group.
+	// A group has conditions that probably share a fault, such as the devices behind one gateway. The first of them counts as the cause of
+	// those that begin within groupWindow. A condition that begins later becomes another cause in the group.
 	groupWindow = 30 * time.Second
-	// maxGroupCauses limits the number of causes in one group, because each further track is compared with all of them.
+	// maxGroupCauses limits the number of causes in one group, because each further condition is compared with all of them.
 	maxGroupCauses = 100
 )
 
-// rootCause is an alarm that the operator sees, with all that it suppresses.
+// rootCause is an alarm condition and the conditions that it suppresses.
 type rootCause struct {
 	*alarmCondition
 	consequences []*alarmCondition
-	// urgency is the priority that the Alarm gets: the highest among the track and its consequences. So a Low cause cannot hide a High
+	// urgency is the priority that the Alarm gets: the highest among the condition and its consequences. So a Low cause cannot hide a High
 	// consequence.
 	urgency v1alpha1.AlarmPriority
 }
@@ -45,33 +41,33 @@ func (rc *rootCause) addConsequence(cond *alarmCondition) {
 	}
 }
 
-// rootCausesOf returns the problems of a namespace, the most urgent first. It changes no track.
+// rootCausesOf returns the root causes of a namespace, the most urgent first. It changes no condition.
 func rootCausesOf(all alarmConditions) []*rootCause {
 	sorted := slices.SortedFunc(maps.Values(all), compareConditions)
 	parents := chooseParents(sorted, all)
-	// getsAlarm has the tracks that get an Alarm if they are the root of a tree.
+	// getsAlarm has the conditions that get an Alarm if they are the root of a tree.
 	getsAlarm := map[*alarmCondition]bool{}
 	for _, cond := range sorted {
 		getsAlarm[cond] = cond.due && all.needsAlarm(cond)
 	}
 	for _, cond := range sorted {
-		// An immediate track, such as a hold, must be visible now, but its root may still be waiting. So choose its parent again, and give
-		// the resulting root an Alarm at once. Without a parent, the track itself is that root.
+		// An immediate condition, such as a hold, must be visible now, but its root may still be waiting. So choose its parent again, and
+		// give the resulting root an Alarm at once. Without a parent, the condition itself is that root.
 		if cond.immediate && !cond.ended() {
 			parents[cond] = all.visibleCause(cond, parents, getsAlarm)
 			getsAlarm[rootOf(cond, parents)] = true
 		}
 	}
 	rootCauses := groupByRoot(sorted, parents, getsAlarm)
-	// The limited number of Alarms is handed out in this order. Problems that are exempt from the limit come first.
+	// The budget is allocated in this order. Exempt root causes come first.
 	slices.SortStableFunc(rootCauses, func(a, b *rootCause) int {
 		return cmp.Or(trueFirst(exempt(a.source), exempt(b.source)), a.urgency.Rank()-b.urgency.Rank())
 	})
 	return rootCauses
 }
 
-// groupByRoot returns a problem for each root that gets an Alarm, with all other tracks of its tree as consequences. parents has the cause
-// of each track that is not a root.
+// groupByRoot returns a root cause for each root that gets an Alarm, with all other conditions of its tree as consequences. parents has the
+// cause of each condition that is not a root.
 func groupByRoot(sorted []*alarmCondition, parents map[*alarmCondition]*alarmCondition, getsAlarm map[*alarmCondition]bool) []*rootCause {
 	byRoot := map[*alarmCondition]*rootCause{}
 	var rootCauses []*rootCause
@@ -98,13 +94,13 @@ func rootOf(cond *alarmCondition, parents map[*alarmCondition]*alarmCondition) *
 	return cond
 }
 
-// visibleCause returns the cause under which to list a track that the operator must see at once, or nil if the track needs its own Alarm.
-// Take a Unit that a failed pump has held:
+// visibleCause returns the cause under which to list a condition that the operator must see at once, or nil if the condition needs its own
+// Alarm. Take a Unit that a failed pump has held:
 //   - If the tree of the pump gets an Alarm anyway, the hold is listed there.
-//   - If the pump's track still waits and the hold is new, the pump stays the cause, and the caller gives it an Alarm early. A fault that
-//     has held a Unit is no harmless glitch.
-//   - If the pump's track still waits and the hold was shown before, the hold gets its own Alarm. The pump's finding may be left over from
-//     a repair, and about to end. The same applies if the root of the tree is a mere symptom.
+//   - If the pump's condition still waits and the hold is new, the pump stays the cause, and the caller gives it an Alarm early. A fault
+//     that has held a Unit is no harmless glitch.
+//   - If the pump's condition still waits and the hold was shown before, the hold gets its own Alarm. The pump's finding may be left over
+//     from a repair, and about to end. The same applies if the root of the tree is a mere symptom.
 func (all alarmConditions) visibleCause(
 	cond *alarmCondition, parents map[*alarmCondition]*alarmCondition, getsAlarm map[*alarmCondition]bool,
 ) *alarmCondition {
@@ -119,12 +115,12 @@ func (all alarmConditions) visibleCause(
 	return parents[cond]
 }
 
-// needsAlarm reports whether a track has an Alarm, or needs one unless a cause suppresses it.
+// needsAlarm reports whether a condition has an Alarm, or needs one unless a cause suppresses it.
 func (all alarmConditions) needsAlarm(cond *alarmCondition) bool {
 	return cond.hasActiveAlarm() || all.needsNewAlarm(cond)
 }
 
-// needsNewAlarm reports whether a track without an active Alarm needs one if nothing suppresses it.
+// needsNewAlarm reports whether a condition without an active Alarm needs one if nothing suppresses it.
 func (all alarmConditions) needsNewAlarm(cond *alarmCondition) bool {
 	if cond.ended() {
 		// A fault that is over needs an Alarm only if the operator has never seen it.
@@ -133,16 +129,16 @@ func (all alarmConditions) needsNewAlarm(cond *alarmCondition) bool {
 	if !cond.symptomOnly {
 		return true
 	}
-	// The track is only a symptom. It needs an Alarm while its cause lasts without suppressing it, as a shelved cause does.
+	// The condition is only a symptom. It needs an Alarm while its cause lasts without suppressing it, as a shelved cause does.
 	isActive := func(source v1alpha1.AlarmSpec) bool { return all[source] != nil && !all[source].ended() }
 	return slices.ContainsFunc(cond.causes, isActive)
 }
 
-// chooseParents returns the parent of each suppressed track in its tree: the one cause under which the track is listed.
+// chooseParents returns the parent of each suppressed condition in its tree: the one cause under which the condition is listed.
 func chooseParents(sorted []*alarmCondition, all alarmConditions) map[*alarmCondition]*alarmCondition {
 	parents := map[*alarmCondition]*alarmCondition{}
-	// The order decides which track of a group becomes the cause: tracks with an active Alarm come first, then those that still last, then
-	// the oldest. So the cause stays the same when a more urgent track joins.
+	// The order decides which condition of a group becomes the cause: conditions with an active Alarm come first, then those that still
+	// last, then the oldest. So the cause stays the same when a more urgent condition joins.
 	bySeniority := slices.Clone(sorted)
 	slices.SortStableFunc(bySeniority, func(a, b *alarmCondition) int {
 		return cmp.Or(
@@ -151,8 +147,8 @@ func chooseParents(sorted []*alarmCondition, all alarmConditions) map[*alarmCond
 			a.beganAt().Compare(b.beganAt()),
 		)
 	})
-	// A track takes the first of its declared causes that can suppress it. Without one, it joins a track of its group (such as the devices
-	// behind one gateway) that began at about the same time. Otherwise it is added to groupCauses, for later tracks to join.
+	// A condition takes the first of its declared causes that can suppress it. Without one, it joins a condition of its group (such as the
+	// devices behind one gateway) that began at about the same time. Otherwise it is added to groupCauses, for later conditions to join.
 	groupCauses := map[string][]*alarmCondition{}
 	for _, cond := range bySeniority {
 		explains := func(source v1alpha1.AlarmSpec) bool { return all[source].suppresses(cond) }
@@ -175,12 +171,12 @@ func chooseParents(sorted []*alarmCondition, all alarmConditions) map[*alarmCond
 	return parents
 }
 
-// suppresses reports whether the track t can stand for a consequence, so that the consequence needs no Alarm. t is nil if the possible
-// cause has no finding.
+// suppresses reports whether cond can stand for a consequence, so that the consequence needs no Alarm. cond is nil if the possible cause
+// has no finding.
 func (cond *alarmCondition) suppresses(consequence *alarmCondition) bool {
 	switch {
 	case cond == nil, cond.shelved(), consequence.shelved():
-		// A shelved cause would silence its consequences too. A shelved consequence would lose its shelf if its Alarm were deleted.
+		// A shelved cause would silence its consequences too. A shelved consequence would lose its shelving if its Alarm were deleted.
 		return false
 	case consequence.hasActiveAlarm() && consequence.source.Reason == isa18.ReasonHeld:
 		// Keep an existing Alarm Held. A hold outlasts its cause, so a suppressed Alarm would be raised again after the repair.

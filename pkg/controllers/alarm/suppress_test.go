@@ -41,7 +41,7 @@ func withFailedDevice(t *testing.T, test func(t *testing.T, p *plant, high, bad 
 func TestCauseShowsItsConsequencesAndTheirPriority(t *testing.T) {
 	withFailedDevice(t, func(t *testing.T, p *plant, high, _ runtimeapi.Alarm) {
 		status := p.alarm(device).Status
-		assert.Equal(t, "plc does not answer", status.Summary)
+		assert.Equal(t, "plc does not respond", status.Summary)
 		assert.Equal(t, v1alpha1.AlarmHigh, status.Priority)
 		require.Len(t, status.Consequences, 1)
 		assert.Equal(t, sensor, isa18.Name(status.Consequences[0].Source))

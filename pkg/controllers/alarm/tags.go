@@ -14,7 +14,7 @@ import (
 )
 
 // The runtime of a Unit reads the tags, and so it is the runtime that detects their alarms, such as a level above its limit. The rules in
-// this file check the runtime's list and turn it into findings. A source is what one Alarm is about, and a subject is a set of sources.
+// this file check the runtime's list and turn it into findings.
 
 const (
 	// maxTagPathLength is more than the length of any CONTROLMODULE/TAG.
@@ -41,13 +41,13 @@ func (e *evaluation) addRuntime(name string) {
 	contacts := e.Contacts(key)
 	active := slices.IndexFunc(contacts, func(c runtimelink.Contact) bool { return hasReliableAlarms(&c, unit) })
 	if active < 0 {
-		// No runtime has a reliable list now. Silence does not show that an alarm has ended.
+		// No runtime has a reliable list now. A missing report does not show that an alarm has ended.
 		e.leaveAsIs(tagsOf(name))
 		return
 	}
 	reported := &contacts[active].Reported
 	e.reporting = append(e.reporting, name)
-	// Each Unit may add MaxAlarms alarms, and more while the survey has room.
+	// Each Unit may add MaxAlarms alarms, and more up to maxFindings.
 	limit := max(maxFindings-len(e.findings), runtimeapi.MaxAlarms)
 	alarms := reported.Alarms[:min(len(reported.Alarms), limit)]
 	if reported.AlarmCount > len(alarms) {
@@ -129,7 +129,7 @@ func (e *evaluation) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 		}
 	case v1alpha1.ReasonValueLost:
 		// Lost values share one Alarm, because a device that restarts loses all its values at once. They block the RESTART of a held Unit,
-		// so the alarm Held covers them.
+		// so the Held alarm covers them.
 		f.group = unit.Name + "/" + a.Reason
 		f.causes = []v1alpha1.AlarmSpec{sourceOf(isa18.KindUnit, unit.Name, isa18.ReasonHeld)}
 		f.wait = detectionDelay

@@ -13,11 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Some conditions in the status of a Unit need an operator, such as RuntimeReady=False. This file turns them into findings, which are
-// candidates for an Alarm. A "source" identifies an Alarm by object and reason. The "causes" of a finding are the sources that would
-// explain it: while one of them is active, the operator sees only that Alarm.
-//
-// A Unit is "at rest" in Idle, Complete, Stopped and Aborted, and otherwise "in use". In a summary, NAME stands for the name of the Unit.
+// Some conditions in the status of a Unit need an operator, such as RuntimeReady=False. This file turns them into findings.
 
 // conditionRule makes a condition of a Unit an alarm.
 type conditionRule struct {
@@ -28,7 +24,7 @@ type conditionRule struct {
 }
 
 // conditionRules returns the rules. Two of them raise RuntimeNotReady. RuntimeDeployed comes first so that its message wins: a pod that
-// cannot be deployed explains why no runtime answers.
+// cannot be deployed explains why no runtime responds.
 func conditionRules() []conditionRule {
 	const is, isNot = metav1.ConditionTrue, metav1.ConditionFalse
 	return []conditionRule{
@@ -43,7 +39,7 @@ func conditionRules() []conditionRule {
 	}
 }
 
-// appliesTo reports whether the rule raises an alarm in the present state of a Unit. At rest, most problems need no operator at once, and
+// appliesTo reports whether the rule raises an alarm in the current state of a Unit. At rest, most faults need no operator at once, and
 // status.blockers shows them before the next start.
 func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 	switch {
@@ -62,7 +58,7 @@ func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 	}
 }
 
-// matches reports whether a condition shows the problem that the rule looks for.
+// matches reports whether a condition shows the fault that the rule looks for.
 func (r conditionRule) matches(c *metav1.Condition) bool {
 	if c.Status != r.status {
 		return false
@@ -72,7 +68,7 @@ func (r conditionRule) matches(c *metav1.Condition) bool {
 		// device has its own alarm.
 		return c.Reason == r.reason
 	}
-	// A planned move of the runtime to another pod is no problem.
+	// A planned move of the runtime to another pod is not a fault.
 	return c.Reason != v1alpha1.ReasonRuntimeMoving
 }
 
@@ -96,7 +92,7 @@ func (e *evaluation) addConditions(unit *v1alpha1.Unit) {
 }
 
 // conditionFinding returns the finding for a condition that matches its rule. By default, the alarm has the priority Medium, and is raised
-// when the problem has lasted for settleDelay.
+// when the fault has lasted for settleDelay.
 func (e *evaluation) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c *metav1.Condition) finding {
 	devices, probesAndNodes, undeclared := e.sourcesOfDevices(unit)
 	f := finding{
@@ -110,7 +106,7 @@ func (e *evaluation) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c
 		f.wait = 0
 	case v1alpha1.ReasonRestored:
 		f.wait = 0
-		// If the restore has held the Unit, the alarm Held already reports it.
+		// If the restore has held the Unit, the Held alarm already reports it.
 		f.causes = []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)}
 	case v1alpha1.ReasonStateTooLong:
 		// The delay is dangerous if the equipment is on its way to the safe state.
@@ -125,9 +121,9 @@ func (e *evaluation) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c
 		if rule.condition == v1alpha1.ConditionRuntimeReady && awaitsNewPod(unit) {
 			f.wait = startGrace
 		}
-		// A silent runtime is normal while the plant powers up.
+		// An unresponsive runtime is normal while the plant powers up.
 		f.mayBeStarting = true
-		// If a probe of the Unit's devices is silent too, a node that runs both has probably failed.
+		// If a probe of the Unit's devices is unresponsive too, a node that runs both has probably failed.
 		f.causes = slices.Concat(probesAndNodes, undeclared, []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonReferencesUnresolved)})
 	case isa18.ReasonReferencesUnresolved:
 		f.causes = undeclared

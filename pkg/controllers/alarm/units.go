@@ -19,11 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// These rules find the alarms in the status of a Unit. summarize puts the name of the Unit in place of NAME.
-//
-// A rule calls raise if it finds a problem, and leaveAsIs if it cannot judge yet. If it calls neither, an active Alarm ends. The "causes"
-// of a finding are other alarms that would explain it: while one of them is active, the operator sees only that Alarm. A Unit is "at rest"
-// in Idle, Complete, Stopped and Aborted.
+// These rules find the alarms in the status of a Unit.
 
 const checkSteps = "The equipment may have missed steps. Check it."
 
@@ -69,8 +65,8 @@ func (e *evaluation) addNotSafe(unit *v1alpha1.Unit) {
 		e.leaveAsIs(source)
 	}
 	if safe == nil || plantconfig.NotSupervised(safe) {
-		// The Unit need not be stopped now, or the condition cannot judge some equipment, such as a device that is out of service. Neither
-		// is an alarm by itself.
+		// The Unit need not be stopped now, or the condition cannot evaluate some equipment, such as a device that is out of service.
+		// Neither is an alarm by itself.
 		e.addOverdueStop(unit)
 		return
 	}
@@ -124,7 +120,7 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	}
 }
 
-// addOverdueStop adds the alarm NotSafe for a device that has missed a stop while it was out of service, and that answers now but still
+// addOverdueStop adds the alarm NotSafe for a device that has missed a stop while it was out of service, and that responds now but still
 // does not accept that stop.
 func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
 	for _, device := range unit.Status.OutOfService {
@@ -140,7 +136,7 @@ func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
 }
 
 // failedSequence returns the Unit's hold, stop, abort or complete sequence if it has failed, and otherwise nil. The other sequences need no
-// alarm of their own, because their failure holds the Unit, which raises the alarm Held.
+// alarm of their own, because their failure holds the Unit, which raises the Held alarm.
 func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	sequence := unit.Status.Sequence
 	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed

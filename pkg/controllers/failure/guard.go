@@ -70,7 +70,7 @@ func report(ctx context.Context, step string, object Object, caught error) {
 	}
 }
 
-// GuardLoop is Guard for a function that runs until ctx ends. After a panic it starts the function again, with growing delays.
+// GuardLoop is Guard for a function that runs until ctx ends. After a panic it starts the function again, with backoff.
 func GuardLoop(ctx context.Context, c clock.Clock, step string, object Object, loop func(context.Context)) {
 	defer Clear(ctx, step, object)
 	run := func() error { return panics.Try(func() { loop(ctx) }) }

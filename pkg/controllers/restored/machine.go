@@ -17,10 +17,7 @@ import (
 )
 
 // After the store was restored from a snapshot, it may contain approvals and operations that users no longer want. This file withdraws
-// them, so that the server changes no machine until a user asks again. A Mark identifies the restore, and prints as a sentence about it.
-//
-// An "approval" permits the server to configure a machine. "Consent" belongs to one operation, such as an upgrade: with it, a user accepts
-// effects such as held Units.
+// them, so that the server changes no machine until a user asks again.
 
 // machines withdraws the approvals and operations that the snapshot has not completed. It returns the number of changed machines.
 func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
@@ -43,7 +40,7 @@ func hasUnusedApproval(m *v1alpha1.TalosMachine, mark Mark) bool {
 		return true
 	}
 	operation := m.Status.Operation
-	// For a configured machine, the approval is unused if a change of the configuration has not been sent yet.
+	// For a configured machine, the approval is unused if a configuration change has not been sent yet.
 	return operation.Is(v1alpha1.OperationConfigure) && operation.In(v1alpha1.StepWaiting, v1alpha1.StepChecking)
 }
 

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// journalKey is the key of the journal's backups in the queue. They have their own retries, so that a database that is away does not
-	// fail or repeat the backups of the store.
+	// journalKey is the key of the journal's backups in the queue. They have their own retries, so that a database that is unavailable does
+	// not fail or repeat the backups of the store.
 	journalKey = "journal"
 	// journalPrefix is the beginning of their keys in the ConfigMap.
 	journalPrefix = "journal."

@@ -85,7 +85,7 @@ func (c *Controller) report(status *corev1.ConfigMap) {
 	c.Report(cmp.Or(status.Data[keyProblem], status.Data[journalPrefix+keyProblem]))
 }
 
-// open returns what to back up (member), and where: the Secret describes the destination, and folder keeps the last keep backups.
+// open returns what to back up (member), and where: the Secret describes the destination, and directory keeps the last keep backups.
 func (c *Controller) open(ctx context.Context, dir string, keep int, member backuploop.Member) (backuploop.Source, error) {
 	secret, err := c.Secrets.Get(ctx, c.Secret, metav1.GetOptions{})
 	if err != nil {

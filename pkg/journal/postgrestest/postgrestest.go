@@ -20,7 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// Server is a PostgreSQL that listens only on a socket in its own folder.
+// Server is a PostgreSQL that listens only on a socket in its own directory.
 type Server struct {
 	binDir, dir string
 	// account is nil unless the test runs as root, which PostgreSQL refuses.

@@ -50,8 +50,7 @@ func (c Change) alarm() []*record {
 		found = nil
 	}
 
-	// An operator can shelve an alarm, which silences the alarm until a given time. The shelf comes first in the switch, because ending a
-	// shelf also acknowledges the alarm, and that side effect gets no record of its own.
+	// Shelving comes first in the switch, because unshelving also acknowledges the alarm, and that side effect gets no record of its own.
 	shelf := alarm.Status.Shelf
 	acknowledgement := alarm.Status.Acknowledgement
 	switch {

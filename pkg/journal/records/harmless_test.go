@@ -109,7 +109,7 @@ func TestGeneratedEditsAreRecordedBothWays(t *testing.T) {
 		}
 		return all
 	}
-	// With few texts, lists have shared, duplicate and empty keys.
+	// With few strings, lists have shared, duplicate and empty keys.
 	few := func(c randfill.Continue) string { return []string{"", "a", "b"}[c.Intn(3)] }
 	for _, empty := range editableKinds(t) {
 		for seed := range int64(30) {

@@ -162,7 +162,7 @@ func For(object metav1.Object) *physical.JournalRecord {
 	return common
 }
 
-// Complete gives records the common fields, and the time if they have none. It cuts long texts, which may come from an invalid request,
+// Complete gives records the common fields, and the time if they have none. It cuts long strings, which may come from an invalid request,
 // and splits a record that has too many changes.
 func Complete(common *physical.JournalRecord, now time.Time, records ...*physical.JournalRecord) []*physical.JournalRecord {
 	var all []*record
@@ -211,7 +211,7 @@ func split(r *record) []*record {
 	return parts
 }
 
-// bound cuts the texts of a record to their limits.
+// bound cuts the strings of a record to their limits.
 func bound(r *record) {
 	r.Action = cut(r.Action, maxValue)
 	r.Subject = cut(r.Subject, maxText)

@@ -125,7 +125,7 @@ func describeOverride(o *physical.TimedOverride) string {
 	return fmt.Sprintf("until %s (%s)", o.Until.UTC().Format(time.RFC3339), o.Reason)
 }
 
-// describeAlarm returns the settings of an alarm without its texts, such as "high 80, delay 10s, priority Low".
+// describeAlarm returns the settings of an alarm without its strings, such as "high 80, delay 10s, priority Low".
 func describeAlarm(alarm *physical.TagAlarm) string {
 	var settings []string
 	for _, setting := range difference.Changes(nil, *alarm) {

@@ -15,8 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// This file numbers and inserts records. The head is the highest record number so far. A scope has the records of one namespace. A span
-// is a block of consecutive numbers with its range of times. A gap is a record that marks missing records.
+// This file numbers and inserts records.
 
 // Append implements journal.Store.
 func (s *Store) Append(ctx context.Context, batch journal.Batch) (head int64, err error) {

@@ -23,8 +23,7 @@ const restoreBytes = 1 << 20
 
 // dumpHeader is the first line of a dump. A dump is JSON with one value on each line, compressed by gzip.
 //
-// Head is the highest record number, and Appended is the time of the last append, in microseconds since 1970. A scope stands for the
-// records of one namespace.
+// Head is the highest record number, and Appended is the time of the last append, in microseconds since 1970.
 type dumpHeader struct {
 	Format   int     `json:"format"`
 	Head     int64   `json:"head"`
@@ -106,7 +105,7 @@ func dumpRecords(ctx context.Context, db querier, lines *json.Encoder, header du
 
 // Restore loads a dump. After a failure it can be called again. It has three steps:
 //
-//	beginRestore      records a gap, which tells readers that records since the dump may be missing
+//	beginRestore      records a gap, because records since the dump may be missing
 //	restoreRecords    adds the records that the journal lacks, under their original numbers
 //	completeRestore   offers the records to the namespaces with the same names, whose UIDs may be new (see Adopt)
 func (s *Store) Restore(ctx context.Context, r io.Reader, now time.Time) error {

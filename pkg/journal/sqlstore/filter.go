@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// This file turns a query into WHERE clauses. Each clause is written so that the database can answer it from one index. A scope has the
-// records of one namespace. A gap is a record that marks missing records. Gaps get their own clause, because they ignore most conditions.
+// This file turns a query into WHERE clauses. Each clause is written so that the database can serve it from one index. Gaps get their own
+// clause, because they ignore most conditions.
 
 // filter is the WHERE clause of a scan.
 type filter struct {

@@ -13,8 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// This file reads a page of records, and checks that the reader has missed none since its previous page. The head is the highest record
-// number so far. A scope has the records of one namespace. A gap is a record that marks missing records.
+// This file reads a page of records, and checks that the reader has missed none since its previous page.
 
 // row is a stored record that is not decoded yet.
 type row struct {

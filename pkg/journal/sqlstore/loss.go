@@ -9,8 +9,7 @@ import (
 )
 
 // A database can lose records, for example when it is replaced by an older copy. Clients may have seen the numbers of those records, so the
-// numbers must not be used again. This file moves the head, the highest record number, past them. It also appends a gap: a record that
-// tells readers in which time records may be missing.
+// numbers must not be used again. This file moves the head past them. It also appends a gap.
 
 // noteLoss compares the head of the database with batch.KnownHead, the highest number that the servers have seen. If the head is lower, the
 // database has lost records. noteLoss then skips the lost numbers and records a gap. In a new database, it sets the first number.

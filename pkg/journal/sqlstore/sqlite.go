@@ -75,8 +75,8 @@ func (e *sqliteEngine) connect(context.Context) (*connections, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The driver applies pragmas in the order of the alphabet. auto_vacuum works only before journal_mode has created the database.
-	// With synchronous, a confirmed record survives a loss of power.
+	// The driver applies pragmas in alphabetical order. auto_vacuum works only before journal_mode has created the database. With
+	// synchronous, a confirmed record survives a power failure.
 	writer, err := sql.Open("sqlite", address(e.file, shared+"&_txlock=immediate&_pragma=auto_vacuum(incremental)"+
 		fmt.Sprintf("&_pragma=journal_mode(wal)&_pragma=synchronous(full)&_pragma=wal_autocheckpoint(%d)&_pragma=journal_size_limit(%d)",
 			maxLogBytes/2/pageBytes, maxLogBytes)))
@@ -198,7 +198,7 @@ func (e *sqliteEngine) boundSize(ctx context.Context, tx *sql.Tx, extra int64) e
 }
 
 // capacity returns the size to which the database file may grow: its current size plus the spare disk space, but between MinBytes and
-// maxBytes. Each of these limits leaves room for the write-ahead log.
+// maxBytes. Each of these limits reserves space for the write-ahead log.
 func capacity(size, maxBytes, spareBytes int64) int64 {
 	spareForMainFile := max(0, min(spareBytes, maxBytes)-logBytes)
 	const smallest = MinBytes - logBytes

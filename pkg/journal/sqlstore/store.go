@@ -1,7 +1,8 @@
 // Package sqlstore keeps the journal in SQLite or PostgreSQL (requirement R-04).
 //
 // Every write locks the only row of journal_state, so numbers commit in their order. Records never change, so a reader needs no
-// transaction: it reads the head first, and ignores higher numbers.
+// transaction: it reads the head first, and ignores higher numbers. A scope has the records of one namespace. A span is a block of
+// consecutive record numbers with its time range.
 package sqlstore
 
 import (
@@ -30,7 +31,7 @@ const (
 
 // Options are the settings of a Store. Set either File or URL.
 type Options struct {
-	// File is the path of a SQLite database. Its folder is created if needed. Several processes on one machine may share it.
+	// File is the path of a SQLite database. Its directory is created if needed. Several processes on one machine may share it.
 	File string
 	// URL is the address of a PostgreSQL database.
 	URL string
@@ -70,7 +71,7 @@ type engine interface {
 	classify(err error) failure
 	// verify reads the whole database, and returns errDamaged if it finds damage.
 	verify(ctx context.Context, db *sql.DB) error
-	// setAside makes room for a new database after damage.
+	// setAside moves a damaged database out of the way.
 	setAside() error
 	// schema adapts the statements that create the tables.
 	schema(statement string) string

@@ -15,8 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// This file deletes old records, by age and by size. The head is the highest record number so far. A scope has the records of one
-// namespace. A span is a block of consecutive numbers with its range of times. A gap is a record that marks missing records.
+// This file deletes old records, by age and by size.
 
 const (
 	// One transaction deletes at most this much. That is twice a batch of the journal, so trimming keeps up with appending.

@@ -21,8 +21,7 @@ var errDamaged = errors.New("the database of the journal is damaged")
 func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err error) {
 	s.verifying.Lock()
 	defer s.verifying.Unlock()
-	// A scope, which has the records of one namespace, stores their total size. If the actual size differs, another program has deleted
-	// records.
+	// A scope stores their total size. If the actual size differs, another program has deleted records.
 	actualBytes := fmt.Sprintf(`(SELECT COALESCE(SUM(LENGTH(body) + %d), 0) FROM journal_records WHERE scope = journal_scopes.id)`,
 		rowOverhead)
 	var changed []scope

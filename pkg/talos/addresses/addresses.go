@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Max is the maximum number of addresses to try per machine, because each silent address costs time.
+// Max is the maximum number of addresses to try per machine, because each unresponsive address costs time.
 const Max = 4
 
 // Of returns spec.endpoint, followed by the IPv4 addresses in the machine's approved network configuration. Reading from a machine

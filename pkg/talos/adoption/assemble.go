@@ -9,8 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// This file writes the changes that adopted machines need into the patches of a plan. A change is one difference between the generated
-// and the running configuration. Its scope is the group of machines that get it: all machines, all machines of one role, or one machine.
+// This file writes the changes that adopted machines need into the patches of a plan.
 
 // assembleWithSharedPatches returns a plan in which the changes that machines have in common are patches of the cluster. New machines get
 // only those patches. So if they are not valid without the machines' own patches, each machine gets its own copy instead.

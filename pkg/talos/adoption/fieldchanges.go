@@ -11,7 +11,7 @@ import (
 
 // This file compares a generated document of a Talos configuration with the running one, field by field. Each difference becomes a change
 // for a patch. When Talos applies a patch, it overwrites scalars, merges mappings and appends to lists. So a change that turns the list [a]
-// into [b] must first remove the list. The main document is the one without a kind.
+// into [b] must first remove the list.
 
 // fieldDepth is the depth of fields such as machine.network.interfaces. A new value at this depth is not split into several changes,
 // because its parts are often valid only together.

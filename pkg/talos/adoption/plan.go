@@ -128,7 +128,7 @@ func (p *planner) addMembers(machines []Machine) error {
 		return refuse("Add the control planes to --nodes.", "no machine is a control plane")
 	}
 	for _, m := range p.members {
-		// Accept a common serial number or MAC address. Both machines have answered, so this is not one machine that is listed twice.
+		// Accept a common serial number or MAC address. Both machines have responded, so this is not one machine that is listed twice.
 		m.object.Spec.AcceptSharedHardware = slices.ContainsFunc(p.members, m.sharesHardware)
 	}
 	return nil

@@ -103,7 +103,7 @@ type node struct {
 	Machine
 	addresses []netip.Addr
 	members   []machine.Member
-	// etcd is empty on a worker, and if etcd does not answer.
+	// etcd is empty on a worker, and if etcd does not respond.
 	etcd []machine.EtcdMember
 }
 
@@ -115,7 +115,7 @@ type reader struct {
 	named []netip.Addr
 }
 
-// readEndpoint reads the machines behind all addresses of an endpoint. At least one must answer.
+// readEndpoint reads the machines behind all addresses of an endpoint. At least one must respond.
 func (r *reader) readEndpoint(ctx context.Context, endpoint string) error {
 	addresses, err := resolve(ctx, endpoint)
 	answered := false
@@ -144,7 +144,7 @@ func (r *reader) readDiscoveredMembers(ctx context.Context) error {
 }
 
 // readMember tries the addresses of a cluster member until a machine with its host name has been read. A successful read is not enough,
-// because another machine may answer at the address. If the member is not found, it returns the first error.
+// because another machine may respond at the address. If the member is not found, it returns the first error.
 func (r *reader) readMember(ctx context.Context, member machine.Member) error {
 	var first error
 	for _, address := range nearestFirst(member.Addresses, r.named) {
@@ -166,7 +166,7 @@ func (r *reader) has(hostname string) bool {
 	return slices.ContainsFunc(r.nodes, func(n node) bool { return strings.EqualFold(n.Hostname, short) })
 }
 
-// read adds the machine that answers at an address, unless it is known. One connection reaches one machine, even through a load balancer.
+// read adds the machine that responds at an address, unless it is known. One connection reaches one machine, even through a load balancer.
 func (r *reader) read(ctx context.Context, address netip.AddrPort) error {
 	session, found, err := r.connect(ctx, address)
 	if err != nil {
@@ -185,7 +185,7 @@ func (r *reader) read(ctx context.Context, address netip.AddrPort) error {
 	if found.members, err = session.Members(ctx); err != nil {
 		return err
 	}
-	found.etcd, _ = session.EtcdMembers(ctx) // Ignore an error, because checkEtcd needs the answer of only one machine.
+	found.etcd, _ = session.EtcdMembers(ctx) // Ignore an error, because checkEtcd needs the response of only one machine.
 	r.nodes = append(r.nodes, found)
 	return nil
 }
@@ -234,7 +234,7 @@ func (r *reader) checkEtcd() error {
 	return nil
 }
 
-// ownAddress returns an address of a machine at which it answers.
+// ownAddress returns an address of a machine at which it responds.
 func (r *reader) ownAddress(ctx context.Context, n node) (netip.Addr, error) {
 	candidates := nearestFirst(fixedAddresses(n.addresses, n.Config), r.named)
 	for _, address := range candidates {

@@ -74,7 +74,7 @@ func scopeOf(c change, owner *member, all []*member, kubernetesVersion string) s
 	case slices.ContainsFunc(sameRole, lacksChange) || c.isWrongForNewMachines(kubernetesVersion):
 		return onlyOwner
 	// No other machine has the change, so after the first case the owner must be the only machine of its role. Nothing then shows whether
-	// the change is meant to be shared, so judge by its content.
+	// the change is meant to be shared, so decide by its content.
 	case onlyOwnerHasIt && c.mayBelongToOneMachine():
 		return onlyOwner
 	// All machines of this role have the change, but a machine of the other role does not.

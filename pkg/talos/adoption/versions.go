@@ -13,7 +13,6 @@ import (
 )
 
 // chooseVersions derives three fields of the TalosCluster from the running machines: kubernetesVersion, installImage and versionContract.
-// The contract is the Talos version whose format and defaults the generated configurations have.
 func (p *planner) chooseVersions() error {
 	var talosVersions, kubernetesVersions, installers []string
 	for _, m := range p.members {
@@ -118,7 +117,7 @@ func (p *planner) patchSize(m *member) (int, error) {
 	return size, err
 }
 
-// oldest returns the lowest of the texts that are versions, or "".
+// oldest returns the lowest of the strings that are versions, or "".
 func oldest(texts []string) string {
 	var lowest *version.Version
 	for _, text := range texts {
@@ -136,7 +135,7 @@ func oldest(texts []string) string {
 	return "v" + lowest.String()
 }
 
-// mostCommon returns the first of the most frequent texts.
+// mostCommon returns the first of the most frequent strings.
 func mostCommon(texts []string) string {
 	count := map[string]int{}
 	for _, text := range texts {

@@ -17,7 +17,7 @@ import (
 )
 
 // checkEffect refuses changes that a running machine must never get, such as a new host name. It warns of changes that take effect only
-// with the next upgrade of Kubernetes.
+// with the next Kubernetes upgrade.
 func (c configChange) checkEffect() *field.Error {
 	if !c.previousIsOnMachine() || bytes.Equal(c.before.Config, c.after.Config) {
 		return nil
@@ -29,7 +29,7 @@ func (c configChange) checkEffect() *field.Error {
 	if result.Class == kinds.Refused {
 		return c.refuse(slices.DeleteFunc(result.Changes, func(found effect.Change) bool { return found.Class != kinds.Refused }))
 	}
-	// No warning is needed if the same edit begins an upgrade of Kubernetes.
+	// No warning is needed if the same edit begins a Kubernetes upgrade.
 	if isUpgrade := c.oldInput.Cluster.Spec.KubernetesVersion != c.newInput.Cluster.Spec.KubernetesVersion; isUpgrade {
 		return nil
 	}

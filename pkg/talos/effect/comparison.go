@@ -15,7 +15,7 @@ import (
 )
 
 // Many settings of Talos have two spellings: an old field in the main document, and a field in a document of its own kind. A comparison
-// treats both as one field. "The machinery" is Talos's library for configurations.
+// treats both as one field. The machinery is Talos's library for configurations.
 
 // errUnreadable has no cause, because the cause may quote the configuration.
 var errUnreadable = errors.New("the configuration is not readable")

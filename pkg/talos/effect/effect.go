@@ -1,4 +1,4 @@
-// Package effect decides what a change of the configuration does to a machine that has run (requirement L-11).
+// Package effect decides what a configuration change does to a machine that has run (requirement L-11).
 //
 // Asking Talos is not enough. Talos reports that most changes need no reboot, even those that end all containers, and those that running
 // services ignore. So package kinds has rules that give each field a class, such as Live, NeedsReboot or Refused.

@@ -39,7 +39,7 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	if mismatch := verifyMedium(machine, (*v1alpha1.BootMedium)(read.BootMedium)); mismatch != nil {
 		return mismatch
 	}
-	// Check the stage too, because a machine that has just got a configuration still answers in maintenance mode for a moment.
+	// Check the stage too, because a machine that has just got a configuration still responds in maintenance mode for a moment.
 	switch read.Stage {
 	case "", "unknown", "maintenance":
 		return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
-// OtherMachineError is the error for an address at which another machine of the cluster answers.
+// OtherMachineError is the error for an address at which another machine of the cluster responds.
 type OtherMachineError struct {
 	Address string
 	// UUID is the one that the machine reports.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// Talos has no codes for these responses, so only their texts identify them. No other file reads the errors of a node.
+// Talos has no codes for these responses, so only their strings identify them. No other file reads the errors of a node.
 var (
 	// notInstallable matches the response of a node that cannot install any Talos.
 	notInstallable = regexp.MustCompile(`is not (installed|supported)`)
@@ -22,7 +22,7 @@ var (
 	pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)
 	// serviceExit matches the end of a service's event: the exit code, and the quoted end of the log.
 	serviceExit = regexp.MustCompile(`\b((?:exit code|exit status|signal:) \w+)(?: \(last log (".*")\))?`)
-	// unknownFlag matches the refusal of a flag by etcd and by the programs of Kubernetes. Its group has the name without a value.
+	// unknownFlag matches the refusal of a flag by etcd and by the Kubernetes components. Its group has the name without a value.
 	unknownFlag = regexp.MustCompile(`(?m)(?:unknown flag: -|flag provided but not defined: )-([a-zA-Z0-9_.-]{1,64})$`)
 	// diffStart matches the beginning of a diff of configurations.
 	diffStart = regexp.MustCompile(`(?i)\bdiff:|(?m)^(--- |\+\+\+ |@@ )`)

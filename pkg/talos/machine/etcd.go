@@ -84,8 +84,8 @@ func peerAddresses(urls []string) []netip.Addr {
 	return addresses
 }
 
-// etcdHasData reports whether etcd has data on the node. If it returns an error, the answer is unknown, even if the
-// directory does not exist: early in the boot, the disk is not mounted yet.
+// etcdHasData reports whether etcd has data on the node. If it returns an error, the result is unknown, even if the directory does not
+// exist: early in the boot, the disk is not mounted yet.
 func (s *session) etcdHasData(ctx context.Context) (bool, error) {
 	if err := s.checkEtcdMount(ctx); err != nil {
 		return false, err

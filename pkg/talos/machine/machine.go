@@ -124,7 +124,7 @@ type Client interface {
 	Close() error
 }
 
-// Status is the status of a node. Its texts are from the node, with limited length and without control characters.
+// Status is the status of a node. Its strings are from the node, with limited length and without control characters.
 type Status struct {
 	// Stage is Talos's machine stage: booting, installing, maintenance, running, rebooting, shutting down, resetting,
 	// upgrading. It is "" if the node does not report it yet.
@@ -133,7 +133,7 @@ type Status struct {
 	Ready bool
 	// Unmet are the conditions that are not met, each as "name: reason".
 	Unmet []string
-	// WaitsForTime is true if no time server has answered since the boot. etcd and the kubelet wait for that.
+	// WaitsForTime is true if no time server has responded since the boot. etcd and the kubelet wait for that.
 	WaitsForTime bool
 	// InstallProblem is why an installation makes no progress, or "" if the node reports no cause.
 	InstallProblem string

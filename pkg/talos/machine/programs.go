@@ -29,8 +29,8 @@ const (
 
 // Programs is the state of the services and the control plane of a node.
 type Programs struct {
-	// PodVersions has, for each program of the control plane, the PodVersion of the static pod that Talos has rendered. The kubelet starts
-	// that pod some seconds later. To learn whether it runs yet, compare this value with the PodVersion of the mirror pod in Kubernetes.
+	// PodVersions has, for each control plane component, the PodVersion of the static pod that Talos has rendered. The kubelet starts that
+	// pod some seconds later. To learn whether it runs yet, compare this value with the PodVersion of the mirror pod in Kubernetes.
 	PodVersions map[string]string
 	// Unrendered are the programs whose static pod does not have the settings of the running configuration. Talos accepts settings which it
 	// cannot render, such as a mistyped audit policy. The previous pod then stays ready, and is missing after the next boot.

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 )
 
-// Talos starts the programs of a control plane in two steps. It turns the configuration into internal resources with settings, and then
+// Talos starts the control plane components in two steps. It turns the configuration into internal resources with settings, and then
 // renders a static pod from those. If the second step fails, Talos reports no error, and the previous pod keeps running.
 //
 // This file detects such an unrendered pod. Each resource has a version that grows with each change, and the annotations of a pod have

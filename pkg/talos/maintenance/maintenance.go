@@ -31,8 +31,8 @@ type Client interface {
 // connections.
 type Factory func(ctx context.Context, address string) (Client, error)
 
-// Hardware is the hardware that a node reports. The peer is not authenticated, so texts and lists have limited length and
-// contain no control characters. Do not trust the values.
+// Hardware is the hardware that a node reports. The peer is not authenticated, so strings and lists have limited length and contain no
+// control characters. Do not trust the values.
 type Hardware struct {
 	// UUID, Serial, Manufacturer and Product are from the node's SMBIOS and may be placeholders.
 	UUID         string

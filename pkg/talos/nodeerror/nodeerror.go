@@ -77,7 +77,7 @@ func ClassOf(err error) Class {
 	return ""
 }
 
-// CauseOf returns the error of an ended context, so that the caller can distinguish its own cancellation from a silent node.
+// CauseOf returns the error of an ended context, so that the caller can distinguish its own cancellation from an unresponsive node.
 func CauseOf(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

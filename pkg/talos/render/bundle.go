@@ -136,8 +136,8 @@ func hasOSCA(bundle *secrets.Bundle) bool {
 	return hasCertificates && bundle.Certs.OS != nil
 }
 
-// Redact removes all values of a bundle from a text. It also removes the beginning of a value at the end of the text, because
-// texts from nodes may be truncated.
+// Redact removes all values of a bundle from a text. It also removes the beginning of a value at the end of the text, because strings from
+// nodes may be truncated.
 func Redact(text string, bundle *secrets.Bundle) string {
 	values := BundleMaterial(bundle)
 	for _, value := range values {

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Component is a program of Kubernetes that has its own image in a configuration.
+// Component is a Kubernetes component that has its own image in a configuration.
 type Component string
 
 // The components.
@@ -50,7 +50,7 @@ func (c Component) Image(version string) string {
 	}[c] + ":" + version
 }
 
-// Upgrading reports whether an upgrade of Kubernetes decides the versions of a cluster's components.
+// Upgrading reports whether a Kubernetes upgrade decides the versions of a cluster's components.
 func Upgrading(cluster *v1alpha1.TalosCluster) bool {
 	return cluster.Status.Upgrade != nil && cluster.Status.Upgrade.Components != nil
 }
@@ -69,7 +69,7 @@ func VersionsOf(cluster *v1alpha1.TalosCluster) v1alpha1.KubernetesComponents {
 	return versions
 }
 
-// AfterUpgrade returns a cluster as it is after an upgrade of Kubernetes to a version. The copy is shallow.
+// AfterUpgrade returns a cluster as it is after a Kubernetes upgrade to a version. The copy is shallow.
 func AfterUpgrade(cluster *v1alpha1.TalosCluster, version string) *v1alpha1.TalosCluster {
 	after := *cluster
 	after.Spec.KubernetesVersion = version

@@ -14,8 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// This file converts spec.install and spec.diskRoles of a machine to settings of Talos. The contract is the Talos version whose format
-// the configuration has.
+// This file converts spec.install and spec.diskRoles of a machine to settings of Talos.
 
 // patchesDecideInstall reports whether a machine has only the install section that its patches give it. An adopted machine is never
 // installed, and may have a disk selector that spec.install cannot express.
@@ -62,7 +61,7 @@ func addInstall(main document, machine *v1alpha1.TalosMachineSpec, contract *con
 	return []document{kind("UnattendedInstallConfig", document{"provisioning": provisioning})}, nil
 }
 
-// pathExpression returns the CEL expression for the disk with a path. Paths in folders such as /dev/disk/by-id are symbolic links.
+// pathExpression returns the CEL expression for the disk with a path. Paths in directories such as /dev/disk/by-id are symbolic links.
 func pathExpression(disk string) string {
 	if path.Dir(disk) == "/dev" {
 		return fmt.Sprintf("disk.dev_path == %q", disk)

@@ -14,7 +14,7 @@ import (
 )
 
 // generateConfig returns the base configuration of a role, as talosctl gen config does. It uses Talos's Go library, the machinery. The
-// contract is the Talos version whose format and defaults the result has. The caller adds the machine's own settings and the patches.
+// caller adds the machine's own settings and the patches.
 func generateConfig(in Input, contract *config.VersionContract, role machine.Type) (config.Provider, error) {
 	cluster := &in.Cluster.Spec
 	// Without a bundle, the machinery would generate the secrets of a new cluster.

@@ -14,8 +14,8 @@ import (
 )
 
 // An installer is the container image from which a machine installs Talos. An image factory builds one for each schematic, which is the
-// hash of a set of extensions and board files (the overlay). The name is FACTORY/PLATFORM-installer[-secureboot]/SCHEMATIC:VERSION.
-// The vanilla schematic has no extensions. The boot medium describes the Talos that a machine has booted, for example from a USB stick.
+// hash of a set of extensions and board files (the overlay). The name is FACTORY/PLATFORM-installer[-secureboot]/SCHEMATIC:VERSION. The
+// vanilla schematic has no extensions.
 
 const (
 	// plainInstaller ends the name of the installer without extensions and overlay, on ghcr.io and on its mirrors.
@@ -78,7 +78,7 @@ func schematicOf(repository string) string {
 	return ImageSchematic(repository)
 }
 
-// signatureProblem returns why a machine's Secure Boot would refuse the Talos of an installer, or "". It judges only by the name of the
+// signatureProblem returns why a machine's Secure Boot would refuse the Talos of an installer, or "". It evaluates only by the name of the
 // repository, so "" is no guarantee.
 func signatureProblem(repository string, medium v1alpha1.BootMedium) string {
 	if !ptr.Deref(medium.SecureBoot, false) {
@@ -150,7 +150,7 @@ func ValidateTalosUpgrade(to, kubernetesVersion string, machine *v1alpha1.TalosM
 	if err != nil {
 		return errors.New("must be a full version such as v1.14.1")
 	}
-	// Check the kubelet's version too, because during an upgrade of Kubernetes it is older than that of the API server.
+	// Check the kubelet's version too, because during a Kubernetes upgrade it is older than that of the API server.
 	kubelet := ptr.Deref(machine.Status.Components, v1alpha1.KubernetesComponents{}).Kubelet
 	for _, kubernetes := range []string{kubernetesVersion, machine.Status.KubernetesVersion, kubelet} {
 		if kubernetes != "" && checkPairing(to, kubernetes) != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// A new machine boots Talos from a medium, such as a USB stick, and then writes Talos to its disk with an installer image. By default
-// that image has the same build as the medium, but a user can declare another one. This file checks the image before the machine gets its
-// first configuration. A schematic is the id of a set of Talos extensions.
+// A new machine boots Talos from a medium, such as a USB stick, and then writes Talos to its disk with an installer image. By default that
+// image has the same build as the medium, but a user can declare another one. This file checks the image before the machine gets its first
+// configuration.
 
 // InstallerFit is the result of CheckInstaller. Its messages do not quote a declared image, which may come from a Secret.
 type InstallerFit struct {

@@ -19,8 +19,8 @@ type document = map[string]any
 // machinePatch returns a YAML patch with the settings that the machine's approval decides. YAML is Talos's stable interface;
 // its Go types change with each version.
 func machinePatch(machine *v1alpha1.TalosMachineSpec, contract *config.VersionContract) ([]byte, error) {
-	// main is the section machine of the main document. Depending on the contract, which is the format of the configuration, the functions
-	// below add their settings to it, or return separate documents.
+	// main is the section machine of the main document. Depending on the contract, the functions below add their settings to it, or return
+	// separate documents.
 	main := document{}
 	install, installErr := addInstall(main, machine, contract)
 	node, nodeErr := addNode(main, machine, contract)

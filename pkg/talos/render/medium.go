@@ -11,9 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// The boot medium is the Talos that a new machine has booted, for example from a USB stick. By default the machine installs the same
-// build: the same version, platform, Secure Boot state and schematic, which identifies the extensions. This file finds the installer
-// image with that build in Talos's public image factory.
+// By default a machine installs the same build as its boot medium: the same version, platform, Secure Boot state and schematic. This file
+// finds the installer image with that build in Talos's public image factory.
 
 const (
 	publicFactory    = "factory.talos.dev"

@@ -111,7 +111,7 @@ func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
 	if err := checkDocuments(patch); err != nil {
 		return nil, err
 	}
-	// Do not use LoadPatches, because it opens files for some texts.
+	// Do not use LoadPatches, because it opens files for some strings.
 	loaded, err := configpatcher.LoadPatch(patch)
 	if err != nil {
 		if kind := unknownKind.FindStringSubmatch(err.Error()); kind != nil {

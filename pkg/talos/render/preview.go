@@ -30,7 +30,7 @@ type PreviewResult struct {
 }
 
 // Preview renders a configuration without the cluster's bundle. It leaves out patches whose Secret is not available.
-// During an upgrade of Kubernetes, the result has the final versions.
+// During a Kubernetes upgrade, the result has the final versions.
 func Preview(in Input) (PreviewResult, error) {
 	patches := availablePatches(in)
 	cluster := AfterUpgrade(in.Cluster, in.Cluster.Spec.KubernetesVersion)

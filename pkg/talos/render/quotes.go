@@ -12,7 +12,7 @@ import (
 // ambiguous matches a text in single quotes that YAML 1.1 would otherwise read as a boolean, a number with base 60, or a merge key.
 var ambiguous = regexp.MustCompile(`'(y|Y|yes|Yes|YES|on|On|ON|n|N|no|No|NO|off|Off|OFF|<<|[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)'`)
 
-// withDoubleQuotes writes ambiguous texts in double quotes: 'off' becomes "off". Versions of the YAML library choose different quotes, so
+// withDoubleQuotes writes ambiguous strings in double quotes: 'off' becomes "off". Versions of the YAML library choose different quotes, so
 // without this an update of the library would change the hashes of running configurations.
 func withDoubleQuotes(text []byte) ([]byte, error) {
 	if !ambiguous.Match(text) {

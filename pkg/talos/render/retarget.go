@@ -41,7 +41,7 @@ func ValidateRetarget(cluster *v1alpha1.TalosCluster, to string, machines []*v1a
 	return nil
 }
 
-// UpgradeFailed reports whether an upgrade of Kubernetes has stopped at a failed step.
+// UpgradeFailed reports whether a Kubernetes upgrade has stopped at a failed step.
 func UpgradeFailed(cluster *v1alpha1.TalosCluster) bool {
 	hasProgress := Upgrading(cluster) && cluster.Status.Upgrade.Kubernetes != nil
 	return hasProgress && cluster.Status.Upgrade.Kubernetes.Phase == v1alpha1.UpgradeFailed

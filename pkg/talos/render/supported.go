@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// A patch can be valid for the Talos library in this server, and still not work with the Talos version of a machine. This file refuses
-// such settings. The contract is the Talos version whose format the cluster's configurations have. No machine may be older than it.
+// A patch can be valid for the Talos library in this server, and still not work with the Talos version of a machine. This file refuses such
+// settings. No machine may be older than the version contract.
 
 // isNew reports whether a machine has reported its boot medium, and waits for its first configuration.
 func isNew(machine *v1alpha1.TalosMachine) bool {

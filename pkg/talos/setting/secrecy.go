@@ -34,7 +34,7 @@ var (
 	secretManifest = regexp.MustCompile(`(?m)^kind:[ \t]+["']?Secret["']?$`)
 	manifestData   = regexp.MustCompile(`(?m)^(data|stringData):`)
 
-	// noSecret matches texts that are too short or too regular for a secret: booleans, small numbers and durations.
+	// noSecret matches strings that are too short or too regular for a secret: booleans, small numbers and durations.
 	noSecret = regexp.MustCompile(`^(|true|false|\d{1,3}|(\d{1,3}[hms])+)$`)
 )
 

@@ -21,7 +21,7 @@ type Source struct {
 	SecretName string
 	SecretData map[string][]byte
 	Dir        string
-	// Keep is the number of backups to keep in the folder.
+	// Keep is the number of backups to keep in the directory.
 	Keep int
 	// Members must not be empty. The first complete snapshot becomes the backup.
 	Members []Member

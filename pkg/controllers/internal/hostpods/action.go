@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// NodeLostAfter is how long a node must be NotReady or unreachable, and its pod silent, before the pod is replaced. A pod
-	// that answers is alive, even if its node sends no heartbeat.
+	// NodeLostAfter is how long a node must be NotReady or unreachable, and its pod unresponsive, before the pod is replaced. A pod that
+	// responds is alive, even if its node sends no heartbeat.
 	NodeLostAfter = 15 * time.Second
 	// RecreateInterval is the minimum age of a pod before it is replaced because it failed or lost its node. The next pod may fail too.
 	RecreateInterval = 10 * time.Second
@@ -27,7 +27,7 @@ const (
 	// NameConflictRetry is the time until the next attempt if another object has the name. Informers do not report that object.
 	NameConflictRetry = 15 * time.Second
 
-	// responseCheck is the time until the next reconcile of an answering pod on a lost node. No event reports that it fell silent.
+	// responseCheck is the time until the next reconcile of a responsive pod on a lost node. No event reports that it stopped responding.
 	responseCheck = 5 * time.Second
 )
 
@@ -66,10 +66,10 @@ type NodeHealth struct {
 	Drain string
 }
 
-// UnresponsiveFor returns the time since a pod last answered this server, or since the server started to listen.
+// UnresponsiveFor returns the time since a pod last responded to this server, or since the server started to listen.
 type UnresponsiveFor func(pod *corev1.Pod) time.Duration
 
-// Decide compares a pod with the wanted one. The pod is nil if it does not exist. Silent is the time since it last answered.
+// Decide compares a pod with the wanted one. The pod is nil if it does not exist. Silent is the time since it last responded.
 func Decide(have, want *corev1.Pod, node NodeHealth, unresponsiveFor time.Duration, now time.Time) Decision {
 	if have == nil {
 		return Decision{Action: Create, Reason: "the pod does not exist"}
@@ -99,11 +99,11 @@ func (d Decision) withRecheck(wait time.Duration) Decision {
 }
 
 // timeUntilLost returns how long to wait before a pod on a lost node is checked again. The result is 0 or negative once the pod itself
-// counts as lost: the node has been lost for NodeLostAfter, and the pod has also been silent for that long.
+// counts as lost: the node has been lost for NodeLostAfter, and the pod has also been unresponsive for that long.
 func timeUntilLost(node NodeHealth, unresponsiveFor time.Duration, now time.Time) time.Duration {
 	wait := NodeLostAfter - now.Sub(node.Since)
 	if remaining := NodeLostAfter - unresponsiveFor; remaining > 0 {
-		// Poll, because no event reports whether the pod still answers.
+		// Poll, because no event reports whether the pod still responds.
 		wait = max(wait, min(remaining, responseCheck))
 	}
 	return wait

@@ -47,7 +47,7 @@ func Draining(nodes caches.Nodes, pod *corev1.Pod) bool {
 	return node != nil && drainOf(node) != ""
 }
 
-// HasDestination reports whether a ready node other than its own would take a pod. It does not know whether that node has room.
+// HasDestination reports whether a ready node other than its own would take a pod. It does not know whether that node has capacity.
 func HasDestination(nodes caches.Nodes, pod *corev1.Pod) bool {
 	return slices.ContainsFunc(nodes.All(), func(node *corev1.Node) bool { return isDestination(node, pod) })
 }

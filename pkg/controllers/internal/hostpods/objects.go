@@ -37,7 +37,7 @@ func (o Objects) ownedByInstallation(object metav1.Object, installation string) 
 }
 
 // EnsureConfigMap creates or updates a ConfigMap, and returns it as stored. have is the cached ConfigMap or nil, and describe sets the
-// content. If a ConfigMap of another owner has the name, that ConfigMap is returned as foreign and is not changed. All results are nil if
+// content. If a ConfigMap of another owner has the name, that ConfigMap is returned as unowned and is not changed. All results are nil if
 // the ConfigMap cannot be created because its namespace is being deleted.
 func (o Objects) EnsureConfigMap(
 	ctx context.Context, namespace, name string, have *corev1.ConfigMap, describe func(*corev1.ConfigMap),
@@ -108,7 +108,7 @@ func (o Objects) DeleteConfigMap(ctx context.Context, configMap *corev1.ConfigMa
 	return nil
 }
 
-// CreatePod creates a pod. If a pod of another owner has the name, it returns that one as foreign and does not change it.
+// CreatePod creates a pod. If a pod of another owner has the name, it returns that one as unowned and does not change it.
 func (o Objects) CreatePod(ctx context.Context, want *corev1.Pod) (unowned *corev1.Pod, err error) {
 	installation, err := o.Installation(ctx)
 	if err != nil {

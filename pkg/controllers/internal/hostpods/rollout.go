@@ -16,12 +16,12 @@ const (
 	maxReplacements = 10
 	// replacementTime is the time after which an unfinished replacement loses its slot.
 	replacementTime = 2 * time.Minute
-	// SlotCheck is the time until the next attempt of a pod that waits for a slot of the Rollout.
+	// SlotCheck is the time until the next attempt of a pod that waits for a Rollout slot.
 	SlotCheck = 2 * time.Second
 )
 
-// Rollout decides when running pods are replaced after a change of their spec, or because their node is drained. Only a few are replaced
-// at the same time, and never a probe and a runtime of the same namespace: while one is away, the other supervises the devices.
+// Rollout decides when running pods are replaced after a change of their spec, or because their node is drained. Only a few are replaced at
+// the same time, and never a probe and a runtime of the same namespace: while one is unavailable, the other supervises the devices.
 type Rollout struct {
 	clock clock.PassiveClock
 
@@ -94,7 +94,7 @@ func SameSpec(have, want *corev1.Pod) bool {
 	return have.Annotations[podspec.SpecHashAnnotation] == want.Annotations[podspec.SpecHashAnnotation]
 }
 
-// KeepSpec makes Decide accept the spec of a pod that waits for a slot of the Rollout.
+// KeepSpec makes Decide accept the spec of a pod that waits for a Rollout slot.
 func KeepSpec(have, want *corev1.Pod) {
 	want.Annotations[podspec.SpecHashAnnotation] = have.Annotations[podspec.SpecHashAnnotation]
 }

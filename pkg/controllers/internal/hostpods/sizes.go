@@ -18,13 +18,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// downsizePeriod is how long new pods of a program get a smaller size after one found no room.
+// downsizePeriod is how long new pods of a program get a smaller size after one found no capacity.
 const downsizePeriod = time.Minute
 
 // Sizer creates pods with smaller resource requests if the wanted ones do not fit, because a small pod is better than none. The requests
 // come in sizes: xs, s, m, l and so on. A pod of size l can fail in two ways:
 //   - The API server refuses it, for example because of a quota. Create then tries m, s and xs in the same call.
-//   - It is created, but the scheduler finds no node with enough room. A later reconcile calls Withdraw, which deletes the pod and
+//   - It is created, but the scheduler finds no node with enough capacity. A later reconcile calls Withdraw, which deletes the pod and
 //     remembers its size. The next Create begins with m.
 //
 // The parameter program identifies the probe or the runtime across these attempts.
@@ -43,13 +43,13 @@ type withdrawal struct {
 	at   time.Time
 }
 
-// NewSizer returns a Room for the pods that are built with a template.
+// NewSizer returns a Sizer for the pods that are built with a template.
 func NewSizer(objects Objects, template corev1.PodTemplateSpec, c clock.PassiveClock) *Sizer {
 	return &Sizer{objects: objects, template: template, clock: c, withdrawn: map[types.NamespacedName]withdrawal{}}
 }
 
-// Create is like Objects.CreatePod. If there is no room, it tries smaller sizes down to minSize.
-// foreign is a pod that has the wanted name, but does not belong to fieldplane.
+// Create is like Objects.CreatePod. If there is no capacity, it tries smaller sizes down to minSize.
+// unowned is a pod that has the wanted name, but does not belong to fieldplane.
 // If the pod starts smaller than wanted, why has the explanation for users.
 func (r *Sizer) Create(
 	ctx context.Context, program types.NamespacedName, want *corev1.Pod, minSize podspec.Size,
@@ -57,7 +57,7 @@ func (r *Sizer) Create(
 	wanted := podspec.SizeOf(want)
 	size := wanted
 	if last, found := r.lastWithdrawal(program); found {
-		// The scheduler found no room for the previous pod, so begin one size below it.
+		// The scheduler found no capacity for the previous pod, so begin one size below it.
 		nextSmaller := max(minSize, last.size-1)
 		size = min(wanted, nextSmaller)
 		why = NoCapacity(want)
@@ -91,7 +91,7 @@ func (r *Sizer) shrunk(want *corev1.Pod, size podspec.Size) *corev1.Pod {
 	return pod
 }
 
-// Withdraw deletes a pod that finds no room, if it is larger than minSize. The next Create then tries the next smaller size.
+// Withdraw deletes a pod that finds no capacity, if it is larger than minSize. The next Create then tries the next smaller size.
 func (r *Sizer) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, minSize podspec.Size) error {
 	if !LacksCapacity(have) || have.DeletionTimestamp != nil {
 		return nil
@@ -109,8 +109,8 @@ func (r *Sizer) Withdraw(ctx context.Context, program types.NamespacedName, have
 }
 
 // Outgrown reports whether a running pod should be replaced by a larger one. It compares with the size that the pod needed at its creation,
-// not with the size that it got. A pod that needed m, but found room only for s, is outgrown only when it needs l. Replacing it while it
-// still needs m would result in s again, in an endless loop.
+// not with the size that it got. A pod that needed m, but found capacity only for s, is outgrown only when it needs l. Replacing it while
+// it still needs m would result in s again, in an endless loop.
 func (r *Sizer) Outgrown(have, want *corev1.Pod) bool {
 	return have.Status.Phase == corev1.PodRunning && r.requestsMoreThan(want, podspec.WantedSizeOf(have))
 }

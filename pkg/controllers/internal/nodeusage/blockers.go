@@ -17,7 +17,7 @@ import (
 
 // When a node is drained, the runtime of a Unit and the probes that monitor its devices move to other nodes while the Unit keeps running.
 // The functions in this file return a blocker: a message for users that explains why such a move is impossible or stuck. A Unit with a
-// blocker must be held (paused in a safe state) before the node goes down.
+// blocker must be held before the node goes down.
 
 // runtimeBlocker returns why the active runtime of a Unit cannot switch over to a runtime on another node, or "".
 func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
@@ -42,8 +42,8 @@ func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 
 // switchoverBlocker returns why the move of a runtime is stuck, or "".
 func (p *Plant) switchoverBlocker(u activeUnit) string {
-	// The standby runtime is the new pod that will take over. If it is unschedulable, wait a moment before reporting that, because the
-	// controller first tries again with smaller resource requests.
+	// If the standby runtime is unschedulable, wait a moment before reporting that, because the controller first tries again with smaller
+	// resource requests.
 	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	unschedulable := deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable
 	if unschedulable && p.hasElapsed(deployed.LastTransitionTime, hostpods.RecreateInterval) {

@@ -15,9 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 )
 
-// A Unit depends on two kinds of pods: its runtime, which operates the equipment, and the probes, which monitor its devices (IOModules).
-// When a node is drained, these pods normally move to other nodes while the Unit keeps running. A blocker is a message that explains why
-// such a move is impossible or stuck. The node then becomes free only if the Unit is held, which means paused in a safe state.
+// A Unit depends on its runtime and on the probes of its devices. When a node is drained, these pods normally move to other nodes while the
+// Unit keeps running. If a move is blocked, the Unit must be held.
 
 // stuckAfter is the time after which a step of a move counts as stuck.
 const stuckAfter = 2 * time.Minute
@@ -118,8 +117,8 @@ func (u activeUnit) runsOnOverride(module *v1alpha1.IOModule) bool {
 	return u.Status.State != v1alpha1.UnitHeld && slices.ContainsFunc(u.Status.Overridden, overrides)
 }
 
-// probesMustStay reports whether the probes of a Unit must wait before they move. While a probe is away, only the runtime supervises the
-// devices, so that runtime must be healthy and not moving itself. A moving runtime may also need the probe's connections.
+// probesMustStay reports whether the probes of a Unit must wait before they move. While a probe is unavailable, only the runtime supervises
+// the devices, so that runtime must be healthy and not moving itself. A moving runtime may also need the probe's connections.
 func (p *Plant) probesMustStay(u activeUnit) bool {
 	if u.Status.State == v1alpha1.UnitHeld {
 		return false // the Unit is already stopped

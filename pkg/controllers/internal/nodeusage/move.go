@@ -13,9 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
-// A probe is a pod that monitors devices, often for several Units. If it moved to a node that cannot reach a device, it would report a
-// Fault, and the Units would be held (paused in a safe state). So a probe moves only to a node that is known to reach its devices. There
-// are two ways to know that:
+// Several Units often share a probe. If it moved to a node that cannot reach a device, it would report a Fault, and the Units would be
+// held. So a probe moves only to a node that is known to reach its devices. There are two ways to know that:
 //   - Normally, a pod on the new node makes a test connection to the device.
 //   - If the device has no free connection for a test, the probe must move to the node of the Unit's runtime, because that runtime is
 //     already connected to the device.

@@ -1,4 +1,4 @@
-// Package notice prepares texts for conditions and Events.
+// Package notice prepares strings for conditions and Events.
 package notice
 
 import (

@@ -15,7 +15,7 @@ import (
 const step = "events"
 
 // guarded wraps an informer's event handler, so that a panic affects only the object that caused it. That object is reported as failed, and
-// its event is repeated with growing delays until the handler succeeds or a newer event replaces it.
+// its event is repeated with backoff until the handler succeeds or a newer event replaces it.
 type guarded struct {
 	ctx     context.Context
 	handler cache.ResourceEventHandler

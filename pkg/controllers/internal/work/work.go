@@ -1,4 +1,4 @@
-// Package work is the frame of all controllers: sources of events, a queue of keys, and workers that reconcile one key at a time.
+// Package work is the framework of all controllers: sources of events, a queue of keys, and workers that reconcile one key at a time.
 package work
 
 import (
@@ -29,14 +29,14 @@ type Again struct {
 // After reconciles again after a delay.
 func After(pause time.Duration) Again { return Again{after: pause} }
 
-// Backoff reconciles again soon, with growing delays.
+// Backoff reconciles again soon, with backoff.
 func Backoff() Again { return Again{backoff: true} }
 
 // Workers reconcile the keys of a queue.
 type Workers struct {
 	// Object returns the object of a key. That object is marked as failed if Reconcile panics.
 	Object func(types.NamespacedName) failure.Object
-	// Count is the number of keys that are reconciled at the same time. Timeout bounds one reconcile.
+	// Count is the number of keys that are reconciled concurrently. Timeout bounds one reconcile.
 	Count   int
 	Timeout time.Duration
 	// Reconcile updates the object of a key. After an error or a panic it is repeated like Backoff.

@@ -21,7 +21,7 @@ import (
 const Name = "controlmodule"
 
 const (
-	// workers is the number of ControlModules that are reconciled at the same time.
+	// workers is the number of ControlModules that are reconciled concurrently.
 	workers = 4
 	// timeout bounds one reconcile.
 	timeout = 10 * time.Second

@@ -32,7 +32,7 @@ import (
 const Name = "devicescan"
 
 const (
-	// workers is the number of namespaces that are reconciled at the same time. A pod that does not answer keeps one of them for seconds.
+	// workers is the number of namespaces that are reconciled concurrently. A pod that does not respond keeps one of them for seconds.
 	workers = 16
 	// timeout bounds one reconcile.
 	timeout = time.Minute
@@ -40,7 +40,7 @@ const (
 	batchWindow = 200 * time.Millisecond
 	// pollPeriod is the time between two requests to the pod.
 	pollPeriod = time.Second
-	// startGrace is how long a new pod may not answer before the status shows the error.
+	// startGrace is how long a new pod may not respond before the status shows the error.
 	startGrace = 10 * time.Second
 
 	firstRetry = 100 * time.Millisecond

@@ -46,7 +46,7 @@ func (inv inventory) describe(devices []v1alpha1.FoundDevice) []v1alpha1.FoundDe
 	return described
 }
 
-// reported returns the devices that a pod reports. Users who can edit the namespace control the pod, so all texts are limited.
+// reported returns the devices that a pod reports. Users who can edit the namespace control the pod, so all strings are limited.
 func reported(result *probeapi.Scan) []v1alpha1.FoundDevice {
 	devices := slices.Clone(result.Devices[:min(len(result.Devices), probeapi.MaxFound)])
 	for i := range devices {

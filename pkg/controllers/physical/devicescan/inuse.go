@@ -13,11 +13,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
-// releaseTime is how long before its return to service a device counts as in use again. A running scan needs time to let go of it.
+// releaseTime is how long before its return to service a device counts as in use again. A running scan needs time to release it.
 const releaseTime = 30 * time.Second
 
-// inUse returns the endpoints (host:port) of a scan that IOModules use, sorted. A scan must not ask them: the device may accept only one
-// connection, and a gateway that waits for a missing unit cannot ask the others. IOModules that are out of service do not count.
+// inUse returns the endpoints (host:port) of a scan that IOModules use, sorted. A scan must not query them: the device may accept only one
+// connection, and a gateway that waits for a missing unit cannot poll the others. IOModules that are out of service do not count.
 func inUse(scan *v1alpha1.DeviceScanSpec, modules []*v1alpha1.IOModule, now time.Time) ([]string, error) {
 	declared, err := ranges.Parse(scan.Addresses, scan.Cidrs)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// A scan runs in a pod, which the controller polls for its progress. The scan is Pending until the pod first answers, and then Running
+// A scan runs in a pod, which the controller polls for its progress. The scan is Pending until the pod first responds, and then Running
 // until the pod reports that it is done. The functions in this file change only the status that they are given, and the caller stores it.
 
 // advance creates the pod of a scan, or asks it for its progress. It returns the time until the next step, or 0 to wait for an event.
@@ -50,7 +50,7 @@ func (c *Controller) advance(
 	})
 
 	// The config lists the devices that the scan must skip because IOModules use them. A pod with an older config could disturb such a
-	// device, so it is treated like a pod that does not answer.
+	// device, so it is treated like a pod that does not respond.
 	upToDate := pod != nil && pod.Annotations[podspec.ConfigHashAnnotation] == want.Annotations[podspec.ConfigHashAnnotation]
 	if upToDate && canRespond(pod) {
 		result, err := c.Query(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(podspec.APIPort)))
@@ -64,8 +64,8 @@ func (c *Controller) advance(
 	return c.handleNoResponse(ctx, scan, status, pod, want, configMap, config)
 }
 
-// handleNoResponse handles a scan whose pod is missing (nil), outdated or silent. It waits for a pod that may still answer. Otherwise a
-// scan that has not begun gets a new pod, and a running scan fails. It returns the time until the next step.
+// handleNoResponse handles a scan whose pod is missing (nil), outdated or unresponsive. It waits for a pod that may still respond.
+// Otherwise a scan that has not begun gets a new pod, and a running scan fails. It returns the time until the next step.
 func (c *Controller) handleNoResponse(
 	ctx context.Context, scan *v1alpha1.DeviceScan, status *v1alpha1.DeviceScanStatus,
 	pod, want *corev1.Pod, configMap *corev1.ConfigMap, config []byte,
@@ -75,7 +75,7 @@ func (c *Controller) handleNoResponse(
 		return 0, err
 	}
 	if decision.Action == hostpods.Keep {
-		// Silence is normal while the pod starts, so replace the error message that advance may have set.
+		// A missing response is normal while the pod starts, so replace the error message that advance may have set.
 		starting := pod.Status.Phase == corev1.PodPending || c.Clock.Since(pod.CreationTimestamp.Time) < startGrace
 		if starting && scan.Status.Phase == v1alpha1.ScanPending {
 			status.Message = "The pod starts"
@@ -119,8 +119,8 @@ func (c *Controller) decidePod(ctx context.Context, pod, want *corev1.Pod) (host
 			return hostpods.Decision{}, err
 		}
 	}
-	// Decide gives up a pod only if its node is lost and the pod has been silent for NodeLostAfter. This controller does not measure the
-	// silence, so it passes that limit, and only the state of the node counts.
+	// Decide gives up a pod only if its node is lost and the pod has been unresponsive for NodeLostAfter. This controller does not measure
+	// that time, so it passes that limit, and only the state of the node counts.
 	const unresponsive = hostpods.NodeLostAfter
 	decision := hostpods.Decide(pod, want, node, unresponsive, c.Clock.Now())
 	// Patch means that only the configuration differs. The pod of a scan is then replaced, not patched.
@@ -171,7 +171,7 @@ func (c *Controller) start(
 	return 0, nil
 }
 
-// reportNameConflict shows in the status that a foreign object has the name PodName. It returns the time until the next attempt.
+// reportNameConflict shows in the status that an unowned object has the name PodName. It returns the time until the next attempt.
 func reportNameConflict(status *v1alpha1.DeviceScanStatus) time.Duration {
 	status.Message = fmt.Sprintf(
 		"A Pod or ConfigMap %s does not belong to fieldplane, but the scan needs its name. Rename or delete it", PodName)

@@ -41,7 +41,7 @@ type plant struct {
 	clock *clocktesting.FakeClock
 	c     *Controller
 	made  int
-	// result and err are the answer of the pod.
+	// result and err are the response of the pod.
 	result probeapi.Scan
 	err    error
 	asked  string

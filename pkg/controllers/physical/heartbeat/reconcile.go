@@ -67,7 +67,7 @@ func (c *Controller) scheduleFirst(key types.NamespacedName, controller *v1alpha
 	}
 	at := last.Add(interval + c.jitter())
 	if at.Before(now) {
-		// After a restart of the server all heartbeats are overdue. Spread them.
+		// After a server restart all heartbeats are overdue. Spread them.
 		at = now.Add(c.jitter())
 	}
 	return c.schedule(key, controller.UID, at)

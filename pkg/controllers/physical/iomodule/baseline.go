@@ -15,7 +15,7 @@ import (
 )
 
 // The baseline of an IOModule is the identity and the OPC UA namespaces that its device reported first. A later difference shows that the
-// device was exchanged or programmed again.
+// device was replaced or programmed again.
 
 // compareWithBaseline completes the baseline in a new status, and sets the conditions that show differences from it.
 func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOModule, result assessment, now metav1.Time) {

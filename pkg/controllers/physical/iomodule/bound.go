@@ -9,11 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// An IOModule is bound if it refers to a Controller, the object for the computer that reaches its device. The state of such an IOModule
-// depends first on that Controller, and then on the Controller's probe or, in a simulation, on its heartbeat.
-//
-// The functions weigh… return the "evidence": the one finding that decides the state. conclude turns it into an assessment, from which the
-// status is built.
+// An IOModule is bound if it refers to a Controller. The state of such an IOModule depends first on that Controller, and then on the
+// Controller's probe or, in a simulation, on its heartbeat.
 
 // heartbeatTimeout is the time after which a simulation Controller without heartbeat counts as dead.
 const heartbeatTimeout = 30 * time.Second
@@ -59,8 +56,8 @@ func controllerFoundCondition(e evidence, name, namespace string) *metav1.Condit
 	}
 }
 
-// evaluateController returns the evidence from the Controller of a network IOModule. The probe decides even in the phase NotReady, because a
-// probe may still answer although its node sends no heartbeat.
+// evaluateController returns the evidence from the Controller of a network IOModule. The probe decides even in the phase NotReady, because
+// a probe may still respond although its node sends no heartbeat.
 func evaluateController(controller *v1alpha1.Controller) evidence {
 	// A Controller that is being deleted counts as missing, because it loses its probe.
 	if controller == nil || controller.DeletionTimestamp != nil {
@@ -76,8 +73,8 @@ func evaluateController(controller *v1alpha1.Controller) evidence {
 	}
 }
 
-// evaluateHeartbeat returns the evidence from the heartbeat of a simulation Controller, and the time after which that evidence expires, or 0.
-// After this server starts, a Controller gets a grace of one heartbeatTimeout, because it could store no heartbeat while the server was
+// evaluateHeartbeat returns the evidence from the heartbeat of a simulation Controller, and the time after which that evidence expires, or
+// 0. After this server starts, a Controller gets a grace of one heartbeatTimeout, because it could store no heartbeat while the server was
 // down.
 func (c *Controller) evaluateHeartbeat(controller *v1alpha1.Controller, state v1alpha1.ModuleState) (evidence, time.Duration) {
 	if controller == nil {

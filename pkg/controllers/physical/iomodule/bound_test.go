@@ -88,7 +88,8 @@ func TestControllerProbeDecidesState(t *testing.T) {
 		s.probe.say(says("flow", true, false, "Timeout"))
 		s.await("flow", v1alpha1.ModuleFault, "Timeout")
 
-		// The node has no heartbeat. The results of a probe that responds still count. A silent probe gets the reason ControllerNotReady.
+		// The node has no heartbeat. The results of a probe that responds still count. An unresponsive probe gets the reason
+		// ControllerNotReady.
 		s.updateController(edge(v1alpha1.ControllerNotReady, "edge-1"))
 		s.probe.say(says("flow", true, true, probeapi.ReasonConnected))
 		s.await("flow", v1alpha1.ModuleOnline, probeapi.ReasonConnected)

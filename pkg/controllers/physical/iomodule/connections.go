@@ -14,7 +14,7 @@ import (
 // meanwhile reports results for an older generation. These results count if that generation names the same device.
 //
 // For example, generation 4 changes the address, and generation 5 adds a channel. Results for 4 and 5 count, and results for 3 do not. If
-// the earlier generations are unknown, as after a restart of the server, only the current generation counts.
+// the earlier generations are unknown, as after a server restart, only the current generation counts.
 type connections struct {
 	mu      sync.Mutex
 	modules map[types.NamespacedName]connection

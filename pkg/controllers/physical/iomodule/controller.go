@@ -31,8 +31,8 @@ import (
 const Name = "iomodule"
 
 const (
-	// workers is the number of IOModules that are reconciled at the same time. One fault may affect 1,000 devices. With fewer workers
-	// than the Unit controller, IOModules would stay Online until the status of all Units has settled.
+	// workers is the number of IOModules that are reconciled concurrently. One fault may affect 1,000 devices. With fewer workers than the
+	// Unit controller, IOModules would stay Online until the status of all Units has settled.
 	workers = 32
 	// reconcileTimeout bounds the write of one status.
 	reconcileTimeout = 10 * time.Second
@@ -165,7 +165,7 @@ func (c *Controller) started() time.Time {
 	return c.startedAt
 }
 
-// UnresponsiveFor returns the time since a probe last answered, or since this controller started.
+// UnresponsiveFor returns the time since a probe last responded, or since this controller started.
 func (c *Controller) UnresponsiveFor(pod *corev1.Pod) time.Duration {
 	if unresponsiveFor, followed := c.streams.timeSinceResponse(work.Key(pod), pod.UID); followed {
 		return unresponsiveFor

@@ -608,7 +608,7 @@ func TestModuleStatusFollowsController(t *testing.T) {
 			require.NotNil(t, found, name)
 			assert.Equal(t, want.found, found.Status, name)
 		}
-		// IOModules of a silent Controller become Offline one full period after the start, not earlier.
+		// IOModules of an unresponsive Controller become Offline one full period after the start, not earlier.
 		c.Step(29 * time.Second)
 		s.await("h", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
 		s.await("stopped", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)

@@ -8,9 +8,9 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// detections records when the server learned of the failure of each device. A failed device makes the server hold Units, which brings them
-// to their safe state, and a metric measures how long that takes. The metric must include the wait in this controller's queue, so the time
-// is noted before it is known whether a change is a failure:
+// detections records when the server learned of the failure of each device. A failed device makes the server hold Units, and a metric
+// measures how long that takes. The metric must include the wait in this controller's queue, so the time is noted before it is known
+// whether a change is a failure:
 //
 //	arrived   the IOModule is queued, and the time goes into pending
 //	take      a reconcile begins, and takes the time out of pending

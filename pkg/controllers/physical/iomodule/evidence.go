@@ -6,7 +6,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
-// evidence is a finding about the connection of a device.
+// evidence is the finding that decides the state of an IOModule.
 type evidence int
 
 const (
@@ -21,15 +21,15 @@ const (
 	// probeEvicted, probeEnded: the probe's pod has ended. A new one starts soon.
 	probeEvicted
 	probeEnded
-	// probeStarting: the probe's pod runs, but has not answered yet.
+	// probeStarting: the probe's pod runs, but has not responded yet.
 	probeStarting
-	// carriedOver: the probe has not answered this server yet, but had reported a result to the previous one.
+	// carriedOver: the probe has not responded to this server yet, but had reported a result to the previous one.
 	carriedOver
-	// probeUnresponsive: the probe does not answer.
+	// probeUnresponsive: the probe does not respond.
 	probeUnresponsive
 	// probeDistrusted: the probe or the server refuses the other's certificate.
 	probeDistrusted
-	// probeNodeLost: neither the probe nor its node answers.
+	// probeNodeLost: neither the probe nor its node responds.
 	probeNodeLost
 	// notLoaded: the probe does not have the IOModule yet, or has a previous version with other connection settings or another UID.
 	notLoaded
@@ -43,7 +43,7 @@ const (
 
 	// controllerNotFound: the Controller of the IOModule does not exist.
 	controllerNotFound
-	// controllerAwaitingNode: the Controller has no node. controllerNotReady: its node is not ready and its probe does not answer.
+	// controllerAwaitingNode: the Controller has no node. controllerNotReady: its node is not ready and its probe does not respond.
 	controllerAwaitingNode
 	controllerNotReady
 	// controllerUnprobed: the Controller is a simulation, so no probe can run.

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 )
 
-// This file writes status.message of an IOModule if its probe has sent no message. "Evidence" is the finding that has decided the state.
+// This file writes status.message of an IOModule if its probe has sent no message.
 
 // explain returns the message for evidence that does not come from the probe.
 func (c *Controller) explain(

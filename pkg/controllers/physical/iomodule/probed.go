@@ -14,14 +14,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// A probe is a pod that checks field devices. A result reaches the server through a chain: a ConfigMap lists the IOModule, the probe's pod
-// runs, the pod answers on its stream, and the probe has loaded the IOModule and measured its device. This file finds the first broken
-// link, which is called the evidence. Only an intact chain can make an IOModule Online or Fault, so that a failed probe is not mistaken for
-// a failed device.
+// A result reaches the server through a chain: a ConfigMap lists the IOModule, the probe's pod runs, the pod responds on its stream, and
+// the probe has loaded the IOModule and measured its device. This file finds the first broken link. Only an intact chain can make an
+// IOModule Online or Fault, so that a failed probe is not mistaken for a failed device.
 //
-// v1alpha1.Controller is the API object for a computer that has its own probe. IOModules without a Controller use a shared probe.
+// IOModules without a Controller use a shared probe.
 
-// facts are the inputs of weigh for a device with a probe.
+// facts are the inputs of evaluate for a device with a probe.
 type facts struct {
 	uid types.UID
 	// connectionSince is the first generation with the current connection settings.
@@ -37,7 +36,7 @@ type facts struct {
 	// entry is the result of the probe, or nil.
 	entry *probeapi.ModuleState
 	// carried is true if the pod is older than this controller, and the stored status has a result of this probe. That result stays valid
-	// until the probe answers or counts as silent, so that a restart of the server does not make all devices Unknown.
+	// until the probe responds or counts as unresponsive, so that a server restart does not make all devices Unknown.
 	carried bool
 }
 
@@ -49,7 +48,7 @@ type podFacts struct {
 	node          string
 	running       bool
 	unschedulable bool
-	// ended is true if the containers have ended for good, evicted if the node ended them.
+	// ended is true if the containers have ended permanently, evicted if the node ended them.
 	ended, evicted bool
 	created        time.Time
 }
@@ -58,13 +57,13 @@ type podFacts struct {
 type streamState int
 
 const (
-	// awaiting: the probe has not answered yet.
+	// awaiting: the probe has not responded yet.
 	awaiting streamState = iota
-	// responding: the probe answered within three heartbeats.
+	// responding: the probe responded within three heartbeats.
 	responding
-	// unresponsive: the probe has not answered for three heartbeats.
+	// unresponsive: the probe has not responded for three heartbeats.
 	unresponsive
-	// distrusted: the probe is silent, and the last attempt to connect failed because of a certificate.
+	// distrusted: the probe is unresponsive, and the last attempt to connect failed because of a certificate.
 	distrusted
 )
 
@@ -90,7 +89,7 @@ func evaluate(f facts) evidence {
 		return probeEnded
 	case awaitsFirstResponse && f.carried:
 		return carriedOver
-	// A lost node matters only if the probe does not answer, because a probe can keep working while its kubelet is down.
+	// A lost node matters only if the probe does not respond, because a probe can keep working while its kubelet is down.
 	case f.nodeLost != "" && !responds:
 		return probeNodeLost
 	case !f.pod.running || f.liveness == awaiting:
@@ -130,7 +129,7 @@ func hasStoredResult(module *v1alpha1.IOModule, probe string, connectionSince in
 }
 
 // assessProbed returns the assessment of a network IOModule from the probe of its Controller, or from the shared probe if controller is
-// nil. keep is true if the status stays unchanged: after a restart of the server each probe has three heartbeats to report again.
+// nil. keep is true if the status stays unchanged: after a server restart each probe has three heartbeats to report again.
 func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha1.Controller) (result assessment, keep bool) {
 	f, probe := c.collectFacts(module, controller)
 	e := evaluate(f)
@@ -138,7 +137,7 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 		return assessment{}, true
 	}
 	nodeNotReady := controller != nil && controller.Status.Phase == v1alpha1.ControllerNotReady
-	// Name the Controller's node as the cause, because that explains more than a silent or missing probe.
+	// Name the Controller's node as the cause, because that explains more than an unresponsive or missing probe.
 	if nodeNotReady && f.liveness != responding {
 		e = controllerNotReady
 	}

@@ -54,7 +54,7 @@ func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 		result.health = health(entry.Health, c.health)
 	}
 	if c.state == v1alpha1.ModuleFault {
-		// Ignore the reported health: a device that does not answer has no valid outputs.
+		// Ignore the reported health: a device that does not respond has no valid outputs.
 		result.health = v1alpha1.HealthFailure
 	}
 	result.identity = probeIdentity(entry.Identity)
@@ -83,8 +83,8 @@ func nextStatus(module *v1alpha1.IOModule, result assessment, now metav1.Time) v
 	status.ChannelCount = channelCount(module, result)
 	status.ObservedGeneration = result.observedGeneration
 	status.ProbePodName = result.probePod
-	// An assessment may lack the identity, the mode and the certificate, for example while the probe is silent. Keep the last known values
-	// then, unless they belong to a previous device.
+	// An assessment may lack the identity, the mode and the certificate, for example while the probe is unresponsive. Keep the last known
+	// values then, unless they belong to a previous device.
 	if result.identity != nil || result.otherDevice {
 		status.Identity = result.identity
 	}

@@ -19,24 +19,23 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// A probe is a pod that checks field devices. The server keeps one stream open to each probe, on which the probe sends its results and
-// regular heartbeats. This file keeps the latest results, and drops them when the probe stops answering, so that a dead probe cannot keep a
-// device Online.
+// The server keeps one stream open to each probe, on which the probe sends its results and regular heartbeats. This file keeps the latest
+// results, and drops them when the probe stops responding, so that a dead probe cannot keep a device Online.
 //
-// The field heard of a stream has this lifecycle:
+// The liveness of a stream has this lifecycle:
 //
 //	awaiting     the stream is new, and no update has arrived yet
 //	responding   an update has arrived. Any update leads to this state, from each of the others
-//	silent       no update has arrived for responseTimeout, and the results are dropped
-//	distrusted   like silent, but the last attempt to connect has failed because of a certificate
+//	unresponsive no update has arrived for responseTimeout, and the results are dropped
+//	distrusted   like unresponsive, but the last attempt to connect has failed because of a certificate
 //
 // A broken connection does not change the state by itself. The stream connects again for as long as its pod runs.
 
 const (
-	// responseTimeout is the time without answer after which the IOModules of a probe are Unknown: three heartbeats. A shorter interruption
-	// has no effect.
+	// responseTimeout is the time without a response after which the IOModules of a probe are Unknown: three heartbeats. A shorter
+	// interruption has no effect.
 	responseTimeout = wire.StaleAfter
-	// responseCheck is the interval of the checks for silent probes.
+	// responseCheck is the interval of the checks for unresponsive probes.
 	responseCheck = 500 * time.Millisecond
 
 	// lastReconnect is the longest delay between two attempts to connect.
@@ -52,7 +51,7 @@ type streams struct {
 	clock  clock.WithTicker
 	// changed is called with an IOModule whose result has changed. mu is not held during the call.
 	changed func(module types.NamespacedName)
-	// changedAll is called with a probe if all its IOModules may be affected, for example when it falls silent. mu is not held either.
+	// changedAll is called with a probe if all its IOModules may be affected, for example when it stops responding. mu is not held either.
 	changedAll func(probe types.NamespacedName)
 	// distrusted is called after each handshake that failed because of a certificate.
 	distrusted func(namespace string)
@@ -73,7 +72,7 @@ type stream struct {
 	liveness streamState
 	// configError is why the probe has refused its newest config file.
 	configError string
-	// last is the time of the last answer, or of the start of the stream.
+	// last is the time of the last response, or of the start of the stream.
 	last time.Time
 }
 
@@ -145,7 +144,7 @@ func (s *streams) stop() {
 	}
 }
 
-// run follows the probe. After an error it connects again, with growing delays.
+// run follows the probe. After an error it connects again, with backoff.
 func (s *streams) run(ctx context.Context, probe types.NamespacedName, st *stream) {
 	address := net.JoinHostPort(st.address, strconv.Itoa(podspec.APIPort))
 	wire.Follower[probeclient.Update]{
@@ -184,7 +183,7 @@ func (s *streams) setDistrusted(st *stream, badCertificate bool) bool {
 	case !badCertificate && st.liveness == distrusted:
 		st.liveness = unresponsive
 	default:
-		return false // checkTimeouts notices when a probe falls silent
+		return false // checkTimeouts notices when a probe stops responding
 	}
 	st.modules = nil
 	return true
@@ -201,7 +200,8 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	st.last = s.clock.Now()
 	st.modules = update.Modules
 	s.mu.Unlock()
-	// The status of every IOModule can show that the probe is silent or refuses its config file. So a change of either affects them all.
+	// The status of every IOModule can show that the probe is unresponsive or refuses its config file. So a change of either affects them
+	// all.
 	if !previousLiveness || !sameError {
 		s.changedAll(probe)
 		return
@@ -233,7 +233,7 @@ func (s *streams) reportChanges(probe types.NamespacedName, before map[string]pr
 	}
 }
 
-// checkTimeouts reports the IOModules of probes that fell silent.
+// checkTimeouts reports the IOModules of probes that stopped responding.
 func (s *streams) checkTimeouts() {
 	now := s.clock.Now()
 	var fell []types.NamespacedName
@@ -252,7 +252,7 @@ func (s *streams) checkTimeouts() {
 	}
 }
 
-// timeSinceResponse returns the time since a pod last answered, and false if there is no stream to it.
+// timeSinceResponse returns the time since a pod last responded, and false if there is no stream to it.
 func (s *streams) timeSinceResponse(probe types.NamespacedName, pod types.UID) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

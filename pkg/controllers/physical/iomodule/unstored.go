@@ -8,12 +8,12 @@ import (
 
 // unstored lists the IOModules whose device has failed, but whose new status could not be written.
 //
-// When a device fails, the Units that need it must be held, which brings them to their safe state. The controller of Units decides on a
-// hold from the stored status of the IOModule, so it cannot hold them if that write fails.
+// When a device fails, the Units that need it must be held. The Unit controller decides on a hold from the stored status of the IOModule,
+// so it cannot hold them if that write fails.
 //
-// The fallback is the runtime, the pod that controls a Unit. A runtime that no longer gets a desired state from the server holds its Unit
-// by itself when it loses a device. To trigger this fallback, the controller of Units stops sending the desired state of a running Unit
-// while one of the Unit's IOModules is in this list.
+// The fallback is the runtime. A runtime that no longer gets a desired state from the server holds its Unit by itself when it loses a
+// device. To trigger this fallback, the Unit controller stops sending the desired state of a running Unit while one of the Unit's IOModules
+// is in this list.
 type unstored struct {
 	mu      sync.Mutex
 	modules map[types.NamespacedName]bool

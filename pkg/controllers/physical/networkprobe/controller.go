@@ -29,7 +29,7 @@ import (
 const Name = "networkprobe"
 
 const (
-	// workers is the number of namespaces that are reconciled at the same time.
+	// workers is the number of namespaces that are reconciled concurrently.
 	workers = 4
 	// batchWindow collects events, such as those of a plant's manifests, for one new configuration.
 	batchWindow = 100 * time.Millisecond
@@ -46,7 +46,7 @@ type Options struct {
 	hostpods.Dependencies
 	// Controllers have their own probes.
 	Controllers caches.Controllers
-	// UnresponsiveFor returns the time since a probe last answered.
+	// UnresponsiveFor returns the time since a probe last responded.
 	UnresponsiveFor hostpods.UnresponsiveFor
 	// CertificateErrors has the namespaces in which a peer refused a certificate. Each triggers a check of the Secrets, which no informer
 	// watches.
@@ -134,7 +134,7 @@ func (c *Controller) controllerChanged(before, after *v1alpha1.Controller) {
 }
 
 // deployedChanged handles the pods and ConfigMaps of probes. It also looks at the previous version, because a user may have removed the
-// labels. A foreign object with the name of a probe counts too, because its deletion frees the name.
+// labels. An unowned object with the name of a probe counts too, because its deletion frees the name.
 func (c *Controller) deployedChanged(before, after metav1.Object) {
 	if _, isConfigMap := before.(*corev1.ConfigMap); isConfigMap && after == nil {
 		// The ConfigMap is deleted, so forget why its probe had no pod.

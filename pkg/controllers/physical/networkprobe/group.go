@@ -28,8 +28,8 @@ func Monitors(module *v1alpha1.IOModule) bool {
 	return module.Spec.ControllerRef == nil && module.Spec.Protocol != v1alpha1.ProtocolSimulation
 }
 
-// NodeOf returns the node of a Controller's probe, or "" if the Controller has no node, is a simulation or is being deleted. The
-// probe stays on a node that is not ready, and its results count while it answers.
+// NodeOf returns the node of a Controller's probe, or "" if the Controller has no node, is a simulation or is being deleted. The probe
+// stays on a node that is not ready, and its results count while it responds.
 func NodeOf(controller *v1alpha1.Controller) string {
 	exists := controller != nil && controller.DeletionTimestamp == nil
 	if !exists || controller.Spec.Simulation {

@@ -16,11 +16,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// A probe is the pod that checks field devices. When its node is drained, a shared probe (one that belongs to no Controller) must move. But
-// on a node without a route to the devices, the probe would report healthy devices as Fault, which stops production. So the probe keeps
-// running while a short-lived "image pod" tests another node. That pod pulls the probe's image and connects to the devices.
+// When its node is drained, a shared probe (one that belongs to no Controller) must move. But on a node without a route to the devices, the
+// probe would report healthy devices as Fault, which stops production. So the probe keeps running while an image pod tests another node.
+// That pod pulls the probe's image and connects to the devices.
 //
-//   - If the image pod succeeds, its node is "prepared". The probe's pod is deleted, and the new pod goes to that node (usePreparedNode).
+//   - If the image pod succeeds, its node is prepared. The probe's pod is deleted, and the new pod goes to that node (usePreparedNode).
 //   - If the image pod fails, its node is noted in an annotation of the probe, and a new image pod tries the remaining nodes.
 //   - If all nodes have failed, another annotation shows the problem, and the search begins again after retryNodesAfter.
 //
@@ -75,7 +75,7 @@ func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, ima
 }
 
 // checkingImagePod returns an image pod that connects to the given devices. The pod requests the resources of the smallest probe, so that
-// the scheduler chooses a node with room for a probe.
+// the scheduler chooses a node with capacity for a probe.
 func (c *Controller) checkingImagePod(configMap *corev1.ConfigMap, want *corev1.Pod, devices []string) *corev1.Pod {
 	pod := newImagePod(configMap, want)
 	podspec.SetSize(pod, c.Template, podspec.Smallest)

@@ -15,8 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// This file computes the wanted probes of a namespace. A probe is a pod that checks field devices, and its ConfigMap lists their IOModules.
-// IOModules that must be checked from the same nodes form a "group". A group that is too large for one probe is split into "shards".
+// This file computes the wanted probes of a namespace.
 
 // shard is one wanted probe. It has all IOModules of a group, or a part of them if they are too many for one probe.
 type shard struct {

@@ -21,9 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// A probe checks field devices. It consists of a pod, and a ConfigMap of the same name that lists the probe's IOModules. IOModules that
-// must be checked from the same nodes form a "group". A group has one probe, or several "shards" if it is too large for one. This file
-// creates, updates and deletes pods and ConfigMaps to match the wanted probes, which plan.go computes.
+// This file creates, updates and deletes pods and ConfigMaps to match the wanted probes, which plan.go computes.
 
 // SelectorAnnotation of a probe's ConfigMap shows users the node selector. The name has only its hash.
 const SelectorAnnotation = "fieldplane.dev/node-selector"
@@ -125,7 +123,7 @@ func (c *Controller) deleteExcept(
 }
 
 // ensure creates or updates the ConfigMap and the pod of a probe, and returns the time until the next check. configMap and pod are the
-// existing objects, or nil. A "foreign" object has the probe's name but does not belong to fieldplane, so it is only reported.
+// existing objects, or nil. An unowned object with the probe's name is only reported.
 func (c *Controller) ensure(
 	ctx context.Context, namespace string, s shard, configMap *corev1.ConfigMap, pod *corev1.Pod,
 ) (time.Duration, error) {
@@ -241,8 +239,8 @@ func (c *Controller) handleUnschedulable(ctx context.Context, s shard, have, wan
 	return c.sizer.Withdraw(ctx, work.Key(want), have, want, podspec.Smallest)
 }
 
-// warnIfProbeLost sends an Event if the probe of a Controller is silent on a lost node. Such a probe is not replaced, because it may run on
-// no other node.
+// warnIfProbeLost sends an Event if the probe of a Controller is unresponsive on a lost node. Such a probe is not replaced, because it may
+// run on no other node.
 func (c *Controller) warnIfProbeLost(s shard, node hostpods.NodeHealth, unresponsiveFor time.Duration) {
 	nodeLost := node.Lost && c.Clock.Since(node.Since) >= hostpods.NodeLostAfter
 	probeLost := nodeLost && unresponsiveFor >= hostpods.NodeLostAfter

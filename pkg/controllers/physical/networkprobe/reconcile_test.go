@@ -313,7 +313,7 @@ func TestProbeIsReplacedWhenItsNewImageIsPulled(t *testing.T) {
 	p.add(modbus("level", nil))
 	p.expect("new module", "update configmap network-io-probe", "patch pod network-io-probe")
 
-	// The node has no room for the image pod.
+	// The node has no capacity for the image pod.
 	image.Status = corev1.PodStatus{Phase: corev1.PodFailed, Reason: "OutOfpods", Message: "too many pods"}
 	p.update(image)
 	p.expect("image pod that the kubelet refuses")

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// IOModules that need the same nodes form a group. If a group is too large for one probe, this file splits it into numbered shards.
+// This file splits a group that is too large for one probe into numbered shards.
 
 // The limits of a probe. A ConfigMap has at most 1 MiB, and 1,000 devices at 1 Hz take a tenth of a core.
 const (
@@ -65,8 +65,8 @@ func assign(items []item, listed map[int][]string) map[string]int {
 		}
 		assigned[module.name] = n
 	}
-	// Put each remaining item into the lowest shard in which it fits. firstWithCapacity is the lowest shard that may have room. It avoids a
-	// search through all full shards for each new IOModule.
+	// Put each remaining item into the lowest shard in which it fits. firstWithCapacity is the lowest shard that may have capacity. It
+	// avoids a search through all full shards for each new IOModule.
 	firstWithCapacity := 1
 	for _, module := range unassigned {
 		n := firstWithCapacity
@@ -107,7 +107,7 @@ func newShardFill() *shardFill {
 	return &shardFill{size: len(configBegin) + len(profilesBegin) + len(configEnd), profiles: map[string]bool{}}
 }
 
-// tryAdd adds an item if there is room, and reports whether there was.
+// tryAdd adds an item if there is capacity, and reports whether there was.
 func (f *shardFill) tryAdd(module item) bool {
 	size := module.size
 	if !f.profiles[module.profile] {

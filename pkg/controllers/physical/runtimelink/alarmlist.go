@@ -2,8 +2,8 @@ package runtimelink
 
 import "github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 
-// Normally, each reported state of a runtime lists all its alarms. In a "flood" they do not fit, and the server fetches the whole list with
-// a separate request. This file chooses between the lists from these two sources.
+// Normally, each reported state of a runtime lists all its alarms. In an alarm flood they do not fit, and the server fetches the whole list
+// with a separate request. This file chooses between the lists from these two sources.
 
 // alarmList is the newest list of all alarms of a runtime.
 type alarmList struct{ runtimeapi.AlarmList }
@@ -17,7 +17,7 @@ func listOf(reported *runtimeapi.ReportedState) runtimeapi.AlarmList {
 
 // keep replaces the list, unless next is older. It limits the length, because the runtime may be compromised.
 func (l *alarmList) keep(next runtimeapi.AlarmList) {
-	// Revisions can be compared only within one run of the program, which BootID identifies.
+	// Revisions can be compared only within one run of the process, which BootID identifies.
 	if next.BootID != l.BootID || next.Revision >= l.Revision {
 		next.Count = max(next.Count, len(next.Alarms))
 		next.Alarms = next.Alarms[:min(len(next.Alarms), runtimeapi.MaxListedAlarms)]

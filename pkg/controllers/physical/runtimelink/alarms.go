@@ -30,8 +30,8 @@ import (
 //	a flood                  a reported state has only the most urgent alarms, and fetchAlarms gets them all
 //	the runtime steps down   it has handed the Unit over: AlarmsKnown is false again, and its last list goes to the successor
 //
-// An occurrence is one period in which an alarm is active. The server "dismisses" an occurrence when it has nothing more to store about it.
-// Only then does the runtime drop an ended occurrence from its list.
+// The server dismisses an occurrence when it has nothing more to store about it. Only then does the runtime drop an ended occurrence from
+// its list.
 
 // alarmPause is the shortest time between two exchanges of alarms with one runtime. A runtime updates its list only about once a second.
 const alarmPause = 500 * time.Millisecond

@@ -45,7 +45,7 @@ func (f *fakeRuntime) PutAlarms(_ context.Context, stored runtimeapi.StoredAlarm
 	return nil
 }
 
-// raise reports a new list of alarms. Without answers, a request for all of them hangs.
+// raise reports a new list of alarms. Without responses, a request for all of them hangs.
 func (f *fakeRuntime) raise(count int, answers bool) {
 	f.set(func() {
 		all := alarmsOf(count)

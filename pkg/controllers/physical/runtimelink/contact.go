@@ -29,10 +29,10 @@ type Contact struct {
 	Reported runtimeapi.ReportedState
 	// InContact is true while the runtime reports, and accepts the desired state.
 	InContact bool
-	// UnresponsiveFor is the time since the runtime last reported, not counting times in which the server itself was stalled. The reports of a
-	// runtime that accepts no desired state do not count, because the server cannot control such a runtime.
+	// UnresponsiveFor is the time since the runtime last reported, not counting times in which the server itself was stalled. The reports
+	// of a runtime that accepts no desired state do not count, because the server cannot control such a runtime.
 	UnresponsiveFor time.Duration
-	// Renewing is true while the desired state grants the runtime a lease, which permits it to start equipment.
+	// Renewing is true while the desired state grants the runtime a lease.
 	Renewing bool
 	// LeaseLeft is how long the runtime may still move equipment under the last lease that this server has granted.
 	LeaseLeft time.Duration
@@ -101,11 +101,11 @@ func (c *Controller) sessionsOf(unit types.NamespacedName) []*session {
 	return slices.AppendSeq(slices.Clone(c.gone[unit]), maps.Values(c.sessions[unit]))
 }
 
-// checkContacts does the periodic work until ctx ends: it detects runtimes that have fallen silent, and frees the data of deleted pods and
-// Units.
+// checkContacts does the periodic work until ctx ends: it detects runtimes that have stopped responding, and frees the data of deleted pods
+// and Units.
 func (c *Controller) checkContacts(ctx context.Context) {
 	work.Every(ctx, c.Clock, contactCheck, func() {
-		// Advance the listening clock, which treats a long time between two readings as a stall of the server.
+		// Advance the listening clock, which treats a long time between two readings as a server stall.
 		c.listening.now()
 		for _, s := range c.all() {
 			s.check()

@@ -61,7 +61,7 @@ type fakeRuntime struct {
 	// alarms is the response to a request for all alarms; nil makes it hang. stored has the argument of each PutAlarms.
 	alarms *runtimeapi.AlarmList
 	stored []runtimeapi.StoredAlarms
-	// events are all events of the program, and confirmed is their cursor. The clock is ahead by skew.
+	// events are all events of the process, and confirmed is their cursor. The clock is ahead by skew.
 	events    []runtimeapi.Event
 	confirmed int64
 	skew      time.Duration
@@ -557,7 +557,7 @@ func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 			key := types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}
 			s.c.SendDesired(key, runtimeapi.DesiredState{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 1, State: isa88.Idle})
 			s.create(podOf(key.Name, ip(i), types.UID(fmt.Sprint("p", i))))
-			// The watch of the fake client has room for only 100 events.
+			// The watch of the fake client has capacity for only 100 events.
 			synctest.Wait()
 		}
 		all := func(revision int64) func() bool {

@@ -22,7 +22,7 @@ import (
 // journal is complete, and creates the records of these gaps.
 //
 // For example, the journal is complete until 10:00:00, and then the runtime's node fails. The next runtime begins to observe at 10:00:20.
-// The journal gets a gap for these 20 seconds. A "switchover" is a planned move, in which the previous runtime hands over in order.
+// The journal gets a gap for these 20 seconds.
 
 const (
 	// maxSwitchover is the limit for the pause between two runtimes in a switchover. A shorter pause is not recorded as a gap.
@@ -41,15 +41,15 @@ type coverage struct {
 	unit types.NamespacedName
 
 	mu sync.Mutex
-	// until is the time before which the journal has each event, or a gap in its place. It is kept only in memory, so after a start of the
-	// server it is zero until a runtime reports.
+	// until is the time before which the journal has each event, or a gap in its place. It is kept only in memory, so after a server start
+	// it is zero until a runtime reports.
 	until time.Time
 	// ended is true if the runtime has ceased to observe at until, and has reported that. If it is false, later events may still arrive.
 	ended bool
 }
 
-// closeCoverages forgets the deleted Units whose runtimes are gone or silent. It records their last gap itself, because no next runtime
-// will report it.
+// closeCoverages forgets the deleted Units whose runtimes are gone or unresponsive. It records their last gap itself, because no next
+// runtime will report it.
 func (c *Controller) closeCoverages() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,11 +107,11 @@ func (s *session) cover(until time.Time, ended bool) {
 // gapBefore returns the gap before a runtime began to observe its Unit, or an empty event if there is none.
 //
 // began is the event with which the runtime reports that beginning. It describes the unobserved period as far as the runtime knows it:
-// began.Until is when the runtime began to observe. began.At is when an earlier run of the program last observed in the same pod, or zero.
+// began.Until is when the runtime began to observe. began.At is when an earlier run of the process last observed in the same pod, or zero.
 //
 // The gap ends at began.Until. It starts at the first of these times that is known:
 //   - the end of the coverage, or began.At if that is later
-//   - the Unit's last event in the journal, because the coverage is empty after a start of the server
+//   - the Unit's last event in the journal, because the coverage is empty after a server start
 //   - the creation of the Unit
 func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCreated time.Time) (gap runtimeapi.Event, err error) {
 	observedSince := began.Until

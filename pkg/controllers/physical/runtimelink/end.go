@@ -5,8 +5,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// A Unit can be deleted while its equipment runs. No controller then sets its desired state any longer, so the session (the connection to
-// one runtime pod) sends the state Aborting by itself. The runtime then writes its safe values, which are the safe values of its outputs.
+// A Unit can be deleted while its equipment runs. No controller then sets its desired state any longer, so the session sends the state
+// Aborting by itself. The runtime then writes its safe values.
 //
 // The session knows three desired states, and each may be nil:
 //   - s.desired is the one that the controller wants to send now.
@@ -62,7 +62,7 @@ func (s *session) atRest() bool {
 	if reportedActive || desiredActive {
 		return false
 	}
-	// An old reported state is not enough: a silent runtime may have accepted a later desired state.
+	// An old reported state is not enough: an unresponsive runtime may have accepted a later desired state.
 	recentlyReported := s.hasContact() && accepted != nil
 	wasIdle := s.lastDesired != nil && s.lastDesired.State == isa88.Idle
 	return wasIdle || recentlyReported

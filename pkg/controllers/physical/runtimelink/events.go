@@ -24,7 +24,7 @@ import (
 // the previous response. An event may arrive twice, but is stored once, because the UID of its record comes from its id.
 
 const (
-	// eventPause is the shortest time between two requests for the events of a runtime. They gather meanwhile.
+	// eventPause is the shortest time between two requests for the events of a runtime. They accumulate meanwhile.
 	eventPause = 200 * time.Millisecond
 	// maxEventText limits each text of an event.
 	maxEventText = 1024
@@ -140,7 +140,7 @@ func isMarker(e runtimeapi.Event, action string) bool {
 //
 // The runtime has read runtimeNow from its clock during a request that lasted from asked until now. If runtimeNow is outside that interval,
 // the clock is wrong by at least the distance to the interval, and the function shifts all times by that distance. For example, if a
-// request ends at 10:00 and the runtime answers 10:05, each time moves five minutes back.
+// request ends at 10:00 and the runtime reports 10:05, each time moves five minutes back.
 func clockCorrection(runtimeNow, asked, now, unitCreated time.Time) func(time.Time) time.Time {
 	// responded is the best estimate of runtimeNow on the server's clock: runtimeNow, limited to the interval of the request.
 	responded := times.Earlier(times.Later(runtimeNow, asked), now)

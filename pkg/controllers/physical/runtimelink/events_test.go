@@ -25,7 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// fakeJournal stores each UID once, unless its database is away.
+// fakeJournal stores each UID once, unless its database is unavailable.
 type fakeJournal struct {
 	mu             sync.Mutex
 	away           bool

@@ -19,11 +19,11 @@ const (
 //
 // Two runtimes of a Unit must never have a lease at the same time. For example:
 //
-//	10:00:00  a reported state with the uptime 70 s arrives (heard, observedAt)
+//	10:00:00  a reported state with the uptime 70 s arrives (observed, observedAt)
 //	10:00:01  the server sends 70 s back, so the runtime may start equipment until its uptime is 73 s
 //	10:00:05  endsAt: unless the lease was renewed, another runtime can safely take over
 type lease struct {
-	// observed has the uptime in the newest reported state, and the BootID, which changes when the runtime's program restarts.
+	// observed has the uptime in the newest reported state, and the BootID, which changes when the runtime's process restarts.
 	observed runtimeapi.RuntimeInfo
 	// observedAt is when that reported state arrived, by the server's clock.
 	observedAt time.Time
@@ -31,9 +31,9 @@ type lease struct {
 	endsAt time.Time
 }
 
-// observe records the uptime in a reported state. It returns true if the previous uptime was too old for a lease, so that the caller can now
-// renew the lease at once. It ignores an uptime that is not newer, because reported states arrive both in the stream and in responses, in
-// any order.
+// observe records the uptime in a reported state. It returns true if the previous uptime was too old for a lease, so that the caller can
+// now renew the lease at once. It ignores an uptime that is not newer, because reported states arrive both in the stream and in responses,
+// in any order.
 func (l *lease) observe(info runtimeapi.RuntimeInfo, now time.Time) bool {
 	if info.BootID == l.observed.BootID && info.Uptime <= l.observed.Uptime {
 		return false
@@ -44,11 +44,11 @@ func (l *lease) observe(info runtimeapi.RuntimeInfo, now time.Time) bool {
 	return wasOld
 }
 
-// isOld reports whether a lease that counts from the last heard uptime would already have expired.
+// isOld reports whether a lease that counts from the last observed uptime would already have expired.
 func (l *lease) isOld(now time.Time) bool { return now.Sub(l.observedAt) >= runtimeapi.Lease }
 
 // renew returns the uptime to send back in a desired state. granted is true if that state gives this runtime the lease. If the uptime is
-// old, renew returns 0, which means "no lease": the program may have restarted meanwhile, and would compare the old uptime with its new
+// old, renew returns 0, which means "no lease": the process may have restarted meanwhile, and would compare the old uptime with its new
 // clock.
 func (l *lease) renew(granted bool, now time.Time) time.Duration {
 	if l.isOld(now) {

@@ -11,7 +11,7 @@ import (
 const stall = time.Second
 
 // listeningClock measures the time in which the server could have received reported states. It leaves out the server's own stalls.
-// Otherwise all runtimes would look silent after a stall, and be replaced.
+// Otherwise all runtimes would look unresponsive after a stall, and be replaced.
 type listeningClock struct {
 	clock clock.PassiveClock
 

@@ -28,8 +28,7 @@ type progresses struct {
 	byUnit map[types.UID]reportedProgress
 }
 
-// reportedProgress is what the last active runtime of a Unit leaves to its successor. The active runtime is the one that operates the
-// equipment.
+// reportedProgress is what the last active runtime of a Unit leaves to its successor.
 type reportedProgress struct {
 	runtimeapi.Progress
 	// at is when the progress arrived.
@@ -38,7 +37,7 @@ type reportedProgress struct {
 	alarms    []runtimeapi.Alarm
 	alarmsPod types.UID
 	// alarmsChangeUntil is the time from which alarms counts as the final list of that pod. Each report moves it a few seconds into the
-	// future, so it is reached only when the pod falls silent. A runtime that steps down makes its list final at once.
+	// future, so it is reached only when the pod stops responding. A runtime that steps down makes its list final at once.
 	alarmsChangeUntil time.Time
 }
 
@@ -75,7 +74,7 @@ func (p *progresses) recordAlarms(pod podFacts, alarms []runtimeapi.Alarm, final
 }
 
 // previousAlarms returns the alarms that the new runtime in a pod must continue. final is false while the previous runtime may still change
-// them, and the caller must then wait. If the list comes from the same pod, the program has restarted there, so the list is final.
+// them, and the caller must then wait. If the list comes from the same pod, the process has restarted there, so the list is final.
 func (p *progresses) previousAlarms(pod podFacts) (alarms []runtimeapi.Alarm, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

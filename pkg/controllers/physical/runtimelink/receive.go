@@ -12,11 +12,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// This file is the receiving half of a session, which is the connection to one runtime pod. It stores each reported state, and asks for a
-// reconcile of the Unit if the state has changed. A Unit has several runtimes while one replaces another. Only the "active" runtime
-// operates the equipment.
+// This file is the receiving half of a session. It stores each reported state, and asks for a reconcile of the Unit if the state has
+// changed.
 
-// follow receives reported states. After an error it connects again, with growing delays.
+// follow receives reported states. After an error it connects again, with backoff.
 func (s *session) follow(ctx context.Context) {
 	wire.Follower[runtimeapi.ReportedState]{
 		Watch: s.runtime.WatchReportedState,
@@ -75,13 +74,13 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	return allowed
 }
 
-// countsAsResponse reports whether a reported state ends the silence of the runtime. A runtime that reports but accepts no desired state
-// counts as silent, so that it gets replaced. The caller holds mu.
+// countsAsResponse reports whether a reported state resets the runtime's response timeout. A runtime that reports but accepts no desired
+// state counts as unresponsive, so that it gets replaced. The caller holds mu.
 func (s *session) countsAsResponse(reported *runtimeapi.ReportedState) bool {
 	if s.desired == nil || s.acceptsDesired() {
 		return true
 	}
-	// Excuse a runtime that has not loaded this Unit's configuration, because another pod would do no better.
+	// Exempt a runtime that has not loaded this Unit's configuration, because another pod would do no better.
 	loadedUnit := reported.Runtime.UID
 	return loadedUnit != s.desired.UID
 }

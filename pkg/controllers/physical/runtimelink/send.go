@@ -14,9 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// This file is the sending half of a session, which is the connection to one runtime pod. It repeats the desired state of the Unit. That
-// state names the "active runtime", which operates the equipment. Each request can renew the active runtime's "lease": its permission, for
-// a few seconds, to start equipment.
+// This file is the sending half of a session. It repeats the desired state of the Unit. Each request can renew the active runtime's lease.
 
 // setDesired sets the desired state, and wakes the sender. If an older state is still being sent and the change is urgent, it cancels that
 // request: a hold must not wait for a slow response.

@@ -20,7 +20,7 @@ const (
 	// effect.
 	responseTimeout = wire.StaleAfter
 	// maxDesiredAge is the maximum age of the last desired state that the runtime accepted. After that the runtime assumes that the server
-	// is lost.
+	// has failed.
 	maxDesiredAge = runtimeapi.ContactTimeout
 
 	// changeBurst and changeInterval limit how often reported states cause a reconcile of the Unit. Otherwise a compromised pod could
@@ -36,8 +36,7 @@ const (
 // session is the connection to one runtime pod. It has four goroutines: follow receives the reported state, send sends the desired state,
 // and syncAlarms and syncEvents exchange alarms and events.
 //
-// A Unit has several runtimes while one replaces another, and all get the same desired state. That state names the "active runtime", which
-// operates the equipment. Only the active runtime gets a "lease": the permission, for a few seconds, to start equipment.
+// A Unit has several runtimes while one replaces another, and all get the same desired state. Only the active runtime gets a lease.
 //
 // What the session sends depends on its stage:
 //
@@ -45,7 +44,7 @@ const (
 //	desired is set        that state, at once and then every runtimeapi.KeepAlive
 //	abortingSince is set  Aborting, whatever desired is: the Unit was deleted while its equipment may run (see end)
 //
-// The runtime is "in contact" while both directions work, that is, while lastReportedAt and lastAcceptedAt are recent (see hasContact).
+// The runtime is in contact while both directions work, that is, while lastReportedAt and lastAcceptedAt are recent (see hasContact).
 type session struct {
 	unit types.NamespacedName
 	pod  podFacts
@@ -97,8 +96,8 @@ type session struct {
 	alarms    alarmList
 	// lastReportedAt is the time of the last reported state, lastAcceptedAt that of the last desired state that the runtime accepted.
 	lastReportedAt, lastAcceptedAt time.Time
-	// respondedAt is when the runtime last showed that it works. Contact.Silent counts from then. It is a reading of the listening clock,
-	// which stands still while the server stalls, so that a stall of the server causes no failover.
+	// respondedAt is when the runtime last showed that it works. Contact.UnresponsiveFor counts from then. It is a reading of the listening
+	// clock, which pauses while the server stalls, so that a server stall causes no failover.
 	respondedAt time.Duration
 	// hadContact is the last result of hasContact. It serves only to detect a change.
 	hadContact bool
@@ -142,7 +141,7 @@ func (s *session) reportCertificateError(err error) {
 }
 
 // check asks for a reconcile of the Unit if contact was lost or regained, or if the rate limit has held back a change. It runs
-// periodically, because a runtime that falls silent causes no event.
+// periodically, because a runtime that stops responding causes no event.
 func (s *session) check() {
 	if s.updateContact() {
 		s.changed(s.unit)

@@ -29,7 +29,7 @@ func (a advisor) adviceRules() []adviceRule {
 	}
 	switch {
 	case a.manual() != nil:
-		// The operator is moving the equipment by hand in a manual run.
+		// The operator is moving the equipment manually in a manual run.
 		return []adviceRule{advisor.clearTolerated, advisor.endManualRun}
 	case a.command == "" && a.stopOverdue():
 		return stopRules
@@ -61,7 +61,7 @@ type advisor struct {
 	// command is the next command towards a running Unit: START, RESTART or RESET, or "" if the state allows none of them. Its automatic
 	// form executes the Unit's sequence, and its manual form does not.
 	command v1alpha1.UnitCommandName
-	// blocked has the blockers of the automatic form: the problems for which the server would refuse it.
+	// blocked has the blockers of the automatic form.
 	blocked []v1alpha1.UnitBlocker
 	// available has the commands that the server would accept now.
 	available []v1alpha1.AvailableCommand

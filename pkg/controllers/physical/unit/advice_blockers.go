@@ -11,13 +11,9 @@ import (
 )
 
 // These rules of status.advice show the operator how to remove what would refuse the next command, or let it fail.
-// Each rule returns nil if it does not apply. advice.go has their order.
-//
-// The next command (a.command) is START, RESTART or RESET, and a.blocked has the problems that would refuse it. The fallback of an advice
-// is what the operator can do if its steps are impossible. A tag is "blind" if it has no good value.
 //
 // Some interlocks can be cleared only by moving equipment: an overfilled tank needs its drain opened. Such an interlock lists the drain in
-// its field "allows". A manual run "tolerates" the tripped interlock, and lets the operator switch on only the allowed tags.
+// its field "allows". A manual run tolerates the tripped interlock, and lets the operator switch on only the allowed tags.
 
 // repairDevice applies if the command needs a device that has failed.
 func (a advisor) repairDevice() *v1alpha1.UnitAdvice {
@@ -55,7 +51,7 @@ func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
 	}
 }
 
-// blockingInterlocks returns the interlocks that refuse the command, because they are true or blind: a tag has no good value.
+// blockingInterlocks returns the interlocks that refuse the command, because they are true or have bad quality.
 func (a advisor) blockingInterlocks() []*v1alpha1.Interlock {
 	var all []*v1alpha1.Interlock
 	for _, blocker := range a.blocked {
@@ -73,7 +69,7 @@ func (a advisor) clearByHand() *v1alpha1.UnitAdvice {
 	if a.state() == isa88.Held {
 		command = v1alpha1.CommandRestart
 	}
-	// Leave out the blind interlocks, because moving equipment does not repair a sensor.
+	// Leave out the interlocks with bad quality, because moving equipment does not repair a sensor.
 	tripped := slices.DeleteFunc(a.blockingInterlocks(), func(i *v1alpha1.Interlock) bool { return a.badTagOfInterlock(i) != "" })
 	if len(tripped) == 0 || !a.acceptsManual(command) {
 		return nil

@@ -7,7 +7,7 @@ import (
 )
 
 // These rules of status.advice decide whether the next run needs the reset sequence, which may clear a counter or the fault of a drive.
-// Only RESET executes that sequence, so the rules advise a new run: STOP, RESET and START. Each rule returns nil if it does not apply.
+// Only RESET executes that sequence, so the rules advise a new run: STOP, RESET and START.
 
 // skipResetSequence advises a manual RESET, which executes no steps. It applies if the reset sequence has failed, or if the Unit was
 // stopped from Idle and has nothing to reset.

@@ -11,14 +11,14 @@ import (
 )
 
 // These rules of status.advice choose between the two ways forward after a hold. RESTART continues the run, and so saves the batch. A new
-// run gives the batch up with STOP, RESET and START. Each rule returns nil if it does not apply.
+// run gives the batch up with STOP, RESET and START.
 
 // endManualRun advises how to leave a manual run. HOLD and RESTART return to the automatic run. If that RESTART would still be refused
-// after the work by hand, the advice is a new run.
+// after the manual work, the advice is a new run.
 func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
 	finish := checkStep(wholeUnit, "Finish the work by hand.")
 	blockers := a.predictedBlockers(v1alpha1.CommandRestart, automaticForm)
-	// Work by hand does not remove these two blockers, and does not repair a tag that has no good value (a blind tag).
+	// Manual work does not remove these two blockers, and does not repair a tag with bad quality.
 	lasting := findBlocker(blockers, v1alpha1.ReasonNoRunToContinue, v1alpha1.ReasonModuleOutOfService)
 	if lasting != nil || a.badTagOfCommand(v1alpha1.CommandRestart) != "" {
 		return a.newRun(a.resetStep(), finish)

@@ -11,8 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// This file builds the steps of status.advice that several rules use. A step is one instruction for the operator. A fallback is the step
-// for the case that the others are impossible.
+// This file builds the steps of status.advice that several rules use.
 
 // namedTags is the number of tags that the message of a step names.
 const namedTags = 4

@@ -12,12 +12,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// These rules of status.advice show the operator how to get the equipment stopped. Each rule returns nil if it does not apply.
-// advice.go has their order, and failedstop.go explains latched stops and the command CLEAR.
+// These rules of status.advice show the operator how to get the equipment stopped. failedstop.go explains latched stops and the command
+// CLEAR.
 //
-// In short: when equipment does not stop, the runtime ceases to feed the watchdogs of its devices, so that they switch off by themselves. A
-// "latched" failed stop keeps it that way until the operator sends CLEAR. Some devices accept no write, not even a stop, while their
-// watchdog is not fed. The fallback of an advice is what the operator can do if its steps are impossible.
+// Some devices accept no write, not even a stop, while their watchdog is not fed.
 //
 // The "outlook" has the runtime's last readings: UnsafeTags show that equipment still runs, and BadQualityTags have no good value. A tag is
 // "supervised" if the Unit relies on it for its stop, which excludes, for example, the tags of a device that is out of service.
@@ -62,7 +60,7 @@ func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 		return nil
 	}
 	if advice := a.adviseOnDevices(); advice != nil {
-		// A device that answers may refuse its stop only because its watchdog is not fed. CLEAR makes the runtime feed it again.
+		// A device that responds may refuse its stop only because its watchdog is not fed. CLEAR makes the runtime feed it again.
 		mayNeedWatchdog := a.moduleNamed(advice.Next().Object).connection.responds && !a.status.FailedStop.Latched()
 		if mayNeedWatchdog && a.clearAcceptance() == v1alpha1.ClearAllowed {
 			advice.Fallback = onlyIf("it needs its watchdog first", commandStep(v1alpha1.CommandClear, noRemark))
@@ -88,14 +86,14 @@ func (a advisor) clearStop() *v1alpha1.UnitAdvice {
 	return adviceOf(checkStep(wholeUnit, "Find out why it did not stop."), commandStep(v1alpha1.CommandClear, noRemark))
 }
 
-// repeatStop applies to equipment that answers and does not stop. It advises repeating the stop once, and then a repair.
+// repeatStop applies to equipment that responds and does not stop. It advises repeating the stop once, and then a repair.
 func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 	if !a.stopOverdue() {
 		return nil
 	}
 	const findCause = "Find out why it does not stop."
 	stop := plantconfig.RepeatedStop(a.status.State)
-	// If the last stop command came after the Unit entered its present state, the operator has already repeated the stop.
+	// If the last stop command came after the Unit entered its current state, the operator has already repeated the stop.
 	lastStopAt := storedTime(lastStopCommand(&a.status).RequestedAt)
 	if a.status.LastTransitionTime.Before(lastStopAt) {
 		return adviseRepair(wholeUnit, findCause+" "+string(stop)+" repeats the stop.", a.stopFallback())

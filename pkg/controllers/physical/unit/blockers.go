@@ -16,16 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// A blocker is a problem that refuses START, RESTART or RESET. A command with override ignores the blockers that are overridable.
-// The same code checks a pending command and fills status.blockers, so the status predicts the answer to a command.
-//
-// Terms in this file:
-//   - The automatic form of a command executes the Unit's sequence. After a manual START or RESTART, the operator moves the equipment by
-//     hand instead. ManualFor is the length of this "manual run", and is nil for all other commands.
-//   - A trip is a tripped interlock. A manual run "excuses" a trip if it may begin despite it, for example to drain an overfilled tank.
-//   - The permissive is the runtime's answer when the server asks it to read the Unit's conditions again for a pending command.
-//   - The runtime's latch is its own decision to hold or complete the Unit.
-//   - A failed stop is "latched" from the time when equipment did not stop until an operator sends CLEAR.
+// A command with override ignores the blockers that are overridable.
+// The same code checks a pending command and fills status.blockers, so the status predicts the outcome of a command.
 
 // These constants name the values of the parameter "manual bool", as in predictedBlockers. The manual form of a command executes no
 // sequence.
@@ -64,7 +56,7 @@ func (b *statusBuilder) blockers(c *v1alpha1.UnitCommandRecord, fromReadings []v
 	}
 	if setsInMotion(b.unit, c) {
 		devices := append(b.serviceBlockers(c), b.moduleBlockers()...)
-		// d.outages has the blockers for operations of machines, and d.invalid those for errors in the configuration.
+		// b.outages has the blockers for operations of machines, and b.invalid those for errors in the configuration.
 		all = slices.Concat(all, b.unitBlockers(), b.outages, devices, b.runtimeBlockers(), b.invalid, fromReadings)
 	}
 	return overridableLast(all)
@@ -145,7 +137,7 @@ func (b *statusBuilder) excusedInManual(name string) bool {
 // setBlockers sets status.blockers and status.advice. Call it last, because both depend on the rest of the new status.
 func (b *statusBuilder) setBlockers() {
 	// Keep the stored blockers while an IOModule or the first report of the runtime is missing, and while a stop command must be stored
-	// quickly. After a change of state they cannot stay, because they belong to a command of the previous state.
+	// quickly. After a state change they cannot stay, because they belong to a command of the previous state.
 	incomplete := b.moduleNotCached || b.keepsUntilReported(v1alpha1.ConditionRuntimeReady)
 	deferred := incomplete || b.stopPending()
 	if deferred && !b.stateChanged {
@@ -167,7 +159,7 @@ func (b *statusBuilder) setBlockers() {
 	b.status.Advice = advice
 }
 
-// storableBlockers returns the first MaxBlockers blockers, and the total number. It limits the characters and the length of their texts,
+// storableBlockers returns the first MaxBlockers blockers, and the total number. It limits the characters and the length of their strings,
 // because parts of them come from the runtime, which may be compromised.
 func storableBlockers(all []v1alpha1.UnitBlocker) (listed []v1alpha1.UnitBlocker, count int32) {
 	for _, blocker := range all[:min(len(all), v1alpha1.MaxBlockers)] {

@@ -18,9 +18,8 @@ import (
 // its final outcome.
 //
 // There are two kinds of command:
-//   - Moving commands can set equipment in motion: START, RESTART, and a RESET that executes steps. They are decided on "live" facts, which
-//     come from the store instead of the caches. They are refused if the Unit has a blocker, such as a failed device. A user's override
-//     ignores some kinds of blocker.
+//   - Moving commands can set equipment in motion: START, RESTART, and a RESET that executes steps. They are decided on live facts, which
+//     come from the store instead of the caches. They are refused if the Unit has a blocker.
 //   - Non-moving commands must also work while devices have failed: HOLD, STOP, ABORT, CLEAR, and a RESET without steps.
 //
 // A command that gets no outcome in this decision stays pending, and the next decision tries it again.
@@ -129,8 +128,7 @@ func (b *statusBuilder) executeMovingCommand() {
 		b.readLive = true
 		return
 	}
-	// The runtime may still have to load its configuration, to read the Unit's conditions for this command (the "permissive"), or to learn
-	// that a device is back in service.
+	// The runtime may still have to load its configuration, to check the permissive, or to learn that a device is back in service.
 	runtimeBusy := b.awaitsRuntime(next) || b.awaitsPermissive()
 	overridden, ok := b.checkBlockers(c, runtimeBusy || b.awaitsReturnToService())
 	if !ok {
@@ -208,7 +206,7 @@ func (b *statusBuilder) refusesNow(blocker v1alpha1.UnitBlocker, c *v1alpha1.Uni
 // refuseForBlockers refuses a command, and lists the blockers in its record.
 func (b *statusBuilder) refuseForBlockers(c *v1alpha1.UnitCommandRecord, refusing []v1alpha1.UnitBlocker, mustWait bool) {
 	if c.ManualFor != nil && mustWait {
-		// Do not list the trips that a manual run would tolerate: they are blockers only because the runtime has not answered yet.
+		// Do not list the trips that a manual run would tolerate: they are blockers only because the runtime has not responded yet.
 		refusing = slices.DeleteFunc(refusing, func(blocker v1alpha1.UnitBlocker) bool {
 			return blocker.Reason == v1alpha1.ReasonInterlockTripped && b.excusedInManual(blocker.Object)
 		})
@@ -228,7 +226,7 @@ func (b *statusBuilder) execute(c *v1alpha1.UnitCommandRecord, next isa88.State,
 	b.changeState(next, describeCommand(string(c.Command), c)+ignored)
 }
 
-// admitCommand returns the state that a command leads to. If the present state does not allow the command, it gives the command its final
+// admitCommand returns the state that a command leads to. If the current state does not allow the command, it gives the command its final
 // outcome and returns false.
 func (b *statusBuilder) admitCommand(c *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
 	next, ok := plantconfig.NextState(b.state(), c)

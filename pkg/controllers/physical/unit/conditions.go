@@ -34,8 +34,8 @@ func (b *statusBuilder) setCondition(
 	return previous, previous.Status != status || previous.Reason != reason
 }
 
-// keepsUntilReported reports whether to leave a True condition as it is, and then asks for a later decision. Just after a start of the
-// server, no runtime has reported yet. Without this grace period, each restart would make all Units look unhealthy for a moment.
+// keepsUntilReported reports whether to leave a True condition as it is, and then asks for a later decision. Just after a server start, no
+// runtime has reported yet. Without this grace period, each restart would make all Units look unhealthy for a moment.
 func (b *statusBuilder) keepsUntilReported(condition string) bool {
 	if !b.runtime.awaited || !meta.IsStatusConditionTrue(b.status.Conditions, condition) {
 		return false
@@ -88,8 +88,7 @@ func (b *statusBuilder) setRuntimeReady() {
 	}
 }
 
-// setWatchdogFailed sets or removes the condition WatchdogFailed. A watchdog is a tag that the runtime writes periodically, so that the
-// device notices when the runtime is gone. While the runtime is silent, the condition stays as it is.
+// setWatchdogFailed sets or removes the condition WatchdogFailed. While the runtime is unresponsive, the condition stays as it is.
 func (b *statusBuilder) setWatchdogFailed() {
 	if !b.runtimeReports() {
 		return

@@ -24,14 +24,14 @@ const (
 // measures. The runtime can lose a device that the probe still reaches, and that holds the Unit too.
 type connection struct {
 	state connectionState
-	// responds is whether the device answered the last request. The state lags behind it: a lost device must answer for some seconds before
-	// its connection is established again.
+	// responds is whether the device responded to the last request. The state lags behind it: a lost device must respond for some seconds
+	// before its connection is established again.
 	responds bool
 	// reason is why the runtime cannot reach the device, such as Timeout.
 	reason string
 	// throughProbe: the runtime shares the connection of the probe.
 	throughProbe bool
-	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
+	// problem is why the Unit must not rely on the device although it may respond. detail explains it.
 	problem runtimeapi.DeviceProblem
 	detail  string
 	// unreadableTags names single tags whose reads keep failing. oldTags names those that are read too rarely. Neither holds a Unit.
@@ -54,15 +54,14 @@ func (c connection) unreachable() bool { return c.state == connectionLost && !c.
 // usable reports whether the connection is established and the device has no problem.
 func (c connection) usable() bool { return c.state == connectionEstablished && c.problem == "" }
 
-// replaced reports whether a different device now answers at the address. No override covers an exchange, because the user may have meant
-// the override for the previous device.
+// replaced reports whether a different device now responds at the address. No override covers a replacement, because the user may have
+// meant the override for the previous device.
 func (c connection) replaced() bool { return c.problem == runtimeapi.DeviceReplaced }
 
 // halted reports whether the device reports a failure or a stopped program.
 func (c connection) halted() bool { return c.problem == runtimeapi.DeviceHalted }
 
-// unproven reports whether the runtime reaches the device, but has not yet seen its heartbeat change. The heartbeat is a value that the
-// device keeps changing to show that its program runs.
+// unproven reports whether the runtime reaches the device, but has not yet seen its heartbeat change.
 func (c connection) unproven() bool {
 	return c.problem == runtimeapi.DeviceUnproven && !c.unreachable()
 }

@@ -8,9 +8,9 @@ import (
 )
 
 // This file decides whether a failed connection of the runtime to a device holds the Unit. It does not if a user has taken the device out
-// of service, or has accepted ("overridden") the failure when starting the Unit.
+// of service, or has overridden the failure when starting the Unit.
 
-// lostDevices returns a cause for each device that is lost, unreadable, halted or exchanged.
+// lostDevices returns a cause for each device that is lost, unreadable, halted or replaced.
 func (b *statusBuilder) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
 	for _, m := range b.modules {
@@ -23,7 +23,7 @@ func (b *statusBuilder) lostDevices() []v1alpha1.UnitHoldCause {
 	return causes
 }
 
-// connectionCausesHold reports whether the runtime's connection to a device is a cause of a hold.
+// connectionCausesHold reports whether the runtime's connection to a device is a hold cause.
 func (b *statusBuilder) connectionCausesHold(m module) bool {
 	if !m.connection.failed() || b.outOfService(m) {
 		return false

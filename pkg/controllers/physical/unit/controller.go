@@ -28,7 +28,7 @@ import (
 const Name = "unit"
 
 const (
-	// workers is the number of Units that are reconciled at the same time.
+	// workers is the number of Units that are reconciled concurrently.
 	// One device can hold all Units, and each write waits for a disk. But on a busy server, more workers make each write slower.
 	workers = 32
 	// reconcileTimeout bounds the reads and the write for one Unit.
@@ -101,7 +101,7 @@ type Controller struct {
 	timers timers
 	// skipped has the outputs that each Unit leaves out when it is stopped from Idle. See stopfromidle.go.
 	skipped *skippedTags
-	// unreadable has the namespaces that the last patrol could not read. A patrol is a periodic search for failed devices.
+	// unreadable has the namespaces that the last store poll could not read.
 	unreadable atomic.Pointer[unreadable]
 
 	sources       []work.Source

@@ -30,8 +30,8 @@ type event struct {
 	eventType, reason, message string
 }
 
-// statusBuilder is a decision in progress. The embedded facts are its input, so d.unit.Status is always the stored status. d.status begins as a
-// copy of the stored status, and each step of decide edits that copy.
+// statusBuilder builds the next status of a Unit. The embedded facts are its input, so b.unit.Status is always the stored status. b.status
+// begins as a copy of the stored status, and each step of decide edits that copy.
 type statusBuilder struct {
 	facts
 	status  v1alpha1.UnitStatus
@@ -59,7 +59,7 @@ func decide(f facts) decision {
 	b.status.RuntimePodUID = f.runtime.uid
 	b.recheck = f.runtime.plan.Recheck
 
-	// Copy what the runtime reports about the present state, before that state changes.
+	// Copy what the runtime reports about the current state, before that state changes.
 	b.setSequence()
 	b.setWrites()
 	b.setCount()
@@ -95,7 +95,7 @@ func (b *statusBuilder) needsLiveFacts() bool {
 	if b.live {
 		return false // The facts are from the store already.
 	}
-	// A change of state, such as a hold, does not wait for the store.
+	// A state change, such as a hold, does not wait for the store.
 	if b.stateChanged {
 		return false
 	}
@@ -115,7 +115,7 @@ func (b *statusBuilder) setState(state isa88.State) {
 		b.status.Sequence = nil
 	}
 	// Forget a failed stop that an operator has cleared, when the equipment need no longer stay stopped. A failed stop that still waits for
-	// CLEAR (is latched) survives each change of state.
+	// CLEAR (is latched) survives each state change.
 	if !isa88.Holds(state) && !b.status.FailedStop.Latched() {
 		b.status.FailedStop = nil
 	}

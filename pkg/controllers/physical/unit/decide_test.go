@@ -583,7 +583,7 @@ func TestHoldLimitsItsCauses(t *testing.T) {
 	again := decide(f)
 	assert.Equal(t, got, again.status.Hold)
 	assert.NotContains(t, reasons(again), v1alpha1.ReasonHoldCauseAdded)
-	// A latch is acknowledged even if the hold has no room for its causes.
+	// A local decision is acknowledged even if the hold has no capacity for its causes.
 	f.runtime.reported.LocalDecision = deviceDecision("m000")
 	assert.Equal(t, "decision", desiredStateOf(f.unit, f.runtime).AcknowledgedDecision)
 }
@@ -985,7 +985,7 @@ func TestRuntimeStaysReadyWhenControllersStart(t *testing.T) {
 	f.runtime.awaited = false
 	d = decide(f)
 	assert.Equal(t, "False "+v1alpha1.ReasonRuntimeUnreachable, condition(d, v1alpha1.ConditionRuntimeReady), "after the wait time")
-	// A runtime that never answered is not ready.
+	// A runtime that never responded is not ready.
 	f = factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline))
 	f.runtime = runtime{awaited: true}
 	d = decide(f)

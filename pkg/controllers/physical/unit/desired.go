@@ -18,8 +18,8 @@ import (
 )
 
 // The desired state is the message that the server repeats to a Unit's runtime. It is built from the stored status, so that the runtime
-// never acts on a change of state that a crash of the server could lose. Its revision orders the messages: the runtime refuses a lower
-// revision than it has, and reports which revision it has applied.
+// never acts on a state change that a server crash could lose. Its revision orders the messages: the runtime refuses a lower revision than
+// it has, and reports which revision it has applied.
 
 // desiredStateOf returns the desired state for the runtime of a stored Unit. Its revision is the resourceVersion, which grows with every
 // change, also when the leader changes.
@@ -102,9 +102,8 @@ func (s *desiredStates) forget(unit types.NamespacedName) {
 	delete(s.last, unit)
 }
 
-// storesLocalDecision reports whether the stored status reflects a latch, so that the server may acknowledge it. A latch is the runtime's own
-// decision to hold the Unit (latch.Holds) or to complete its run. The runtime keeps reporting the latch until it is acknowledged, so its
-// causes cannot get lost.
+// storesLocalDecision reports whether the stored status reflects a local decision, so that the server may acknowledge it. The runtime keeps
+// reporting the local decision until it is acknowledged, so its causes cannot get lost.
 func storesLocalDecision(unit *v1alpha1.Unit, localDecision *runtimeapi.LocalDecision) bool {
 	switch state := stateOf(unit); state {
 	case isa88.Holding, isa88.Held:
@@ -114,13 +113,13 @@ func storesLocalDecision(unit *v1alpha1.Unit, localDecision *runtimeapi.LocalDec
 		mustBecomeHolding := localDecision.Holds() && plantconfig.HasSteps(unit, state)
 		return !mustBecomeHolding
 	default:
-		// A Unit that can still be held, such as a Running one, does not show the latch yet. In the other states the run is over, so the
-		// latch asks for nothing more.
+		// A Unit that can still be held, such as a Running one, does not show the local decision yet. In the other states the run is over,
+		// so the local decision asks for nothing more.
 		return !isa88.Holdable(state)
 	}
 }
 
-// listsLocalDecision reports whether the causes of a hold include the runtime's latch.
+// listsLocalDecision reports whether the causes of a hold include the runtime's local decision.
 // A full list counts as complete, because no further cause can be added.
 func listsLocalDecision(hold *v1alpha1.UnitHold, localDecision *runtimeapi.LocalDecision) bool {
 	if hold == nil {

@@ -4,8 +4,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// A blocker is a problem that refuses START, RESTART or RESET. This file finds the blockers in the devices that a Unit requires. Two
-// programs observe each device: module.state is what the probe measures, and module.connection is what the Unit's runtime reports.
+// This file finds the blockers in the devices that a Unit requires.
 
 // moduleBlockers returns a blocker for each required device that is in service and has a problem.
 func (b *statusBuilder) moduleBlockers() []v1alpha1.UnitBlocker {

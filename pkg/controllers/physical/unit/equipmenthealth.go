@@ -14,8 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file sets the condition EquipmentHealthy, which shows whether the devices of a Unit work. Two programs observe each device:
-// module.state is what the probe measures, and module.connection is what the Unit's runtime reports.
+// This file sets the condition EquipmentHealthy, which shows whether the devices of a Unit work.
 
 // setEquipmentHealthy sets the condition EquipmentHealthy, and adds an Event if it changes during a run.
 // The condition shows the states of the devices, whether they hold the Unit or not.
@@ -47,7 +46,7 @@ func (b *statusBuilder) setEquipmentHealthy() {
 	}
 }
 
-// wantsHealthEvents reports whether a change of EquipmentHealthy deserves an Event in the present state.
+// wantsHealthEvents reports whether a change of EquipmentHealthy deserves an Event in the current state.
 func (b *statusBuilder) wantsHealthEvents() bool {
 	switch b.state() {
 	case isa88.Starting, isa88.Restarting, isa88.Running, isa88.Completing:
@@ -96,7 +95,7 @@ func (b *statusBuilder) equipmentHealth() (metav1.ConditionStatus, string, strin
 
 // deviceProblems describes each unhealthy device, and returns the reason of the most severe problem, or "".
 func (b *statusBuilder) deviceProblems() (worstReason string, problems []string) {
-	// texts has the descriptions of the devices by the reason of their problem. Healthy devices land under "", which is never read.
+	// strings has the descriptions of the devices by the reason of their problem. Healthy devices land under "", which is never read.
 	texts := map[string][]string{}
 	for _, m := range b.modules {
 		reason, text := b.healthOf(m)
@@ -181,7 +180,7 @@ func (b *statusBuilder) unreadableTags() string {
 	return ", but these tags cannot be read: " + joinSome(names)
 }
 
-// mostSevere returns the first of reasons that has texts, or "", and the texts of all reasons in their order.
+// mostSevere returns the first of reasons that has strings, or "", and the strings of all reasons in their order.
 func mostSevere(texts map[string][]string, reasons ...string) (first string, all []string) {
 	for _, reason := range reasons {
 		if first == "" && len(texts[reason]) > 0 {

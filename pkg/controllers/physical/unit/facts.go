@@ -48,7 +48,7 @@ type facts struct {
 	newEpisode func() string
 }
 
-// module has the facts of a required IOModule.
+// module has the facts of a required IOModule. The probe measures its state, and the Unit's runtime reports its connection.
 type module struct {
 	name string
 	// found: the IOModule exists. Otherwise only the name is set.
@@ -56,7 +56,7 @@ type module struct {
 	uid    types.UID
 	state  v1alpha1.ModuleState
 	reason string
-	// since is the time of the last change of state.
+	// since is the time of the last state change.
 	since *metav1.Time
 	// probed: a probe has measured the device at least once.
 	probed     bool
@@ -73,7 +73,7 @@ type module struct {
 	connection connection
 }
 
-// runtime has the facts of a Unit's active runtime, which is the pod that operates the equipment. It is in one of three situations:
+// runtime has the facts of a Unit's active runtime. It is in one of three situations:
 //
 //	inContact  it reports and accepts the desired state, so reported is current
 //	awaited    the server has just started, and the runtime has had no time to report
@@ -87,7 +87,7 @@ type runtime struct {
 	inContact bool
 	// terminating: the pod is being deleted.
 	terminating bool
-	// lostFor is how long no runtime has answered this process.
+	// lostFor is how long no runtime has responded to this process.
 	lostFor time.Duration
 	// skipped has the tags that get no safe value after STOP or ABORT from Idle.
 	skipped []runtimeapi.TagKey

@@ -20,7 +20,7 @@ import (
 //	                      └── report of another latch
 //
 // status.failedStop has these stages. It is nil for "none", and has ClearedAt for "cleared". A device whose watchdog is not fed goes to its
-// own safe state. CLEAR takes that protection away, so the runtime must then "prove" the stop: the equipment must stay stopped for
+// own safe state. CLEAR takes that protection away, so the runtime must then prove the stop: the equipment must stay stopped for
 // spec.safeWithin with the watchdogs running.
 
 // reportedFailedStop returns the latch that the runtime has now, in a form that a status can store, or nil. The runtime may be compromised.

@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// runtimeOf returns the facts of the active runtime that a plan has chosen. In the grace period after the controllers have started, a
-// silent runtime is not lost yet.
+// runtimeOf returns the facts of the active runtime that a plan has chosen. In the grace period after the controllers have started, an
+// unresponsive runtime is not lost yet.
 func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 	active := plan.Active
 	r := runtime{
@@ -28,8 +28,8 @@ func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 	return r
 }
 
-// adoptLocalDecision copies the latch of another runtime of the Unit if the active runtime has none. A latch is a runtime's own decision to hold
-// or complete the Unit. That decision must not get lost when one runtime replaces another.
+// adoptLocalDecision copies the local decision of another runtime of the Unit if the active runtime has none. That decision must not get
+// lost when one runtime replaces another.
 func (r *runtime) adoptLocalDecision() {
 	for _, other := range r.plan.Contacts {
 		if r.reported.LocalDecision != nil {
@@ -39,8 +39,8 @@ func (r *runtime) adoptLocalDecision() {
 			continue
 		}
 		if unitUIDOf(&r.reported) == "" {
-			// The active runtime has not reported on any Unit yet. Copy the other runtime's description too, because later checks
-			// ignore a latch in a report that names no Unit.
+			// The active runtime has not reported on any Unit yet. Copy the other runtime's description too, because later checks ignore a
+			// local decision in a report that names no Unit.
 			r.reported.Runtime = other.Reported.Runtime
 		}
 		// The UIDs differ if one of the runtimes belongs to a deleted Unit with the same name.
@@ -53,10 +53,10 @@ func (r *runtime) adoptLocalDecision() {
 // unitUIDOf returns the UID of the Unit whose configuration a runtime has loaded, or "".
 func unitUIDOf(reported *runtimeapi.ReportedState) string { return reported.Runtime.UID }
 
-// runtimeCauses returns a cause of a hold if no runtime has answered for spec.unknownHoldAfter.
+// runtimeCauses returns a hold cause if no runtime has responded for spec.unknownHoldAfter.
 //
-// The time counts from the loss of the runtime or from the Unit's last change of state, whichever is later. For example, with a limit of
-// one minute, a Unit that loses its runtime at 10:00 and is started with override at 10:05 is held at 10:06.
+// The time counts from the loss of the runtime or from the Unit's last state change, whichever is later. For example, with a limit of one
+// minute, a Unit that loses its runtime at 10:00 and is started with override at 10:05 is held at 10:06.
 func (b *statusBuilder) runtimeCauses() []v1alpha1.UnitHoldCause {
 	if !b.canBeHeldByFault() || b.runtime.inContact {
 		return nil
@@ -67,10 +67,10 @@ func (b *statusBuilder) runtimeCauses() []v1alpha1.UnitHoldCause {
 	}
 	limit := b.unknownHoldAfter()
 	if limit <= 0 {
-		return nil // the spec allows the runtime to be silent forever
+		return nil // the spec allows the runtime to be unresponsive forever
 	}
-	// The silence is measured twice: by this process, and by the stored times, which survive a restart of the server. The Unit is held as
-	// soon as either measurement reaches the limit.
+	// The outage is measured twice: by this process, and by the stored times, which survive a server restart. The Unit is held as soon as
+	// either measurement reaches the limit.
 	unresponsiveInState := min(b.runtime.lostFor, b.inState)
 	since := b.storedUnresponsiveSince()
 	if !b.elapsed(limit, unresponsiveInState, since) {
@@ -79,7 +79,7 @@ func (b *statusBuilder) runtimeCauses() []v1alpha1.UnitHoldCause {
 	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit answered for %s", limit))
 }
 
-// storedUnresponsiveSince returns the later of two stored times: the loss of the runtime, and the Unit's last change of state.
+// storedUnresponsiveSince returns the later of two stored times: the loss of the runtime, and the Unit's last state change.
 // It returns nil if the status does not show the loss yet.
 func (b *statusBuilder) storedUnresponsiveSince() *metav1.Time {
 	ready := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeReady)

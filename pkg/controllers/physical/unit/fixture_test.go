@@ -461,7 +461,7 @@ func (l *leader) crash() {
 	l.informs.Shutdown()
 }
 
-// runtimes has a fake runtime for each Unit. It applies desired states immediately, unless it is away or slow.
+// runtimes has a fake runtime for each Unit. It applies desired states immediately, unless it is unavailable or slow.
 type runtimes struct {
 	mu      sync.Mutex
 	away    map[string]bool

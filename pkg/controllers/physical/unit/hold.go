@@ -12,10 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// When a required device fails or an interlock trips, the Unit must not go on. The server "holds" it: the state becomes Holding, and the
-// runtime writes the safe values of the outputs. This file begins a hold, and keeps its causes in status.hold.
+// This file begins a hold, and keeps its causes in status.hold.
 //
-// The runtime can also hold the Unit by itself. It reports that as a "latch", and the server then stores the latch's causes.
+// The causes include those of the runtime's local decision.
 
 const (
 	// maxOverridden is the number of blockers that one override can ignore. It keeps the status small: etcd refuses large objects, and a
@@ -48,12 +47,12 @@ func (b *statusBuilder) checkHold() {
 	}
 }
 
-// beginHold changes the state to Holding. The hold gets a new episode, which is the name by which Events and the journal refer to it.
+// beginHold changes the state to Holding. The hold gets a new episode, by which Events and the journal refer to it.
 func (b *statusBuilder) beginHold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	b.status.Hold = &v1alpha1.UnitHold{StartedAt: new(b.now), PreviousState: v1alpha1.UnitState(b.state()), Episode: b.newEpisode()}
 	if localDecision := b.runtime.localDecision(b.unit); localDecision.Holds() {
-		// The runtime has held the Unit by itself, maybe while the server was away.
-		// Use its time if that is plausible: after the last change of state, and before now.
+		// The runtime has held the Unit by itself, maybe while the server was unavailable.
+		// Use its time if that is plausible: after the last state change, and before now.
 		if at := reportedTime(localDecision.At); at.Before(&b.now) && b.status.LastTransitionTime.Before(at) {
 			b.status.Hold.StartedAt = at
 		}
@@ -61,7 +60,7 @@ func (b *statusBuilder) beginHold(causes []v1alpha1.UnitHoldCause, eventType str
 	var why []string
 	for _, cause := range causes {
 		added := b.addCause(cause)
-		// The Event leaves out duplicates, but includes the causes for which the status has no room.
+		// The Event leaves out duplicates, but includes the causes that do not fit into the status.
 		listFull := len(b.status.Hold.Causes) >= v1alpha1.MaxHoldCauses
 		if added || listFull {
 			why = append(why, cause.Message)
@@ -144,7 +143,7 @@ func reportedTime(t time.Time) *metav1.Time {
 	return storedTime(&metav1.Time{Time: t.UTC()})
 }
 
-// joinSome joins the first eight texts, and counts the others.
+// joinSome joins the first eight strings, and counts the others.
 func joinSome(texts []string) string {
 	return shortlist.Join(texts, 8)
 }

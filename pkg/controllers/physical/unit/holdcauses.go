@@ -12,16 +12,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file collects the reasons why a Unit must be held. Some come from a "latch", which is the runtime's report that it has already held
-// the Unit by itself.
+// This file collects the reasons why a Unit must be held.
 //
-// A failed device does not hold the Unit in two cases: a user has taken it "out of service" for some time, or has "overridden" its present
-// problem when starting the Unit.
+// A failed device does not hold the Unit in two cases: a user has taken it out of service, or has overridden its present problem when
+// starting the Unit.
 
 // collectCauses returns everything that holds the Unit now, and asks for another decision about what is still uncertain. Each cause has the
 // time of its event, so that a second decision on the same facts has the same result.
 func (b *statusBuilder) collectCauses() []v1alpha1.UnitHoldCause {
-	// The causes of the runtime's own hold (its latch) come first, because the runtime has acted before the server could.
+	// The causes of the runtime's local decision come first, because the runtime has acted before the server could.
 	localCauses := localDecisionCauses(b.runtime.localDecision(b.unit))
 	return slices.Concat(localCauses, b.moduleStateCauses(), b.lostDevices(), b.removedOutputs(), b.interlockCauses(), b.manualCauses(),
 		b.countCauses(), b.failedStopCauses(), b.runtimeCauses())
@@ -65,7 +64,7 @@ func systemCause(object string, at *metav1.Time, message string) []v1alpha1.Unit
 	return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: object, DetectedAt: at, Message: notice.Bounded(message)}}
 }
 
-// localDecisionCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
+// localDecisionCauses returns the causes of a hold that the runtime began by itself. localDecision may be nil.
 func localDecisionCauses(localDecision *runtimeapi.LocalDecision) []v1alpha1.UnitHoldCause {
 	if !localDecision.Holds() {
 		return nil
@@ -98,7 +97,7 @@ func holdsAtOnce(state v1alpha1.ModuleState) bool {
 	return state == v1alpha1.ModuleFault || state == v1alpha1.ModuleOffline
 }
 
-// unknownHoldAfter returns how long an IOModule may be Unknown, or the runtime silent; 0 means forever.
+// unknownHoldAfter returns how long an IOModule may be Unknown, or the runtime unresponsive; 0 means forever.
 func (b *statusBuilder) unknownHoldAfter() time.Duration {
 	if after := b.unit.Spec.UnknownHoldAfter; after != nil {
 		return after.Duration

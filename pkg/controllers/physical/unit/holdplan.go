@@ -8,8 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// The "hold plan" is the part of a runtime's configuration that stops the equipment. An edit takes some time to reach the runtime. So the
-// runtime reports the digest of its plan, and the server compares that with the digest that it expects (d.holdPlan).
+// An edit takes some time to reach the runtime. So the runtime reports the digest of its hold plan, and the server compares that with the
+// digest that it expects (b.holdPlan).
 
 // planProblem returns a problem that keeps the runtime from getting the expected hold plan until a user corrects it. The reason is empty if
 // there is no such problem.
@@ -31,9 +31,9 @@ func (b *statusBuilder) awaitsPlan() bool {
 	return b.runtime.reported.HoldPlan != b.holdPlan && reason == ""
 }
 
-// removedOutputs returns a cause of a hold if an edit removes outputs from a Unit in use. These outputs would otherwise stay on, with no
-// runtime to switch them off. The controller unitruntime reports such an edit, and keeps the outputs in the runtime's configuration until
-// the Unit is held.
+// removedOutputs returns a hold cause if an edit removes outputs from a Unit in use. These outputs would otherwise stay on, with no runtime
+// to switch them off. The controller unitruntime reports such an edit, and keeps the outputs in the runtime's configuration until the Unit
+// is held.
 func (b *statusBuilder) removedOutputs() []v1alpha1.UnitHoldCause {
 	c := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if c == nil || c.Reason != v1alpha1.ReasonOutputsLeaving {

@@ -87,7 +87,7 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 				assert.True(t, d.status.FailedStop.Latched())
 				assert.False(t, slices.ContainsFunc(d.status.Blockers, func(b v1alpha1.UnitBlocker) bool { return b.Overridable }))
 				storable(t, f, d)
-				// The second decision is as small, and the latch is acknowledged.
+				// The second decision is as small, and the local decision is acknowledged.
 				f = storedFacts(f, d)
 				d = decide(f)
 				assert.LessOrEqual(t, len(d.status.Hold.Causes), v1alpha1.MaxHoldCauses)

@@ -31,7 +31,7 @@ func TestFaultDoesNotWaitForTheIndex(t *testing.T) {
 	})
 }
 
-// Each Unit gets a new tag, and most of the new IOModules fail. No time passes, so no patrol finds what the events miss.
+// Each Unit gets a new tag, and most of the new IOModules fail. No time passes, so no store poll finds what the events miss.
 //
 // Req: P-16
 func TestNewTagAndFaultHoldInEveryOrder(t *testing.T) {

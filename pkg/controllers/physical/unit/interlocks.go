@@ -10,15 +10,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// An interlock is a condition under which the equipment must not run, such as an overfilled tank. The runtime evaluates the interlocks.
-// This file copies their "trips" into the status, and turns them into causes of a hold.
-//
-// An interlock trips either by a measured value, or "blind": a tag of its condition (BlindTag) has no good value. A user can "bypass" an
-// interlock for some time, and its trip then has no effect. A manual run "tolerates" some trips, so that the operator can clear them by
-// hand.
+// The runtime evaluates the interlocks. This file copies their trips into the status, and turns them into causes of a hold.
 
 const (
-	// maxReportedText limits the texts of a runtime about interlocks and steps.
+	// maxReportedText limits the strings of a runtime about interlocks and steps.
 	maxReportedText = 320
 	// maxReportedName limits the names and short details in a report of a runtime.
 	maxReportedName = 256
@@ -115,7 +110,7 @@ func (b *statusBuilder) updatedTrip(
 	}
 	i := indexOfTrip(current, stored.Name)
 	if i < 0 {
-		// The trip is not reported. If the runtime is silent, that does not show that the trip has ended.
+		// The trip is not reported. If the runtime is unresponsive, that does not show that the trip has ended.
 		return stored, !b.runtime.inContact || b.inOffDelay(stored)
 	}
 	if stored.BlindTag != "" && current[i].BlindTag == "" {

@@ -14,13 +14,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// In a manual run, the operator moves the equipment by hand for a limited time. Such a run tolerates some tripped interlocks, so that the
-// operator can clear them.
+// A manual run tolerates some tripped interlocks, so that the operator can clear them.
 //
 // For example, an overfilled tank has held the Unit. The operator sends a manual RESTART (a command with ManualFor). The runtime reads all
-// conditions, and its answer, the "permissive", lists the interlock as tolerated. The operator opens the drain. Once the interlock has
-// cleared, it is no longer tolerated, and holds the Unit if it trips again. When the time is over, the Unit is held, and an automatic
-// RESTART can continue the run, unless the run is marked ManualOnly.
+// conditions, and its permissive lists the interlock as tolerated. The operator opens the drain. Once the interlock has cleared, it is no
+// longer tolerated, and holds the Unit if it trips again. When the time is over, the Unit is held, and an automatic RESTART can continue
+// the run, unless the run is marked ManualOnly.
 
 // toleratedBy returns the conditions that the manual run of a command will tolerate. The runtime proposes them in its permissive. It may be
 // compromised, so only completeWhen and the interlocks that the spec lets an operator clear (with "allows") are accepted.
@@ -53,8 +52,8 @@ func (b *statusBuilder) withoutExcused(trips []v1alpha1.TrippedInterlock, tolera
 }
 
 // dropTolerated ends the toleration of the conditions that have cleared, which are those that the runtime no longer lists. It trusts that
-// list only while the runtime executes this very manual run. Before the runtime has received the run, or after it has held the Unit by
-// itself (LocalDecision), a missing name proves nothing.
+// list only while the runtime executes this very manual run. Before the runtime has received the run, or after a local decision, a missing
+// name proves nothing.
 func (b *statusBuilder) dropTolerated() {
 	manual := b.manual()
 	reported := &b.runtime.reported
@@ -69,8 +68,8 @@ func (b *statusBuilder) dropTolerated() {
 	}
 }
 
-// manualCauses returns a cause of a hold when a manual run must end. The runtime watches the time limit too, but the server does not rely
-// on that, because the runtime's clock may be slow.
+// manualCauses returns a hold cause when a manual run must end. The runtime watches the time limit too, but the server does not rely on
+// that, because the runtime's clock may be slow.
 func (b *statusBuilder) manualCauses() []v1alpha1.UnitHoldCause {
 	manual := b.manual()
 	if manual == nil {

@@ -27,13 +27,14 @@ import (
 // The controllers' steps are the updates of the caches and the steps of the reconcile. The model proves for every reachable state:
 //
 //  1. If only the controllers continue, they come to an end. Then no Unit is in a state that a fault can hold (isa88.Holdable) while a
-// required IOModule is in a state that holds, the runtime reports a latch, or the runtime is silent for too long. Overridden IOModules are
+// required IOModule is in a state that holds, the runtime reports a local decision, or the runtime is unresponsive for too long. Overridden
+// IOModules are
 //     exempt until they change.
 //  2. Only START and RESTART run a Unit, each of them once. All IOModules were read after the command and are Online and measured, or
 //     the command overrides them. Nothing else overrides an IOModule.
 //  3. A hold begins in a Holdable state, and keeps its episode until it ends.
-//  4. Every change of state is in the table of package isa88.
-//  5. The server acknowledges a latch only after it is stored.
+//  4. Every state change is in the table of package isa88.
+//  5. The server acknowledges a local decision only after it is stored.
 //  6. At the end of 1, no Unit is in a Holdable state while its runtime has not reached the device of the first IOModule for too long,
 //     whatever the probe reports (S-04).
 //
@@ -80,7 +81,7 @@ type modelUnit struct {
 	// command is the pending command: 0 for none, otherwise its index in modelCommands plus 1.
 	command       uint8
 	override, old bool
-	// episode is the episode of the hold, or 0. listed: the runtime's latch is one of its causes.
+	// episode is the episode of the hold, or 0. listed: the runtime's local decision is one of its causes.
 	episode    uint8
 	listed     bool
 	overridden [mostModules]struct {
@@ -138,9 +139,10 @@ type world struct {
 	previous    decided
 	hasPrevious bool
 
-	// The runtime: whether it answers, its last desired state, the last one that it applied, its latch, and the local decision that it has reported.
+	// The runtime: whether it responds, its last desired state, the last one that it applied, its local decision, and the local decision
+	// that it has reported.
 	contact bool
-	// unresponsive: it has not answered for longer than unknownHoldAfter.
+	// unresponsive: it has not responded for longer than unknownHoldAfter.
 	unresponsive                     bool
 	desiredUnitState, doneState      uint8
 	desiredVersion                   uint8
@@ -722,7 +724,7 @@ func (m *model) otherSteps(w world, add func(world)) {
 	if m.alone {
 		return
 	}
-	// The runtime becomes silent or answers again. While it is silent, it may hold the Unit by itself.
+	// The runtime becomes unresponsive or responds again. While it is unresponsive, it may hold the Unit by itself.
 	n := w
 	n.contact = !w.contact
 	n.unresponsive = false
@@ -992,7 +994,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			}
 			return decide(f)
 		}},
-		{name: "the local decision is ignored", want: "despite the latch", decide: func(f facts) decision {
+		{name: "the local decision is ignored", want: "despite the local decision", decide: func(f facts) decision {
 			f.runtime.reported.LocalDecision = nil
 			return decide(f)
 		}},

@@ -8,9 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// Before START or RESTART, the runtime reads all conditions of the Unit again. The result is called the permissive. The status must show
-// blockers before any command, so this file predicts the permissive from the outlook: the runtime's summary of its last readings.
-// A tag is blind if it has no good value. Names in the results come from the spec, because the runtime may be compromised.
+// The status must show blockers before any command, so this file predicts the permissive from the outlook.
+// Names in the results come from the spec, because the runtime may be compromised.
 
 func (b *statusBuilder) outlook() runtimeapi.Outlook {
 	if !b.runtimeReports() {
@@ -37,7 +36,7 @@ func firstTagIn(condition *v1alpha1.TagCondition, list []string) string {
 }
 
 // badTagOfInterlock returns a tag of an interlock that has no good value, or "". It prefers the tag that the interlock's trip names,
-// because a value that is merely too old can trip an interlock without being blind in the outlook.
+// because a value that is merely too old can trip an interlock without having bad quality in the outlook.
 func (b *statusBuilder) badTagOfInterlock(interlock *v1alpha1.Interlock) string {
 	trips := b.tripped()
 	if i := indexOfTrip(trips, interlock.Name); i >= 0 && trips[i].BlindTag != "" {
@@ -94,7 +93,7 @@ func (b *statusBuilder) moduleNamed(name string) module {
 }
 
 // isTrue reports whether the condition of an interlock is true now, and the interlock is not bypassed. The interlock need not have tripped:
-// its delay may still run, or it may not apply in the present state.
+// its delay may still run, or it may not apply in the current state.
 func (b *statusBuilder) isTrue(interlock string) bool {
 	return slices.Contains(b.outlook().TrueInterlocks, interlock) && b.inEffect(interlock)
 }

@@ -9,17 +9,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// A user takes a device out of service to work on it. If the device has not accepted its safe values and stop commands by then,
-// the stop is "owed": the runtime must still deliver it. The runtime reports owed stops. The server stores them, and refuses commands
-// that would start equipment at such a device.
+// A user takes a device out of service to work on it. If the device has not accepted its safe values and stop commands by then, the stop is
+// pending: the runtime must still deliver it. The runtime reports pending stops. The server stores them, and refuses commands that would
+// start equipment at such a device.
 //
 // An entry of status.outOfService has one of three values in OwedStop:
 //
 //	""       the device is out of service, and has missed no stop
 //	Pending  the device has missed a stop
-//	Overdue  the device answers, but does not accept the missed stop, which raises an alarm
+//	Overdue  the device responds, but does not accept the missed stop, which raises an alarm
 //
-// An entry with an owed stop stays until the stop is delivered, even if the device is back in service.
+// An entry with a pending stop stays until the stop is delivered, even if the device is back in service.
 
 // setOutOfService sets status.outOfService from the runtime's list, or from the stored list while no runtime reports. Call it before the
 // state changes, because it must still see that the Unit is held or stopped if a command in this decision ends that state.
@@ -48,7 +48,7 @@ func (b *statusBuilder) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutO
 		}
 		return entry, true
 	}
-	// No stop is known to be owed, so only a device that is out of service can need an entry.
+	// No stop is known to be pending, so only a device that is out of service can need an entry.
 	if !b.outOfService(m) {
 		return entry, false
 	}
@@ -90,7 +90,7 @@ func (b *statusBuilder) awaitsReturnToService() bool {
 }
 
 // serviceBlockers returns a blocker for each device that the sequences of a command could start, although the device is out of service or
-// is owed a stop.
+// has a pending stop.
 func (b *statusBuilder) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
 	pendingStops := b.status.OwedStops()
 	var all []v1alpha1.UnitBlocker

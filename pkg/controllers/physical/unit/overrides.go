@@ -6,9 +6,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// A failed device refuses the start of a Unit, and holds a Unit that runs. A user can "override" the problem in the command that starts the
+// A failed device refuses the start of a Unit, and holds a Unit that runs. A user can override the problem in the command that starts the
 // Unit. status.overridden then records the device with its state at that time. This file decides how long such an entry protects the Unit
-// from a hold. Two programs observe a device: module.state comes from the probe, and module.connection from the Unit's runtime.
+// from a hold.
 
 // newOverrides returns status.overridden for a command that has passed its checks. Each device that still has a problem at this point
 // was overridden by the user. The list keeps these problems from holding the Unit right after its start.
@@ -56,8 +56,8 @@ func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 	return storedTime(o.LastTransitionTime).Equal(storedTime(m.since))
 }
 
-// isForFailedConnection reports whether an override was given while the IOModule was Online, but the runtime could not use the device.
-// The API has no field for this case, so draft.newOverrides marks it by storing the state Online without a time.
+// isForFailedConnection reports whether an override was given while the IOModule was Online, but the runtime could not use the device. The
+// API has no field for this case, so newOverrides marks it by storing the state Online without a time.
 func isForFailedConnection(o v1alpha1.OverriddenObject) bool {
 	return o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil
 }

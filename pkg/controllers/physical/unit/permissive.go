@@ -7,10 +7,9 @@ import (
 )
 
 // The last readings of a runtime may be too old to start equipment. So for a pending START or RESTART, the desired state asks the runtime
-// to read again. The request and the answer carry the id of the command, so that an answer for an earlier command never counts.
+// to read again. The request and the response carry the id of the command, so that a response for an earlier command never counts.
 
-// permissiveRequestOf returns the request for a permissive, or nil if the pending command needs none. A permissive is the runtime's fresh
-// reading of the Unit's conditions and written values, just before START or RESTART.
+// permissiveRequestOf returns the request for a permissive, or nil if the pending command needs none.
 func permissiveRequestOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 	c := pendingCommand(&unit.Status)
 	if c == nil || !beginsRun(c.Command) {
@@ -36,8 +35,9 @@ func (b *statusBuilder) permissive() *runtimeapi.Permissive {
 	return nil
 }
 
-// awaitsPermissive reports whether the pending command must wait for the runtime's fresh reading. It does not wait for a silent runtime.
-// That is safe, because a silent runtime refuses the command elsewhere (runtimeBlockers), even with override if the Unit has conditions.
+// awaitsPermissive reports whether the pending command must wait for the runtime's fresh reading. It does not wait for an unresponsive
+// runtime. That is safe, because an unresponsive runtime refuses the command elsewhere (runtimeBlockers), even with override if the Unit
+// has conditions.
 func (b *statusBuilder) awaitsPermissive() bool {
 	unanswered := permissiveRequestOf(b.unit) != nil && b.permissive() == nil
 	return unanswered && b.runtimeReports()

@@ -18,8 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// This file collects the facts for decide. Most decisions use the caches. A decision that can move equipment reads "live" facts from the
-// store. The "members" of a Unit are its ControlModules. Its "hold plan" is the part of the configuration that stops the equipment.
+// This file collects the facts for decide. Most decisions use the caches. A decision that can move equipment reads live facts from the
+// store.
 
 // fewModules is the number of IOModules up to which each one is read with its own request. For more, one list of the namespace is faster.
 const fewModules = 64

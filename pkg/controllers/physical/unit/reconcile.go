@@ -17,7 +17,7 @@ import (
 
 // One safety rule appears several times in this file. While a runtime receives desired states, it relies on the server to hold the Unit
 // when a device fails. So whenever the server may be unable to do that, it stops sending them (Runtimes.Forget). The runtime then treats
-// the server as away, and holds the Unit by itself if it loses a device.
+// the server as unavailable, and holds the Unit by itself if it loses a device.
 
 // maxAttempts limits how often a reconcile decides and writes if it has conflicts with other writers.
 const maxAttempts = 5
@@ -67,8 +67,8 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		}
 		if err != nil {
 			if d.beginsStop(f.unit) && !apierrors.IsNotFound(err) {
-				// The hold is not stored, so stop sending the desired state. The runtime then treats the server as away, and holds the
-				// Unit by itself if it loses the device too.
+				// The hold is not stored, so stop sending the desired state. The runtime then treats the server as unavailable, and holds
+				// the Unit by itself if it loses the device too.
 				c.Runtimes.Forget(key)
 			}
 			return work.Again{}, work.IgnoreNotFound(err)

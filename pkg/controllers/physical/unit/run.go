@@ -15,10 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file keeps status.run. A run lasts from START until Complete, Stopped or Aborted. After a hold, RESTART continues it.
+// This file keeps status.run.
 //
-// A START or RESTART with ManualFor is "manual": the operator moves the equipment by hand for that time (see manualrun.go). Otherwise it
-// is "automatic", and executes a sequence. A run that is marked ManualOnly refuses an automatic RESTART.
+// A run that is marked ManualOnly refuses an automatic RESTART.
 
 // beginsRun reports whether a command begins or continues a run.
 func beginsRun(c v1alpha1.UnitCommandName) bool {
@@ -72,7 +71,7 @@ func (b *statusBuilder) keepManualAfterCompleting() {
 	if !held || b.status.Run == nil {
 		return
 	}
-	// Also check the runtime's own decision (its latch), because it begins to complete a run before the server has stored Completing.
+	// Also check the runtime's local decision, because it begins to complete a run before the server has stored Completing.
 	localDecision := ptr.Deref(b.runtime.localDecision(b.unit), runtimeapi.LocalDecision{})
 	completedByRuntime := localDecision.InCompleting || localDecision.Completion != ""
 	if completedByRuntime || b.status.Hold.PreviousState == v1alpha1.UnitCompleting {

@@ -13,7 +13,7 @@ type Runtimes interface {
 	// It drops a desired state with a lower revision than the last one.
 	SendDesired(unit types.NamespacedName, desired runtimeapi.DesiredState)
 	// Forget stops repeating the desired state, because the Unit is deleted or the store may lack a fault.
-	// After runtimeapi.ContactTimeout the runtime treats the server as away.
+	// After runtimeapi.ContactTimeout the runtime treats the server as unavailable.
 	Forget(unit types.NamespacedName)
 	// Contacts returns the contacts of the Unit's runtimes, oldest pod first. There are several while one replaces another.
 	Contacts(unit types.NamespacedName) []runtimelink.Contact

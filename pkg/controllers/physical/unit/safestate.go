@@ -18,17 +18,9 @@ import (
 
 // The condition SafeState shows whether the equipment of a held or stopped Unit has really stopped: the outputs have their safe values,
 // and the sensors of spec.safeWhen confirm the stop.
-//
-// Terms in this file:
-//   - A Unit "holds" (isa88.Holds) in Held, Stopped, Aborted and Complete, and in the states that lead to them.
-//   - An output is "outstanding" while it is not known to have its safe value.
-//   - The "hold plan" is the part of the runtime's configuration that stops the equipment. Server and runtime compare its digest.
-//   - Equipment is "not supervised" if the runtime cannot judge it, for example because its device is out of service. The runtime is "at
-//     its goal" when all other equipment has stopped.
-//   - A failed stop is "latched" from the time when equipment did not stop until an operator sends CLEAR.
 
-// setSafeState sets the condition to what the runtime observes now, while the Unit holds or has a latched failed stop. Otherwise it removes
-// the condition.
+// setSafeState sets the condition to what the runtime observes now, while the Unit is in a stopping or stopped state (isa88.Holds) or has a
+// latched failed stop. Otherwise it removes the condition.
 func (b *statusBuilder) setSafeState() {
 	if !isa88.Holds(b.state()) && !b.status.FailedStop.Latched() {
 		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionSafeState)
@@ -47,7 +39,7 @@ func (b *statusBuilder) setSafeState() {
 }
 
 // storedSafeStateApplies reports whether the status has a condition SafeState that is about the present hold.
-// d.unit.Status is the stored status, and d.status includes the command that this decision has executed.
+// b.unit.Status is the stored status, and b.status includes the command that this decision has executed.
 func (b *statusBuilder) storedSafeStateApplies() bool {
 	if b.stateChanged || b.status.FailedStop.Latched() {
 		return false
@@ -65,14 +57,14 @@ func (b *statusBuilder) safeState() (status metav1.ConditionStatus, reason, mess
 	case !b.runtime.inContact:
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
 	case !b.reportsOnStop() || b.awaitsClear():
-		// The report is from before the present stop or the last CLEAR, so it proves nothing.
+		// The report is from before the current stop or the last CLEAR, so it proves nothing.
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
 	default:
 		return b.safeStateFromReport()
 	}
 }
 
-// safeStateFromReport returns the content of the condition for a report about the present stop. The first case that applies decides.
+// safeStateFromReport returns the content of the condition for a report about the current stop. The first case that applies decides.
 func (b *statusBuilder) safeStateFromReport() (status metav1.ConditionStatus, reason, message string) {
 	reported := &b.runtime.reported
 	outstanding := outstandingByReason(reported)
@@ -120,9 +112,9 @@ func (b *statusBuilder) failureIsConclusive(outstanding map[string][]string, equ
 	return !stillTrying
 }
 
-// reportsOnStop reports whether the runtime's report is about the present stop, and not about an earlier stop. Each report echoes the
+// reportsOnStop reports whether the runtime's report is about the current stop, and not about an earlier stop. Each report echoes the
 // desired state that the runtime works on. That state must lead to the same final state (Holding and Held count as equal), and have the
-// same episode (the id of a hold) and the same last command.
+// same episode and the same last command.
 func (b *statusBuilder) reportsOnStop() bool {
 	desired := b.runtime.reported.Desired
 	if desired == nil || desired.UID != string(b.unit.UID) {

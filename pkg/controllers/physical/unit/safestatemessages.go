@@ -8,8 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file has the reasons and messages of the condition SafeState. To stop equipment, the runtime writes a safe value (the "safe value")
-// to each output. An output is "outstanding" while it is not known to have that value.
+// This file has the reasons and messages of the condition SafeState.
 
 // outstandingByReason describes the outputs that are not known to have their safe values, grouped by the reason.
 func outstandingByReason(reported *runtimeapi.ReportedState) map[string][]string {
@@ -41,7 +40,7 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 	}
 }
 
-// describeNotSafe returns the most severe reason why the equipment is not safe, and a message with all failures. outputs has the texts of
+// describeNotSafe returns the most severe reason why the equipment is not safe, and a message with all failures. outputs has the strings of
 // describeOutstanding by reason.
 func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment) (reason, message string) {
 	var parts []string
@@ -58,7 +57,7 @@ func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment
 }
 
 // describeNotSupervised returns the message for a stop in which nothing is known to have failed, but some outputs or sensors cannot be
-// judged. atGoal is true if all supervised equipment is known to have stopped.
+// evaluated. atGoal is true if all supervised equipment is known to have stopped.
 func describeNotSupervised(outstanding map[string][]string, equipment runtimeapi.Equipment, atGoal bool) string {
 	unknown := outstanding[v1alpha1.ReasonNotSupervised]
 	if equipment.Message != "" {

@@ -22,7 +22,7 @@ func localDecisionOf(cause v1alpha1.HoldCause, message string, objects ...string
 	return localDecision
 }
 
-// deviceDecision returns the hold of a runtime that has lost devices while the server was away.
+// deviceDecision returns the hold of a runtime that has lost devices while the server was unavailable.
 func deviceDecision(modules ...string) *runtimeapi.LocalDecision {
 	return localDecisionOf(v1alpha1.HoldCauseDevice, "the runtime held the Unit: a device failed while the server was away", modules...)
 }

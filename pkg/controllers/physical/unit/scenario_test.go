@@ -161,12 +161,12 @@ type scene struct {
 	invalid      []v1alpha1.UnitBlocker
 	runtimes     []runtimelink.Contact
 	failover     *failover.Owner
-	// runtimeLostFor is the time without any runtime that answers.
+	// runtimeLostFor is the time without any runtime that responds.
 	runtimeLostFor time.Duration
 	episodes       int
 	failedStops    int
 	holdPlan       string
-	// permissive is how runtimes answer a check, or nil if they do not.
+	// permissive is how runtimes respond to a check, or nil if they do not.
 	permissive *runtimeapi.Permissive
 
 	// commanded and alarms belong to the current line.
@@ -280,7 +280,7 @@ func (s *scene) facts(live bool) facts {
 	return f
 }
 
-// sendToRuntimes sends a desired state to the runtimes that answer, and reports whether that changed anything.
+// sendToRuntimes sends a desired state to the runtimes that respond, and reports whether that changed anything.
 func (s *scene) sendToRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 	for i := range s.runtimes {
 		r := &s.runtimes[i]

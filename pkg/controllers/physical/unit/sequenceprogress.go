@@ -10,8 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// A sequence is a list of steps that the runtime executes in a transient state, such as Starting. This file copies its progress from the
-// runtime's report into status.sequence.
+// This file copies the progress of a sequence from the runtime's report into status.sequence.
 
 // setSequence copies the progress of the sequence from the reported state. Call it before the state changes.
 func (b *statusBuilder) setSequence() {
@@ -44,7 +43,7 @@ func (b *statusBuilder) setSequence() {
 	}
 }
 
-// reportsOnSequence reports whether the report of the active runtime is about the sequence of the present state.
+// reportsOnSequence reports whether the report of the active runtime is about the sequence of the current state.
 func (b *statusBuilder) reportsOnSequence() bool {
 	reported := &b.runtime.reported
 	if !b.activeRuntimeReports() || reported.Desired == nil {

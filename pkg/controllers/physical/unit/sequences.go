@@ -13,12 +13,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// A sequence is a list of steps that the runtime executes in a transient state, such as Starting. This file decides whether the runtime
-// may begin one.
+// This file decides whether the runtime may begin a sequence.
 //
 // The start, restart and reset sequences set equipment in motion. They must begin within commandLifetime, because a later start would
 // surprise people at the equipment. The other sequences bring it to rest (isa88.Holds is true for their states, such as Holding and
-// Stopping), and never expire. A "latch" is the runtime's own decision to hold the Unit (latch.Holds) or to complete its run.
+// Stopping), and never expire.
 
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
 func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
@@ -28,7 +27,7 @@ func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
 	return beginsRun(c.Command)
 }
 
-// canBeHeldByFault reports whether a fault would hold the Unit in its present state. It does not check whether there is a fault. In
+// canBeHeldByFault reports whether a fault would hold the Unit in its current state. It does not check whether there is a fault. In
 // Completing and Resetting, a fault holds the Unit only if there is a sequence to interrupt.
 func (b *statusBuilder) canBeHeldByFault() bool {
 	state := b.state()
@@ -89,7 +88,7 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 	return since == nil || now.Sub(since.Time) >= commandLifetime+time.Second
 }
 
-// declaredWaits returns how long the steps that can run in the present state may wait in total, according to the spec.
+// declaredWaits returns how long the steps that can run in the current state may wait in total, according to the spec.
 func (b *statusBuilder) declaredWaits() time.Duration {
 	sequences := b.unit.Spec.Sequences
 	total := sequences.TotalWait(b.status.State.Sequence())
@@ -132,8 +131,8 @@ func (b *statusBuilder) checkCompletion() {
 	}
 }
 
-// awaitsRuntime reports whether a command that leads to the state next must wait until the runtime is prepared. It does not wait for a
-// silent runtime, because that is a blocker, which refuses the command.
+// awaitsRuntime reports whether a command that leads to the state next must wait until the runtime is prepared. It does not wait for an
+// unresponsive runtime, because that is a blocker, which refuses the command.
 func (b *statusBuilder) awaitsRuntime(next isa88.State) bool {
 	if !b.runtime.inContact {
 		return false
@@ -145,8 +144,7 @@ func (b *statusBuilder) awaitsRuntime(next isa88.State) bool {
 	return b.awaitsPlan() || slices.ContainsFunc(b.runtime.reported.UndecidedInterlocks, b.inEffect)
 }
 
-// mayExecuteSteps reports whether the runtime can begin and finish a sequence. It needs the lease for that: the server's permission to
-// start equipment, which only one runtime of a Unit has at a time.
+// mayExecuteSteps reports whether the runtime can begin and finish a sequence. It needs the lease for that.
 func (r runtime) mayExecuteSteps() bool {
 	// A runtime whose pod is being deleted may end before the last step.
 	if r.terminating || !r.reported.IsActiveRuntime {

@@ -19,7 +19,7 @@ import (
 // An operator can send STOP or ABORT to an Idle Unit, for example because a pump was left running. The runtime then writes the safe values.
 //
 // By mistake, a tag of this Unit may have the same address as another tag, perhaps of a Unit that is running. START is refused in that
-// case, but a stop should still work, and must not disturb the other Unit. So the runtime "skips" each tag whose output belongs to another
+// case, but a stop should still work, and must not disturb the other Unit. So the runtime skips each tag whose output belongs to another
 // tag. An output belongs to the other tag if that tag is older, or if its Unit was started.
 
 // maxSkippedBytes limits runtimeapi.DesiredState.Skipped to a quarter of a desired state.
@@ -66,8 +66,8 @@ func (c *Controller) updateSkipped(unit *v1alpha1.Unit) []runtimeapi.TagKey {
 		c.skipped.forget(key)
 		return nil
 	}
-	// Register the Unit before asking the index. If the index changes right after its answer, recheckSkipped then finds the Unit and queues
-	// it again.
+	// Register the Unit before asking the index. If the index changes right after its response, recheckSkipped then finds the Unit and
+	// queues it again.
 	c.skipped.add(key, nil)
 	taken := c.Index.TakenOutputs(key, func(name string) bool {
 		other := c.Units.Get(key.Namespace, name)

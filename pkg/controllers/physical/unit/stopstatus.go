@@ -8,13 +8,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// status.stop describes the present stop while the equipment must stay stopped (isa88.Holds): whether the runtime has confirmed the stop,
+// status.stop describes the current stop while the equipment must stay stopped (isa88.Holds): whether the runtime has confirmed the stop,
 // and whether the command CLEAR is possible.
 //
 // If equipment does not stop, the runtime no longer feeds the watchdogs of the devices, so that they go to their own safe state. It either
-// only pauses them, or "latches" the failure (see failedstop.go). CLEAR makes the runtime feed the watchdogs again.
+// only pauses them, or latches the failure (see failedstop.go). CLEAR makes the runtime feed the watchdogs again.
 
-// setStop sets status.stop, which shows whether the present stop is confirmed, and whether the server would accept CLEAR.
+// setStop sets status.stop, which shows whether the current stop is confirmed, and whether the server would accept CLEAR.
 func (b *statusBuilder) setStop() {
 	stop := ptr.Deref(b.status.Stop, v1alpha1.UnitStop{})
 	switch {
@@ -31,7 +31,7 @@ func (b *statusBuilder) setStop() {
 	}
 }
 
-// copyReportedStop updates stop from a report of the runtime that is about the present stop.
+// copyReportedStop updates stop from a report of the runtime that is about the current stop.
 func (b *statusBuilder) copyReportedStop(stop *v1alpha1.UnitStop) {
 	reported := b.runtime.reported.Stop
 	// The empty state means that there is no result yet.

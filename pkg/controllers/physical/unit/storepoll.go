@@ -22,27 +22,28 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// A patrol is a periodic read of the store that bypasses the informers. It is the safety net for a watch that has silently stopped.
+// The controller polls the store periodically, bypassing the informers. This is the safety net for a watch that has silently stopped.
 
-// storePollPeriod is the time between two checks of the store. It bounds the time until a fault holds a Unit if a watch does not deliver it.
+// storePollPeriod is the time between two checks of the store. It bounds the time until a fault holds a Unit if a watch does not deliver
+// it.
 const storePollPeriod = 15 * time.Second
 
-// pageSize is the number of objects that a patrol reads at a time.
+// pageSize is the number of objects that a store poll reads at a time.
 const pageSize = 50
 
-// parallelStorePolls is the number of namespaces that a patrol reads at the same time.
+// parallelStorePolls is the number of namespaces that a store poll reads at the same time.
 const parallelStorePolls = 8
 
 var errNotRead = errors.New("not read in time")
 
-// unreadable are the namespaces whose faults the last patrol could not read, with the cause. The key "" is for all namespaces.
+// unreadable are the namespaces whose faults the last store poll could not read, with the cause. The key "" is for all namespaces.
 type unreadable map[string]error
 
 func (u unreadable) has(namespace string) bool { return u[""] != nil || u[namespace] != nil }
 
-// runStorePolls patrols every storePollPeriod. If a patrol cannot read a namespace, the server may miss faults there. So it stops sending desired
-// states to the runtimes of that namespace (Forget), and a runtime that loses a device then holds its Unit by itself. When the namespace
-// can be read again, a reconcile of each Unit resumes the sending.
+// runStorePolls polls the store every storePollPeriod. If a store poll cannot read a namespace, the server may miss faults there. So it
+// stops sending desired states to the runtimes of that namespace (Forget), and a runtime that loses a device then holds its Unit by itself.
+// When the namespace can be read again, a reconcile of each Unit resumes the sending.
 func (c *Controller) runStorePolls(ctx context.Context) {
 	work.Every(ctx, c.timers.clock, storePollPeriod, func() {
 		current := c.pollStore(ctx)
@@ -68,8 +69,8 @@ func (c *Controller) runStorePolls(ctx context.Context) {
 	})
 }
 
-// pollStore queues every Unit that can be held and requires an IOModule that is not Online. It reads Units and IOModules from the store, and
-// tags from the cache. It reads each namespace separately, so that the IOModules of one namespace delay no other.
+// pollStore queues every Unit that can be held and requires an IOModule that is not Online. It reads Units and IOModules from the store,
+// and tags from the cache. It reads each namespace separately, so that the IOModules of one namespace delay no other.
 func (c *Controller) pollStore(ctx context.Context) unreadable {
 	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()

@@ -69,7 +69,7 @@ func (hangingList) List(ctx context.Context, _ metav1.ListOptions) (*v1alpha1.IO
 	return nil, ctx.Err()
 }
 
-// The store can hang after the patrol has read the Units. Then all namespaces are unreadable, including those not read yet.
+// The store can hang after the store poll has read the Units. Then all namespaces are unreadable, including those not read yet.
 //
 // Req: P-16b
 func TestStorePollHasTimeout(t *testing.T) {

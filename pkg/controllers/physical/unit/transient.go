@@ -38,8 +38,8 @@ func (b *statusBuilder) endTransientState() {
 
 // mayComeToRest reports whether a state that stops the equipment, such as Holding, may end.
 func (b *statusBuilder) mayComeToRest() bool {
-	// After an edit, the runtime needs some time to load the current safe values (its "plan"). Wait for that only until the state is
-	// overdue, because the Unit might otherwise never come to rest. The condition SafeState then stays False.
+	// After an edit, the runtime needs some time to load the current hold plan. Wait for that only until the state is overdue, because the
+	// Unit might otherwise never come to rest. The condition SafeState then stays False.
 	overdue := meta.IsStatusConditionTrue(b.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
 	if b.awaitsPlan() && !overdue {
 		return false
@@ -47,9 +47,9 @@ func (b *statusBuilder) mayComeToRest() bool {
 	return b.reportsOnStop()
 }
 
-// mayRun reports whether a Unit may go from Starting or Restarting to Running. The Unit waits while its runtime is silent or has outdated
-// safe values, and while a device is in doubt. mayRun only delays: if a doubt turns out to be a fault, checkHold holds the Unit.
-// Whenever it returns false, it also asks for another decision.
+// mayRun reports whether a Unit may go from Starting or Restarting to Running. The Unit waits while its runtime is unresponsive or has
+// outdated safe values, and while the state of a device is uncertain. mayRun only delays: if the device turns out to have failed, checkHold
+// holds the Unit. Whenever it returns false, it also asks for another decision.
 func (b *statusBuilder) mayRun() bool {
 	if !b.live {
 		// A cache may lack a new fault. Ask for another decision with facts from the store.

@@ -16,7 +16,7 @@ import (
 // still reads the device.
 
 // wasProbed reports whether a probe has ever measured the real device of an IOModule. Only then may the readings of a runtime stand in for
-// the probe. The probe records the identity of the device, and without that record the runtime cannot notice that the device was exchanged.
+// the probe. The probe records the identity of the device, and without that record the runtime cannot notice that the device was replaced.
 // A simulated IOModule never counts, because it has no device about which the runtime's readings could prove anything.
 func wasProbed(m *v1alpha1.IOModule) bool {
 	// The time of the last transition equals the creation time until the IOModule leaves Unknown for the first time.

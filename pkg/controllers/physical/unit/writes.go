@@ -18,10 +18,9 @@ import (
 // The API server adds the writes that users request. This file adds the writes of sequence steps, and removes the entries that no longer
 // apply.
 //
-// The role of a tag decides how long its entry applies. A Setpoint, such as a target speed, keeps its value when the Unit stops. An Output,
-// such as a valve, gets its safe value then. A Command triggers an action in the device, such as a start.
+// The role of a tag decides how long its entry applies. A Setpoint keeps its value when the Unit stops, and an Output gets its safe value.
 
-// setWrites sets status.writes for the present state. decide calls it twice: before a change of state, to record the last steps of the
+// setWrites sets status.writes for the current state. decide calls it twice: before a state change, to record the last steps of the
 // sequence that ends, and afterwards, to remove the entries that do not apply in the new state.
 func (b *statusBuilder) setWrites() {
 	writes := b.withSequenceWrites(b.status.Writes)
@@ -29,7 +28,7 @@ func (b *statusBuilder) setWrites() {
 	b.status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(writes, b.writeIsObsolete))
 }
 
-// writeIsObsolete reports whether an entry of status.writes no longer applies in the present state.
+// writeIsObsolete reports whether an entry of status.writes no longer applies in the current state.
 func (b *statusBuilder) writeIsObsolete(write v1alpha1.TagWriteRecord) bool {
 	notOperating := isa88.Holds(b.state()) || b.state() == isa88.Idle
 	switch tag := b.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.SafeValue) {

@@ -34,7 +34,7 @@ import (
 const Name = "unitruntime"
 
 const (
-	// workers is the number of Units that are reconciled at the same time.
+	// workers is the number of Units that are reconciled concurrently.
 	workers = 4
 	// reconcileTimeout bounds one reconcile.
 	reconcileTimeout = 30 * time.Second
@@ -78,7 +78,7 @@ type Controller struct {
 	certificates *certificates
 	podsByUnit   func(types.NamespacedName) []*corev1.Pod
 
-	// quota limits how often a standby runtime starts after only a few seconds of silence.
+	// quota limits how often a standby runtime starts after only a few seconds without a response.
 	quota   quota
 	sources []work.Source
 	queue   work.Queue

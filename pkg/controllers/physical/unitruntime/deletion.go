@@ -17,8 +17,7 @@ import (
 )
 
 // A Unit, or its whole namespace, can be deleted while the equipment runs. If the pod of the runtime simply disappeared, pumps and valves
-// would keep their last values. So the runtime first writes the safe values, which are the values that stop the equipment. Only then does
-// the controller delete the pod.
+// would keep their last values. So the runtime first writes the safe values. Only then does the controller delete the pod.
 
 // endCheck is the interval of the checks while a runtime writes its last safe values.
 const endCheck = 500 * time.Millisecond

@@ -17,11 +17,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// The hold plan is the part of a runtime's config that stops the equipment: the outputs, their safe values (safe values) and their devices.
-//
 // Suppose that a user deletes the tag of a pump while the pump runs. With the new config, the runtime could never switch that pump off. So
 // the controller keeps the previous config until the runtime has tried to stop the pump. The previous config is in the ConfigMap, so it
-// also reaches a new runtime, and survives a restart of the server.
+// also reaches a new runtime, and survives a server restart.
 
 // checkHoldPlanEdit returns why the wanted config must not replace the previous one yet. It returns an empty problem if the edit may take
 // effect.

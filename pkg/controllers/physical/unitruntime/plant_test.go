@@ -71,7 +71,7 @@ type plant struct {
 	writing bool
 	// unresponsiveFor is the time since a runtime last responded.
 	unresponsiveFor time.Duration
-	// contact completes the contact of a running pod. Without it, all have silent.
+	// contact completes the contact of a running pod. Without it, all have unresponsive.
 	contact func(*runtimelink.Contact)
 }
 

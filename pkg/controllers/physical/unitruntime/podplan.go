@@ -28,7 +28,7 @@ import (
 type podPlan struct {
 	failover.PodPlan
 	pods map[types.UID]*observedPod
-	// updatePostponed is true if the pod has an outdated spec, but must stay for now because no slot of the rollout is free.
+	// updatePostponed is true if the pod has an outdated spec, but must stay for now because no rollout slot is free.
 	updatePostponed bool
 	// twoRuntimes is true if more than one runtime may be connected to the devices.
 	twoRuntimes bool
@@ -72,8 +72,8 @@ func (c *Controller) podsOf(unit types.NamespacedName) []*corev1.Pod {
 	return pods
 }
 
-// planPods returns the state of a Unit's pods and the plan for them. It changes no pod, but it acquires and releases the Unit's slot of the
-// rollout. pods are oldest first, and want is the pod that the Unit should have.
+// planPods returns the state of a Unit's pods and the plan for them. It changes no pod, but it acquires and releases the Unit's rollout
+// slot. pods are oldest first, and want is the pod that the Unit should have.
 func (c *Controller) planPods(ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) (podPlan, error) {
 	plan := podPlan{pods: map[types.UID]*observedPod{}}
 	// An update can begin or be complete only while there is exactly one pod. With more pods, a replacement is in progress.
@@ -98,7 +98,7 @@ func (c *Controller) planPods(ctx context.Context, unit *v1alpha1.Unit, pods []*
 		plan.pods[pod.UID] = observed
 		described[i] = c.describeForFailover(observed, want)
 	}
-	// The quota limits how often a standby runtime may start early, after only a few seconds of silence.
+	// The quota limits how often a standby runtime may start early, after only a few seconds without a response.
 	plan.PodPlan = c.Failover.PlanPods(unit, described, c.quota.allows(unit, c.Clock.Now()))
 	plan.twoRuntimes = len(pods) > 1 || plan.Replaced != ""
 	plan.after = hostpods.Earliest(plan.after, plan.Recheck)
@@ -180,12 +180,12 @@ func (c *Controller) describeForFailover(observed *observedPod, want *corev1.Pod
 	}
 }
 
-// tryAcquireSlot takes a slot of the rollout for a Unit, or keeps the slot that the Unit has. It returns false if the Unit must wait.
+// tryAcquireSlot takes a rollout slot for a Unit, or keeps the slot that the Unit has. It returns false if the Unit must wait.
 func (c *Controller) tryAcquireSlot(unit *v1alpha1.Unit) bool {
 	return c.Rollout.Begin(c.objects.Program, work.Key(unit))
 }
 
-// releaseSlot frees the Unit's slot of the rollout, if it has one.
+// releaseSlot frees the Unit's rollout slot, if it has one.
 func (c *Controller) releaseSlot(unit *v1alpha1.Unit) {
 	c.Rollout.End(c.objects.Program, work.Key(unit))
 }

@@ -20,7 +20,7 @@ import (
 //   - Replaced is the pod from which Next takes over, if any, and Cause is the reason.
 //   - End are the pods to delete.
 //
-// want is the pod that the Unit should have. A "move" (CauseMove) replaces a pod that still works.
+// want is the pod that the Unit should have.
 
 // notPinned is the argument of hostpods.WhyNoNode for a pod that is not bound to one particular node.
 const notPinned = ""
@@ -71,7 +71,7 @@ func (c *Controller) ensureNextPod(
 	if plan.updatePostponed && have != nil {
 		hostpods.KeepSpec(have, want)
 	}
-	// Pass a healthy node and no silence, because the failover plan has handled lost nodes already.
+	// Pass a healthy node and a responsive pod, because the failover plan has handled lost nodes already.
 	const responsive = 0
 	decision := hostpods.Decide(have, want, hostpods.NodeHealth{}, responsive, c.Clock.Now())
 	switch decision.Action {
@@ -82,7 +82,7 @@ func (c *Controller) ensureNextPod(
 			return decision.After, deployProblem{}, err
 		}
 	case hostpods.Recreate, hostpods.ForceRecreate:
-		// Never delete by force, because the program could then keep running after its pod object is gone. A server that becomes the leader
+		// Never delete by force, because the process could then keep running after its pod object is gone. A server that becomes the leader
 		// would not know of that program, and could let a second runtime operate the same equipment too early.
 		return decision.After, deployProblem{}, c.objects.DeletePod(ctx, have, decision.Reason)
 	case hostpods.Keep, hostpods.Wait:
@@ -93,11 +93,11 @@ func (c *Controller) ensureNextPod(
 	if warning := c.sizer.TooSmall(have, want); warning != "" && !growsSoon {
 		c.events.Warn(unitReference(unit), v1alpha1.ReasonPodTooSmall, warning)
 	}
-	// If the pod finds no node with enough room, Withdraw deletes it, so that the next reconcile can try a smaller size.
+	// If the pod finds no node with enough capacity, Withdraw deletes it, so that the next reconcile can try a smaller size.
 	return decision.After, problem, c.sizer.Withdraw(ctx, work.Key(unit), have, want, plan.leastSize())
 }
 
-// createPod creates a runtime pod. If there is no room for the wanted size, it creates a smaller pod and sends a warning.
+// createPod creates a runtime pod. If there is no capacity for the wanted size, it creates a smaller pod and sends a warning.
 func (c *Controller) createPod(
 	ctx context.Context, unit *v1alpha1.Unit, plan podPlan, want *corev1.Pod,
 ) (time.Duration, deployProblem, error) {
@@ -114,7 +114,7 @@ func (c *Controller) createPod(
 	case sizeWarning != "":
 		c.events.Warn(unitReference(unit), v1alpha1.ReasonPodTooSmall, sizeWarning)
 	}
-	// CauseOverdue replaces a pod after only a few seconds of silence. Such pods are rate-limited, so count this one.
+	// CauseOverdue replaces a pod after only a few seconds without a response. Such pods are rate-limited, so count this one.
 	if err == nil && plan.Cause == failover.CauseOverdue {
 		c.quota.use(unit, c.Clock.Now())
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// An early standby runtime starts after only a few seconds of silence, for a Unit that cannot wait. These are the limits for such pods
-// within quotaPeriod. Runtimes also fall silent because of overload, and more pods would add to it.
+// An early standby runtime starts after only a few seconds without a response, for a Unit that cannot wait. These are the limits for such
+// pods within quotaPeriod. Runtimes also stop responding because of overload, and more pods would add to it.
 const (
 	quotaPeriod = time.Minute
 	unitQuota   = 6

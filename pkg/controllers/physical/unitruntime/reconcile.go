@@ -131,9 +131,9 @@ func (c *Controller) ensureRuntime(
 
 // planRuntime returns the config and the plan for the pods, and sets the size of the pod want.
 //
-// The config, the size and the plan depend on each other in a circle. The config determines the size of the pod. The size can make the
-// plan start a second pod. A second pod changes the config, because it needs connections to the devices too. So begin with the present
-// number of pods, and correct the config if the plan adds one.
+// The config, the size and the plan have a circular dependency. The config determines the size of the pod. The size can make the plan start
+// a second pod. A second pod changes the config, because it needs connections to the devices too. So begin with the present number of pods,
+// and correct the config if the plan adds one.
 func (c *Controller) planRuntime(
 	ctx context.Context, unit *v1alpha1.Unit, configMap *corev1.ConfigMap, pods []*corev1.Pod, want *corev1.Pod,
 ) (config, podPlan, error) {

@@ -403,7 +403,7 @@ func (p *plant) started(name string) *corev1.Pod {
 	return pod
 }
 
-// runs sets the pod in the status of a Unit, like the controller of Units.
+// runs sets the pod in the status of a Unit, like the Unit controller.
 func (p *plant) runs(unit *v1alpha1.Unit, pod *corev1.Pod) *v1alpha1.Unit {
 	named := next(unit, func(u *v1alpha1.Unit) {
 		u.Status.RuntimePodName = pod.Name

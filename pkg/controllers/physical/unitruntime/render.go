@@ -48,7 +48,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previousContent f
 	return result, err
 }
 
-// encodeConfig assembles the JSON by hand, so that each module and each tag has one line.
+// encodeConfig assembles the JSON manually, so that each module and each tag has one line.
 func encodeConfig(identity configfile.Unit, modules []configfile.RuntimeModule, from content) ([]byte, error) {
 	var file bytes.Buffer
 	err := writeMember(&file, `{"unit":`, identity)

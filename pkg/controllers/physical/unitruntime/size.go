@@ -34,10 +34,10 @@ func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) podspec.
 	return podspec.RuntimeLoad(configured, c.content.specs(), c.unpackedBytes)
 }
 
-// leastSize returns the smallest size that a new pod gets if there is no room for the wanted one.
+// leastSize returns the smallest size that a new pod gets if there is no capacity for the wanted one.
 func (s podPlan) leastSize() podspec.Size {
 	if s.CanWait {
-		// The present runtime still works, so it is better to wait for room than to move into a smaller pod.
+		// The present runtime still works, so it is better to wait for capacity than to move into a smaller pod.
 		return podspec.SizeOf(s.pod(s.Replaced))
 	}
 	return podspec.Smallest

@@ -217,7 +217,7 @@ func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
 }
 
-// Random edits, commands, losses and full nodes. Outside Idle, a runtime that answers is not replaced. A hold always gets a runtime.
+// Random edits, commands, losses and full nodes. Outside Idle, a runtime that responds is not replaced. A hold always gets a runtime.
 //
 // Req: P-15, S-03, S-17
 func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {

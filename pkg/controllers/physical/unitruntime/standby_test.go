@@ -32,9 +32,9 @@ type cluster struct {
 	startTime time.Duration
 	hangs     map[types.UID]bool
 	heard     map[types.UID]time.Time
-	// maxSize is the largest size for which the nodes have room, or nil.
+	// maxSize is the largest size for which the nodes have capacity, or nil.
 	maxSize *podspec.Size
-	// switchesOver lets a standby runtime take over from an active runtime that answers.
+	// switchesOver lets a standby runtime take over from an active runtime that responds.
 	switchesOver bool
 	// sent has all Events.
 	sent string

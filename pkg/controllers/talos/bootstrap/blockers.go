@@ -9,10 +9,10 @@ import (
 )
 
 // firstBlocker returns the decision to wait if any machine might have an etcd that it has not reported. A bootstrap would then risk a
-// second etcd cluster. firstBlocker returns false if there is no such doubt.
+// second etcd cluster. firstBlocker returns false if there is no such machine.
 //
-// The required machines are the approved control planes that may have got a configuration. Each of them must deny that it has an etcd. All
-// checks lead to waiting, so their order only selects the message: problems that a user must solve come first.
+// The required machines are the approved control planes that may have got a configuration. Each of them must confirm that it has no etcd.
+// All checks lead to waiting, so their order only selects the message: problems that a user must solve come first.
 func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decision, bool) {
 	required := xslices.Filter(reports, func(report etcdReport) bool { return report.policy == responseRequired })
 	requiredIn := func(state etcdState) []etcdReport {

@@ -3,8 +3,8 @@
 //
 // That record is the intent: status.bootstrap names the machine before the request is sent, so a new process continues on the same one.
 //
-// A second bootstrap would create a second cluster with the same keys, and the two could never be merged. So each step first asks
-// every machine that may have an etcd, also those that are not approved, and waits if in doubt. Package taloscluster runs the steps.
+// A second bootstrap would create a second cluster with the same keys, and the two could never be merged. So each step first queries every
+// machine that may have an etcd, also those that are not approved, and waits if a result is uncertain. Package taloscluster runs the steps.
 package bootstrap
 
 import (
@@ -19,20 +19,20 @@ import (
 )
 
 const (
-	// queryTimeout is the time that a machine gets to report its etcd. The shorter queryOnceTimeout is for machines that should have no etcd,
-	// and are only asked once as a precaution.
+	// queryTimeout is the time that a machine gets to report its etcd. The shorter queryOnceTimeout is for machines that should have no
+	// etcd, and are only queried once as a precaution.
 	queryTimeout     = 40 * time.Second
 	queryOnceTimeout = 3 * time.Second
 	// connectTimeout bounds one address of a machine.
 	connectTimeout = 7 * time.Second
-	// parallelQueries and parallelQueryOnce are the numbers of machines that are asked at the same time.
+	// parallelQueries and parallelQueryOnce are the numbers of machines that are queried at the same time.
 	parallelQueries   = 8
 	parallelQueryOnce = 32
 	// sendWindow is how long after storing the intent the server may still send the request. A process that was suspended for longer sends
 	// nothing, because another process may have become the leader. sendTimeout bounds the request itself.
 	sendWindow  = 20 * time.Second
 	sendTimeout = 15 * time.Second
-	// settleTime is how long after storing the intent the answer "no etcd" proves nothing. The request may leave after 20s (sendWindow)
+	// settleTime is how long after storing the intent the response "no etcd" proves nothing. The request may leave after 20s (sendWindow)
 	// and take 15s (sendTimeout), and etcd then needs a moment to start.
 	settleTime = 60 * time.Second
 	// maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.
@@ -59,7 +59,7 @@ type Bootstrapper struct {
 	// failedIntents has, by cluster, the time of the last bootstrap request that certainly had no effect. Such a request may be repeated
 	// before settleTime has passed. After a restart the map is empty, so the server waits.
 	failedIntents sync.Map
-	// queriedAll has the clusters whose machines were all asked since this process started.
+	// queriedAll has the clusters whose machines were all queried since this process started.
 	queriedAll sync.Map
 }
 

@@ -14,11 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// To bootstrap is to make one control plane create a new etcd cluster. That must happen only once, because two etcd clusters can never be
-// merged. So the server first asks the machines whether they have an etcd, and this file decides from their reports.
+// This file decides from the machines' etcd reports which control plane to bootstrap.
 //
-// Before the server sends a request, it stores the chosen machine in status.bootstrap. That entry is the "intent", and its machine is the
-// "recorded" machine. The "bundle" is the Secret with the cluster's keys.
+// The recorded machine is the one that status.bootstrap names.
 
 // decision has either the machine to bootstrap now, or the progress to report instead.
 type decision struct {
@@ -46,7 +44,7 @@ func wait(reason, format string, args ...any) decision {
 // intentFailed is true if that request certainly had no effect.
 //
 // The order of the checks matters. If any machine has an etcd, no bootstrap is needed. Wait until each machine that may have an etcd has
-// answered that it has none. Never bootstrap a cluster with an adopted control plane. Then prefer the recorded machine, as long as it is
+// reported that it has none. Never bootstrap a cluster with an adopted control plane. Then prefer the recorded machine, as long as it is
 // approved, and otherwise take the first eligible one.
 func decide(intent *v1alpha1.ClusterBootstrap, reports []etcdReport, bundleHash string, now time.Time, intentFailed bool) decision {
 	if withEtcd := xslices.Filter(reports, func(report etcdReport) bool { return report.state == etcdMember }); len(withEtcd) > 0 {

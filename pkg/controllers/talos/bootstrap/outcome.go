@@ -26,14 +26,14 @@ func outcomes() map[string]bootstrapOutcome {
 	)
 	// The columns are the status of the condition, the type of the Event, and the time until the next reconcile.
 	return map[string]bootstrapOutcome{
-		// Before any machine was asked.
+		// Before any machine was queried.
 		v1alpha1.ReasonNoControlPlane: {no, "", 0},
 		v1alpha1.ReasonPaused:         {no, "", 0},
 		// These need no Event, because the condition BundleReady reports the problem.
 		v1alpha1.ReasonBundleNotFound:          {no, "", 30 * time.Second},
 		v1alpha1.ReasonBundleInvalid:           {no, "", 30 * time.Second},
 		v1alpha1.ReasonBundleNotForThisCluster: {no, "", 30 * time.Second},
-		// Asked, but no request sent.
+		// Queried, but no request sent.
 		v1alpha1.ReasonAwaitingControlPlane: {no, "", 15 * time.Second},
 		v1alpha1.ReasonBundleRotated:        {no, corev1.EventTypeWarning, 30 * time.Second},
 		v1alpha1.ReasonUnreachable:          {no, corev1.EventTypeWarning, 15 * time.Second},

@@ -16,20 +16,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// etcdState is the result of asking a machine for its etcd.
+// etcdState is the result of querying a machine for its etcd.
 type etcdState int
 
 // The states are ordered by how much they show. If a machine has several addresses, the highest state counts.
 const (
-	// unresponsive: no machine answers.
+	// unresponsive: no machine responds.
 	unresponsive etcdState = iota
-	// untrusted: the machine that answers does not prove that it belongs to this cluster.
+	// untrusted: the machine that responds does not prove that it belongs to this cluster.
 	untrusted
-	// inMaintenance: the machine that answers is in maintenance mode, so its identity is not proved.
+	// inMaintenance: the machine that responds is in maintenance mode, so its identity is not proved.
 	inMaintenance
-	// otherMachine: another machine of this cluster answers.
+	// otherMachine: another machine of this cluster responds.
 	otherMachine
-	// etcdUnknown: the machine answers, but does not report whether it has an etcd.
+	// etcdUnknown: the machine responds, but does not report whether it has an etcd.
 	etcdUnknown
 	// notControlPlane: the machine is a worker, which has no etcd.
 	notControlPlane
@@ -43,14 +43,14 @@ const (
 type etcdReport struct {
 	subject
 	state etcdState
-	// address is the address at which it answered.
+	// address is the address at which it responded.
 	address netip.Addr
 	members []machine.EtcdMember
 	// detail explains the state, without secrets.
 	detail string
 }
 
-// query asks machines for their etcd. It limits the number at the same time and the time for each.
+// query queries machines for their etcd. It limits the number at the same time and the time for each.
 func (b *Bootstrapper) query(
 	ctx context.Context, subjects []subject, bundle *secrets.Bundle, parallel int, timeout time.Duration,
 ) []etcdReport {
@@ -72,7 +72,7 @@ func (b *Bootstrapper) query(
 	return reports
 }
 
-// queryOne tries the addresses of a machine until the machine itself answers. It returns the most informative report.
+// queryOne tries the addresses of a machine until the machine itself responds. It returns the most informative report.
 func (b *Bootstrapper) queryOne(ctx context.Context, s subject, bundle *secrets.Bundle) etcdReport {
 	best := etcdReport{subject: s, detail: "it has no address"}
 	for i, addr := range s.addresses {
@@ -84,7 +84,7 @@ func (b *Bootstrapper) queryOne(ctx context.Context, s subject, bundle *secrets.
 		if i == 0 || report.state > best.state {
 			best = report
 		}
-		// All states from etcdUnknown upwards count as an answer of the machine itself, so its other addresses would add nothing.
+		// All states from etcdUnknown upwards count as a response of the machine itself, so its other addresses would add nothing.
 		if best.state >= etcdUnknown {
 			break
 		}
@@ -92,7 +92,7 @@ func (b *Bootstrapper) queryOne(ctx context.Context, s subject, bundle *secrets.
 	return best
 }
 
-// connect opens a session with a machine. The session is nil if the machine does not answer at the address.
+// connect opens a session with a machine. The session is nil if the machine does not respond at the address.
 func (b *Bootstrapper) connect(ctx context.Context, s subject, addr netip.Addr, access machine.Access) (machine.Client, etcdReport) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -105,7 +105,7 @@ func (b *Bootstrapper) connect(ctx context.Context, s subject, addr netip.Addr, 
 	return session, report
 }
 
-// etcdOf asks a machine whose identity is verified.
+// etcdOf queries a machine whose identity is verified.
 func etcdOf(ctx context.Context, session machine.Client, report etcdReport, bundle *secrets.Bundle) etcdReport {
 	members, err := session.EtcdMembers(ctx)
 	switch class := nodeerror.ClassOf(err); {

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// A bootstrap cannot be undone, and the server may crash just after it has sent the request. So the server first stores its "intent" in
+// A bootstrap cannot be undone, and the server may crash just after it has sent the request. So the server first stores its intent in
 // status.bootstrap: the chosen machine and the time. Later steps see the intent, and give etcd settleTime to appear before they send
 // another request.
 
@@ -44,7 +44,7 @@ func (b *Bootstrapper) send(ctx context.Context, a attempt) (progress, error) {
 	if ctx.Err() != nil {
 		return progress{}, ctx.Err() // The error comes from the end of the controller.
 	}
-	// The target had no etcd when it was selected. If it does not confirm that now, send nothing and report its new answer.
+	// The target had no etcd when it was selected. If it does not confirm that now, send nothing and report its new response.
 	if session == nil || report.state != noEtcd {
 		return b.progressOfUnconfirmedTarget(a, report), nil
 	}
@@ -83,13 +83,13 @@ func (b *Bootstrapper) progressOfUnconfirmedTarget(a attempt, report etcdReport)
 	if decided := b.decideNow(a.cluster, []etcdReport{report}, a.hash); decided.target == nil {
 		return decided.progress
 	}
-	// Never send after an unconfirmed answer, even if the decision has a target again.
+	// Never send after an unconfirmed response, even if the decision has a target again.
 	return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s gave two different answers about its etcd",
 		report.title, report.address).progress
 }
 
-// storeIntent records the planned bootstrap. The write fails if another process wrote a record since the machines were asked. Then nothing
-// is sent.
+// storeIntent records the planned bootstrap. The write fails if another process wrote a record since the machines were queried. Then
+// nothing is sent.
 func (b *Bootstrapper) storeIntent(ctx context.Context, a attempt) (*v1alpha1.TalosCluster, error) {
 	clusters := b.Client.TalosV1alpha1().TalosClusters(a.cluster.Namespace)
 	name := a.cluster.Namespace + "/" + a.cluster.Name

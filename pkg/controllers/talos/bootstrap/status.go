@@ -25,7 +25,7 @@ func (b *Bootstrapper) record(ctx context.Context, cluster *v1alpha1.TalosCluste
 			switch {
 			case latest.UID != cluster.UID:
 				return false, nil
-			// status.bootstrap has changed since the machines were asked, so the progress is out of date.
+			// status.bootstrap has changed since the machines were queried, so the progress is out of date.
 			case !equality.Semantic.DeepEqual(latest.Status.Bootstrap, cluster.Status.Bootstrap):
 				return false, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), cluster.Name,
 					errors.New("its bootstrap was recorded by another process"))

@@ -19,12 +19,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 
-// A cluster must be bootstrapped only once, so the server asks the machines for an existing etcd first. Control planes that may have got a
-// configuration are asked in every step. Machines that should have no etcd, such as unapproved ones, are asked only as a last precaution,
-// when a machine for the bootstrap has been found.
-//
-// The "request" is the call of the Talos API that bootstraps etcd. Before the server sends it, it stores an "intent" in status.bootstrap:
-// the chosen machine and the time (IntendedAt). So later steps know that a request may have been sent, even after a crash of the server.
+// A cluster must be bootstrapped only once, so the server queries the machines for an existing etcd first. Control planes that may have got
+// a configuration are queried in every step. Machines that should have no etcd, such as unapproved ones, are queried only as a last
+// precaution, when a machine for the bootstrap has been found.
 
 // Step bootstraps the etcd of a cluster if all conditions are met, and stores the condition Bootstrapped. The argument all has the
 // cluster's machines. failure describes a service that has failed on a control plane, or is "".
@@ -97,7 +94,7 @@ func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosClust
 	return b.send(ctx, attempt{cluster: cluster, target: *decided.target, secrets: keys, hash: hash})
 }
 
-// checkControlPlanesUnchanged reads the machines again, because asking them takes time. It returns a conflict if a control plane was
+// checkControlPlanesUnchanged reads the machines again, because querying them takes time. It returns a conflict if a control plane was
 // approved, edited or deleted meanwhile, which makes the decision void.
 func (b *Bootstrapper) checkControlPlanesUnchanged(ctx context.Context, cluster *v1alpha1.TalosCluster, all []subject) error {
 	current, err := b.Client.TalosV1alpha1().TalosMachines(cluster.Namespace).List(ctx, metav1.ListOptions{})
@@ -113,8 +110,8 @@ func (b *Bootstrapper) checkControlPlanesUnchanged(ctx context.Context, cluster 
 	return nil
 }
 
-// queryAndDecide asks the machines for their etcd, and decides from their answers. It fails only if ctx has ended, because interrupted
-// calls would make the machines look silent.
+// queryAndDecide queries the machines for their etcd, and decides from their responses. It fails only if ctx has ended, because interrupted
+// calls would make the machines look unresponsive.
 func (b *Bootstrapper) queryAndDecide(
 	ctx context.Context, cluster *v1alpha1.TalosCluster, all []subject, keys *secrets.Bundle, hash string,
 ) (decision, error) {
@@ -128,10 +125,10 @@ func (b *Bootstrapper) queryAndDecide(
 		return decided, nil
 	}
 	if _, queriedAll := b.queriedAll.Load(cluster.UID); queriedAll && intended(cluster.Status.Bootstrap) {
-		return decided, nil // The remaining machines were asked for an earlier request.
+		return decided, nil // The remaining machines were queried for an earlier request.
 	}
 
-	// This is the first request for the cluster, or the first since this process started. Ask the remaining machines too, because the
+	// This is the first request for the cluster, or the first since this process started. Query the remaining machines too, because the
 	// server's store may have been restored from an old backup, in which a running control plane still looks unconfigured.
 	reports = append(reports, b.query(ctx, askedOnce, keys, parallelQueryOnce, queryOnceTimeout)...)
 	if ctx.Err() != nil {
@@ -156,14 +153,15 @@ func (b *Bootstrapper) decideNow(cluster *v1alpha1.TalosCluster, reports []etcdR
 	return decide(status, reports, hash, b.Clock.Now(), intentFailed)
 }
 
-// split separates the machines that are asked each time from those that are asked once.
+// split separates the machines that are queried each time from those that are queried once.
 func split(all []subject) (askedAlways, askedOnce []subject) {
 	askedAlways = xslices.Filter(all, func(s subject) bool { return s.policy != queryOnce })
 	return askedAlways, xslices.Filter(all, func(s subject) bool { return s.policy == queryOnce })
 }
 
 // candidateBlocker returns true, with the progress to report, if the cluster has no candidate for the bootstrap. No machine needs to be
-// asked then. A candidate is an approved control plane that may have got its configuration. The policy responseRequired marks the candidates.
+// queried then. A candidate is an approved control plane that may have got its configuration. The policy responseRequired marks the
+// candidates.
 func candidateBlocker(all []subject) (progress, bool) {
 	var approved []etcdReport
 	for _, s := range all {

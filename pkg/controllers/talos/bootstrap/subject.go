@@ -17,16 +17,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
-// queryPolicy defines when the server asks a machine for its etcd, and whether the bootstrap waits for an answer.
+// queryPolicy defines when the server queries a machine for its etcd, and whether the bootstrap waits for a response.
 type queryPolicy int
 
 const (
-	// responseOptional is for a control plane that may have an etcd, but was deleted or has lost its approval. The server asks it in every
-	// step, and goes on if it is silent. So users can give up a lost machine by withdrawing its approval.
+	// responseOptional is for a control plane that may have an etcd, but was deleted or has lost its approval. The server queries it in
+	// every step, and goes on if it is unresponsive. So users can give up a lost machine by withdrawing its approval.
 	responseOptional queryPolicy = iota
-	// responseRequired is for an approved control plane that may have an etcd. The bootstrap waits for its answer.
+	// responseRequired is for an approved control plane that may have an etcd. The bootstrap waits for its response.
 	responseRequired
-	// queryOnce is for a machine that should have no etcd. The server still asks it once before the bootstrap, because a store that was
+	// queryOnce is for a machine that should have no etcd. The server still queries it once before the bootstrap, because a store that was
 	// restored from a backup may not know that the machine was approved and configured.
 	queryOnce
 )
@@ -39,7 +39,7 @@ func policyForPossibleMember(m *v1alpha1.TalosMachine) queryPolicy {
 	return responseOptional
 }
 
-// subject is a machine that the server asks for its etcd before a bootstrap. The server compares subjects to notice edits during that
+// subject is a machine that the server queries for its etcd before a bootstrap. The server compares subjects to notice edits during that
 // check, so a subject has no fields that change by themselves.
 type subject struct {
 	name string
@@ -58,7 +58,7 @@ type subject struct {
 	configured bool
 	// recorded is true for the machine that status.bootstrap names: the server may have sent it a bootstrap request.
 	recorded bool
-	// installing is true if the machine is being configured or installed, so it cannot answer yet.
+	// installing is true if the machine is being configured or installed, so it cannot respond yet.
 	installing bool
 	// appliedAt is when the machine got its configuration, and bundleHash identifies the cluster secrets in that configuration.
 	appliedAt  time.Time
@@ -80,7 +80,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 			continue
 		}
 		s, mustQuery := subjectOf(m)
-		// The recorded machine may have been bootstrapped, so ask it whatever its role and state are now.
+		// The recorded machine may have been bootstrapped, so query it whatever its role and state are now.
 		if recorded != nil && recorded.MachineName == m.Name {
 			recordedExists = true
 			s.recorded = true
@@ -92,7 +92,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 		}
 	}
 
-	// Ask the recorded machine even if its object was deleted, because it may still run an etcd. The object's name was its UUID.
+	// Query the recorded machine even if its object was deleted, because it may still run an etcd. The object's name was its UUID.
 	recordedIsDeleted := recorded != nil && !recordedExists
 	if recordedIsDeleted && identity.ValidUUID(recorded.MachineName) {
 		out = append(out, subject{
@@ -104,7 +104,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 	return out
 }
 
-// subjectOf returns the subject for a machine. It returns false for an approved worker, which is not asked.
+// subjectOf returns the subject for a machine. It returns false for an approved worker, which is not queried.
 func subjectOf(m *v1alpha1.TalosMachine) (subject, bool) {
 	configuration := ptr.Deref(m.Status.Configuration, v1alpha1.MachineConfiguration{})
 	// IntendedAt is stored before the configuration is sent, so the machine may have received it even without AppliedAt.

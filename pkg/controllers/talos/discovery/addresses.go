@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// addressBook remembers how each address has answered in earlier sweeps. With that, sweeps ask configured nodes less often.
+// addressBook remembers how each address has responded in earlier sweeps. With that, sweeps query configured nodes less often.
 type addressBook struct {
 	mu      sync.Mutex
 	entries map[netip.Addr]*addressEntry
@@ -17,7 +17,7 @@ type addressBook struct {
 type addressEntry struct {
 	// missingIdentities is the number of sweeps in a row without system information.
 	missingIdentities int
-	// idleAttempts is the number of attempts in a row at which a configured node answered.
+	// idleAttempts is the number of attempts in a row at which a configured node responded.
 	// skipUntil is the time of the next attempt.
 	idleAttempts int
 	skipUntil    time.Time
@@ -41,7 +41,7 @@ func (b *addressBook) record(addr netip.Addr, class nodeerror.Class, now time.Ti
 	defer b.mu.Unlock()
 	entry := b.entries[addr]
 	if entry == nil {
-		// An address that has never answered needs no entry.
+		// An address that has never responded needs no entry.
 		if class == nodeerror.Unreachable {
 			return 0
 		}

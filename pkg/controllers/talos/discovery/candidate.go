@@ -17,13 +17,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
-// A sweep asks all declared addresses of a cluster for machines in maintenance mode, in which Talos has no configuration and waits for
-// one. This file stores each answer in a TalosMachine, whose name is the machine's UUID.
+// This file stores each response to a sweep in a TalosMachine, whose name is the machine's UUID.
 //
-// A machine in maintenance mode cannot prove its identity (UUID, serial number and MAC addresses). So a doubtful answer changes no
-// machine. It becomes a "finding", which users see as an Event and in the status of the cluster.
+// A machine in maintenance mode cannot prove its identity (UUID, serial number and MAC addresses). So a suspicious response changes no
+// machine. It becomes a finding, which users see as an Event and in the status of the cluster.
 
-// registerOrUpdate decides what to do with a machine that has answered a sweep. It registers a new machine, and updates the status of a
+// registerOrUpdate decides what to do with a machine that has responded to a sweep. It registers a new machine, and updates the status of a
 // known one. It only reports a machine whose identity is incomplete (weak), or belongs to another machine. A finding is not an error.
 func (s *sweep) registerOrUpdate(ctx context.Context, r response) error {
 	id := inventory.Identity(r.hardware)
@@ -67,7 +66,7 @@ func (s *sweep) registerOrUpdate(ctx context.Context, r response) error {
 
 // handleWeakIdentity handles a response with an incomplete identity. machine is the stored machine with the same UUID, or nil.
 func (s *sweep) handleWeakIdentity(ctx context.Context, machine *v1alpha1.TalosMachine, r response, id identity.Identity) error {
-	// Discovery never registers an incomplete identity. But if a user has registered exactly this one by hand, update its status.
+	// Discovery never registers an incomplete identity. But if a user has registered exactly this one manually, update its status.
 	if machine != nil && inventory.Equal(machine.Spec.Identity, id) {
 		return s.updateStatus(ctx, machine, r)
 	}
@@ -96,7 +95,7 @@ func (s *sweep) countUnapproved() int {
 	return len(slices.DeleteFunc(machines.Of(work.Key(s.cluster), s.Machines), v1alpha1.IsApproved))
 }
 
-// register creates the TalosMachine, or returns the existing one of that name. If two machines with one UUID answer in one sweep, the
+// register creates the TalosMachine, or returns the existing one of that name. If two machines with one UUID respond in one sweep, the
 // first creation that reaches the API server wins.
 func (s *sweep) register(ctx context.Context, addr netip.Addr, id identity.Identity) (*v1alpha1.TalosMachine, error) {
 	if waiting := s.countUnapproved(); waiting >= maxWaiting {

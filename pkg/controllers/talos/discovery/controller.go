@@ -2,7 +2,7 @@
 // complete identity as a TalosMachine that waits for approval (requirements T-01 to T-10).
 //
 // A sweep is one pass over the declared addresses of a cluster, which are its candidates. schedule.go decides which cluster is swept next,
-// sweep.go asks the candidates, and candidate.go stores each machine that answers. Problems become Events and status (findings.go).
+// sweep.go queries the candidates, and candidate.go stores each machine that responds. Problems become Events and status (findings.go).
 //
 // The package has no access to Secrets and approves no machine (requirement T-03).
 package discovery
@@ -29,7 +29,7 @@ const Name = "discovery"
 
 // The fixed limits of a sweep.
 const (
-	// Concurrency is the number of addresses that are asked at the same time.
+	// Concurrency is the number of addresses that are queried at the same time.
 	Concurrency = 32
 	// CandidateTimeout bounds the work for one address: dial, reading and API calls.
 	CandidateTimeout = 2 * time.Second

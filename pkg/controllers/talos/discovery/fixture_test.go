@@ -44,7 +44,7 @@ type node struct {
 	hardware maintenance.Hardware
 	// dialErr and readErr are the errors of dialing and reading.
 	dialErr, readErr error
-	// silent: the node accepts connections and sends nothing.
+	// unresponsive: the node accepts connections and sends nothing.
 	silent bool
 	// dialTakes and readTakes are the durations of dialing and reading.
 	dialTakes, readTakes time.Duration

@@ -13,9 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// A finding is a problem with a discovered machine, such as a duplicate UUID. Every sweep over the addresses of a cluster finds the same
-// problem again. This file remembers findings between sweeps, so that each causes only one Event in the time repeatEvent, and so that the
-// status can show since when the problem exists.
+// Every sweep has the same findings again. This file remembers findings between sweeps, so that each causes only one Event in the time
+// repeatEvent, and so that the status can show since when the problem exists.
 
 // findings records when each finding of a cluster began and when its last Event was sent.
 type findings struct {

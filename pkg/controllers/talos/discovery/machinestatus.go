@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 )
 
-// This file updates the status of a registered TalosMachine that has answered a sweep. Only machines in maintenance mode answer. In that
-// mode, Talos has no configuration, and cannot prove its identity.
+// This file updates the status of a registered TalosMachine that has responded to a sweep. Only machines in maintenance mode respond. They
+// cannot prove their identity.
 
 // maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.
 const maintenanceGrace = time.Minute
@@ -28,7 +28,7 @@ const installGrace = 20 * time.Minute
 
 // updateStatus updates the address and the hardware in the status of a known machine, if they changed.
 func (s *sweep) updateStatus(ctx context.Context, machine *v1alpha1.TalosMachine, r response) error {
-	// Do not move a running machine to another address. It has proved its identity with a certificate, whereas the machine that answers
+	// Do not move a running machine to another address. It has proved its identity with a certificate, whereas the machine that responds
 	// here is in maintenance mode and can report any identity.
 	if identityProved(machine) && r.addr.String() != machine.Spec.Endpoint {
 		s.report(replayedFinding(r, machine))
@@ -38,8 +38,8 @@ func (s *sweep) updateStatus(ctx context.Context, machine *v1alpha1.TalosMachine
 	knownAddress := machine.Status.ObservedEndpoint
 	atOtherAddress := knownAddress != "" && knownAddress != r.addr.String()
 	if atOtherAddress && !r.moved {
-		// The machine may have moved, or may have several addresses. Postpone the update until all addresses are asked. If the known
-		// address has not answered by then, the sweep repeats this call with r.moved set.
+		// The machine may have moved, or may have several addresses. Postpone the update until all addresses are queried. If the known
+		// address has not responded by then, the sweep repeats this call with r.moved set.
 		s.mu.Lock()
 		s.possibleMoves = append(s.possibleMoves, r)
 		s.mu.Unlock()
@@ -130,7 +130,7 @@ func maintenanceGraceOf(machine *v1alpha1.TalosMachine) time.Duration {
 	return maintenanceGrace
 }
 
-// recordAddress notes that a machine has answered at an address in this sweep, to find out later whether it has moved.
+// recordAddress notes that a machine has responded at an address in this sweep, to find out later whether it has moved.
 func (s *sweep) recordAddress(name string, addr netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

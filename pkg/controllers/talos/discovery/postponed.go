@@ -11,8 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 )
 
-// A sweep cannot store each response at once. The API server may be too slow (s.timeouts). Or a known machine answers at a new address,
-// and it is not clear yet whether it still answers at the old one (s.possibleMoves). Both kinds are stored after all addresses were asked.
+// A sweep cannot store each response at once. The API server may be too slow (s.timeouts). Or a known machine responds at a new address,
+// and it is not clear yet whether it still responds at the old one (s.possibleMoves). Both kinds are stored after all addresses were
+// queried.
 
 // store writes the result for a candidate. If the API calls time out, it keeps the response for another attempt.
 func (s *sweep) store(ctx context.Context, r response) {
@@ -43,7 +44,7 @@ func isTransient(err error) bool {
 // storePostponed stores the responses that could not be stored at once. It works in rounds: a response that times out again goes into the
 // next round. It returns false if it was interrupted. The rest of the round then stays in s.retries for the next call.
 func (s *sweep) storePostponed(ctx context.Context, suspend <-chan struct{}) (finished bool) {
-	// ask has made the first attempt, which leaves one round fewer than maxAttempts.
+	// query has made the first attempt, which leaves one round fewer than maxAttempts.
 	const maxRounds = maxAttempts - 1
 	for ctx.Err() == nil {
 		if len(s.retries) == 0 && s.rounds < maxRounds {
@@ -62,7 +63,7 @@ func (s *sweep) storePostponed(ctx context.Context, suspend <-chan struct{}) (fi
 }
 
 // takeRetries returns the responses for the next round, and removes them from the sweep. They are those whose API calls timed out, and one
-// for each known machine that has answered only at new addresses.
+// for each known machine that has responded only at new addresses.
 func (s *sweep) takeRetries() []response {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +72,7 @@ func (s *sweep) takeRetries() []response {
 	moves := s.possibleMoves
 	s.possibleMoves = nil
 	// If a machine has several new addresses, use the lowest, so that each sweep selects the same one. Keep the known address if the
-	// machine answers there too.
+	// machine responds there too.
 	slices.SortFunc(moves, func(a, b response) int { return a.addr.Compare(b.addr) })
 	moved := make(map[string]bool)
 	for _, r := range moves {

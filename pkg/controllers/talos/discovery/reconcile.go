@@ -40,7 +40,7 @@ func (c *Controller) runSweeps(ctx context.Context) {
 	}
 }
 
-// sweep asks all candidate addresses of a cluster once. If an urgent sweep of another cluster interrupts it, it returns the suspended
+// sweep queries all candidate addresses of a cluster once. If an urgent sweep of another cluster interrupts it, it returns the suspended
 // sweep, to be continued later. scheduleNext is true if the sweep is complete, and the caller must schedule the next one.
 func (c *Controller) sweep(ctx context.Context, j *job) (suspended *sweep, scheduleNext bool) {
 	logger := klog.FromContext(ctx).WithValues("cluster", j.key)

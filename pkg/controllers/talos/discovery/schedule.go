@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// schedule decides which cluster is swept next. A sweep is one scan of a cluster's addresses, and only one sweep runs at a time.
+// schedule decides which cluster is swept next. Only one sweep runs at a time.
 //
 // A sweep is urgent if a user has requested it or has changed the address ranges. Otherwise it is periodic. Urgent sweeps go first. They
 // cancel a running periodic sweep of the same cluster, and suspend that of another cluster.

@@ -103,7 +103,7 @@ func TestSharedHardwareIsReported(t *testing.T) {
 				w.remove(uuidA)
 				w.settle()
 				assert.Empty(t, sharesHardware(w.machine(c.read.UUID)))
-				// The next sweep may begin a whole Interval later, and then waits for the silent address.
+				// The next sweep may begin a whole Interval later, and then waits for the unresponsive address.
 				w.pass(Interval + 2*CandidateTimeout)
 				assert.Empty(t, w.found("c").Collisions)
 			})

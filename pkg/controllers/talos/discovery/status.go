@@ -22,7 +22,7 @@ import (
 // writeTimeout bounds the write of a status, with all attempts.
 const writeTimeout = 10 * time.Second
 
-// readiness returns the addresses that a sweep of a cluster asks, and the condition DiscoveryReady.
+// readiness returns the addresses that a sweep of a cluster queries, and the condition DiscoveryReady.
 func readiness(cluster *v1alpha1.TalosCluster) ([]netip.Addr, metav1.Condition) {
 	notReady := func(reason, message string) ([]netip.Addr, metav1.Condition) {
 		return nil, metav1.Condition{Status: metav1.ConditionFalse, Reason: reason, Message: message}

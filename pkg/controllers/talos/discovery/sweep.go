@@ -15,7 +15,7 @@ import (
 )
 
 // maxAttempts is the number of attempts to store a machine in one sweep, each within CandidateTimeout. Storing takes at most seven API
-// calls, so eight attempts are enough even if a slow API server answers only one call in each. Otherwise the next sweep tries again.
+// calls, so eight attempts are enough even if a slow API server completes only one call in each. Otherwise the next sweep tries again.
 const maxAttempts = 8
 
 // sweepsWithoutIdentity is the number of sweeps in a row after which a machine without system information is reported.
@@ -39,13 +39,13 @@ type response struct {
 	addr     netip.Addr
 	at       time.Time
 	hardware maintenance.Hardware
-	// moved is true if the machine no longer answers at its known address.
+	// moved is true if the machine no longer responds at its known address.
 	moved bool
 }
 
 // sweep is one pass over the candidates of a cluster, which are its declared addresses. It has two phases:
 //
-//  1. Ask each candidate, and create or update the TalosMachine of each machine that answers.
+//  1. Query each candidate, and create or update the TalosMachine of each machine that responds.
 //  2. Store the postponed responses: those for which the API server was too slow, and those of machines that have a new address.
 //
 // A sweep can be suspended in either phase, to let an urgent sweep of another cluster run. So all its progress is in this struct, and the
@@ -56,11 +56,11 @@ type sweep struct {
 	cluster *v1alpha1.TalosCluster
 	// urgent is true if no address may be skipped.
 	urgent bool
-	// startTime is the start time for the status. candidates is the number of addresses, asked the number of those that were asked.
+	// startTime is the start time for the status. candidates is the number of addresses, queried the number of those that were queried.
 	startTime  time.Time
 	candidates int
 	queried    atomic.Int32
-	// unqueried has the candidates that were not asked yet.
+	// unqueried has the candidates that were not queried yet.
 	unqueried []netip.Addr
 	// retries has the responses that the current round stores again. rounds counts the rounds that have begun.
 	retries    []response
@@ -82,7 +82,7 @@ type sweepMachines struct {
 	staleMachines map[string]bool
 	// pendingCreations has the machines whose creation timed out, with their addresses.
 	pendingCreations map[string]netip.Addr
-	// machineAddresses has the addresses at which each known machine answered.
+	// machineAddresses has the addresses at which each known machine responded.
 	machineAddresses map[string][]netip.Addr
 }
 
@@ -96,10 +96,10 @@ type sweepOutcomes struct {
 	permanentErr, lastTimeout error
 }
 
-// DiscoverAll asks each candidate once, at most Concurrency at a time and each within CandidateTimeout, and stores the machines that
-// answer. A candidate that does not answer leaves no trace.
+// DiscoverAll queries each candidate once, at most Concurrency at a time and each within CandidateTimeout, and stores the machines that
+// respond. A candidate that does not respond leaves no trace.
 //
-// If the API server is slow, the answers are kept and stored again without asking the machines again, each time within another
+// If the API server is slow, the responses are kept and stored again without querying the machines again, each time within another
 // CandidateTimeout. Unless the sweep is urgent, it skips addresses that recently had a configured machine.
 func (c *Controller) DiscoverAll(ctx context.Context, cluster *v1alpha1.TalosCluster, candidates []netip.Addr, urgent bool) Result {
 	s := c.newSweep(cluster, candidates, urgent)
@@ -155,11 +155,11 @@ func (s *sweep) query(ctx context.Context, addr netip.Addr) {
 	missingIdentities := s.addresses.record(addr, class, now)
 	identityAbsent := class == nodeerror.IdentityAbsent
 	if class != "" && !identityAbsent {
-		return // No machine in maintenance mode has answered.
+		return // No machine in maintenance mode has responded.
 	}
 	s.count(&s.answered)
 	if identityAbsent && missingIdentities < sweepsWithoutIdentity {
-		// Do not report the missing identity yet, because the machine may be booting. The next sweep asks again.
+		// Do not report the missing identity yet, because the machine may be booting. The next sweep queries again.
 		return
 	}
 	s.store(ctx, response{addr: addr, at: now, hardware: hardware})
@@ -189,7 +189,7 @@ func (s *sweep) count(counter *int32) {
 	s.mu.Unlock()
 }
 
-// counts returns the current numbers of answers and new machines.
+// counts returns the current numbers of responses and new machines.
 func (s *sweep) counts() Result {
 	s.mu.Lock()
 	defer s.mu.Unlock()

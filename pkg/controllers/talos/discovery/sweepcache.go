@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// A sweep, which is one pass over the addresses of a cluster, creates and updates TalosMachines. The informer shows these writes only
-// after a delay. So the sweep keeps each version that the API server has returned, and prefers it to the version in the informer.
+// A sweep creates and updates TalosMachines. The informer shows these writes only after a delay. So the sweep keeps each version that the
+// API server has returned, and prefers it to the version in the informer.
 
 // refresh reads a machine from the API server and remembers the result, which is nil if the machine does not exist. After an error, it
 // marks the machine as stale, so that the next attempt does not fall back to an outdated version.

@@ -396,7 +396,7 @@ func TestRequestsReplaceNoScheduledBackup(t *testing.T) {
 			assert.Equal(t, backuptest.Complete("etcd 1"), f.volume.Fetch(t, status.Name))
 		}
 		f.pass(time.Hour)
-		// The folder of the requested backups comes first.
+		// The directory of the requested backups comes first.
 		assert.Equal(t, []string{"0020", "0025", "0030", "0000", "0017", "0117"}, f.times())
 	})
 }

@@ -64,7 +64,7 @@ func nextBackup(cluster *v1alpha1.TalosCluster, scheduled, now time.Time) (due t
 	if scheduled.After(now) && scheduled.After(request) {
 		return request, true
 	}
-	// A scheduled backup is due anyway, and answers the request too.
+	// A scheduled backup is due anyway, and serves the request too.
 	return scheduled, false
 }
 
@@ -92,7 +92,8 @@ func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster, o
 	source.SecretData = data
 	source.Dir = backup.ClusterDir(cluster.Namespace, cluster.Name, hash)
 	if onRequest {
-		// Keep requested backups in their own folder, with their own limit. Otherwise many requests would push out all scheduled backups.
+		// Keep requested backups in their own directory, with their own limit. Otherwise many requests would push out all scheduled
+		// backups.
 		source.Dir = backup.RequestedDir(source.Dir)
 		source.Keep = keepRequested
 	}

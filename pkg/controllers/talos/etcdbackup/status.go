@@ -15,7 +15,7 @@ import (
 )
 
 // Due returns when the next backup of a cluster is or was due. It returns false if the cluster needs none. The result depends only on the
-// stored object, so a restart of the server does not hide an old backup.
+// stored object, so a server restart does not hide an old backup.
 func Due(cluster *v1alpha1.TalosCluster, now time.Time) (time.Time, bool) {
 	last := Last(cluster)
 	nothingToSave := last.IsZero() && !hasEtcd(cluster)

@@ -31,7 +31,7 @@ const (
 type clusterAPI struct {
 	objects   dynamic.Interface
 	discovery discovery.DiscoveryInterface
-	// resources caches the answers of discovery.
+	// resources caches the responses of discovery.
 	resources map[schema.GroupVersion][]metav1.APIResource
 }
 

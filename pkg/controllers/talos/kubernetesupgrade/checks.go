@@ -35,9 +35,8 @@ func (s *subject) checks(ctx context.Context) Outcome {
 	return Outcome{}
 }
 
-// checkDrift makes the upgrade wait for a machine that has drifted, which means that its configuration was changed by hand. The server
-// sends such a machine no change until a user accepts that the edit is overwritten. A machine that already runs the new versions is
-// ignored, because it needs no change for the upgrade.
+// checkDrift makes the upgrade wait for a machine that has drifted. The server sends such a machine no change until a user accepts that the
+// edit is overwritten. A machine that already runs the new versions is ignored, because it needs no change for the upgrade.
 func (s *subject) checkDrift() Outcome {
 	for _, m := range s.members {
 		openDrift := m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift

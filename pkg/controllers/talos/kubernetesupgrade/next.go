@@ -1,5 +1,5 @@
-// Package kubernetesupgrade has the steps of an upgrade of Kubernetes, in the order of talosctl upgrade-k8s (requirement L-01).
-// Package taloscluster runs them.
+// Package kubernetesupgrade has the steps of a Kubernetes upgrade, in the order of talosctl upgrade-k8s (requirement L-01). Package
+// taloscluster runs them.
 //
 // It sends no configuration. A step releases a component by writing its new version into status.upgrade.components. The machines then get
 // that as an ordinary change. The status has all progress, so another process can continue.

@@ -14,8 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// Plan returns what an upgrade of a cluster to a Kubernetes version would do now, and what would stop it. It changes nothing. A machine
-// or a Kubernetes API that does not answer is a blocker. An error means that the server cannot read its own objects.
+// Plan returns what an upgrade of a cluster to a Kubernetes version would do now, and what would stop it. It changes nothing. A machine or
+// a Kubernetes API that does not respond is a blocker. An error means that the server cannot read its own objects.
 func Plan(
 	ctx context.Context, options Options, cluster *v1alpha1.TalosCluster, versions v1alpha1.UpgradePlanSpec,
 ) (*v1alpha1.KubernetesPlan, []v1alpha1.Blocker, error) {
@@ -67,8 +67,8 @@ func (o Options) gatherForPlan(
 	return s, rendered, err
 }
 
-// warnOfAPIOutage adds a warning to the steps during which operators cannot send HOLD, the command that brings a Unit of the plant to its
-// safe state. plan.Steps must have one entry for each of steps(), in the same order.
+// warnOfAPIOutage adds a warning to the steps during which operators cannot send HOLD. plan.Steps must have one entry for each of steps(),
+// in the same order.
 func (s *subject) warnOfAPIOutage(plan *v1alpha1.KubernetesPlan) {
 	controlPlanes := slices.DeleteFunc(slices.Clone(s.members), func(m Machine) bool { return !m.isControlPlane() })
 	// status.nodeName is set if the machine is a Node of the cluster that runs fieldplane. While the only API server of that cluster

@@ -13,9 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// An upgrade "releases" the components of Kubernetes one after the other, by writing their new version into the cluster's status. Package
-// taloscluster then changes the machines, one at a time. This file only watches that rollout. Each check returns an empty Outcome if it
-// has passed, and otherwise the state that the upgrade should show.
+// An upgrade releases one Kubernetes component at a time. Package taloscluster then changes the machines, one at a time. This file only
+// watches that rollout. Each check returns an empty Outcome if it has passed, and otherwise the state that the upgrade should show.
 
 // rollout returns what the machines still need until they run the new version of all components up to and including upTo. The outcome is
 // empty when they do. The components of earlier steps are checked again, because a machine may have joined since.

@@ -22,8 +22,7 @@ const (
 // step is a part of an upgrade.
 type step struct {
 	name string
-	// component is the one that the step releases, if any. To release a component is to write its new version into the cluster's status.
-	// The machines then get that version as a change of their configuration.
+	// component is the one that the step releases, if any.
 	component render.Component
 	// action describes the step. It has a placeholder for the version.
 	action string

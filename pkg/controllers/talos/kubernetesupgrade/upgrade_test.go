@@ -92,7 +92,7 @@ func pulled(node *machinetest.Node) []string {
 	return names
 }
 
-// The server dies after each step and each claim of the lock that it stores. It is away for longer than all time limits.
+// The server dies after each step and each claim of the lock that it stores. It is unavailable for longer than all time limits.
 //
 // Req: L-01
 //

@@ -18,7 +18,7 @@ import (
 // from a backup without the status. If the machine has a certificate of the cluster and the approved UUID, adopt returns a result that
 // marks it as configured, without sending anything. Otherwise it returns nil.
 //
-// The caller has just failed to reach the machine in maintenance mode, the mode of unconfigured machines. reason describes that failure.
+// The caller has just failed to reach the machine in maintenance mode. reason describes that failure.
 func (c *Controller) adopt(ctx context.Context, a attempt, reason string) *attemptResult {
 	// A running member either refuses the connection or has moved to another address. If the server may have sent a configuration itself,
 	// this is no adoption.
@@ -35,8 +35,8 @@ func (c *Controller) adopt(ctx context.Context, a attempt, reason string) *attem
 		if !isMember {
 			continue
 		}
-		// Fill in a.intent as if the server had configured the machine now. The boot medium was lost with the status, so derive it from
-		// the installer image. Otherwise the server would expect the default installer, and report the machine as changed by hand.
+		// Fill in a.intent as if the server had configured the machine now. The boot medium was lost with the status, so derive it from the
+		// installer image. Otherwise the server would expect the default installer, and report the machine as changed manually.
 		a.intent.AppliedAt = new(metav1.NewTime(c.Clock.Now()))
 		if err := a.render(render.MediumOfInstaller(installer)); err != nil {
 			continue
@@ -49,7 +49,7 @@ func (c *Controller) adopt(ctx context.Context, a attempt, reason string) *attem
 	return nil
 }
 
-// runningInstaller returns the installer in a machine's configuration. It returns false unless the approved machine answers at the address
+// runningInstaller returns the installer in a machine's configuration. It returns false unless the approved machine responds at the address
 // with a certificate of the cluster.
 func (c *Controller) runningInstaller(ctx context.Context, a attempt, addr netip.Addr) (string, bool) {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)

@@ -19,11 +19,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// A new Talos machine waits in "maintenance mode", in which it accepts a configuration from anyone. The first configuration installs Talos
-// and contains secrets of the cluster (the "bundle"), so it must be sent only once, and only to an approved machine.
+// A new Talos machine waits in maintenance mode, in which it accepts a configuration from anyone. The first configuration installs Talos
+// and contains cluster secrets, so it must be sent only once, and only to an approved machine.
 //
-// The server stores status.configuration.intendedAt before it sends, and appliedAt afterwards. If only the first is set, the process or
-// the connection has ended in between, and the configuration was "perhaps sent".
+// The server stores status.configuration.intendedAt before it sends, and appliedAt afterwards. If only the first is set, the process or the
+// connection has ended in between, and the configuration may have been sent.
 
 // configurable reports whether a machine is approved and has no configuration yet. The controller does not change any other machine, nor
 // its status.

@@ -21,12 +21,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// A new machine waits for its first configuration in "maintenance mode". The server may crash, or lose the response, after it has sent
-// that configuration. So it first stores its "intent" in status.configuration. If a later attempt finds an intent without a result
-// (perhapsSent), it must assume that the machine may already be installing.
+// The server may crash, or lose the response, after it has sent the first configuration. So it first stores its intent in
+// status.configuration. If a later attempt finds an intent without a result (perhapsSent), it must assume that the machine may already be
+// installing.
 //
-// The "boot medium" is the Talos image from which the machine has started. It can select the installer image, so the final configuration
-// is rendered only after the machine has answered.
+// The boot medium can select the installer image, so the final configuration is rendered only after the machine has responded.
 
 // attempt is one try to send a machine its first configuration.
 type attempt struct {

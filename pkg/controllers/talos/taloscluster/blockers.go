@@ -12,7 +12,7 @@ import (
 )
 
 // A blocker is a reason why an operation on a machine, such as a reboot, must wait. Users see blockers in status.operation. They can
-// override some by giving consent. The others are final. "The server" is fieldplane's server, which may run on the machine itself.
+// override some by giving consent. The others are final.
 
 // maxInMessage is the number of blockers in the message of an operation.
 const maxInMessage = 5
@@ -102,7 +102,7 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 				"the machine does not answer. If it is gone for good: "+s.command("machine replace "+m.title()))
 		}
 	} else if uncertainty := s.whyNotOff(m); uncertainty != "" {
-		// This is a replacement, which needs a machine that is off. A reset needs one that answers.
+		// This is a replacement, which needs a machine that is off. A reset needs one that responds.
 		add(v1alpha1.ReasonOperationUnsafe, uncertainty)
 	}
 	if s.hasOnlyServer(m) {

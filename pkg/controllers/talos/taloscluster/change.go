@@ -16,10 +16,7 @@ import (
 // When a user edits a spec or a patch, machines need a new configuration. This file decides whether a machine needs such a change, checks
 // whether the change may be sent, and prepares it with a dry run. An operation sends the change later.
 //
-// A machine has "drifted" if it has a configuration that the server did not send. A change is "on trial" while the machine would still roll
-// it back by itself. The "bundle" is the Secret with the cluster's keys.
-//
-// A change is "live" if the machine takes it without a reboot. Only the dry run shows that, so three predicates narrow it down:
+// A change is live if the machine takes it without a reboot. Only the dry run shows that, so three predicates narrow it down:
 //
 //	withoutReboot  the change is needed, and no dry run has asked for a reboot
 //	mayBeLive      in addition, nothing blocks it
@@ -64,7 +61,7 @@ func (d *decision) recordConfiguration(m *member) {
 	status := &m.Status
 	d.recordComponents(m)
 	status.ClusterNetwork = cmp.Or(m.running.summary.Network, status.ClusterNetwork)
-	// Accept the running configuration as the server's own if the server wants it: a user may have applied it by hand, or the record of
+	// Accept the running configuration as the server's own if the server wants it: a user may have applied it manually, or the record of
 	// the request was lost. A configuration on trial does not count yet, because the machine may roll it back.
 	wanted := m.running.hash == m.desired.hash || m.running.hash == m.operation().ConfigHash()
 	lasting := m.running.hash != "" && !m.isTrialOf(m.running.hash)

@@ -7,8 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// These checks decide whether a running machine may get a changed configuration. m.running is the configuration that the machine has, and
-// m.desired is the one that it should get. A machine has "drifted" if it has a configuration that the server did not send.
+// These checks decide whether a running machine may get a changed configuration.
 
 // changeCheck is a condition for sending a configuration. Each check function is named after the condition. It returns "" if the condition
 // is met, and otherwise the message for users.

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// The components of Kubernetes are the API server, the controller manager, the scheduler, kube-proxy and the kubelet. A machine has a new
+// The Kubernetes components are the API server, the controller manager, the scheduler, kube-proxy and the kubelet. A machine has a new
 // configuration some time before they restart. So this file finds the versions that really run, and an upgrade waits for those.
 
 // lastComponents returns the versions that the machine was last seen to run.

@@ -39,7 +39,7 @@ import (
 const Name = "taloscluster"
 
 const (
-	// workers is the number of clusters that are reconciled at the same time.
+	// workers is the number of clusters that are reconciled concurrently.
 	workers = 8
 	// reconcileTimeout bounds one reconcile. Its calls may last longer.
 	reconcileTimeout = 5 * time.Minute

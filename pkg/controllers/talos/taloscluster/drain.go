@@ -16,19 +16,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// Before a machine reboots or is erased, the server drains its Node. Pods on that Node may control Units, the parts of a running plant. So
-// the drain has this order:
+// Before a machine reboots or is erased, the server drains its Node. Pods on that Node may control Units. So the drain has this order:
 //
 //	1. Close the Node to new pods.
 //	2. Wait until the movable Units have moved to other Nodes. Other controllers move them.
 //	3. Evict the other pods.
-//	4. Hold the "pinned" Units, which cannot move. A hold brings a Unit to its safe state, and needs a user's consent.
+//	4. Hold the pinned Units, which cannot move. That needs a user's consent.
 //
-// A drain has the cluster's lock, so no other machine can be repaired meanwhile. A drain that does not finish can therefore be "suspended":
+// A drain has the cluster's lock, so no other machine can be repaired meanwhile. A drain that does not finish can therefore be suspended:
 // its operation returns to the step Waiting, the Node takes pods again, and the lock is free.
 //
-// Each reconcile calls drain again. d.show and d.wait only set the message and the blockers of the operation. d.start, d.request and
-// d.repeat plan a "call": a request that runs in the background, and whose result a later reconcile sees.
+// Each reconcile calls drain again. d.show and d.wait only set the message and the blockers of the operation.
 
 const (
 	// drainOverdueAfter is the time in which a drain normally ends. After that, the status shows a blocker with advice, and the drain is
@@ -161,7 +159,7 @@ func (d *decision) emptyNode(m *member) remainder {
 	if len(movable) > 0 {
 		moving = remainder{"Units move to other nodes: " + nameUnits(movable), "Check these Units, or bring them to rest"}
 		// Wait for the moves. But if there are pinned Units, go on after holdPinnedAfter and hold them: a movable Unit may share a probe
-		// (the pod that checks devices) with them, and that probe can move only after their hold.
+		// with them, and that probe can move only after their hold.
 		if len(pinned) == 0 || !d.stepHasLasted(m, holdPinnedAfter) {
 			return moving
 		}

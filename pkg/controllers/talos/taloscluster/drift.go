@@ -20,11 +20,8 @@ const (
 	cannotRead = "the server cannot read the machine's configuration"
 )
 
-// setDrift sets the condition Drifted and status.drift. A machine has "drifted" if it has a configuration that the server did not send, for
-// example after an edit with talosctl. That edit may have been a necessary repair, so only an approver can decide to overwrite it.
-//
-// status.ConfigHash identifies the last configuration from the server. A configuration "on trial" is from the server too, but the machine
-// rolls it back unless it is confirmed. The "staged" configuration is the one for the next boot.
+// setDrift sets the condition Drifted and status.drift. A manual edit, for example with talosctl, may have been a necessary repair, so only
+// an approver can decide to overwrite it.
 func (d *decision) setDrift(m *member) {
 	switch {
 	case m.running.hash == "":

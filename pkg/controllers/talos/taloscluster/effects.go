@@ -17,9 +17,7 @@ import (
 // An operation on a machine can harm the plant: a Unit may lose its runtime, etcd its quorum, or operators the command HOLD. This file
 // finds these effects. Most of them block the operation until a user gives consent.
 //
-// A Unit is a part of the plant, and its runtime is the pod that controls it. HOLD is the command that brings a Unit to its safe state.
-// Operators send HOLD through the Kubernetes API of the "host cluster" to fieldplane's server, so both must be available. A Unit is
-// "pinned" if it cannot move to another Node without a hold. A blocker is "final" if no consent overrides it.
+// Operators send HOLD through the Kubernetes API of the host cluster to fieldplane's server, so both must be available.
 
 const (
 	// maxListed is the number of Units in a list of the status, maxNamed the number of objects in a message.

@@ -15,9 +15,9 @@ import (
 // whether a control plane can be removed without losing the quorum.
 //
 // The type member is a machine of the cluster, and machine.EtcdMember is an entry in etcd's list of members. m.etcdMembers is the whole
-// list as the etcd on machine m reports it. The list is empty if that etcd does not answer.
+// list as the etcd on machine m reports it. The list is empty if that etcd does not respond.
 
-// etcdPeer returns another control plane whose etcd answers and votes, or nil.
+// etcdPeer returns another control plane whose etcd responds and votes, or nil.
 func (s *observedState) etcdPeer(m *member) *member {
 	for _, other := range s.controlPlanes() {
 		if other != m && s.votes(other, other.etcdMembers) {
@@ -27,8 +27,8 @@ func (s *observedState) etcdPeer(m *member) *member {
 	return nil
 }
 
-// votes reports whether the etcd of a machine answers, and is a voting member in the given list. A learner is a new member that cannot vote
-// yet.
+// votes reports whether the etcd of a machine responds, and is a voting member in the given list. A learner is a new member that cannot
+// vote yet.
 func (s *observedState) votes(m *member, members []machine.EtcdMember) bool {
 	own, found := s.etcdMemberOf(m, members)
 	isVoter := found && !own.Learner

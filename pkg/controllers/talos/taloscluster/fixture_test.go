@@ -110,7 +110,7 @@ type site struct {
 	// changed lists the machines that took a configuration without a reboot. restarting has those whose API server is not ready.
 	changed    []int
 	restarting map[int]bool
-	// afterBoot changes a machine before it answers again.
+	// afterBoot changes a machine before it responds again.
 	afterBoot map[int]func()
 	// onDown is called when a machine reboots.
 	onDown func(n int)
@@ -118,7 +118,7 @@ type site struct {
 	onEffect func()
 	// apiDown applies to the Kubernetes API of the managed cluster.
 	apiDown bool
-	// hostHangs is true while the host cluster answers no request for pods.
+	// hostHangs is true while the host cluster responds to no request for pods.
 	hostHangs bool
 }
 

@@ -19,8 +19,7 @@ import (
 // An operation on a machine that has a fault is a repair. Repairs are exempt from some checks, because the cluster could otherwise never
 // recover.
 //
-// target is the machine of the operation. A machine "has run" if its installation has succeeded, even if it is down now. s.nodesProblem is
-// set while the Kubernetes API does not list the Nodes.
+// target is the machine of the operation. s.nodesProblem is set while the Kubernetes API does not list the Nodes.
 
 // needsRepair reports whether a machine is broken, so that an operation on it counts as a repair.
 //
@@ -120,7 +119,7 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 }
 
 // mayRestartEtcd reports whether an operation reboots a broken control plane while etcd is down. The gate allows that. Without a quorum no
-// member answers, so each control plane would otherwise wait for the others.
+// member responds, so each control plane would otherwise wait for the others.
 func (s *observedState) mayRestartEtcd(target *member, kind v1alpha1.OperationType) bool {
 	if kind != v1alpha1.OperationReboot || !target.controlPlane() {
 		return false
@@ -155,13 +154,13 @@ func (s *observedState) mustBeHealthy(target *member, kind v1alpha1.OperationTyp
 	return checked
 }
 
-// etcdIsDown reports whether all control planes are up, and etcd answers on none of them.
+// etcdIsDown reports whether all control planes are up, and etcd responds on none of them.
 func (s *observedState) etcdIsDown() bool {
 	downOrEtcdResponds := func(m *member) bool { return !m.isUp() || len(m.etcdMembers) > 0 }
 	return !slices.ContainsFunc(s.controlPlanes(), downOrEtcdResponds)
 }
 
-// etcdProblem returns why etcd is not healthy, or "". All control planes must answer, vote, and report the same members. exempt is a
+// etcdProblem returns why etcd is not healthy, or "". All control planes must respond, vote, and report the same members. exempt is a
 // machine to which these rules do not apply, or nil.
 func (s *observedState) etcdProblem(exempt *member) string {
 	all := s.controlPlanes()

@@ -11,8 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// This file judges the health of one machine. A "fault" is a problem that the server sees. A part of the machine is "unseen" if the server
-// cannot observe it, so that its health is unknown. gate.go decides which operations must wait because of either.
+// This file evaluates the health of one machine. gate.go decides which operations must wait for it.
 
 // unhealthy returns the fault of a machine, or else the part of it that is unseen, or "". Unseen parts are ignored if a user has given the
 // consent SkipDrain for the machine's operation, which also accepts an unknown health.

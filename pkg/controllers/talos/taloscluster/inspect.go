@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// Inspector answers what the controller would do with a cluster or a machine. It changes nothing, and works on every replica. Its errors
+// Inspector reports what the controller would do with a cluster or a machine. It changes nothing, and works on every replica. Its errors
 // have no secrets.
 type Inspector struct{ options Options }
 

@@ -11,9 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// upgradeKubernetes advances an upgrade of Kubernetes, and reports its start, failure and end as Events. The upgrade stores the new version
-// in the cluster's status, for one component after the other. That changes the rendered configurations, which the machines then get like
-// any other change.
+// upgradeKubernetes advances a Kubernetes upgrade, and reports its start, failure and end as Events. The upgrade stores the new version in
+// the cluster's status, for one component after the other. That changes the rendered configurations, which the machines then get like any
+// other change.
 func (d *decision) upgradeKubernetes() {
 	if !render.Upgrading(d.cluster) {
 		return

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
-// The virtual address of the cluster is away while it moves (talos#7859, talos#6796).
+// The virtual address of the cluster is unavailable while it moves (talos#7859, talos#6796).
 func TestKubernetesAPIFallsBackToControlPlanes(t *testing.T) {
 	const virtual, unresponsive, responding = "127.0.213.1", "127.0.213.2", "127.0.213.3"
 	data, err := rendertest.GenerateBundle()

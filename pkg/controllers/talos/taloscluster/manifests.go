@@ -15,8 +15,8 @@ import (
 // their objects once, but never updates or deletes them. So an edit of these manifests has no effect on existing objects. The server only
 // reports the difference, because applying the manifests could restart the network plugin on all Nodes.
 
-// noteManifestChange sets status.manifestsChanged before a change of manifests is sent, so that checkManifests compares them later. It
-// does not during an upgrade of Kubernetes, which applies the manifests itself.
+// noteManifestChange sets status.manifestsChanged before a change of manifests is sent, so that checkManifests compares them later. It does
+// not during a Kubernetes upgrade, which applies the manifests itself.
 func (d *decision) noteManifestChange(m *member) {
 	needsManualUpdate := d.bootstrapped() && !render.Upgrading(d.cluster)
 	if m.change.effect.ChangesManifests && needsManualUpdate {

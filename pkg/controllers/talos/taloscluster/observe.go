@@ -23,12 +23,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// A reconcile begins with an observation, which has two parts. readObjects reads the TalosCluster, its TalosMachines and its "bundle", the
-// Secret with the cluster's keys. ask then contacts the machines and their Kubernetes API, and finds the Units of the plant that depend on
-// them. The "host cluster" is the Kubernetes cluster in which fieldplane runs. It may consist of these same machines.
+// A reconcile begins with an observation, which has two parts. readObjects reads the TalosCluster, its TalosMachines and its secrets
+// bundle. query then contacts the machines and their Kubernetes API, and finds the Units of the plant that depend on them.
 
 const (
-	// observers is the number of machines that an observation asks at the same time.
+	// observers is the number of machines that an observation queries at the same time.
 	observers = 32
 	// bundleAttempts is the number of failed reads in a row after which a bundle counts as unreadable.
 	bundleAttempts = 2
@@ -36,7 +35,7 @@ const (
 	serverSelector = "app.kubernetes.io/name=fieldplane-apiserver"
 )
 
-// observe reads a cluster, and asks its machines unless all work is paused. last is the previous observation, or nil.
+// observe reads a cluster, and queries its machines unless all work is paused. last is the previous observation, or nil.
 func (o Options) observe(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
 	s, err := o.readObjects(ctx, key, last)
 	if err != nil {
@@ -139,7 +138,8 @@ func pauseOf(s *observedState) *v1alpha1.Blocker {
 	return cmp.Or(s.cluster.PauseBlocker(), s.bundleProblem)
 }
 
-// query asks the machines, their Kubernetes API and the plant. The plant comes last, so that the states of Units are as fresh as possible.
+// query contacts the machines, their Kubernetes API and the plant. The plant comes last, so that the states of Units are as fresh as
+// possible.
 func (o Options) query(ctx context.Context, s, last *observedState) error {
 	hostCtx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -229,8 +229,8 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	return nil
 }
 
-// observeSettledOutage sets s.settledOutage. Before an operation interrupts its machine, it stores an "outage" in the cluster's lock, which
-// makes the server refuse new START commands. But an earlier command may still be on its way. The outage is "settled" when the caches show
+// observeSettledOutage sets s.settledOutage. Before an operation interrupts its machine, it stores an outage in the cluster's lock, which
+// makes the server refuse new START commands. But an earlier command may still be on its way. The outage is settled when the caches show
 // the effect of all such commands. Only a list of active Units that is read afterwards can be trusted (see runLastCheck).
 func (o Options) observeSettledOutage(ctx context.Context, s *observedState) error {
 	// holder is the machine whose operation has the lock. Once it is being interrupted, its last check is over.

@@ -32,7 +32,7 @@ const (
 //  2. Read the status and the programs            a failure sets statusProblem
 //  3. Read the configurations, boot ID and etcd   only if the machine is up
 //
-// A machine in "maintenance mode" has no configuration, and so no certificate of the cluster. It fails in the first stage.
+// A machine in maintenance mode has no certificate of the cluster. It fails in the first stage.
 type observation struct {
 	observedAt time.Time
 	// address is the address from which this observation comes. A machine can have several.
@@ -41,11 +41,11 @@ type observation struct {
 	atEndpoint bool
 	// contactProblem is set if the machine has not proved its identity.
 	contactProblem *v1alpha1.Blocker
-	// maintenanceMode is true if a machine in maintenance mode has answered. fingerprint is that of its certificate.
+	// maintenanceMode is true if a machine in maintenance mode has responded. fingerprint is that of its certificate.
 	maintenanceMode bool
 	fingerprint     string
-	// leftMaintenance becomes true, and stays true, with the first observation that gets no answer in maintenance mode. It distinguishes a
-	// machine that has returned to that mode from a new machine that has not left it yet.
+	// leftMaintenance becomes true, and stays true, with the first observation that gets no response in maintenance mode. It distinguishes
+	// a machine that has returned to that mode from a new machine that has not left it yet.
 	leftMaintenance bool
 
 	// reported is empty if there is a contactProblem or a statusProblem.
@@ -60,7 +60,7 @@ type observation struct {
 	configProblem string
 	// bootID changes with each boot. It is read only while the machine has an operation or a change on trial.
 	bootID string
-	// etcdMembers is empty unless the etcd on the machine answers.
+	// etcdMembers is empty unless the etcd on the machine responds.
 	etcdMembers []machine.EtcdMember
 }
 
@@ -86,11 +86,11 @@ func notQueried() observation {
 	return observation{contactProblem: problem(v1alpha1.ReasonNotObserved, "the server does not ask the machine")}
 }
 
-// inMaintenance reports whether a machine in maintenance mode answers at spec.endpoint. It cannot prove its identity.
+// inMaintenance reports whether a machine in maintenance mode responds at spec.endpoint. It cannot prove its identity.
 func (o *observation) inMaintenance() bool { return o.maintenanceMode && o.atEndpoint }
 
 // mayReuse reports whether the previous observation of m, which has the given age, can be used again. The cluster is reconciled every few
-// seconds while another machine applies a change, installs or reboots. Asking all machines that often is not necessary, because no
+// seconds while another machine applies a change, installs or reboots. Querying all machines that often is not necessary, because no
 // operation can begin on them while the other machine has the cluster's lock.
 func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 	holder := s.holder()
@@ -101,13 +101,13 @@ func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 	return holder.operation().In(v1alpha1.StepApplying, v1alpha1.StepInstalling, v1alpha1.StepRebooting)
 }
 
-// observeMachine tries the addresses of a machine until it answers.
+// observeMachine tries the addresses of a machine until it responds.
 func (o Options) observeMachine(ctx context.Context, s *observedState, m *member, previous observation) observation {
 	best := observation{contactProblem: problem(v1alpha1.ReasonEndpointInvalid,
 		fmt.Sprintf("spec.endpoint %q is not an IPv4 address. Set it to the machine's address", m.Spec.Endpoint))}
 	for i, address := range addresses.Of(m.TalosMachine) {
 		seen := o.observeAt(ctx, s, m, address, previous)
-		// Prefer an address at which the machine answers. Among failures, prefer any other one to "unreachable".
+		// Prefer an address at which the machine responds. Among failures, prefer any other one to "unreachable".
 		showsMore := seen.contactProblem == nil || best.contactProblem.Reason == v1alpha1.ReasonUnreachable
 		if i == 0 || showsMore {
 			best = seen
@@ -180,7 +180,7 @@ func readStatus(
 	return status, programs, nil
 }
 
-// redactStatus removes secrets from all texts of a machine that may appear in the status of its TalosMachine.
+// redactStatus removes secrets from all strings of a machine that may appear in the status of its TalosMachine.
 func redactStatus(status *machine.Status, programs *machine.Programs, bundle *secrets.Bundle, previous machine.Status) {
 	texts := []*string{&status.Stage, &status.TalosVersion}
 	for i := range status.Unmet {

@@ -19,8 +19,7 @@ import (
 // controlPlaneSelector selects the mirror pods of Talos's control plane.
 const controlPlaneSelector = "tier=control-plane"
 
-// nodeState is what Kubernetes shows of a machine. The managed cluster is the one to which the machine belongs. The host cluster is the one
-// in which fieldplane runs. They may be the same.
+// nodeState is what Kubernetes shows of a machine. The managed cluster is the one to which the machine belongs. It may be the host cluster.
 type nodeState struct {
 	// nodeNames are the Nodes of the managed cluster with the machine's UUID, and node is the only one, or nil.
 	nodeNames []string

@@ -2,15 +2,11 @@ package taloscluster
 
 import "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 
-// An operation is the work in status.operation of a machine, such as a reboot. It usually ends when it reaches its goal. This file has the
-// rules for removing it earlier, and for removing one that has failed.
+// An operation usually ends when it reaches its goal. This file has the rules for removing it earlier, and for removing one that has
+// failed.
 //
 // A machine has only one operation at a time. So a waiting or failed operation must sometimes be removed to make way for a new
-// configuration that could repair the machine. A change of the configuration is "live" if it needs no reboot. m.change.mayBeLive is already
-// true before the dry run has shown that, and m.change.isLive only afterwards.
-//
-// m.desired.hash identifies the configuration that users want now, op.ConfigHash() the configuration that the operation sends, and
-// m.running.hash the configuration that the machine runs. An empty hash means unknown.
+// configuration that could repair the machine.
 
 // isObsolete reports whether an operation is no longer needed, or must yield to a change that may be a repair.
 func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
@@ -34,7 +30,7 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	case v1alpha1.OperationUpgrade:
 		return d.isUpgradeObsolete(m, op)
 	case v1alpha1.OperationReplace:
-		// Drop the request if the machine answers again. A replacement waits until its machine is off, so the next power cut would
+		// Drop the request if the machine responds again. A replacement waits until its machine is off, so the next power failure would
 		// otherwise trigger it.
 		return op.In(v1alpha1.StepWaiting) && m.responds()
 	}
@@ -92,8 +88,8 @@ func (d *decision) isFailedChangeObsolete(m *member, op *v1alpha1.MachineOperati
 	switch {
 	case m.wantsOtherConfig(op) && m.running.hash != "":
 		// A user has corrected the configuration. Drop the failure only while the running configuration can be read. The operation is the
-		// record that the server has sent the failed configuration. Without it, a silent machine that returns with that configuration would
-		// look as if a user had changed it by hand.
+		// record that the server has sent the failed configuration. Without it, an unresponsive machine that returns with that
+		// configuration would look as if a user had changed it manually.
 		return true
 	case m.runsOtherConfig() && d.hasShownFailure(m):
 		return true // The machine has refused the change, or a user has repaired it with talosctl.

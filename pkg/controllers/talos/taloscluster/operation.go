@@ -22,8 +22,7 @@ const (
 )
 
 // An operation is work that can disturb a machine. It is stored in status.operation, and needs the cluster's lock to leave the step
-// Waiting. These are the steps of each type. At the mark *, the server checks for the last time that no Unit (a part of the running plant)
-// needs the machine.
+// Waiting. These are the steps of each type. At the mark *, the server checks for the last time that no Unit needs the machine.
 //
 //	Configure  Waiting → Checking * → Applying
 //	Reboot     Waiting → Draining * → Rebooting
@@ -34,8 +33,7 @@ const (
 // Users request Reboot, Reset and Replace. The server creates Configure and Upgrade itself. An operation that reaches its goal is removed
 // from the status. An operation that fails stays in the step Failed, without the lock.
 //
-// A "blocker" is a reason why an operation waits. A user can accept an "overridable" blocker by giving consent. The lock's "outage" keeps
-// the affected Units from starting, from the last check until the end of the operation.
+// The lock's outage keeps the affected Units from starting, from the last check until the end of the operation.
 
 // stopsMachine reports whether an operation is in a step that can interrupt its machine. Those come after the last check of the Units.
 func stopsMachine(op *v1alpha1.MachineOperation) bool {
@@ -71,7 +69,7 @@ func (d *decision) advance(m *member) {
 }
 
 // planOperation removes a machine's operation if it is no longer needed. If the machine has no operation then, it creates an operation for
-// a change of the configuration, or else for an upgrade of Talos.
+// a configuration change, or else for a Talos upgrade.
 func (d *decision) planOperation(m *member) {
 	if op := m.operation(); op != nil && d.isObsolete(m, op) {
 		d.cancel(m)
@@ -109,14 +107,14 @@ func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
 	if d.now.Sub(op.CreatedAt.Time) >= requestLifetime {
 		return "it has waited for a week"
 	}
-	// The machine of a replacement is expected to be silent.
+	// The machine of a replacement is expected to be unresponsive.
 	if m.responds() || op.Type == v1alpha1.OperationReplace {
 		return ""
 	}
-	// The server does not store since when a machine is silent. Use the last transition of the condition Ready instead.
+	// The server does not store since when a machine is unresponsive. Use the last transition of the condition Ready instead.
 	ready := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionReady)
 	longUnresponsive := ready != nil && d.observedFor(returnTimeout, ready.LastTransitionTime)
-	// The request must be that old too, so that a new request for a silent machine does not expire at once.
+	// The request must be that old too, so that a new request for an unresponsive machine does not expire at once.
 	if longUnresponsive && d.observedFor(returnTimeout, op.CreatedAt) {
 		return fmt.Sprintf("the machine has not answered for %s", returnTimeout)
 	}
@@ -210,7 +208,7 @@ func (d *decision) request(planned call, message string) result {
 }
 
 // callOfStep returns a call whose result counts only in the current step of a machine's operation.
-// A call is a request that runs in the background. Its result is kept under its key, which therefore includes the step.
+// The result is kept under its key, which therefore includes the step.
 func callOfStep(kind callKind, m *member) call {
 	op := m.operation()
 	subject := fmt.Sprint(op.ID, op.Step, stepStart(op).Unix())

@@ -22,12 +22,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// This file sends the "calls" that a reconcile has planned: requests to machines, to Kubernetes and to Units. Each call runs in the
+// This file sends the calls that a reconcile has planned: requests to machines, to Kubernetes and to Units. Each call runs in the
 // background and returns a result for later reconciles. result.pause is the time after which the call may be repeated, and a result without
 // a pause is final. Even a success usually has a pause, because a call is repeated until its effect is observed.
-//
-// m.running is the configuration that the machine had when it was observed, and m.desired is the configuration that it should get. A
-// configuration is "on trial" if the machine rolls it back unless the server confirms it in time.
 
 const (
 	// trialSendTimeout limits the request that sends a configuration on trial. It must be shorter than arrivalTimeout, after which the
@@ -250,7 +247,7 @@ func (o Options) install(ctx context.Context, s *observedState, m *member) resul
 	return r
 }
 
-// hold sends HOLD, the command that brings a Unit to its safe state, to each Unit of the call.
+// hold sends HOLD to each Unit of the call.
 func (o Options) hold(ctx context.Context, planned call) error {
 	reason := fmt.Sprintf("node %s reboots, with the consent of %s", planned.target.hostNode, planned.target.operation().Consent.User)
 	var failures []error
@@ -263,7 +260,7 @@ func (o Options) hold(ctx context.Context, planned call) error {
 // reboot reboots a drained machine, into the new Talos or the new configuration if its operation has one.
 //
 // An upgrade reboots through the firmware, and not with the faster kexec. This shows on the first machine whether the firmware can start
-// the new Talos. Otherwise the next power cut would show it, on all machines at once.
+// the new Talos. Otherwise the next power failure would show it, on all machines at once.
 func (o Options) reboot(ctx context.Context, s *observedState, m *member) result {
 	// Remove the taint from the server's own Node before the reboot, because the server may need other pods there to start again. The
 	// label stays, and keeps runtimes and probes away.

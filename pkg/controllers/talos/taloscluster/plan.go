@@ -12,11 +12,7 @@ import (
 )
 
 // This file has the decision of one reconcile. Planning sends nothing and stores nothing. It edits copies of the cluster and its machines,
-// and lists "calls": requests that the controller runs in the background once the new status is stored. Later plans see the results of
-// these calls.
-//
-// An "operation" is work that can disturb a machine, such as a reboot. Only the operation that has the cluster's lock may act, and its
-// machine is the "holder". The "managed" machines are those members of the cluster that are approved and configured.
+// and lists the calls to start (see calls.go).
 
 // decision is the plan for one observation: the new status of the cluster and its machines, and the calls that follow when it is stored.
 type decision struct {
@@ -95,7 +91,7 @@ func (d *decision) operate() {
 	d.setTalosProgress()
 }
 
-// reportPause reports why the server does not ask the machines. Operations that have begun keep their step.
+// reportPause reports why the server does not query the machines. Operations that have begun keep their step.
 func (d *decision) reportPause() {
 	for _, m := range d.managed() {
 		d.withdrawObservations(m)

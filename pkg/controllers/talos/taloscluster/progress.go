@@ -10,9 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// An upgrade of Talos consists of one operation on each machine. This file summarizes these operations in status.upgrade.talos of the
-// cluster, the "progress". The progress also remembers a failure, so that a bad version reaches no further machine even if the failed
-// operation is removed:
+// A Talos upgrade consists of one operation on each machine. This file summarizes these operations in status.upgrade.talos of the cluster.
+// The progress also remembers a failure, so that a bad version reaches no further machine even if the failed operation is removed:
 //
 //	Phase        Step     meaning
 //	Failed       Failed   a machine has failed, and the upgrade is stopped
@@ -27,7 +26,7 @@ func talosProgress(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 	return progress
 }
 
-// failedUpgrade returns the stored progress if the upgrade of Talos has failed, and otherwise nil.
+// failedUpgrade returns the stored progress if the Talos upgrade has failed, and otherwise nil.
 func failedUpgrade(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 	if progress := talosProgress(cluster); progress != nil && progress.Phase == v1alpha1.UpgradeFailed {
 		return progress
@@ -46,7 +45,7 @@ func hasFailedUpgrade(m *member) bool {
 	return m.operation().Is(v1alpha1.OperationUpgrade) && m.operation().In(v1alpha1.StepFailed)
 }
 
-// failedUpgradeBlocker stops an upgrade of Talos after a machine has failed, until a user resumes it.
+// failedUpgradeBlocker stops a Talos upgrade after a machine has failed, until a user resumes it.
 func (s *observedState) failedUpgradeBlocker() *v1alpha1.Blocker {
 	name := ptr.Deref(failedUpgrade(s.cluster), v1alpha1.UpgradeProgress{}).MachineName
 	if failed := s.first(hasFailedUpgrade); failed != nil {
@@ -60,7 +59,7 @@ func (s *observedState) failedUpgradeBlocker() *v1alpha1.Blocker {
 	return new(newBlocker(v1alpha1.ReasonUpgradeFailed, object, message))
 }
 
-// setTalosProgress derives the progress of the upgrade of Talos from the operations.
+// setTalosProgress derives the progress of the Talos upgrade from the operations.
 func (d *decision) setTalosProgress() {
 	progress := v1alpha1.UpgradeProgress{Version: d.cluster.Spec.Upgrade.TalosVersion}
 	for _, m := range d.managed() {

@@ -15,9 +15,9 @@ import (
 //
 // The lock has this lifecycle:
 //
-//	1. beginNext moves an operation out of the step Waiting. The operation is now "underway", but does not act yet.
+//	1. beginNext moves an operation out of the step Waiting. The operation is now underway, but does not act yet.
 //	2. settleLock writes that operation into status.lock.
-//	3. A later reconcile reads the lock. The machine is now the "holder", and its operation acts.
+//	3. A later reconcile reads the lock. The machine is now the lock holder, and its operation acts.
 //	4. The operation ends, fails or returns to Waiting, and settleLock removes the lock.
 //
 // The queue is not stored: each reconcile sorts the waiting operations. A "request" is a reboot, reset or replacement that a user has asked

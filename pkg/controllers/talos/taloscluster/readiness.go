@@ -21,9 +21,8 @@ import (
 //	Running      the machine has run. The phase stays even if the machine is switched off
 //	Failed       the machine has not started in time, or is back in maintenance mode
 //
-// In "maintenance mode", Talos has no configuration and waits for one. A machine returns to that mode if it was wiped, or if its
-// installation has failed. The "stage" is Talos's own report of its progress, such as installing, booting or running. The "bootstrap" is
-// the first start of the cluster's etcd.
+// A machine returns to maintenance mode if it was wiped, or if its installation has failed. The stage is Talos's own report of its
+// progress, such as installing, booting or running.
 
 const (
 	// firstStartTimeout is the time in which a machine must run for the first time.
@@ -104,14 +103,14 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 	// The phase Running records that the installation has succeeded. So it stays, and only the condition Ready shows the problem.
 	case m.hasRun():
 		m.Status.Phase = v1alpha1.MachineRunning
-	// A worker gets the certificate of its API from a control plane, so it cannot answer before one runs.
+	// A worker gets the certificate of its API from a control plane, so it cannot respond before one runs.
 	case workerBeforeBootstrap && cause.Reason == v1alpha1.ReasonUnreachable:
 		m.Status.Phase = v1alpha1.MachineInstalling
 		ready = no
 		cause = d.missingControlPlane()
 	case d.mayStillInstall(m):
 		m.Status.Phase = v1alpha1.MachineInstalling
-	// The time is over, and another machine answers at the address. Keep that cause, because the installation itself may have worked.
+	// The time is over, and another machine responds at the address. Keep that cause, because the installation itself may have worked.
 	case cause.Reason == v1alpha1.ReasonIdentityMismatch:
 		m.Status.Phase = v1alpha1.MachineFailed
 	default:
@@ -143,8 +142,8 @@ func (d *decision) missingControlPlane() *v1alpha1.Blocker {
 		"the worker waits for a control plane, and cluster "+d.cluster.Name+" has none. Approve a machine with the role controlplane")
 }
 
-// setInMaintenance handles an answer in maintenance mode at the machine's address. Such an answer proves no identity, and is normal at the
-// start of an installation. So the machine counts as back in maintenance mode only if there is no other explanation.
+// setInMaintenance handles a response in maintenance mode at the machine's address. Such a response proves no identity, and is normal at
+// the start of an installation. So the machine counts as back in maintenance mode only if there is no other explanation.
 func (d *decision) setInMaintenance(m *member) {
 	if uncertainty := d.whyMaintenanceUncertain(m); uncertainty != nil {
 		d.setNotRunning(m, unknown, uncertainty)
@@ -170,7 +169,7 @@ func (d *decision) setInMaintenance(m *member) {
 	}
 }
 
-// whyMaintenanceUncertain returns why an answer in maintenance mode does not show that the machine has lost its configuration, or nil.
+// whyMaintenanceUncertain returns why a response in maintenance mode does not show that the machine has lost its configuration, or nil.
 func (d *decision) whyMaintenanceUncertain(m *member) *v1alpha1.Blocker {
 	leaving := problem(v1alpha1.ReasonLeavingMaintenance,
 		"the machine has its configuration and pulls the installer image. It is still in maintenance mode")
@@ -190,7 +189,7 @@ func (d *decision) whyMaintenanceUncertain(m *member) *v1alpha1.Blocker {
 		return leaving
 	case since <= firstStartTimeout && sameStart:
 		return leaving
-	// Discovery has found an unconfigured machine at this address, so the answer probably comes from that machine.
+	// Discovery has found an unconfigured machine at this address, so the response probably comes from that machine.
 	case newcomer != "" && !identified:
 		return problem(v1alpha1.ReasonIdentityMismatch,
 			fmt.Sprintf("TalosMachine %s answers at %s, in maintenance mode", newcomer, m.address))

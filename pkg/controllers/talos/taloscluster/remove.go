@@ -9,11 +9,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
-// Two operations remove a machine from its cluster. Reset erases a machine that still answers. Replace removes one that is dead.
+// Two operations remove a machine from its cluster. Reset erases a machine that still responds. Replace removes one that is dead.
 //
 // A removal has the cluster's lock, and passes through the steps Removing and, for a reset, Erasing. An erased machine boots into
-// "maintenance mode", in which Talos has no configuration. Such a machine does not "answer" in the sense of m.answers, because it cannot
-// prove its identity. m.isUp means that the machine answers and can take requests.
+// maintenance mode. m.responds is false then, because the machine cannot prove its identity.
 
 const (
 	removing = "the machine leaves the cluster"
@@ -87,7 +86,7 @@ func (d *decision) waitToErase(m *member, blockers ...v1alpha1.Blocker) {
 	d.wait(m, blockers...)
 }
 
-// mayBeInEtcd reports whether a machine is a member of etcd, or no other control plane can be asked about that.
+// mayBeInEtcd reports whether a machine is an etcd member, or no other control plane can be asked about that.
 func (s *observedState) mayBeInEtcd(m *member) bool {
 	if !m.controlPlane() || !s.bootstrapped() {
 		return false
@@ -105,7 +104,7 @@ func (s *observedState) isInEtcd(m *member) bool {
 	return found
 }
 
-// hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
+// hasLeft reports whether a machine is unresponsive, and has no Node and no member of etcd.
 func (s *observedState) hasLeft(m *member) bool {
 	inCluster := m.hasNode() || s.isInEtcd(m)
 	return !m.responds() && !inCluster
@@ -131,7 +130,7 @@ func (d *decision) leaveEtcd(m *member) {
 	}
 }
 
-// erase asks the machine to erase itself, and repeats the request for as long as the machine answers with the boot ID that it had at the
+// erase asks the machine to erase itself, and repeats the request for as long as the machine responds with the boot ID that it had at the
 // end of the drain (op.BootID). The caller notices the success.
 func (d *decision) erase(m *member) {
 	op := m.operation()
@@ -143,7 +142,7 @@ func (d *decision) erase(m *member) {
 	case d.stepHasLasted(m, returnTimeout):
 		d.fail(m, fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
 			returnTimeout, d.command("machine replace "+m.title())))
-	// The boot ID is empty while the machine does not answer with its configuration, which is expected during the reset.
+	// The boot ID is empty while the machine does not respond with its configuration, which is expected during the reset.
 	case m.bootID == "":
 		d.show(m, "waits until the machine is in maintenance mode")
 	case m.bootID != op.BootID:

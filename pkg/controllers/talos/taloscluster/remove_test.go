@@ -138,7 +138,7 @@ func TestRemovalKeepsAQuorumInEveryCluster(t *testing.T) {
 	}
 }
 
-// Another control plane removes the member if the machine's own etcd does not answer (omni#1995).
+// Another control plane removes the member if the machine's own etcd does not respond (omni#1995).
 //
 // Req: L-06
 func TestMemberWithBrokenEtcdLeavesThroughAPeer(t *testing.T) {
@@ -335,7 +335,7 @@ func TestTimeOfResetIgnoresItsMessage(t *testing.T) {
 	})
 }
 
-// Otherwise the next power cut would remove the machine, maybe months later.
+// Otherwise the next power failure would remove the machine, maybe months later.
 //
 // Req: L-10
 func TestReplacementEndsWhenMachineReturns(t *testing.T) {

@@ -5,12 +5,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// A healthy machine gets a new configuration "on trial": it returns to its previous configuration unless the server confirms the change in
-// time (see trial.go). Such a rollback suggests that the change is harmful. So the server records it in status.rollback of the machine,
+// A rollback after a trial (see trial.go) suggests that the change is harmful. So the server records it in status.rollback of the machine,
 // which keeps the change from all machines until a user reacts.
-//
-// A ConfigHash identifies a rendered configuration, and a SourceHash the specs and Secrets from which it was rendered. m.desired is what
-// the specs ask for now, and m.running is what the machine runs.
 
 // recordRollback records that the machine has returned to its previous configuration. Unless a user wanted exactly that, it sets
 // status.rollback and fails the operation that has sent the change.
@@ -47,7 +43,7 @@ func (d *decision) endRollback(m *member) {
 	// An edit must change both hashes. A new version of fieldplane can change the rendered configuration without any edit, and an edit that
 	// renders the same configuration has corrected nothing.
 	edited := m.desired.sourceHash != rollback.SourceHash && m.desired.hash != rollback.ConfigHash
-	// A user insists on the same change with "cluster resume", which increases ResumeCount, or by applying the change by hand.
+	// A user insists on the same change with "cluster resume", which increases ResumeCount, or by applying the change manually.
 	repeated := d.cluster.Status.ResumeCount != rollback.ResumeCount || m.running.hash == rollback.ConfigHash
 	if !edited && !repeated {
 		return

@@ -10,15 +10,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// An edit of a TalosCluster changes the configuration of many machines. The server sends the change to one machine after the other, which
-// is the "rollout". A bad change must break at most the first machine.
+// An edit of a TalosCluster changes the configuration of many machines. The server rolls the change out to one machine at a time. A bad
+// change must break at most the first machine.
 //
 // The failed operation of that machine is not enough to stop the rollout, because the operation disappears if a user resets or replaces the
 // machine. So the cluster has its own record, status.unverifiedChange. The record is set when a machine gets a change. It is removed when
 // that machine is healthy again, when a user edits the cluster's configuration, or by the command "cluster resume".
 //
-// A change is "on trial" while the machine would roll it back by itself (see trial.go). A "repair" is a change for a machine that was
-// already broken. In the functions below, target is the machine that would get the change next.
+// In the functions below, target is the machine that would get the change next.
 
 // observeSources sets s.sourceHash, by which trackChange notices that a user has edited the cluster's configuration or a Secret with a
 // patch. The hash is computed only while a change is in progress or unverified, because nothing else uses it.
@@ -107,7 +106,7 @@ func (m *member) mayRunUnprovenChange() bool {
 }
 
 // hasRecovered reports whether the machine that got an unverified change is healthy with a configuration from the server. A machine that a
-// user has reinstalled or repaired by hand does not count, because its health does not show that the change is harmless.
+// user has reinstalled or repaired manually does not count, because its health does not show that the change is harmless.
 func (s *observedState) hasRecovered(change *v1alpha1.UnverifiedChange) bool {
 	m := s.first(func(m *member) bool { return m.Name == change.MachineName })
 	if m == nil || !m.managed() {

@@ -8,8 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// The bundle is the Secret with the CAs and keys of a cluster. Users rotate them on the machines, and then store the new bundle. While a
-// machine has other secrets than the bundle, the server sends it no configuration, because that would replace its keys.
+// Users rotate the cluster's CAs and keys on the machines, and then store the new bundle. While a machine has other secrets than the
+// bundle, the server sends it no configuration, because that would replace its keys.
 
 // recordBundle accepts the current bundle for a machine that runs with its secrets, as it does after talosctl rotate-ca.
 func (d *decision) recordBundle(m *member) {

@@ -22,8 +22,8 @@ import (
 )
 
 // This file has the data that one reconcile works on. Two Kubernetes clusters occur in it, which may be the same: the cluster that the
-// Talos machines form, and the "host cluster", in which fieldplane's server and the runtimes of Units run. A field whose name ends in
-// Problem explains why something could not be read, and is empty otherwise.
+// Talos machines form, and the host cluster. A field whose name ends in Problem explains why something could not be read, and is empty
+// otherwise.
 
 // observedState is all that a reconcile has read. It is the input of plan.
 type observedState struct {
@@ -173,7 +173,7 @@ func (s *observedState) first(matches func(*member) bool) *member {
 
 func (s *observedState) managed() []*member { return s.where((*member).managed) }
 
-// controlPlanes returns the managed control planes that have run. Each should be a member of etcd.
+// controlPlanes returns the managed control planes that have run. Each should be an etcd member.
 func (s *observedState) controlPlanes() []*member {
 	return slices.DeleteFunc(s.managed(), func(m *member) bool { return !m.controlPlane() || !m.hasRun() })
 }

@@ -22,7 +22,7 @@ import (
 // Node. Control planes apply their taints themselves.
 //
 // Administrators and other controllers set taints too, and the server must not remove those. So status.managedTaints lists the keys that
-// the server "owns":
+// the server owns:
 //
 //   - A key is added before the request that sets the taint, so that a crash leaves no taint without an owner.
 //   - The key is taken out again if Kubernetes has certainly not stored that request.

@@ -13,7 +13,7 @@ import (
 )
 
 // A bad configuration can cut a machine off from fieldplane's server, which then cannot undo the mistake. So a healthy machine gets a
-// change "on trial", in Talos's mode TRY: the machine starts a timer, and returns to its previous configuration unless the server confirms
+// change on trial, in Talos's mode TRY: the machine starts a timer, and returns to its previous configuration unless the server confirms
 // the change in time. The server confirms by sending the same configuration again, this time permanently.
 //
 // During a trial, the machine must get no unrelated configuration. After a second TRY, the machine would roll back to the unconfirmed
@@ -27,9 +27,6 @@ import (
 //	3b. The previous configuration is back   RolledBackAt is set, and the trial stays while the machine recovers
 //
 // Step 3b also sets status.rollback, which keeps the change from all machines until a user acts.
-//
-// Configurations are compared by hash. m.running.hash is what the machine runs, and m.desired.hash is what the specs ask for. An empty hash
-// means unknown. A SourceHash identifies the specs and Secrets from which a configuration was rendered.
 //
 // The trial is not stored in status.operation, because the machine's timer keeps running if a user replaces the operation or withdraws the
 // machine's approval.
@@ -149,8 +146,8 @@ func (d *decision) keepsChange(m *member) bool {
 	if m.running.next != nil {
 		return m.nextBootHash() != m.Status.Trial.NextBootHash
 	}
-	// Talos reports no saved configuration after a boot, or before version 1.10. Then the proof is an answered confirmation, or that the
-	// change has survived a reboot.
+	// Talos reports no saved configuration after a boot, or before version 1.10. Then the proof is an acknowledged confirmation, or that
+	// the change has survived a reboot.
 	sent := d.keepCall(callOfTrial(callConfirm, m).callKey)
 	responded := sent.ended() && sent.failure == ""
 	return responded || m.rebootedInTrial()

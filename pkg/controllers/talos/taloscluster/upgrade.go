@@ -14,9 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// An upgrade of Talos has three steps on each machine: Installing, Draining and Rebooting. This file has the first step, and the check of
-// the version after the last. The new Talos is installed next to the running Talos while the Node still runs its pods, so a failed download
-// does not disturb the plant. From then on, any reboot starts the new version, even a power cut.
+// A Talos upgrade has three steps on each machine: Installing, Draining and Rebooting. This file has the first step, and the check of the
+// version after the last. The new Talos is installed next to the running Talos while the Node still runs its pods, so a failed download
+// does not disturb the plant. From then on, any reboot starts the new version, even a power failure.
 //
 // Talos before 1.13 cannot install without rebooting. There, the step Installing only pulls the installer image.
 
@@ -88,8 +88,8 @@ func installing(op *v1alpha1.MachineOperation) string {
 // install runs the step Installing. It uses three boot IDs:
 //
 //	last.bootID   the boot in which the call has installed the upgrade, or empty if the call has not succeeded
-//	op.BootID     a copy of last.bootID in the status, so that the success is still known after a restart of the server
-//	m.bootID      the present boot, or empty if the machine does not answer
+//	op.BootID     a copy of last.bootID in the status, so that the success is still known after a server restart
+//	m.bootID      the present boot, or empty if the machine does not respond
 func (d *decision) install(m *member) {
 	op := m.operation()
 	planned := disturbing(callInstall, m)

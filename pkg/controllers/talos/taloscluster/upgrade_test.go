@@ -430,7 +430,7 @@ func TestInstallerWithoutTheSchematicIsRefused(t *testing.T) {
 	})
 }
 
-// The Kubernetes API is away while its virtual address moves (talos#7859, talos#6796).
+// The Kubernetes API is unavailable while its virtual address moves (talos#7859, talos#6796).
 //
 // Req: L-03
 func TestNoRebootWithoutADrain(t *testing.T) {

@@ -109,7 +109,7 @@ func (s *observedState) talosDifference(m *member) string {
 	return ""
 }
 
-// withdrawObservations sets Drifted to Unknown, and also UpToDate if it is True. The server does not ask the machine during a pause.
+// withdrawObservations sets Drifted to Unknown, and also UpToDate if it is True. The server does not query the machine during a pause.
 func (d *decision) withdrawObservations(m *member) {
 	if meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate) {
 		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, d.pausedBy.Message)

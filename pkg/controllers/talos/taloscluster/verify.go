@@ -18,9 +18,9 @@ import (
 // The response to a request does not prove its effect, and may be lost. So an operation ends only when the server observes its goal: the
 // machine runs the new configuration or version, and is healthy. Each reconcile calls these functions until then, or until a time limit.
 //
-// The "goal" of an operation is a new configuration (op.Change), a new version of Talos (op.Upgrade), or only a new boot. m.running.hash
+// The goal of an operation is a new configuration (op.Change), a new version of Talos (op.Upgrade), or only a new boot. m.running.hash
 // identifies the configuration that the machine runs, and m.bootID changes with each boot. Both are empty while the server cannot read
-// them. A change is "on trial" while the machine would still roll it back by itself (see trial.go).
+// them.
 
 const (
 	// arrivalTimeout is how long the server waits for a machine to show a configuration that was sent. After that, the request counts as
@@ -154,7 +154,7 @@ func (d *decision) awaitShutdown(m *member, sent result) {
 	}
 }
 
-// isRefusal reports whether a machine has answered a request with an error that a repetition would not remove.
+// isRefusal reports whether a machine has responded to a request with an error that a repetition would not remove.
 func isRefusal(class nodeerror.Class) bool {
 	return slices.Contains([]nodeerror.Class{nodeerror.Rejected, nodeerror.Denied, nodeerror.NodeError}, class)
 }
@@ -180,7 +180,7 @@ func (d *decision) wrongStart(m *member) string {
 	return ""
 }
 
-// notInEffect returns the part of an operation's goal that is not observed yet, or "". A missing answer counts as unhealthy.
+// notInEffect returns the part of an operation's goal that is not observed yet, or "". A missing response counts as unhealthy.
 func (d *decision) notInEffect(m *member) string {
 	op := m.operation()
 	if cause := d.unhealthy(m); cause != "" {

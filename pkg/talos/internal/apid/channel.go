@@ -77,9 +77,9 @@ var errSessionOver = errors.New("the connection of the session has ended")
 
 // Accepted waits until the peer has accepted the client's certificate. Call it before any other method.
 //
-// In TLS 1.3, the client's handshake succeeds before the server has checked that certificate. The verdict is the next thing that the
-// server sends: its HTTP/2 settings, or a TLS alert, which Accepted returns as a typed error. gRPC cannot do this wait, because it writes
-// before it reads. A peer that has already closed the connection answers that write with a TCP reset, and the alert is lost.
+// In TLS 1.3, the client's handshake succeeds before the server has checked that certificate. The result is the next thing that the server
+// sends: its HTTP/2 settings, or a TLS alert, which Accepted returns as a typed error. gRPC cannot do this wait, because it writes before
+// it reads. A peer that has already closed the connection responds to that write with a TCP reset, and the alert is lost.
 func (c *Channel) Accepted(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() {
 		_ = c.conn.SetReadDeadline(time.Unix(1, 0)) // A deadline in the past ends the read. This fails only if the connection is closed.
@@ -102,7 +102,7 @@ func (c *Channel) COSI() state.State {
 	return state.WrapCore(cosiclient.NewAdapter(cosiv1alpha1.NewStateClient(c.ClientConn)))
 }
 
-// Allow lets the session read more bytes, for an answer that the caller does not keep in memory.
+// Allow lets the session read more bytes, for a response that the caller does not keep in memory.
 func (c *Channel) Allow(bytes int64) { c.conn.allowed.Add(bytes) }
 
 // ReadError returns the first read error of the connection, with its type, or nil.

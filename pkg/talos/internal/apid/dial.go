@@ -1,6 +1,6 @@
-// Package apid opens a single connection to the API of a Talos node. The client of Talos's machinery package connects
-// lazily, reconnects automatically, and returns errors only as text. This package connects immediately, never
-// reconnects, and returns typed errors. It also makes texts from nodes safe to display.
+// Package apid opens a single connection to the API of a Talos node. The client of Talos's machinery package connects lazily, reconnects
+// automatically, and returns errors only as text. This package connects immediately, never reconnects, and returns typed errors. It also
+// makes strings from nodes safe to display.
 package apid
 
 import (

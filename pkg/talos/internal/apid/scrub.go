@@ -15,7 +15,7 @@ const redacted = "***"
 // minSecretLength is the length below which a value is not removed, because it may be an ordinary word.
 const minSecretLength = 6
 
-// keyMaterial matches texts that look like keys, certificates and tokens, or parts of them.
+// keyMaterial matches strings that look like keys, certificates and tokens, or parts of them.
 // Its alternatives are a PEM block, a token of the form ID.SECRET, and 24 or more characters of base64.
 var keyMaterial = regexp.MustCompile(`-----BEGIN[\s\S]*?(-----END[^-]*-----|$)|[a-z0-9]{6}\.[a-z0-9]{8,}|[A-Za-z0-9+/_-]{24,}={0,2}`)
 

@@ -210,7 +210,7 @@ func (n *Node) SetWarnings(warnings ...string) *Node {
 	return n.set(func() { n.warnings = slices.Clone(warnings) })
 }
 
-// NeedsReboot sets the function that decides whether a change of the configuration needs a reboot.
+// NeedsReboot sets the function that decides whether a configuration change needs a reboot.
 func (n *Node) NeedsReboot(decide func(running, next []byte) bool) *Node {
 	return n.set(func() { n.needsReboot = decide })
 }

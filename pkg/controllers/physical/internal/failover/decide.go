@@ -5,7 +5,8 @@
 // crash can cause. So a Unit always gets an active runtime again.
 //
 // The active runtime may start equipment only while it has a lease, which the server renews. In a failover, a standby runtime replaces a
-// lost one. In a switchover, it replaces one that still works, without a gap. Fencing is the wait for the end of the previous lease.
+// lost one. In a switchover, it replaces one that still works, without a gap. Fencing is the wait for the end of the previous lease. A
+// runtime that steps down gives up its role permanently.
 package failover
 
 import (
@@ -25,7 +26,7 @@ import (
 const (
 	// StartGrace is the time in which a new leader connects to all runtimes. It outlasts the leases that the previous leader has granted.
 	StartGrace = runtimeapi.ContactTimeout
-	// responseGrace is how long a runtime may be silent without any effect.
+	// responseGrace is how long a runtime may be unresponsive without any effect.
 	responseGrace = wire.StaleAfter
 	// minRecheck is the shortest time until the next decision.
 	minRecheck = 20 * time.Millisecond
@@ -72,22 +73,22 @@ type facts struct {
 //
 // A normal Unit is steady. When runtime B replaces runtime A, the Unit typically passes through these situations:
 //
-//	A stops answering:  revoking (A's lease runs out), failingOver (B is named), doubled (until A's pod is gone), steady
+//	A stops responding:  revoking (A's lease runs out), failingOver (B is named), doubled (until A's pod is gone), steady
 //	A moves as planned: switchingOver (B is named), movingIn (until B has accepted and A's lease has ended), steady
 type situation string
 
 const (
 	// revoking: the named runtime is lost, but a lease may remain. The server stops renewing it, and waits for its end.
 	revoking situation = "Revoking"
-	// failingOver: the named runtime is lost, no lease remains, and another runtime answers.
+	// failingOver: the named runtime is lost, no lease remains, and another runtime responds.
 	failingOver situation = "FailingOver"
-	// vacant: the named runtime has ended or has given up its role (stepped down), and no other runtime answers.
+	// vacant: the named runtime has ended or has given up its role (stepped down), and no other runtime responds.
 	vacant situation = "Vacant"
 	// movingIn: a switchover has named the runtime. It has not accepted that yet, or the previous one may have a lease.
 	movingIn situation = "MovingIn"
 	// fencing: the previous runtime may have a lease, or a new leader has not found the runtimes yet.
 	fencing situation = "Fencing"
-	// switchingOver: the named runtime answers, and a standby runtime can replace it without a gap.
+	// switchingOver: the named runtime responds, and a standby runtime can replace it without a gap.
 	switchingOver situation = "SwitchingOver"
 	// doubled: the named runtime gets a lease, but its predecessor may have stopped equipment, or may still do so, because stopping needs
 	// no lease.
@@ -145,15 +146,15 @@ func (f facts) recheck(e evaluation, current situation) time.Duration {
 	case e.inStartGrace && e.health != responding:
 		return StartGrace - f.uptime // from then on, the named runtime can count as lost
 	case e.health == brieflyUnresponsive && e.hasSuccessor():
-		return responseGrace - e.named.UnresponsiveFor + minRecheck // just after the silence becomes too long
+		return responseGrace - e.named.UnresponsiveFor + minRecheck // just after the timeout
 	default:
 		return 0
 	}
 }
 
 // isWatched reports whether a running Unit has been watched without a gap, by the server or by a runtime. If both were down at the same
-// time, as in a power cut, the devices may have restarted unnoticed. The evidence is kept only in the memory of the two programs, so that a
-// wrong clock or an old file cannot hide a gap.
+// time, as in a power failure, the devices may have restarted unnoticed. The evidence is kept only in the memory of the two processes, so
+// that a wrong clock or an old file cannot hide a gap.
 func (f facts) isWatched() bool {
 	if f.watched || !isa88.Holdable(stateOf(f.unit)) {
 		return true
@@ -161,8 +162,8 @@ func (f facts) isWatched() bool {
 	// This server cannot vouch for the whole run, so look for a runtime that still operates the Unit.
 	return slices.ContainsFunc(f.contacts, func(c runtimelink.Contact) bool {
 		active := f.reportsOnUnit(c) && c.Reported.IsActiveRuntime
-		// A runtime reports a latch after it has stopped the run without the server. It may have done so because it has found a gap, so
-		// only a runtime without a latch counts.
+		// A runtime reports a local decision after it has stopped the run without the server. It may have done so because it has found a
+		// gap, so only a runtime without one counts.
 		return active && c.Reported.LocalDecision == nil
 	})
 }

@@ -9,9 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 )
 
-// This file answers the questions that the table in decide asks about the runtimes of a Unit. "The named runtime" is the one that the
-// Unit's status names as the active runtime. A lease is a runtime's permission, for a few seconds, to start equipment. A runtime has
-// "stepped down" if it has given up its role for good.
+// This file computes the inputs of the table in decide.
 
 // health is the state of the contact with one runtime.
 type health int
@@ -31,14 +29,14 @@ func healthOf(c runtimelink.Contact) health {
 	case c.InContact:
 		return responding
 	case c.UnresponsiveFor > responseGrace:
-		// A stall of the server itself cannot cause this, because c.Silent does not count that time.
+		// A stall of the server itself cannot cause this, because c.UnresponsiveFor does not count that time.
 		return timedOut
 	default:
 		return brieflyUnresponsive
 	}
 }
 
-// evaluation has what the table in decide asks about the runtimes of a Unit. Its methods describe the named runtime.
+// evaluation has the inputs of the table in decide for the runtimes of a Unit. Its methods describe the named runtime.
 type evaluation struct {
 	// named is the runtime that the status names as the active one, and health is its health.
 	named  runtimelink.Contact
@@ -68,8 +66,8 @@ func (f facts) evaluation() evaluation {
 
 func (e evaluation) hasSuccessor() bool { return e.successor.UID != "" }
 
-// lost reports whether the runtime has ended or has been silent for too long. During StartGrace it is false, because the missing contact
-// may be due to the server's own start.
+// lost reports whether the runtime has ended or has been unresponsive for too long. During StartGrace it is false, because the missing
+// contact may be due to the server's own start.
 func (e evaluation) lost() bool {
 	if e.inStartGrace {
 		return false
@@ -77,7 +75,7 @@ func (e evaluation) lost() bool {
 	return e.health == hasEnded || e.health == timedOut
 }
 
-// mustReplace reports whether the runtime loses its role. A silent one keeps it while there is no successor, because it may return.
+// mustReplace reports whether the runtime loses its role. An unresponsive one keeps it while there is no successor, because it may return.
 func (e evaluation) mustReplace() bool {
 	if !e.lost() {
 		return false
@@ -88,7 +86,7 @@ func (e evaluation) mustReplace() bool {
 // accepted reports whether the runtime knows that it is the active one.
 func (e evaluation) accepted() bool { return knowsActive(e.named, e.named.UID) }
 
-// operates reports whether the runtime answers, and acts as the active one.
+// operates reports whether the runtime responds, and acts as the active one.
 func (e evaluation) operates() bool { return e.health == responding && e.accepted() }
 
 // awaitsRole reports whether the runtime has loaded its configuration, but does not know yet that it is the active one.
@@ -141,7 +139,7 @@ func (f facts) leaseLeft(contacts []runtimelink.Contact, named runtimelink.Conta
 			left = max(left, c.LeaseLeft)
 		}
 		// While the server renews a lease, its end is unknown, so the result must not be 0. This includes a runtime that has stepped down,
-		// because its program may restart and use the lease.
+		// because its process may restart and use the lease.
 		if c.Renewing {
 			left = max(left, minRecheck)
 		}

@@ -42,11 +42,11 @@ type modelPod struct {
 	Pod
 	name    string
 	created time.Duration
-	// deletedAt is the time of the deletion. diedAt is the time at which its node died for good.
+	// deletedAt is the time of the deletion. diedAt is the time at which its node died permanently.
 	deletedAt, diedAt time.Duration
 	// removed: the host cluster no longer has it. Its program may still run.
 	removed, started bool
-	// Until these times the program is frozen, gets no requests, or is not heard.
+	// Until these times the process is frozen, gets no requests, or is not heard.
 	frozen, deaf, mute time.Duration
 
 	runs                  bool

@@ -62,7 +62,7 @@ type record struct {
 // Unit in Changes, so that PlanPods runs at once. It is the zero value while the active runtime works.
 type replanTrigger struct {
 	situation situation
-	// overdueAfter is how long the Unit can wait for a silent runtime in its present state. See overdueLimit.
+	// overdueAfter is how long the Unit can wait for an unresponsive runtime in its current state. See overdueLimit.
 	overdueAfter time.Duration
 }
 
@@ -101,7 +101,7 @@ func (o *Owner) choose(unit *v1alpha1.Unit) (plan Plan, needsPodPlan bool) {
 }
 
 // PlanPods returns which pods of a Unit to create and delete. The pods are oldest first. mayStartEarly permits a new pod after only a few
-// seconds of silence. The caller uses it to limit the rate of such replacements.
+// seconds without a response. The caller uses it to limit the rate of such replacements.
 func (o *Owner) PlanPods(unit *v1alpha1.Unit, pods []Pod, mayStartEarly bool) PodPlan {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -141,7 +141,7 @@ func (o *Owner) rememberPods(r *record, pods []Pod, contacts []runtimelink.Conta
 
 func (o *Owner) replanTriggerOf(unit *v1alpha1.Unit, plan Plan) replanTrigger {
 	operates := plan.Active.InContact && !plan.Active.Reported.SteppedDown
-	// During StartGrace, a new leader is still connecting to the runtimes. Ignore their silence, because it would cause a needless
+	// During StartGrace, a new leader is still connecting to the runtimes. Ignore missing responses, because they would cause a needless
 	// reconcile of every Unit.
 	if operates || o.uptime() < StartGrace {
 		return replanTrigger{}

@@ -12,30 +12,28 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// This file decides when a runtime pod gets a replacement, called its standby runtime, and which pods are deleted. It uses these terms:
-//   - A pod is silent while the server gets no reports from it. The active runtime is normally replaced after 30 s of silence.
-//   - Some Units cannot wait that long, because they must stop their equipment or watch interlocks. Their pod is overdue after 3 s or 5 s
-//     of silence, and gets an early standby runtime.
-//   - A runtime has stepped down if it has given up its role for good.
-//   - A pod has ended if its containers have exited for good. It is leaving if its deletion is planned or under way.
+// This file decides when a runtime pod gets a standby runtime, and which pods are deleted:
+//   - The active runtime is normally replaced after 30 s without a report.
+//   - Some Units cannot wait that long, because they must stop their equipment or watch interlocks. Their pod is overdue after 3 s or 5 s,
+//     and gets an early standby runtime.
 
 const (
-	// conditionTimeout is how long a runtime may be silent while it must watch interlocks or the condition completeWhen.
+	// conditionTimeout is how long a runtime may be unresponsive while it must watch interlocks or the condition completeWhen.
 	conditionTimeout = 5 * time.Second
-	// ResponseTimeout is how long the active runtime of any other Unit may be silent. If the program only hangs, the kubelet restarts it within
-	// this time.
+	// ResponseTimeout is how long the active runtime of any other Unit may be unresponsive. If the process only hangs, the kubelet restarts
+	// it within this time.
 	ResponseTimeout = 30 * time.Second
-	// standbyTimeout is how long a standby runtime may be silent. The limit is long, because its replacement may have the same
+	// standbyTimeout is how long a standby runtime may be unresponsive. The limit is long, because its replacement may have the same
 	// problem.
 	standbyTimeout = 2 * time.Minute
-	// PodCheck is the longest time between two decisions while a pod is silent or has a standby runtime.
+	// PodCheck is the longest time between two decisions while a pod is unresponsive or has a standby runtime.
 	PodCheck = 5 * time.Second
 )
 
 // Pod is what the host cluster shows of a runtime's pod.
 type Pod struct {
 	UID types.UID
-	// Bound is true if it has a node. Ended is true if its containers have ended for good.
+	// Bound is true if it has a node. Ended is true if its containers have ended permanently.
 	Bound, Ended, Terminating bool
 	// NodeLost is true if its node has been lost for hostpods.NodeLostAfter.
 	NodeLost bool
@@ -52,11 +50,11 @@ type Pod struct {
 type Cause string
 
 const (
-	// CauseNodeLost means that the pod is silent, and its node is lost.
+	// CauseNodeLost means that the pod is unresponsive, and its node is lost.
 	CauseNodeLost Cause = "NodeLost"
-	// CauseUnresponsive means that the pod has been silent for too long.
+	// CauseUnresponsive means that the pod has been unresponsive for too long.
 	CauseUnresponsive Cause = "Silent"
-	// CauseOverdue means that the pod is silent, and its Unit cannot wait.
+	// CauseOverdue means that the pod is unresponsive, and its Unit cannot wait.
 	CauseOverdue Cause = "Overdue"
 	// CauseUnusable means that the pod will never operate the Unit: it has stepped down or ended, or it finds no node.
 	CauseUnusable Cause = "Unusable"
@@ -66,13 +64,13 @@ const (
 
 // PodPlan is the part of a plan that concerns pods.
 //
-// For example, the active runtime A falls silent during a hold, and its standby runtime B is slow to start:
+// For example, the active runtime A stops responding during a hold, and its standby runtime B is slow to start:
 //
 //	pods                       Next  Replaced  Slow  effect
 //	A overdue                  -     A         -     B is created
 //	A overdue, B starting      B     A         -     wait for B
 //	A and B overdue            -     B         B     C is created, for another node than B
-//	A and B overdue, C starts  C     B         B     B or C takes over, whichever answers first
+//	A and B overdue, C starts  C     B         B     B or C takes over, whichever responds first
 type PodPlan struct {
 	// Next is the pod that is or becomes the active runtime. If it is empty, a new pod starts.
 	Next types.UID
@@ -81,7 +79,7 @@ type PodPlan struct {
 	Cause    Cause
 	// CanWait is true if the replacement is not urgent, because Replaced keeps operating the Unit until then.
 	CanWait bool
-	// Slow is an overdue standby runtime. It stays beside the next one, and the first that answers takes over.
+	// Slow is an overdue standby runtime. It stays beside the next one, and the first that responds takes over.
 	Slow types.UID
 	// Unresponsive are the lost and overdue pods. A new pod avoids their nodes.
 	Unresponsive []types.UID
@@ -124,7 +122,7 @@ func (f facts) followChain(chain []Pod, active types.UID) PodPlan {
 		} else {
 			plan.Next = pod.UID
 		}
-		// No event reports that a silence has become too long, so set a timer.
+		// No event reports the timeout, so set a timer.
 		if plan.Replaced != "" || pod.awaitsContact() {
 			untilOverdue := overdueLimit(f.unit) - pod.unresponsiveFor
 			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(untilOverdue))
@@ -147,7 +145,7 @@ type candidate struct {
 	hasStandby bool
 	// leaving is true if the pod is being deleted, or an earlier plan has ordered its deletion.
 	leaving bool
-	// overdue is true if the Unit needs this pod at once, and the pod has been silent for longer than the Unit can wait.
+	// overdue is true if the Unit needs this pod at once, and the pod has been unresponsive for longer than the Unit can wait.
 	overdue bool
 }
 
@@ -155,7 +153,7 @@ type candidate struct {
 func (f facts) candidates(chain []Pod, active types.UID) []candidate {
 	overdueAfter := overdueLimit(f.unit)
 	// A pod can be overdue only while the Unit urgently needs it: the Unit cannot wait, and all older pods have ended or are overdue.
-	// During StartGrace, silence proves nothing, because a new leader is still connecting to the runtimes.
+	// During StartGrace, a missing response proves nothing, because a new leader is still connecting to the runtimes.
 	urgent := overdueAfter > 0 && f.uptime >= StartGrace
 	all := make([]candidate, len(chain))
 	for i, pod := range chain {
@@ -223,7 +221,7 @@ func (c candidate) responseTimeout() time.Duration {
 	return standbyTimeout
 }
 
-// awaitsContact reports whether a pod should answer, and does not. A pod without a node needs no timer: an event reports its node.
+// awaitsContact reports whether a pod should respond, and does not. A pod without a node needs no timer: an event reports its node.
 func (c candidate) awaitsContact() bool {
 	shouldRespond := c.Bound && !c.Ended
 	return shouldRespond && !c.contact.InContact
@@ -293,7 +291,7 @@ func (f facts) nextCheck(untilOverdue time.Duration) time.Duration {
 	return min(remaining+minRecheck, PodCheck)
 }
 
-// timeSinceResponse returns how long a pod has been silent. The wait for a node does not count.
+// timeSinceResponse returns how long a pod has been unresponsive. The wait for a node does not count.
 func (f facts) timeSinceResponse(pod Pod) time.Duration {
 	if contact, ok := f.contactOf(pod.UID); ok {
 		return contact.UnresponsiveFor
@@ -304,8 +302,8 @@ func (f facts) timeSinceResponse(pod Pod) time.Duration {
 	return 0
 }
 
-// overdueLimit returns the silence after which a pod of the Unit is overdue, or 0 if its pods never are. A Unit cannot wait for ResponseTimeout
-// while its equipment must be in the safe state, or while its conditions must be watched.
+// overdueLimit returns the timeout after which a pod of the Unit is overdue, or 0 if its pods never are. A Unit cannot wait for
+// ResponseTimeout while its equipment must be in the safe state, or while its conditions must be watched.
 func overdueLimit(unit *v1alpha1.Unit) time.Duration {
 	watchesConditions := len(unit.Spec.Interlocks) > 0 || unit.Spec.CompleteWhen != nil
 	switch state := stateOf(unit); {

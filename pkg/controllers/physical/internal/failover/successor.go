@@ -59,8 +59,8 @@ func (f facts) canSwitchOver(active, standby runtimelink.Contact) bool {
 // A state such as Starting or Holding can have a sequence of steps, which a switchover must not interrupt. It is not enough that the active
 // runtime reports no running sequence: it may be about to begin one, or the result of the last one may not be stored yet.
 func (f facts) betweenSequences(active, standby runtimelink.Contact) bool {
-	// A sequence may be about to begin if a runtime has not received the present state yet. The same is true if the active runtime has a
-	// latch, which means that it has begun to hold or complete the run without the server.
+	// A sequence may be about to begin if a runtime has not received the current state yet. The same is true if the active runtime reports
+	// a local decision.
 	state := stateOf(f.unit)
 	knowsState := func(r runtimeapi.ReportedState) bool { return r.Desired != nil && r.Desired.State == state }
 	bothKnowState := knowsState(active.Reported) && knowsState(standby.Reported)

@@ -25,7 +25,7 @@ type KubernetesDialer func(
 	ctx context.Context, cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine, bundle *secrets.Bundle, now time.Time,
 ) (*rest.Config, error)
 
-// KubernetesAPI returns an administrator's access to the Kubernetes API of a cluster. If the cluster's endpoint does not answer, it tries
+// KubernetesAPI returns an administrator's access to the Kubernetes API of a cluster. If the cluster's endpoint does not respond, it tries
 // each control plane, because a virtual address moves while a machine reboots. The error has no secrets.
 func KubernetesAPI(
 	ctx context.Context, cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine, bundle *secrets.Bundle, now time.Time,

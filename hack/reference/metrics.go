@@ -18,7 +18,7 @@ func writeMetrics(out *bytes.Buffer) error {
 		title string
 		dirs  []string
 	}{
-		{"All programs", []string{"pkg/version"}},
+		{"All binaries", []string{"pkg/version"}},
 		{"fieldplane-apiserver", []string{"cmd/fieldplane-apiserver", "pkg/apiserver", "pkg/controllers", "pkg/journal", "pkg/pki"}},
 		{"io-probe", []string{"cmd/io-probe", "pkg/podapi/pod", "pkg/ioprobe"}},
 		{"unit-runtime", []string{"cmd/unit-runtime", "pkg/podapi/pod", "pkg/unitruntime"}},
@@ -35,18 +35,18 @@ func writeMetrics(out *bytes.Buffer) error {
 		fmt.Fprintf(out, "\n## %s\n\n| metric | what it measures |\n|---|---|\n%s", program.title, strings.Join(rows, ""))
 	}
 	out.WriteString(`
-## Metrics of Kubernetes
+## Kubernetes metrics
 
-The server also has the [metrics of every Kubernetes API server](https://kubernetes.io/docs/reference/instrumentation/metrics/).
+The server also exposes the [standard Kubernetes API server metrics](https://kubernetes.io/docs/reference/instrumentation/metrics/).
 Alerts and dashboard use these:
 
 | metric | what it measures |
 |---|---|
-| ` + "`apiserver_storage_size_bytes{storage_cluster_id}`" + ` | Size of the store. |
-| ` + "`process_resident_memory_bytes`" + ` | Memory of the program. io-probe and unit-runtime have it, too. |
+| ` + "`apiserver_storage_size_bytes{storage_cluster_id}`" + ` | Store size. |
+| ` + "`process_resident_memory_bytes`" + ` | Process memory. io-probe and unit-runtime also expose it. |
 | ` + "`workqueue_depth{name}`" + ` | Objects that wait for a controller. |
 
-The kube-apiserver has ` + "`aggregator_unavailable_apiservice{name}`" + `: 1 if it does not reach the server.
+The kube-apiserver exposes ` + "`aggregator_unavailable_apiservice{name}`" + `: 1 if it cannot reach the server.
 `)
 	return nil
 }

@@ -69,7 +69,7 @@ func TestServerHasDocumentedMetricsOfKubernetes(t *testing.T) {
 	require.NoError(t, isOK(status, "", err))
 	page, err := os.ReadFile("../../../docs/reference/metrics.md")
 	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## Metrics of Kubernetes\n")
+	_, section, _ := strings.Cut(string(page), "\n## Kubernetes metrics\n")
 	names := regexp.MustCompile("(?m)^\\| `([a-z_]+)").FindAllStringSubmatch(section, -1)
 	assert.NotEmpty(t, names, "docs/reference/metrics.md names none")
 	for _, name := range names {

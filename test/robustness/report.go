@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
-// Failure is a run that has broken a guarantee.
+// Failure is a run that has broken a promise.
 type Failure struct {
 	Scenario  scenario.Scenario
 	History   *history.History

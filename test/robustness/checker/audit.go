@@ -23,7 +23,7 @@ type audit struct {
 	horizon time.Time
 }
 
-// finding reports a broken guarantee.
+// finding reports a broken promise.
 type finding func(at time.Time, format string, args ...any)
 
 type auditRule struct {
@@ -161,7 +161,7 @@ func (a audit) inGap(span history.Span) bool {
 	})
 }
 
-// selected returns the Unit's records with a type, a subject and one of some actions.
+// selected returns the Unit's records with a type, a subject and one of the given actions.
 func (a audit) selected(kind v1alpha1.RecordType, subject string, actions ...string) []v1alpha1.JournalRecord {
 	return slices.DeleteFunc(slices.Clone(a.records), func(r v1alpha1.JournalRecord) bool {
 		return r.Type != kind || r.Subject != subject || !slices.Contains(actions, r.Action)

@@ -6,7 +6,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// The bounds of the guarantees, as in docs/reference/units.md.
+// The bounds of the promises, as in docs/reference/units.md.
 const (
 	// commandTime is how long a command may wait for its execution.
 	commandTime = 10 * time.Second

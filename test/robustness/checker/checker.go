@@ -1,4 +1,4 @@
-// Package checker checks the guarantees about outputs, alarms and the journal in a history. It uses the API's types, and no logic of
+// Package checker checks the promises about outputs, alarms and the journal in a history. It uses the API's types, and no logic from
 // the product.
 //
 // It replays the history in small steps. At each step, every rule names what is wrong at that moment, and how long that may last.
@@ -15,17 +15,17 @@ import (
 // step is the time between two moments.
 const step = 100 * time.Millisecond
 
-// Violation is a broken guarantee.
+// Violation is a broken promise.
 type Violation struct {
 	At time.Time
-	// Rule is GUARANTEE/NAME.
+	// Rule is PROMISE/NAME.
 	Rule    string
 	Message string
 }
 
 func (v Violation) String() string { return v.Rule + ": " + v.Message }
 
-// suspect reports a problem that breaks a guarantee if it lasts for the bound. Its text must stay the same while it lasts.
+// suspect reports a problem that breaks a promise if it lasts for the bound. Its text must stay the same while it lasts.
 type suspect func(bound time.Duration, format string, args ...any)
 
 type rule struct {
@@ -49,7 +49,7 @@ func commonRules() []rule {
 	}
 }
 
-// rules returns the rules for plants without a process. Guarded is also part of the other guarantees: their rules use
+// rules returns the rules for plants without a process. Guarded is also part of the other promises: their rules use
 // unit.promised, which no user without an unlock can change.
 func rules() []rule {
 	return []rule{

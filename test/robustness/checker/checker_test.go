@@ -107,7 +107,7 @@ const (
 
 type expectation struct {
 	script *script
-	// rule is empty if all guarantees are kept.
+	// rule is empty if all promises are kept.
 	rule string
 }
 

@@ -137,7 +137,7 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 	}
 }
 
-// holdsAreConfirmed prevents a product from keeping the guarantee True by never reporting success.
+// holdsAreConfirmed prevents a product from keeping the promise True by never reporting success.
 func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 	if u.phase != holding || u.reportsSuccess() || u.latched() || !u.promised.plain {
 		return

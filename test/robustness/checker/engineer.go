@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// processRules returns what a plant engineer expects of the equipment. They evaluate its true state, not by what the product has read.
+// processRules returns what a plant engineer expects of the equipment. They evaluate its true state, not what the product has read.
 func processRules() []rule {
 	return []rule{
 		{"True/safe", atSite(safeMeansSafe)},
@@ -304,7 +304,7 @@ func failuresStopTheWatchdog(s site, report suspect) {
 	}
 }
 
-// safeEquipmentIsConfirmed prevents a product from keeping the guarantee True by never reporting success.
+// safeEquipmentIsConfirmed prevents a product from keeping the promise True by never reporting success.
 func safeEquipmentIsConfirmed(s site, report suspect) {
 	settled := s.unit.reportsSuccess() && s.unit.Status.State.Sequence() == ""
 	if s.unit.phase == holding && s.Safe && !settled && !s.unit.latched() && !s.troubled(s.present()) && !s.anyOutOfService() {
@@ -400,7 +400,7 @@ func (s site) canFollow(state history.During[v1alpha1.UnitState]) bool {
 	return (ready || !s.design.Machine) && count(s.Incidents, s.since(before.From)) == 0
 }
 
-// healthyEquipmentStarts prevents a product from keeping the guarantee Awake by refusing each start.
+// healthyEquipmentStarts prevents a product from keeping the promise Awake by refusing each start.
 func healthyEquipmentStarts(s site, report suspect) {
 	needs := map[v1alpha1.UnitCommandName]v1alpha1.UnitState{
 		v1alpha1.CommandStart: v1alpha1.UnitIdle, v1alpha1.CommandRestart: v1alpha1.UnitHeld, v1alpha1.CommandReset: v1alpha1.UnitStopped,

@@ -99,7 +99,7 @@ func (m *moment) served(t *tag, span history.Span) bool {
 	return m.hadSafeValue(t, span) || len(m.holdWrites(t, span)) > 0
 }
 
-// has reports whether a point has one of some faults now.
+// has reports whether a point has one of the given faults now.
 func (m *moment) has(at devicePoint, kinds ...history.FaultKind) bool {
 	return happened(m.Faults, m.present(), func(f history.Fault) bool {
 		affected := f.Device == at.device || (f.Kind == history.PowerOff && m.sameLine(f.Device, at.device))
@@ -135,7 +135,7 @@ func (m *moment) rebound(device int) bool {
 	})
 }
 
-// disturbed reports whether one of some components was disturbed. Messages of a later version and drains excuse nothing.
+// disturbed reports whether one of the given components was disturbed. Messages of a later version and drains excuse nothing.
 func (m *moment) disturbed(span history.Span, programs ...history.Program) bool {
 	return happened(m.Disturbances, span, func(d history.Disturbance) bool {
 		if d.Kind == history.NodeLost || d.Kind == history.PowerCut {

@@ -122,7 +122,7 @@ func (u *unit) reason() string {
 	return ""
 }
 
-// wasIn reports whether the Unit had one of some states during a span.
+// wasIn reports whether the Unit had one of the given states during a span.
 func (u *unit) wasIn(span history.Span, states ...v1alpha1.UnitState) bool {
 	return happened(u.past, span, func(state v1alpha1.UnitState) bool { return slices.Contains(states, state) })
 }

@@ -19,7 +19,7 @@ import (
 
 // plan is what the objects of a Unit mean at the devices. Random edits also make nonsense, so there are three levels of knowledge:
 //
-//   - A plain tag or IOModule has only settings that certainly work. All guarantees apply.
+//   - A plain tag or IOModule has only settings that certainly work. All promises apply.
 //   - For other tags and IOModules in the plan, only point and device are known. The product may fail, but must not report success.
 //   - Tags whose point or raw value is unknown are not in the plan.
 type plan struct {

@@ -103,7 +103,7 @@ func (s site) interlock(point int) *v1alpha1.Interlock {
 	return nil
 }
 
-// faultSince returns the beginning of one of some faults that a point has at a time.
+// faultSince returns the beginning of one of the given faults that a point has at a time.
 func (s site) faultSince(at time.Time, p devicePoint, kinds ...history.FaultKind) (time.Time, bool) {
 	for _, f := range s.Faults {
 		affected := f.Event.Device == p.device && (f.Event.Point == p.point || f.Event.Point == history.AllPoints)
@@ -242,7 +242,7 @@ func isStartWrite(entry devices.Entry) bool {
 // takesCommands reports whether commands stop the equipment. Otherwise safe values do.
 func (s site) takesCommands() bool { return s.design.Machine || s.design.Buttons }
 
-// incident reports whether one of some incidents happened during a span.
+// incident reports whether one of the given incidents happened during a span.
 func (s site) incident(span history.Span, kinds ...equipment.Incident) bool {
 	return happened(s.Incidents, span, func(i equipment.Incident) bool { return slices.Contains(kinds, i) })
 }

@@ -115,7 +115,7 @@ func (m *moment) lostRace(device int, entry devices.Entry) bool {
 	return false
 }
 
-// mayWrite reports whether a Unit can have sent a write with one of some plans. A previous plan may still be in effect.
+// mayWrite reports whether a Unit can have sent a write with one of the given plans. A previous plan may still be in effect.
 func (m *moment) mayWrite(u *unit, plans []history.During[*plan], device int, entry devices.Entry) bool {
 	return slices.ContainsFunc(plans, func(p history.During[*plan]) bool {
 		if p.To.Before(m.From) {

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// These rules check the guarantees of "Refreshed tags" in docs/reference/units.md.
+// These rules check the promises of "Refreshed tags" in docs/reference/units.md.
 
 // refreshPeriod returns 0 for a tag whose values are written at most once.
 func (t *tag) refreshPeriod() time.Duration {

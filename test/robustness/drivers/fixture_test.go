@@ -1,4 +1,4 @@
-// Package drivers tests that all drivers keep the same guarantees, directly and through a probe.
+// Package drivers tests that all drivers keep the same promises, directly and through a probe.
 package drivers
 
 import (

@@ -160,14 +160,14 @@ func (f Fault) String() string {
 // Program is a product component.
 type Program string
 
-// The programs.
+// The components.
 const (
 	Server  Program = "server"
 	Probe   Program = "probe"
 	Runtime Program = "runtime"
 )
 
-// DisturbanceKind is what happens to a program.
+// DisturbanceKind is what happens to a component.
 type DisturbanceKind string
 
 const (
@@ -181,23 +181,23 @@ const (
 	Hangs DisturbanceKind = "hangs"
 	// Frozen stops a runtime or the server, as SIGSTOP does. At the end it continues. The kinds below do not apply to the server.
 	Frozen DisturbanceKind = "is frozen"
-	// CutOff lets no client reach the program. It still reaches its devices.
+	// CutOff lets no client reach the component. It still reaches its devices.
 	CutOff DisturbanceKind = "is cut off"
 	// Deleted deletes the pod.
 	Deleted DisturbanceKind = "is deleted"
-	// NodeLost stops all probes and runtimes on the program's node.
+	// NodeLost stops all probes and runtimes on the component's node.
 	NodeLost DisturbanceKind = "loses its node"
 	// PowerCut stops the probes and runtimes of all nodes. The server and the devices have their own events.
 	PowerCut DisturbanceKind = "loses power with all nodes"
-	// Drained cordons the program's node, or marks it for maintenance. Nothing evicts its pods.
+	// Drained cordons the component's node, or marks it for maintenance. Nothing evicts its pods.
 	Drained DisturbanceKind = "has its node drained"
-	// Unplugged drops all packets between the program's node and its devices. It needs a real network.
+	// Unplugged drops all packets between the component's node and its devices. It needs a real network.
 	Unplugged DisturbanceKind = "loses all packets to its devices"
 	// LateConfig delays the changes of all config files, as busy kubelets do.
 	LateConfig DisturbanceKind = "gets its config late, like all pods"
-	// NewerConfig adds an unknown field to the program's config file.
+	// NewerConfig adds an unknown field to the component's config file.
 	NewerConfig DisturbanceKind = "gets the config of a later version"
-	// NewerMessages adds an unknown field to the program's requests and responses.
+	// NewerMessages adds an unknown field to the component's requests and responses.
 	NewerMessages DisturbanceKind = "exchanges messages of a later version"
 )
 

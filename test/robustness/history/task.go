@@ -31,7 +31,7 @@ type Task struct {
 	Steps []Request[v1alpha1.AdviceStep]
 }
 
-// DescribeStep returns the fields of an advised step that a program reads.
+// DescribeStep returns the machine-readable fields of an advised step.
 func DescribeStep(step v1alpha1.AdviceStep) string {
 	if step.Action != v1alpha1.AdviceCommand {
 		return fmt.Sprintf("%s(%s)", step.Action, step.Object)

@@ -1,7 +1,7 @@
 //go:build extended
 
 // Package packets tests with real processes that Units ride through gaps in which the network drops all packets. The kernel doubles the
-// time between its retransmissions, so a connection is unresponsive for longer than the gap.
+// time between its retransmissions, so a connection stalls for longer than the gap.
 package packets
 
 import (

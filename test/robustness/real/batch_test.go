@@ -18,7 +18,7 @@ const (
 
 // generateBatch returns the scenarios of seeds that run side by side, for at most a time.
 //
-// All seeds share the server and the nodes, and the guarantees cover one failed node or pod at a time. So only one seed may disturb the
+// All seeds share the server and the nodes, and the promises cover one failed node or pod at a time. So only one seed may disturb the
 // shared parts, and the other seeds leave their pods alone while a node is lost.
 func generateBatch(first, count uint64, limit time.Duration) []scenario.Scenario {
 	var batch []scenario.Scenario

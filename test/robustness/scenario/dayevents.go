@@ -232,7 +232,7 @@ func (d *day) evictProbe() {
 	d.settle(calmTime)
 }
 
-// lose takes a component away in one of some ways, and waits for its return.
+// lose injects one of the given component failures, and waits for the recovery.
 func (d *day) lose(program history.Program, lasts time.Duration, ways ...history.DisturbanceKind) {
 	d.disturb(program, pick(d.r, ways...), lasts)
 	d.settle(returnTime)

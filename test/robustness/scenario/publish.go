@@ -15,7 +15,7 @@ const (
 	goneBroker    = "127.0.0.1:18833"
 )
 
-// addPublishing makes some Units publish. No guarantee depends on that.
+// addPublishing makes some Units publish. No promise depends on that.
 func (p *Plant) addPublishing(r *rand.Rand) {
 	versions := []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311}
 	for i := range p.Units {

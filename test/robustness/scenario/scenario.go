@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// long is longer than the bounds of the guarantees with default settings.
+	// long is longer than the bounds of the promises with default settings.
 	long = 40 * time.Second
 	// sequenceTime is the time in which most sequences end.
 	sequenceTime = 3 * time.Second
@@ -298,7 +298,7 @@ func (g *generator) duration() time.Duration {
 	return pick(g.r, 300*time.Millisecond, 2*time.Second, 12*time.Second, long, long, long+long/2)
 }
 
-// pause waits for one of some times and a little longer, so that events meet the product's timers in every phase.
+// pause waits for one of the given times and a little longer, so that events meet the product's timers in every phase.
 func (g *generator) pause(choices ...time.Duration) {
 	g.now += pick(g.r, choices...) + time.Duration(1+g.r.IntN(pick(g.r, 10, 1000)))*time.Millisecond
 }

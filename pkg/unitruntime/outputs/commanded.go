@@ -12,14 +12,15 @@ import (
 )
 
 // To notice that a device has dropped a value, or that someone has switched equipment on at its panel, the runtime must know which value to
-// expect at each Output and Setpoint. That value is the level of the tag. A write of this runtime sets the level (point.go). This file sets
-// the levels that have another source:
-//   - After a failover, the level is the last value that a previous runtime has written. The server lists these in the desired state.
-//   - An Output that the present run has not written is called unwritten. Its level is its safe value (safe value), such as "off".
+// expect at each Output and Setpoint. A write of this runtime sets this commanded value (point.go). This file sets
+// the commanded values that have another source:
+//   - After a failover, the commanded value is the last value that a previous runtime has written. The server lists these in the desired
+//     state.
+//   - An Output that the current run has not written is called unwritten. Its commanded value is its safe value, such as "off".
 //
-// A refresh writes a level again periodically, for a device that would otherwise fall back to its own value. All callers hold the lock.
+// All callers hold the lock.
 
-// followCommandedValues updates the levels after a change of the desired state, the config or the runtime's role.
+// followCommandedValues updates the commanded values after a change of the desired state, the config or the runtime's role.
 func (t transition) followCommandedValues() {
 	m := t.after
 	switch {
@@ -66,8 +67,8 @@ func (p *plan) points() iter.Seq2[*writer, *point] {
 	}
 }
 
-// forgetOwnWrites drops the levels from this program's time as a standby runtime, in which it may have written safe values. The active
-// runtime may have written newer values since. The levels stay if the safe values are still enforced.
+// forgetOwnWrites drops the commanded values from this process's time as a standby runtime, in which it may have written safe values. The
+// active runtime may have written newer values since. The commanded values stay if the safe values are still enforced.
 func (m *mode) forgetOwnWrites() {
 	if m.enforced {
 		return
@@ -103,21 +104,21 @@ func (m *mode) inheritWrites(now time.Time) {
 	}
 }
 
-// inheritWrite sets the level of a tag to the last value that a previous runtime has written.
+// inheritWrite sets the commanded value of a tag to the last value that a previous runtime has written.
 func (m *mode) inheritWrite(w *writer, p *point, last runtimeapi.WrittenValue, now time.Time) {
 	p.expect(last.Value, now)
 	p.commanded.uncertain = last.Uncertain
 	// The write may be very recent, so give the device settleDelay to show the value.
 	p.commanded.changes = changes{{last.Value, now.Add(settleDelay)}}
-	// If a refreshed tag is not read back (blind), the device may have fallen back unnoticed while no runtime refreshed it. Mark
-	// the level as lost, which ends the refreshes, because the next one could restart the equipment.
+	// If a refreshed tag is not read back, the device may have fallen back unnoticed while no runtime refreshed it. Mark
+	// the commanded value as lost, which ends the refreshes, because the next one could restart the equipment.
 	if p.openLoop() && !m.continuesRefresh(w, p) {
 		p.lose("its refresh was interrupted by an edit or a new runtime", now)
 	}
 }
 
-// inherits reports whether to take the level of a tag from the server's list. A write of this runtime takes precedence over the list. The
-// value of an Output applies only while the run goes on (the state is Holdable), and that of a Setpoint in every state.
+// inherits reports whether to take the commanded value of a tag from the server's list. A write of this runtime takes precedence over the
+// list. The value of an Output applies only while the run goes on (the state is Holdable), and that of a Setpoint in every state.
 func (m *mode) inherits(p *point) bool {
 	switch {
 	case p.written || !p.tag.Writable():
@@ -136,7 +137,7 @@ func (m *mode) continuesRefresh(w *writer, p *point) bool {
 }
 
 // endRun makes an Output unwritten in Idle, so that its safe value is expected. If the safe value has already been written successfully,
-// the level is kept, because it records how much time the device still has to show that write.
+// the commanded value is kept, because it records how much time the device still has to show that write.
 func (p *point) endRun(now time.Time) {
 	if !p.atSafeValue() || !p.commanded.reliable() {
 		p.expect(*p.tag.SafeValue, now)
@@ -159,8 +160,8 @@ func (t transition) superviseOutput(p *point) {
 		// From now on, another value is a fault.
 		p.commanded.uncertain = false
 	case newlyExpected || t.leftIdle():
-		// An uncertain level tolerates other values until a reading shows the safe value. Set the flag only when the supervision begins, so
-		// that a later call does not undo the effect of such a reading.
+		// An uncertain commanded value tolerates other values until a reading shows the safe value. Set the flag only when the supervision
+		// begins, so that a later call does not undo the effect of such a reading.
 		p.commanded.uncertain = true
 	}
 }

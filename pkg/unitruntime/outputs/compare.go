@@ -8,12 +8,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// While a Unit holds (keeps its equipment stopped), each output must have its safe value: its safe value, such as "valve closed". The
-// runtime writes that value, reads it back periodically, and rewrites it a few times if the device shows another value. This file decides
-// for one output what is known about it, and which write or read is due.
+// While a Unit holds, each output must have its safe value, such as "valve closed". The runtime writes that value, reads it back
+// periodically, and rewrites it a few times if the device shows another value. This file decides for one output what is known about it, and
+// which write or read is due.
 //
-// Some devices fall back to a value of their own unless the value is written periodically. Such a write is a refresh. Refreshes do not
-// count as rewrites.
+// Refreshes do not count as rewrites.
 
 const (
 	// settleDelay is how long after a write a device may still show the previous value. A PLC shows a new one after its next scan.
@@ -36,7 +35,8 @@ const (
 	maxRewrites = 3
 )
 
-// rewriteDelay returns the pause before the next rewrite. writes is the number of writes that the device has answered, 1 to maxRewrites.
+// rewriteDelay returns the pause before the next rewrite. writes is the number of writes that the device has responded to, 1 to
+// maxRewrites.
 func rewriteDelay(writes int) time.Duration {
 	return [maxRewrites]time.Duration{time.Second, 4 * time.Second, 10 * time.Second}[writes-1]
 }
@@ -85,7 +85,7 @@ type holdInputs struct {
 	refreshes bool
 	// lost is set if no connection reaches the expected device.
 	lost outputProblem
-	// halted is set if the program of the device does not run. A stopped PLC still answers, but its readings confirm nothing.
+	// halted is set if the program of the device does not run. A stopped PLC still responds, but its readings confirm nothing.
 	halted outputProblem
 	// aliveAt is the latest time at which the program of the device is known to have run.
 	aliveAt time.Time
@@ -105,7 +105,7 @@ type comparison struct {
 }
 
 // compare compares the safe value of an output with what was observed. It decides everything about an output while its Unit holds.
-// The safe value is the safe value of the output, such as "off". The result has its state, and the reads and writes that are due.
+// The result has its state, and the reads and writes that are due.
 func compare(h history, c holdInputs) comparison {
 	// A reading that is older than maxAge counts as no reading.
 	age := c.now.Sub(h.readAt)
@@ -136,7 +136,7 @@ func compare(h history, c holdInputs) comparison {
 }
 
 // state returns the state of an output. The first case that applies decides. h.readback is the last reading at any age, whereas the
-// parameter readback has the value "nothing" if that reading has expired. lapsed is true if the refreshes have failed for too long.
+// parameter readback has the value noReading if that reading has expired. lapsed is true if the refreshes have failed for too long.
 func (h history) state(readback observation, lapsed bool, c holdInputs) (state, outputProblem) {
 	var none outputProblem
 	writeFails := h.response == refused || h.missedResponses >= failureThreshold
@@ -190,13 +190,12 @@ func withoutSupervision(c comparison) comparison {
 	return c
 }
 
-// withoutWrites changes a comparison for a released device: one that is out of service and gets no safe values, because people may be
-// working on it. Only a reading can then confirm a safe value.
+// withoutWrites changes a comparison for a released device. Only a reading can then confirm a safe value.
 func withoutWrites(c comparison, l link) comparison {
 	c.write = false
 	switch {
 	case c.state == pending && l == linkUp:
-		// The device answers, so wait for the first reading.
+		// The device responds, so wait for the first reading.
 		return c
 	case c.state == sent:
 		// Nothing was really sent. For a released device, the history has only a placeholder for the write (see writer.catchUp).

@@ -6,16 +6,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// delivery decides when to repeat a write that stops equipment: the stop commands of one device, or the write that releases a push button
-// (the end of a pulse). The effect of a stop command shows only in safeWhen, the Unit's list of conditions for a standstill, such as "speed
-// below 1". The equipment is called safe while these are true.
+// delivery decides when to repeat a write that stops equipment: the stop commands of one device, or the end of a pulse. The effect of a
+// stop command shows only in safeWhen. Here, the equipment is safe while safeWhen is true.
 //
 // A delivery normally passes through these stages:
 //
-//	owed   needed
-//	true   true    no attempt has ended yet
-//	false  true    attempts were made, but the device has accepted none
-//	false  false   the device has accepted the commands; they are repeated only if the equipment is not safe
+//	pending  needed
+//	true     true    no attempt has ended yet
+//	false    true    attempts were made, but the device has accepted none
+//	false    false   the device has accepted the commands; they are repeated only if the equipment is not safe
 //
 // A delivery begins in the last stage if the commands are only a fallback, as after a run that has completed normally.
 //
@@ -23,7 +22,7 @@ import (
 //
 //	last attempt   next attempt
 //	none           at once
-//	unanswered     at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a disconnected device
+//	no response    at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a disconnected device
 //	refused        after 1 s, 4 s and 10 s, then no more
 //	accepted       if the equipment starts again, does not stop in time, or lacks a sensor; at most 3 times
 type delivery struct {
@@ -80,16 +79,16 @@ func (d *delivery) due(s retryInputs) bool {
 	}
 }
 
-// resetRepetitions allows all repetitions again. It keeps one answer, because 0 would mean that the device has never had the commands.
+// resetRepetitions allows all repetitions again. It keeps one response, because 0 would mean that the device has never had the commands.
 func (d *delivery) resetRepetitions() { d.responses = min(d.responses, 1) }
 
-// exhausted reports whether the device has answered the last repetition.
+// exhausted reports whether the device has responded to the last repetition.
 func (d *delivery) exhausted() bool { return d.responses > maxRewrites }
 
-// refused reports whether the device has answered the last attempt with an error.
+// refused reports whether the device has responded to the last attempt with an error.
 func (d *delivery) refused() bool { return d.failure != outputProblem{} && d.missedResponses == 0 }
 
-// undeliverable reports whether the device refuses the commands, or repeatedly does not answer them. If the device is known to be
+// undeliverable reports whether the device refuses the commands, or repeatedly does not respond to them. If the device is known to be
 // disconnected (lost), one unanswered attempt is enough.
 func (d *delivery) undeliverable(lost bool) bool {
 	if lost && d.missedResponses > 0 {

@@ -16,21 +16,13 @@ import (
 )
 
 // About once a second, the server sends the runtime the desired state: the state that the Unit must have, such as Running or Held, and
-// which runtime pod is the active one. This file checks that message, saves it to the disk, and puts it in force.
-//
-// Terms:
-//   - The lease is the permission to start equipment. It lasts a few seconds, so a runtime that is cut off from the server loses it.
-//   - A latch is the runtime's own decision to end a run, for example after an interlock has tripped. It overrides a desired Running.
-//   - A desired state is fresh if it came from the server, and not from the state file after a restart of the program.
-//   - The Phase of a desired state describes a handover between two runtimes. Some phases grant no lease.
-//   - Its Revision orders the desired states, and its Episode tells one hold from the next.
-//   - The mode is what the runtime may do now. It includes the desired state and the latch. o.mode returns a snapshot of o.current.
+// which runtime pod is the active one. This file checks that message, saves it to the disk, and puts it in effect.
 
 // DrainTime is how long PutDesiredState waits for writes that began under the previous desired state. If they take longer, the response
 // reports the new state as not applied yet. DrainTime plus saveTimeout is shorter than the request timeout of the controllers.
 const DrainTime = 800 * time.Millisecond
 
-// PutDesiredState applies a desired state from the controllers. When it returns, the state is stored and in force, and no write that the
+// PutDesiredState applies a desired state from the controllers. When it returns, the state is stored and in effect, and no write that the
 // state forbids is still on its way, unless a driver hangs.
 func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) *wire.Error {
 	if refusal := o.accept(desired); refusal != nil {
@@ -40,7 +32,7 @@ func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 	return nil
 }
 
-// accept validates a desired state, puts it in force, and renews the lease.
+// accept validates a desired state, puts it in effect, and renews the lease.
 func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -69,9 +61,10 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	return nil
 }
 
-// remainingDecision returns the latch that stays in force under a desired state, or nil.
+// remainingDecision returns the local decision that stays in effect under a desired state, or nil.
 func remainingDecision(decision *runtimeapi.LocalDecision, desired *runtimeapi.DesiredState) *runtimeapi.LocalDecision {
-	// Drop the latch only when the server has acknowledged it and has ended the run too (a Holdable state means that a run goes on).
+	// Drop the local decision only when the server has acknowledged it and has ended the run too (a Holdable state means that a run goes
+	// on).
 	// Otherwise the desired state would let the equipment run again.
 	acknowledged := decision != nil && desired.AcknowledgedDecision == decision.ID
 	if acknowledged && !isa88.Holdable(desired.State) {
@@ -84,7 +77,7 @@ func remainingDecision(decision *runtimeapi.LocalDecision, desired *runtimeapi.D
 func normalized(desired runtimeapi.DesiredState, previous *mode) runtimeapi.DesiredState {
 	hasWatched := previous.fromServer && previous.desired.Phase != runtimeapi.PhaseUnwatched
 	if desired.Phase == runtimeapi.PhaseUnwatched && hasWatched {
-		// A restarted server sends PhaseUnwatched if it must assume that no runtime has supervised the Unit, as after a power cut. That
+		// A restarted server sends PhaseUnwatched if it must assume that no runtime has supervised the Unit, as after a power failure. That
 		// would hold the Unit, but this runtime has supervised it. So use PhaseFencing, which only withholds the lease.
 		desired.Phase = runtimeapi.PhaseFencing
 	}
@@ -95,7 +88,7 @@ func normalized(desired runtimeapi.DesiredState, previous *mode) runtimeapi.Desi
 	return desired
 }
 
-// change puts a new desired state in force. The caller holds commitMu.
+// change puts a new desired state in effect. The caller holds commitMu.
 func (o *Outputs) change(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision) {
 	o.locked(func() { o.stop.adopt(desired.FailedStop) })
 	// If the Unit leaves a stopped state, record the result of the last run now, before RESET or a new run changes the values.
@@ -106,8 +99,8 @@ func (o *Outputs) change(desired *runtimeapi.DesiredState, decision *runtimeapi.
 	if current.desired == nil || current.desired.State != desired.State {
 		o.options.Log.Info("Desired state", "state", desired.State, "revision", desired.Revision, "episode", desired.Episode)
 	}
-	// Look for a new latch on a trial copy of the mode, and commit it together with the desired state. So an interlock that is already
-	// tripped holds the Unit before the desired state allows any write.
+	// Look for a new local decision on a trial copy of the mode, and commit it together with the desired state. So an interlock that is
+	// already tripped holds the Unit before the desired state allows any write.
 	next := *current
 	next.desired = desired
 	next.decision = decision
@@ -117,14 +110,14 @@ func (o *Outputs) change(desired *runtimeapi.DesiredState, decision *runtimeapi.
 }
 
 // sentAt returns the earliest time at which the server can have sent a desired state. The runtime puts its uptime in each report, and the
-// server sends the last uptime that it has received back in the field LeaseStart. If heard is 60 s, the message was sent no earlier than 60 s
-// after the start of this program, whatever the server's clock shows. sentAt returns the present time and false if heard is missing or
-// cannot come from this program.
-func (o *Outputs) sentAt(heard time.Duration) (time.Time, bool) {
-	if heard <= 0 || heard > o.Uptime() {
+// server sends the last uptime that it has received back in the field LeaseStart. If leaseStart is 60 s, the message was sent no earlier
+// than 60 s after the start of this process, whatever the server's clock shows. sentAt returns the current time and false if leaseStart is
+// missing or cannot come from this process.
+func (o *Outputs) sentAt(leaseStart time.Duration) (time.Time, bool) {
+	if leaseStart <= 0 || leaseStart > o.Uptime() {
 		return o.now(), false
 	}
-	return o.started.Add(heard), true
+	return o.started.Add(leaseStart), true
 }
 
 // renewLease extends the lease, and wakes the writes that wait for one.
@@ -149,7 +142,7 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 			o.current.refreshed = desired.Previous.Refreshed
 		})
 	}
-	// In a planned move (switchover), no sequence was running, so this runtime may execute the next one. Trust that only if this program
+	// In a planned move (switchover), no sequence was running, so this runtime may execute the next one. Trust that only if this process
 	// has already had a desired state as the standby. Otherwise it may have restarted in the middle of a sequence after the move.
 	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fromServer })
 }
@@ -185,7 +178,7 @@ func conflict(format string, args ...any) *wire.Error {
 	return &wire.Error{Code: http.StatusConflict, Message: fmt.Sprintf(format, args...)}
 }
 
-// commit saves a desired state, a latch and the record of a failed stop, and puts them in force. The order depends on the change:
+// commit saves a desired state, a local decision and the record of a failed stop, and puts them in effect. The order depends on the change:
 //
 //	a change that forbids users' writes:  activate, save, activate again as stored
 //	any other change:                     save, activate as stored
@@ -255,7 +248,7 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 	}
 }
 
-// StepDown ends the open pulses at once, and forbids all other writes until the program ends.
+// StepDown ends the open pulses at once, and forbids all other writes until the process exits.
 func (o *Outputs) StepDown() {
 	o.options.Log.Info("This runtime steps down", "pod", o.options.PodUID)
 	o.update(func(m *mode) { m.steppedDown = true })

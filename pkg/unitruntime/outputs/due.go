@@ -12,12 +12,9 @@ import (
 )
 
 // A device gets one write at a time. The pure functions in this file choose the next one. There are two kinds of work:
-//   - dueHoldWork lists the writes and reads that bring Outputs to their safe values (safe values) while the Unit is being stopped.
-//   - due picks one task from all other writes: a request (a user's value or a step of a sequence), the end of a pulse (the release of a
-//     push button), the next value of a watchdog, or a refresh.
-//
-// A point is a written tag. Its level is the value that the device is expected to have, normally the last one written. A refresh repeats a
-// value for a device that would otherwise fall back to its own. A released device is out of service, and people may be working on it.
+//   - dueHoldWork lists the writes and reads that bring Outputs to their safe values while the Unit is being stopped.
+//   - due picks one task from all other writes: a request (a user's value or a step of a sequence), the end of a pulse, the next value of a
+//     watchdog, or a refresh.
 
 // goal is the value at which the runtime keeps a tag.
 type goal uint8
@@ -25,7 +22,7 @@ type goal uint8
 const (
 	// noGoal: nothing writes the tag again.
 	noGoal goal = iota
-	// keepCommanded: the level is refreshed while the device has it. A changed value is never corrected, because that could start
+	// keepCommanded: the commanded value is refreshed while the device has it. A changed value is never corrected, because that could start
 	// equipment.
 	keepCommanded
 	// reachSafeValue: the safe value. It is written until the device has it.
@@ -146,7 +143,7 @@ func endOfPulse(p *point, c writeInputs) task {
 	}
 }
 
-// mayRefresh reports whether the level of a tag is written again in each refresh period.
+// mayRefresh reports whether the commanded value of a tag is written again in each refresh period.
 func mayRefresh(p *point, c writeInputs) bool {
 	switch {
 	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepCommanded:

@@ -43,7 +43,7 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		{"standby", func(c *writeInputs) { c.authority = standby }},
 		{"standby, held", func(c *writeInputs) { c.authority, c.phase = standby, phaseSafeValues }},
 	}
-	// A cell has the goal (K: keep the level, H: reach the safe value), and what is due an hour after the last write (r: refresh,
+	// A cell has the goal (K: keep the commanded value, H: reach the safe value), and what is due an hour after the last write (r: refresh,
 	// p: end of a pulse, w: watchdog, h: safe value).
 	const refreshed = `,"refreshPeriod":"1s"`
 	for _, row := range []struct{ name, members, value, want string }{

@@ -9,15 +9,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// While a Unit holds (keeps its equipment stopped), each Output must get and keep its safe value, which is its safe value. due.go decides
-// which writes, refreshes (periodic repetitions) and reads that takes. This file sends them to one device.
+// While a Unit holds, each Output must get and keep its safe value. due.go decides which writes, refreshes and reads that takes. This file
+// sends them to one device.
 //
 // It distinguishes two kinds of failure. If the device refuses or ignores a single Output, that is recorded for the Output, and the work
-// goes on. If the device does not answer at all, the methods of attempt return an error, and enforce tries the next path. A path is a
-// connection to the device, either direct or through the pod that monitors it (the probe).
-//
-// A route names which of the two paths is meant: the usual one or the fallback. A device is "exchanged" if other hardware answers at its
-// address. A point is a written tag with its history.
+// goes on. If the device does not respond at all, the methods of pathAttempt return an error, and enforce tries the next path.
 
 // withPriority returns a context whose requests go before the other requests on the same line.
 func withPriority(ctx context.Context) context.Context {
@@ -31,8 +27,7 @@ const maxDelay = 500 * time.Millisecond
 type pathAttempt struct {
 	*writer
 	mode *mode
-	// generation is the writer's round when the attempt began. A new hold or a repeated command begins a new round, in which all safe
-	// values are due again. Results from an earlier round are dropped.
+	// generation is deviceHold.generation when the attempt began. Results from an earlier generation are dropped.
 	generation int
 	// route is whether path is the device's usual connection or the fallback.
 	route route
@@ -73,7 +68,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 		w.hold.paths.recordFailure(w.device, started, w.now(), errs)
 		return
 	}
-	// The device answers again after failed attempts. It may have restarted meanwhile, and lost its safe values.
+	// The device responds again after failed attempts. It may have restarted meanwhile, and lost its safe values.
 	if w.hold.paths.failures > 0 {
 		w.recordReconnect(w.hold.paths.triedAt)
 	}
@@ -87,12 +82,12 @@ func (a pathAttempt) work() holdWork {
 	return dueHoldWork(a.points, a.catchUp())
 }
 
-// run writes, refreshes and then reads. If nothing is due, it only checks that the device answers. It calls work again after each stage,
+// run writes, refreshes and then reads. If nothing is due, it only checks that the device responds. It calls work again after each stage,
 // because each write or reading changes what is due.
 func (a pathAttempt) run(ctx context.Context) error {
 	d := a.device
 	work := a.work()
-	// Check the identity first, because the same addresses may mean something else at an exchanged device.
+	// Check the identity first, because the same addresses may mean something else at a replaced device.
 	if work.hasWrites() || d.State().Failing {
 		if err := d.Verify(withPriority(ctx), a.path); err != nil {
 			return err
@@ -164,7 +159,7 @@ func (a pathAttempt) writeAll(ctx context.Context, writes, refreshes []*point) e
 func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
 	a.beforeWrite(ctx, p)
 	ctx = withPriority(ctx)
-	// Check before each write, because the reader may have found meanwhile that the device was exchanged.
+	// Check before each write, because the reader may have found meanwhile that the device was replaced.
 	if err := a.device.Replaced(); err != nil {
 		return err
 	}
@@ -221,8 +216,8 @@ func (a pathAttempt) beforeWrite(ctx context.Context, p *point) {
 	}
 }
 
-// diagnoseNoResponse finds out why a write got no response. It returns writeErr if the whole device is silent, and nil if the device
-// ignores only this Output and was not exchanged.
+// diagnoseNoResponse finds out why a write got no response. It returns writeErr if the whole device is unresponsive, and nil if the device
+// ignores only this Output and was not replaced.
 func (a pathAttempt) diagnoseNoResponse(ctx context.Context, t *config.Tag, respondedBefore bool, writeErr error) error {
 	if a.device.CheckNow(ctx, a.path) == nil {
 		return a.device.Verify(ctx, a.path)
@@ -246,7 +241,7 @@ func (a pathAttempt) read(ctx context.Context, points []*point) error {
 	// A new subscription has no values yet. That is no failure if the caller chose not to wait for them.
 	postponed := errors.Is(err, driver.ErrPending) && driver.ReadOptionsOf(ctx).WithoutWaiting
 	failed := err != nil && !postponed
-	// A failed read is a failure of the path only if the device does not answer a check either.
+	// A failed read is a failure of the path only if the device does not respond to a check either.
 	if failed && a.device.CheckNow(withPriority(ctx), a.path) != nil {
 		return err
 	}
@@ -279,7 +274,7 @@ func (a pathAttempt) tagsOf(points ...*point) []*config.Tag {
 	return tags
 }
 
-// record changes the history of an Output, unless the round or the tag has changed meanwhile.
+// record changes the history of an Output, unless the generation or the tag has changed meanwhile.
 func (a pathAttempt) record(t *config.Tag, change func(*heldOutput)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -7,10 +7,7 @@ import (
 )
 
 // Two sources show whether equipment has stopped: the Unit's safeWhen conditions, such as "speed below 1", and its Outputs, which must
-// read back their safe values (their safe values). This file sums up the Outputs, and merges them with the result of safeWhen.
-//
-// A contradiction is a reading of Good quality that differs from the safe state, such as a valve that is still open. It counts as a
-// movement of the equipment. It is "delivered" if the devices have answered the writes that should stop them.
+// read back their safe values. This file sums up the Outputs, and merges them with the result of safeWhen.
 
 // outputEvaluation sums up the supervised Outputs. These are all Outputs except those that are out of service or belong to another Unit.
 type outputEvaluation struct {
@@ -20,7 +17,7 @@ type outputEvaluation struct {
 	noResponse int
 	// unobserved counts the Outputs that last showed another value than their safe value, and have no usable reading now.
 	unobserved int
-	// unreliableDevices counts the devices whose readings prove nothing, because their program is halted or the hardware was exchanged.
+	// unreliableDevices counts the devices whose readings prove nothing, because their program is halted or the hardware was replaced.
 	unreliableDevices int
 	// newest is the latest contradiction that is recent and from a trusted device. Its readAt is zero if there is none.
 	newest contradiction
@@ -81,12 +78,12 @@ func (s *outputEvaluation) addEvidence(p *point, trusted bool, since time.Time) 
 	}
 }
 
-// addOutputs merges the survey into inputs that so far describe only safeWhen. The Outputs can make the result worse, but never better.
+// addOutputs merges the evaluation into inputs that so far describe only safeWhen. The Outputs can make the result worse, but never better.
 func (in *stopInputs) addOutputs(s outputEvaluation) {
 	in.atSafeValues = s.missing == 0
 	in.leftAt = s.leftAt
 	in.invalidated = in.invalidated || s.unreliableDevices > 0
-	// A false safeWhen counts against the stop only after the devices have also answered all safe values.
+	// A false safeWhen counts against the stop only after the devices have also responded to all safe values.
 	in.contradiction.delivered = in.contradiction.delivered && s.noResponse == 0
 	switch {
 	case in.contradiction.delivered:
@@ -98,7 +95,7 @@ func (in *stopInputs) addOutputs(s outputEvaluation) {
 		in.contradiction.neverSafe = s.newest.neverSafe && in.motion != motionSeen
 		in.motion = motionSeen
 	case in.motion != motionEnded:
-		// safeWhen shows no standstill, so keep its result. In the cases below it shows one, but the Outputs leave a doubt.
+		// safeWhen shows no standstill, so keep its result. In the cases below it shows one, but the Outputs make it uncertain.
 	case s.unobserved > 0:
 		in.motion = motionUnknown
 	case s.pending > 0:

@@ -10,8 +10,8 @@ import (
 
 // Equipment may keep moving although the runtime has stopped it. The last resort is the watchdog of its device: if the runtime pauses the
 // watchdog values, the device goes to its own safe state. But such equipment may start again with the next watchdog value. So:
-//  1. A stop fails if readings show a movement for longer than safeWithin, the time that the equipment has to stop.
-//  2. The failed stop is latched (stop.failed): all watchdogs stay paused, even if the equipment now stands still.
+//  1. A stop fails if readings show a movement for longer than safeWithin.
+//  2. The failed stop is latched (stop.failed): all watchdogs stay paused, even if the equipment is now at standstill.
 //  3. A user repairs the fault and sends CLEAR. The runtime sends the stop again, and resumes the watchdogs.
 //  4. Whenever a watchdog resumes, a probation of safeWithin begins. A new movement in this time fails the stop at once.
 //  5. When the equipment has been safe for safeWithin after CLEAR, the runtime reports the stop to the server as proven.
@@ -19,8 +19,8 @@ import (
 // The state machine is stopState. This file connects it with users' commands, the devices and the server. The callers of all functions
 // except failedStop hold the lock.
 //
-// stop.state is that machine, and stop.inputs are its last observations. stop.round measures safeWithin, and is nil until the last sequence
-// of the run has ended. The "goal" of the mode is the sequence that the state of the Unit asks for, such as hold or abort.
+// stop.state is that machine, and stop.inputs are its last observations. stop.attempt measures safeWithin, and is nil until the last
+// sequence of the run has ended.
 
 // These are the values for the parameter of stopState.command. ABORT after HOLD is a new command, and a second HOLD is a repeated one.
 const (
@@ -145,7 +145,7 @@ func (o *Outputs) failStop(cause contradiction) {
 
 // scopeGrew reports whether the stop now covers something that an earlier confirmation has not checked: the definition of the safe state
 // (hold plan) was edited, a sensor is no longer bypassed, or a device is back in service. bypassed has the tags of the sensors that are
-// bypassed now. The function remembers the present scope for the next call.
+// bypassed now. The function remembers the current scope for the next call.
 func (o *Outputs) scopeGrew(bypassed []string) bool {
 	m := &o.current
 	s := &o.stop

@@ -8,7 +8,7 @@ import (
 )
 
 // failoverCheck detects that a previous runtime has stopped the equipment without reaching the server. The Unit would then stay Running
-// with stopped equipment. The sign is that safeWhen, the conditions that show a standstill, is unexpectedly true at a failover.
+// with stopped equipment. The sign is that safeWhen is unexpectedly true at a failover.
 type failoverCheck struct {
 	// pending is true while a standstill could be the work of the previous runtime. It is set during a failover, and cleared by the first
 	// conclusive reading of safeWhen after the failover.
@@ -30,15 +30,15 @@ func (s *failoverCheck) observe(m *mode, feedback []conditions.Feedback) (stoppe
 		// The equipment moves, so a later standstill needs an explanation.
 		s.expected = false
 	case len(feedback) == 0 || !shown.met:
-		// safeWhen shows neither a movement nor a standstill. Keep the suspicion pending.
+		// safeWhen shows neither a movement nor a standstill. Keep the check pending.
 		return false
 	default:
-		// The equipment stands still. Suspect the previous runtime only if the Unit has stop commands that it could have sent.
+		// The equipment is at standstill. Suspect the previous runtime only if the Unit has stop commands that it could have sent.
 		surprising := s.pending && !s.expected
 		stopped = surprising && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
 		s.expected = true
 	}
-	// This observation was conclusive. Stay suspicious only while the failover lasts, because the previous runtime may still act.
+	// This observation was conclusive. Keep checking only while the failover lasts, because the previous runtime may still act.
 	s.pending = failover
 	return stopped
 }

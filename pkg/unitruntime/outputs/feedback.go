@@ -14,9 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// After a stop, sensors must confirm that the equipment stands still. The Unit lists these conditions in safeWhen, such as "speed below 1",
-// and their readings are called feedback. The regular polling may be too slow for that, or its connection may be broken. So this file makes
-// extra reads during a stop.
+// After a stop, sensors must confirm that the equipment is at standstill. Their readings are the feedback for safeWhen. The regular polling
+// may be too slow for that, or its connection may be broken. So this file makes extra reads during a stop.
 
 // feedbackRead is the last extra read at one device. ended is zero while the read is running.
 type feedbackRead struct {
@@ -45,8 +44,8 @@ func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bo
 	}
 }
 
-// followFeedback makes the extra reads until ctx ends. They are needed while the Unit is stopped, and while a single device is owed a stop
-// because it was taken out of service with running equipment. Each device has its own goroutine, so that a silent device delays no other.
+// followFeedback makes the extra reads until ctx ends. They are needed while the Unit is stopped, and while a single device has a pending
+// stop. Each device has its own goroutine, so that an unresponsive device delays no other.
 func (o *Outputs) followFeedback(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -15,7 +15,7 @@ const (
 	accepted
 )
 
-// observation is what a reading shows of an output. nothing means that there is no reading, or that the read has failed.
+// observation is what a reading shows of an output. noReading means that there is no reading, or that the read has failed.
 type observation uint8
 
 const (
@@ -24,15 +24,14 @@ const (
 	otherValue
 )
 
-// history has the writes and readings of one output while the Unit holds, that is, while the output must have its safe value (safe value).
+// history has the writes and readings of one output while the Unit holds.
 // The function compare derives from it the state of the output, and when to write or read again. The lifecycle is:
 //  1. In the zero value, response is notSent, which makes the first write due.
 //  2. recordWrite stores the response, and discards the last reading, because only a later reading can show the effect.
 //  3. recordReading stores the readings. The safe value confirms the output. Another value is a difference.
 //  4. A difference makes a rewrite due, which leads back to stage 2. There is a budget of maxRewrites rewrites.
 //
-// Some outputs are also refreshed: written periodically, so that the device does not fall back to a value of its own. Refreshes do not use
-// up the budget.
+// Refreshes do not use up the budget.
 type history struct {
 	// response and failure belong to the last write, which ended at wroteAt.
 	response response
@@ -113,7 +112,7 @@ func (h *history) recordRefresh(at time.Time, r response) {
 	}
 	h.renewedAt = at
 	h.response = accepted
-	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has answered no other.
+	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has responded to no other.
 	h.writes = max(h.writes, 1)
 	h.missedResponses = 0
 	h.interrupted = false
@@ -172,7 +171,7 @@ func (h *history) confirm(at time.Time) {
 	}
 }
 
-// recordReconnect records that the device answers again, and so may have restarted and lost the safe value. failedAt is the end of the
+// recordReconnect records that the device responds again, and so may have restarted and lost the safe value. failedAt is the end of the
 // failure. writeOnce is true if the tag's configuration forbids rewrites.
 func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 	switch {

@@ -6,7 +6,7 @@ import (
 )
 
 // In Idle, the runtime writes no Output, so people can move the equipment at its panel. This file notices such activity in two ways: an
-// Output is not at its safe value (safe value), or a condition of safeWhen, which describes the standstill, is false.
+// Output is not at its safe value, or a condition of safeWhen is false.
 
 // differs reports whether an Output that no run has written has left its safe value, in at least the given number of readings in a row. It
 // returns false if the tag cannot be read now, because the count is then outdated. The caller holds the lock.
@@ -18,7 +18,7 @@ func (o *Outputs) differs(p *point, readings int) bool {
 	return p.compared() && !o.options.Store.Current(p.tag.TagKey).Status.Bad()
 }
 
-// describeMissingSafeValue returns the message for an Output that has left its safe value. It leaves out the present value, because each
+// describeMissingSafeValue returns the message for an Output that has left its safe value. It leaves out the current value, because each
 // new value would cause an update of the Unit's status.
 func describeMissingSafeValue(t *config.Tag) string {
 	return t.Path() + " does not have its safe value " + physicalrules.Cut(*t.SafeValue)

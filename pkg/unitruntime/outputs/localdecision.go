@@ -13,13 +13,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// When an interlock trips or a batch reaches its amount, the equipment must stop even if the server is away. So the runtime ends the run by
-// itself. That decision is called a latch, because it stays in force until the server has acknowledged it, even if its cause disappears.
+// When an interlock trips or a batch reaches its amount, the equipment must stop even if the server is unavailable. So the runtime ends the
+// run itself. This local decision stays in effect until the server has acknowledged it, even if its cause disappears.
 //
-// A latch either holds the Unit (stops the equipment because of a fault, and lists the causes), or completes the run (the Unit's condition
-// completeWhen is true). This file decides when to create one. safeWhen is the Unit's list of conditions that show a standstill.
+// A local decision either holds the Unit (stops the equipment because of a fault, and lists the causes), or completes the run (the Unit's
+// condition completeWhen is true). This file decides when to create one.
 
-// stepsGrace is how long the program still executes the steps of a sequence after its pod was asked to terminate. The remaining 4 s are
+// stepsGrace is how long the process still executes the steps of a sequence after its pod was asked to terminate. The remaining 4 s are
 // reserved for writing the safe values of the Outputs.
 const stepsGrace = runtimeapi.EndLimit - 4*time.Second
 
@@ -32,12 +32,12 @@ type findings struct {
 	// lost has a cause for each Output that no longer has its expected value, and for each device that a user has taken out of service
 	// while its equipment runs.
 	lost []runtimeapi.HoldCause
-	// stoppedByOther is true if a previous runtime seems to have stopped the equipment. See suspicion.
+	// stoppedByOther is true if a previous runtime seems to have stopped the equipment. See failoverCheck.
 	// stopFailed is true if equipment kept moving after the last stop, and no user has sent CLEAR since.
 	stoppedByOther, stopFailed bool
 }
 
-// supervise holds or completes the Unit when that is due, and judges its stop, until ctx ends.
+// supervise holds or completes the Unit when that is due, and evaluates its stop, until ctx ends.
 func (o *Outputs) supervise(ctx context.Context) {
 	changed, cancel := o.options.Conditions.Changes.Subscribe()
 	defer cancel()
@@ -51,7 +51,8 @@ func (o *Outputs) supervise(ctx context.Context) {
 	}
 }
 
-// decideIfDue judges the run and the stop once. If there is a new latch, or the failed stop has changed, it saves and applies that.
+// decideIfDue evaluates the run and the stop once. If there is a new local decision, or the failed stop has changed, it saves and applies
+// that.
 func (o *Outputs) decideIfDue() {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -59,13 +60,13 @@ func (o *Outputs) decideIfDue() {
 	decision := o.nextDecision(m)
 	o.locked(func() { o.assessStop(o.now()) })
 	if decision != m.decision || o.failedStop() != o.saved.FailedStop {
-		// Keep the desired state and its origin (fresh). commit reads the failed stop itself.
+		// Keep the desired state and fromServer. commit reads the failed stop itself.
 		o.commit(m.desired, decision, m.fromServer)
 	}
 }
 
-// nextDecision returns a new latch if the run must end, and otherwise m.latch, which may be nil. m is a snapshot of the current mode, or a
-// mode that is about to apply. As a side effect, it stores what it has observed in o.current. The caller holds commitMu.
+// nextDecision returns a new local decision if the run must end, and otherwise m.decision, which may be nil. m is a snapshot of the
+// current mode, or a mode that is about to apply. As a side effect, it stores what it has observed in o.current. The caller holds commitMu.
 func (o *Outputs) nextDecision(m *mode) *runtimeapi.LocalDecision {
 	run := m.run()
 	o.locked(func() { run.StopLate = o.stopIsLate() })
@@ -84,7 +85,7 @@ func (o *Outputs) nextDecision(m *mode) *runtimeapi.LocalDecision {
 	}
 	if decision == nil && m.seesQuietUnit(found.verdict) {
 		// No cause exists now, so this runtime will witness the beginning of the next one. Only a witness may execute the sequence of a
-		// latch, because it knows that no previous runtime has already executed some of the steps.
+		// local decision, because it knows that no previous runtime has already executed some of the steps.
 		o.current.witness = true
 	}
 	o.storeFindings(m, found)
@@ -109,7 +110,8 @@ func (o *Outputs) storeFindings(m *mode, found findings) {
 	}
 }
 
-// announceDecision gives a new latch its ID and time, and reports it to the log, the metrics and the conditions. The caller holds the lock.
+// announceDecision gives a new local decision its ID and time, and reports it to the log, the metrics and the conditions. The caller holds
+// the lock.
 func (o *Outputs) announceDecision(m *mode, decision *runtimeapi.LocalDecision, now time.Time) {
 	decision.ID = o.options.NewID()
 	decision.At = now
@@ -120,7 +122,7 @@ func (o *Outputs) announceDecision(m *mode, decision *runtimeapi.LocalDecision, 
 		o.options.Metrics.LocalDecisions.Inc()
 	}
 	// The monitor of the conditions discards its readings of safeWhen when it learns that the run has ended. So inform it now. By the time
-	// that the latch is saved, it could have readings that show stopped equipment, and would discard those.
+	// that the local decision is saved, it could have readings that show stopped equipment, and would discard those.
 	decided := *m
 	decided.decision = decision
 	o.options.Conditions.Enter(decided.run())
@@ -140,7 +142,7 @@ func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
 	}
 }
 
-// decide returns a latch for the first reason to end the run, or nil if the run may go on. The caller adds the ID and the time.
+// decide returns a local decision for the first reason to end the run, or nil if the run may go on. The caller adds the ID and the time.
 //
 // The order of the cases is their priority. For example, a tripped interlock holds the Unit even if completeWhen is true as well.
 func (m *mode) decide(found findings, now time.Time) *runtimeapi.LocalDecision {
@@ -208,8 +210,8 @@ func (m *mode) effectiveTrips(verdict conditions.Verdict, now time.Time) []runti
 	return trips
 }
 
-// addHiddenCauses adds a cause of lower priority, such as a power cut, to a latch whose causes are all failed devices. Users can restart in
-// one step all Units that are held only because of devices. A Unit with a further cause must not be among them.
+// addHiddenCauses adds a cause of lower priority, such as a power failure, to a local decision whose causes are all failed devices. Users
+// can restart in one step all Units that are held only because of devices. A Unit with a further cause must not be among them.
 func (m *mode) addHiddenCauses(decision *runtimeapi.LocalDecision, found findings, now time.Time) {
 	// An interlock with a BlindTag has tripped only because that tag cannot be read, so it also counts as caused by a device.
 	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
@@ -246,13 +248,13 @@ func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	return causes
 }
 
-// unsupervised reports whether the runtime cannot count on the server: the server has been silent for too long, or has not moved the Unit
-// to another runtime in time after this pod was asked to terminate.
+// unsupervised reports whether the runtime cannot count on the server: the server has been unresponsive for too long, or has not moved the
+// Unit to another runtime in time after this pod was asked to terminate.
 func (m *mode) unsupervised(now time.Time) bool {
 	return now.Sub(m.lastContact) > runtimeapi.ContactTimeout || m.sinceEndRequest(now) > runtimeapi.SwitchoverLimit
 }
 
-// sinceEndRequest returns the time since the program was asked to end, or 0.
+// sinceEndRequest returns the time since the process was asked to end, or 0.
 func (m *mode) sinceEndRequest(now time.Time) time.Duration {
 	if m.endRequested.IsZero() {
 		return 0

@@ -18,13 +18,10 @@ import (
 // The mode combines all that decides what the runtime may write: the desired state from the server, the runtime's own decisions, and the
 // config. This file defines the mode and the questions that other files ask about it. transition.go changes it.
 //
-// To hold a Unit means to stop its equipment, and to give each Output its safe value (safe value). The goal is the sequence of steps that
-// the Unit's state asks for, such as start, hold or abort.
-//
 // During a failover a Unit has two runtime pods, of which only one is active. These predicates describe the role of this pod:
 //
 //	isNamed        the desired state names this pod as active; that state may come from the state file
-//	namedByServer  isNamed, and the server has sent that state since the program started
+//	namedByServer  isNamed, and the server has sent that state since the process started
 //	isActive       isNamed, and this pod has not stepped down for another
 //	inCharge       isActive, and a config is loaded
 //	operates       isActive and namedByServer
@@ -92,23 +89,22 @@ type mode struct {
 	desired *runtimeapi.DesiredState
 	// fromServer is true if desired came from the server. It is false if desired was only loaded from the state file after a restart.
 	fromServer bool
-	// decision is the runtime's own decision to hold or complete the run, for example after an interlock has tripped, or nil.
+	// decision is the local decision, or nil.
 	decision *runtimeapi.LocalDecision
 	// skipped has the tags that must not be written, because another tag writes the same output (DesiredState.Skipped).
 	skipped map[runtimeapi.TagKey]bool
-	// stored is false while the desired state and the latch are in force but are still being saved to the state file.
+	// stored is false while the desired state and the local decision are in effect but are still being saved to the state file.
 	stored bool
-	// steppedDown is true once this pod has given way to another runtime. It then only releases the push buttons (pulses) that it has
-	// pressed.
+	// steppedDown is true once this pod has given way to another runtime. It then only ends its open pulses.
 	steppedDown bool
 	// enforced is true while Outputs must have their safe values: from the end of a stop sequence until the Unit no longer holds.
 	enforced bool
 	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their safe values early.
 	runOn runOn
 	// lastContact is when the server sent the last desired state.
-	// leaseEnd is when the permission to start equipment (the lease) expires, unless another desired state renews it.
+	// leaseEnd is when the lease expires, unless another desired state renews it.
 	lastContact, leaseEnd time.Time
-	// endRequested is when the program was asked to end, or zero.
+	// endRequested is when the process was asked to end, or zero.
 	endRequested time.Time
 	// evaluatedConfig is the config with which verdict was computed. After an edit, it briefly differs from the current config.
 	evaluatedConfig *config.Config
@@ -124,7 +120,7 @@ func (m *mode) holds() bool { return m.activity == holding }
 // isNamed reports whether the desired state names this pod as the active runtime.
 func (m *mode) isNamed() bool { return m.desired != nil && m.desired.ActiveRuntime == m.pod }
 
-// namedByServer reports whether a desired state since the start of the program names this pod.
+// namedByServer reports whether a desired state since the start of the process names this pod.
 func (m *mode) namedByServer() bool { return m.fromServer && m.isNamed() }
 
 // isActive reports whether this pod has the active runtime, as far as it knows.
@@ -135,7 +131,7 @@ func (m *mode) configured() bool { return m.config.Hash != "" }
 // inCharge reports whether this pod is active and has a config.
 func (m *mode) inCharge() bool { return m.isActive() && m.configured() }
 
-// operates reports whether this pod is active, and the server has confirmed that since the start of the program.
+// operates reports whether this pod is active, and the server has confirmed that since the start of the process.
 func (m *mode) operates() bool { return m.fromServer && m.isActive() }
 
 // leaseLeft returns how long the runtime may still send writes that can start something.
@@ -149,7 +145,7 @@ func (m *mode) leaseLeft(now time.Time) time.Duration {
 // logic returns the conditions and sequences with the parameters of the run.
 func (m *mode) logic() plantconfig.Logic { return m.config.Logic.With(m.run().Parameters) }
 
-// run returns what the monitor of the conditions must know about the present run.
+// run returns what the monitor of the conditions must know about the current run.
 func (m *mode) run() conditions.Run {
 	run := conditions.Run{State: m.observedState(), Active: m.isActive()}
 	if m.desired == nil {
@@ -178,7 +174,7 @@ func (m *mode) observedState() isa88.State {
 	case m.desired == nil:
 		return ""
 	case isa88.Holds(m.desired.State):
-		// The server has already ended or interrupted the run, so a latch adds nothing.
+		// The server has already ended or interrupted the run, so a local decision adds nothing.
 		return m.desired.State
 	case m.decision.Holds():
 		return isa88.Holding
@@ -193,7 +189,7 @@ func (m *mode) observedState() isa88.State {
 }
 
 // nextActivity returns the activity and the number of its goal.
-// After a restart of the program, an old desired state still holds the Unit, but does not let it run.
+// After a restart of the process, an old desired state still holds the Unit, but does not let it run.
 func (m *mode) nextActivity() (activity, int) {
 	switch {
 	case m.steppedDown:
@@ -267,8 +263,8 @@ func (o *Outputs) IsActiveRuntime() bool { return o.mode().isNamed() }
 // SteppedDown reports whether another runtime has taken over.
 func (o *Outputs) SteppedDown() bool { return o.mode().steppedDown }
 
-// Uptime returns the time since the program started.
+// Uptime returns the time since the process started.
 func (o *Outputs) Uptime() time.Duration { return o.now().Sub(o.started) }
 
-// SinceDesiredState returns the time since the last desired state, or since the program started.
+// SinceDesiredState returns the time since the last desired state, or since the process started.
 func (o *Outputs) SinceDesiredState() time.Duration { return o.now().Sub(o.mode().lastContact) }

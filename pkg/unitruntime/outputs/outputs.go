@@ -1,18 +1,22 @@
 // Package outputs writes to the devices of a Unit: users' values, steps, pulses, refreshes, watchdogs, safe values and stop commands
 // (requirements P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, E-12, F-13).
 //
-//	desired state, latch ─▶ mode ─┬─▶ steps, stop commands, users' values ─▶ requests ─┐
-//	                              └─▶ the goal of each tag ────────────────────────────┼─▶ due ─▶ one writer for each device
+//	desired state ────────▶ mode ─┬─▶ steps, stop commands, users' values ─▶ requests ─┐
+//	local decision ────────────┘  └─▶ the goal of each tag ────────────────────────────┼─▶ due ─▶ one writer for each device
 //	readings, results of writes ───────────────────────────────────────────────────────┘
 //
 // The mode says what may be written. One goroutine for each device does all its writes, so that no device delays another, and no write
 // overtakes another. The pure function due returns its next write.
 //
-// Terms:
-//   - A safe value is the safe value of an Output. A stop command is a write of a Command tag in a stop sequence.
-//   - A pulse is a Command that is set back after a time, like a push button.
+// docs/glossary.md defines the terms that users see. This package and its subpackages also use these:
+//   - The goal is the sequence that the state of the Unit asks for, such as start or hold.
+//   - The mode holds after the sequence of a hold, stop, abort or completion has ended. The runtime then enforces the safe values: it
+//     writes them, reads them back, and corrects them.
+//   - An epoch is a period with one activity, such as a run or a sequence. Its end cancels its writes.
+//   - A pulse is a Command that is set back after a time, like a push button. It is open until then.
 //   - A refresh repeats a value for a device that would otherwise fall back to its own.
-//   - A latch is the runtime's own decision to hold or complete a run.
+//   - safeWhen is the Unit's list of conditions for a standstill, such as "speed below 1". The time to stop is its safeWithin.
+//   - A released device is out of service and gets no stop, because people may be working on it.
 //
 // Read the files in this order:
 //   - What may be written: desired.go, localdecision.go, mode.go, transition.go, sequence.go.
@@ -94,9 +98,9 @@ type Outputs struct {
 	waits    context.Context
 	endWaits context.CancelFunc
 
-	// commitMu is held while a new desired state or latch is saved and put in force. Take it before mu.
+	// commitMu is held while a new desired state or local decision is saved and put in effect. Take it before mu.
 	commitMu sync.Mutex
-	// saved is what this program has last saved to the state file. commitMu guards it.
+	// saved is what this process has last saved to the state file. commitMu guards it.
 	saved State
 
 	// mu guards the other fields, and those of the writers. It is never held while a device or the disk works.
@@ -119,7 +123,7 @@ type plan struct {
 	keyTags []*config.Tag
 }
 
-// New returns Outputs without a config. It loads the desired state and the latches from the state file.
+// New returns Outputs without a config. It loads the desired state, the local decision and the failed stop from the state file.
 func New(options Options) *Outputs {
 	o := &Outputs{options: options, started: options.Clock.Now(), commandsDue: make(chan struct{}, 1)}
 	o.waits, o.endWaits = context.WithCancel(context.Background())
@@ -144,7 +148,7 @@ func New(options Options) *Outputs {
 	return o
 }
 
-// Apply puts a new config and its devices in force. When it returns, nothing more is sent to the devices that it has replaced.
+// Apply puts a new config and its devices in effect. When it returns, nothing more is sent to the devices that it has replaced.
 func (o *Outputs) Apply(set *values.Set) {
 	previous := o.mode().writers
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}, keyTags: keyTagsOf(set.Config)}
@@ -220,7 +224,7 @@ func (w *writer) hasPendingPulseEnd() bool {
 	return slices.ContainsFunc(w.points, func(p *point) bool { return p.pulse != nil && p.pulse.pending })
 }
 
-// AwaitEnd is called when the pod is asked to terminate. It returns when the program may exit, at the latest after runtimeapi.EndLimit.
+// AwaitEnd is called when the pod is asked to terminate. It returns when the process may exit, at the latest after runtimeapi.EndLimit.
 // Equipment must not keep running without a runtime, so it waits until another runtime has taken over, or the equipment has stopped.
 //
 // Normally the server arranges one of the two. If it has not within runtimeapi.SwitchoverLimit, or is not in contact, the runtime holds the
@@ -245,8 +249,8 @@ func (o *Outputs) mayEnd() bool {
 	if !m.isActive() || !isa88.Active(m.desired.State) {
 		return true
 	}
-	holdInForce := m.holds() && m.stored
-	return holdInForce && o.reportSafeState().AtGoal()
+	holdInEffect := m.holds() && m.stored
+	return holdInEffect && o.reportSafeState().AtGoal()
 }
 
 // observe passes new readings to the writer of their device. The store calls it with the readings of one device at a time.

@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// When a Unit holds (stops its equipment), the safe values of its outputs must reach each device even if a connection is broken. This file
+// When a Unit holds, the safe values of its outputs must reach each device even if a connection is broken. This file
 // decides on which connection the runtime tries that, and how often.
 //
 // There are up to two paths to a device: the runtime's own, direct connection, and a detour through the probe, which is the pod that
@@ -21,7 +21,7 @@ import (
 // Independently of a hold, a reader goroutine polls each device on the usual route. The terms for a device in trouble are:
 //   - failing: the last request of the reader has failed.
 //   - lost: the reader has declared the device disconnected. It keeps polling, and so notices when the device is back.
-//   - exchanged: a device with another identity, such as another serial number, answers at the address. It must get no writes.
+//   - replaced: a device with another identity, such as another serial number, responds at the address. It must get no writes.
 //   - unreachable: the attempts of the hold have failed on all routes. This is the only one of these states that this file decides.
 
 const (
@@ -62,7 +62,7 @@ func knownLost(d *values.Device) bool {
 	return s.Lost() && s.Failing
 }
 
-// isLost reports whether the expected device is absent for any reason: it is disconnected, it was exchanged, or d is nil because its
+// isLost reports whether the expected device is absent for any reason: it is disconnected, it was replaced, or d is nil because its
 // configuration cannot be used.
 func isLost(d *values.Device) bool {
 	if d == nil {
@@ -80,7 +80,7 @@ func routesOf(d *values.Device, forHold bool) []route {
 	return []route{usualRoute}
 }
 
-// verify checks the identity of the device before a write, and returns an error if the write might reach an exchanged device. path is the
+// verify checks the identity of the device before a write, and returns an error if the write might reach a replaced device. path is the
 // open connection of the route r.
 func verify(ctx context.Context, d *values.Device, r route, path driver.Device) error {
 	if r == usualRoute {

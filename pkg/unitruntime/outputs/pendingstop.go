@@ -13,18 +13,15 @@ import (
 )
 
 // A user can take a device out of service before its equipment has stopped, for example a drive that lost its connection while it ran. The
-// Unit then goes on without the device, but the runtime still owes the device a stop, in every state of the Unit:
-//  1. The runtime keeps trying to send the device's stop commands and safe values (the safe values of its Outputs), and to end its open
-//     pulses (push buttons that are still pressed).
+// Unit then goes on without the device, but the device's stop stays pending in every state of the Unit:
+//  1. The runtime keeps trying to send the device's stop commands and safe values, and to end its open pulses.
 //  2. When all of these have had their effect, a device with a watchdog must also pass a probation.
 //  3. The device has now "taken" its stop, and service.go drops the pendingStop.
-//
-// safeWhen is the Unit's list of conditions that show a standstill. safeWithin (TimeToStop) is the time that equipment has to reach it.
 
 // assumeConnected is the argument "lost" of delivery.undeliverable that asks only whether the device refuses or repeatedly ignores a write.
 const assumeConnected = false
 
-// pendingStop is the progress of the stop that one device is owed.
+// pendingStop is the progress of one device's pending stop.
 type pendingStop struct {
 	// epoch is the lifetime of the writes of this stop. It is separate from the Unit's epoch, so a change of the Unit's state does not
 	// cancel them.
@@ -77,10 +74,10 @@ func (w *writer) evaluatePendingStop(check safeWhenCheck, now time.Time) (taken 
 	if s.due {
 		w.pendingStops.Notify()
 	}
-	// The responses of a halted program or of exchanged hardware prove nothing, so they do not count as answers.
+	// The responses of a halted program or of replaced hardware prove nothing, so they do not count.
 	responds := !isLost(w.device) && !haltedOrReplaced(w.device)
 	fails := commandsFail || slices.ContainsFunc(w.points, (*point).resistsStop)
-	// Only a device that answers can become overdue. Silence is expected of a device that is out of service.
+	// Only a device that responds can become overdue. A device that is out of service need not respond.
 	if responds && fails {
 		s.failingSince = cmp.Or(s.failingSince, now)
 		s.overdue = now.Sub(s.failingSince) >= w.current.config.Logic.TimeToStop()
@@ -154,10 +151,10 @@ func (w *writer) evaluatePendingCommands(check safeWhenCheck, now time.Time) (ta
 	})
 	switch {
 	case d.pending:
-		// In a delivery, owed means that the first attempt to send the commands has not ended yet.
+		// In a delivery, pending means that the first attempt to send the commands has not ended yet.
 		return false, failing
 	case d.needed:
-		// The device has not accepted the commands. A refusal is good enough if the equipment stands still, because some PLCs refuse to
+		// The device has not accepted the commands. A refusal is good enough if the equipment is at standstill, because some PLCs refuse to
 		// stop what has already stopped. That does not apply with a watchdog: the expired watchdog may be all that keeps the equipment
 		// stopped.
 		harmless := stopped && !w.hasWatchdog()
@@ -222,14 +219,14 @@ func (w *writer) hasSafeValues() bool {
 	return true
 }
 
-// hasPendingStop reports whether any device is owed a stop.
+// hasPendingStop reports whether any device has a pending stop.
 func (o *Outputs) hasPendingStop() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.ContainsFunc(o.current.sortedWriters, func(w *writer) bool { return w.service.stop != nil })
 }
 
-// canDeliverPendingStop reports whether a device that is owed a stop can be reached. The caller holds the lock.
+// canDeliverPendingStop reports whether a device that has a pending stop can be reached. The caller holds the lock.
 func (m *mode) canDeliverPendingStop() bool {
 	return slices.ContainsFunc(m.sortedWriters, func(w *writer) bool { return w.service.stop != nil && !isLost(w.device) })
 }
@@ -253,7 +250,7 @@ func (o *Outputs) sendPendingStops(ctx context.Context) {
 	}
 }
 
-// sendPendingCommands makes one attempt to send the stop commands. It uses a copy of the mode with the epoch of the owed stop.
+// sendPendingCommands makes one attempt to send the stop commands. It uses a copy of the mode with the epoch of the pending stop.
 func (w *writer) sendPendingCommands(ctx context.Context, s *pendingStop) {
 	ctx, cancel := s.epoch.bind(ctx)
 	defer cancel()

@@ -17,10 +17,10 @@ import (
 )
 
 // Before the server executes START or RESTART, it asks the runtime whether the equipment may start, by adding a Check to the desired state.
-// The runtime reads the relevant tags again, and answers with the permissive: a list of blockers, which is empty if the Unit may start.
+// The runtime reads the relevant tags again, and responds with the permissive: a list of blockers, which is empty if the Unit may start.
 //
 // Package conditions finds the blockers among the Unit's conditions, such as interlocks. This file adds the tags that do not have their
-// expected value (level): a Setpoint that the device has forgotten, or an Output that is not at its safe value (safe value).
+// commanded value: a Setpoint that the device has forgotten, or an Output that is not at its safe value.
 
 // maxReadbackWait is how long a start waits until a device shows a new value. The command must not expire meanwhile.
 const maxReadbackWait = 5 * time.Second
@@ -37,7 +37,7 @@ type permissive struct {
 	config *config.Config
 }
 
-// resultFor returns the result if it answers the desired state of a mode, or nil. p may be nil.
+// resultFor returns the result if it belongs to the desired state of a mode, or nil. p may be nil.
 func (p *permissive) resultFor(m *mode) *runtimeapi.Permissive {
 	if p == nil || p.config != m.config {
 		return nil

@@ -16,19 +16,12 @@ import (
 
 // A device can drop a value that the runtime has written: it restarts, or someone switches a pump off at its panel. This file remembers
 // what was written to each tag, and compares the readings with it.
-//
-// Terms:
-//   - An Output is a tag that moves equipment. Its safe value is its safe value, such as "off". A hold stops the Unit's equipment.
-//   - The level of an Output or a Setpoint is the value that the runtime expects the device to have.
-//   - A level is lost if the device no longer has that value. This raises an alarm, and for an Output it normally holds a running Unit.
-//   - A refresh writes the level again periodically, for a device that would otherwise fall back to a value of its own.
-//   - A Good reading is a reading with the quality Good. Other readings are not compared with the level.
 
-// lostReadings is the number of Good readings in a row that must differ from a level before the level counts as lost.
+// lostReadings is the number of Good readings in a row that must differ from a commanded value before it counts as lost.
 const lostReadings = 2
 
-// causeEdit is the message for a level that the runtime gives up after a change of the config. This happens to a tag that is refreshed but
-// not read back, because the tag may now point to an address that never had the value.
+// causeEdit is the message for a commanded value that the runtime gives up after a change of the config. This happens to a tag that is
+// refreshed but not read back, because the tag may now point to an address that never had the value.
 const causeEdit = "an edit has changed the tag or its IOModule"
 
 // point is a tag that the runtime writes, together with what the runtime knows about the tag's value at the device.
@@ -52,7 +45,7 @@ type point struct {
 // heldOutput is an Output while its safe value is enforced.
 type heldOutput struct {
 	history
-	// disconnects counts the writes of this Output after which the whole device stopped answering. See goesLast.
+	// disconnects counts the writes of this Output after which the whole device stopped responding. See goesLast.
 	disconnects int
 }
 
@@ -68,25 +61,26 @@ type evidence struct {
 }
 
 // commandedValue is the value that a device is expected to have at one tag. Its lifecycle is:
-//  1. Each write creates a new level (recordWrite). The runtime also creates levels without a write (expect): for the value that a previous
-//     runtime has written, and for the safe value of an Output that the run has not touched.
+//  1. Each write creates a new commanded value (recordWrite). The runtime also creates commanded values without a write (expect): for the
+//     value that a previous runtime has written, and for the safe value of an Output that the run has not touched.
 //  2. The device gets some time to show the new value. Until then, a reading of another value is no fault.
 //  3. After that time, each reading of another value counts as a difference.
-//  4. After lostReadings differences in a row, the level is lost, and is no longer refreshed.
+//  4. After lostReadings differences in a row, the commanded value is lost, and is no longer refreshed.
 //  5. A reading that shows the value clears the differences and the loss, at any stage.
 type commandedValue struct {
 	// value is the expected value, in engineering units.
 	value string
-	// writtenAt is when the level was created. Earlier readings are ignored.
+	// writtenAt is when the commanded value was created. Earlier readings are ignored.
 	writtenAt time.Time
-	// unwritten is true if no write is behind this level: the run has not touched the Output, so its safe value is expected.
+	// unwritten is true if no write is behind this commanded value: the run has not touched the Output, so its safe value is expected.
 	unwritten bool
 	// changes lists the recently written values, with the expected value last. A slow device may still show an earlier entry.
 	changes changes
 	// uncertain is true if the device may never have had the value, so that a difference is no loss. Either the write got no response, or
 	// an unwritten Output was allowed to begin the run with another value, as in a manual run. A reading of the value clears the flag.
 	uncertain bool
-	// previous is the last certain level before a write without a response, or nil. It applies again if that write has not arrived.
+	// previous is the last certain commanded value before a write without a response, or nil. It applies again if that write has not
+	// arrived.
 	previous *commandedValue
 	// readAt is the time of the last Good reading. shownAt is the time of the last Good reading that showed the expected value.
 	readAt, shownAt time.Time
@@ -94,16 +88,16 @@ type commandedValue struct {
 	differences int
 	// difference is the message for the first of these readings, such as "wrote 50, but the device reported 0".
 	difference string
-	// lost is the message that explains why the level is lost. It is empty while the level is not lost.
+	// lost is the message that explains why the commanded value is lost. It is empty otherwise.
 	lost string
-	// lostAt is when the level was found to be lost.
+	// lostAt is when the commanded value was found to be lost.
 	lostAt time.Time
 	// renewedAt is the start of the write, or of the last accepted refresh. The next refresh is due one refresh period later.
 	// retryAt is the earliest time for another attempt after a refresh has failed.
 	renewedAt, retryAt time.Time
 }
 
-// reliable reports whether the device has accepted the level, and has not lost it. v may be nil.
+// reliable reports whether the device has accepted the commanded value, and has not lost it. v may be nil.
 func (v *commandedValue) reliable() bool {
 	if v == nil {
 		return false
@@ -134,19 +128,19 @@ func (p *point) unwritten() bool { return p.commanded != nil && p.commanded.unwr
 func (p *point) isLost() bool { return p.commanded != nil && p.commanded.lost != "" }
 
 // writeOnce reports whether the tag's onDifference (Report or Accept) tolerates other values at the device. The runtime then writes the
-// safe value once without correcting it later, and a lost level does not hold the Unit.
+// safe value once without correcting it later, and a lost commanded value does not hold the Unit.
 func (p *point) writeOnce() bool { return p.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
 // goesLast reports whether the writes of an Output have repeatedly disconnected the device. Its safe value is then written last, so that it
 // does not keep the other Outputs from getting theirs.
 func (p *point) goesLast() bool { return p.hold.disconnects > failureThreshold }
 
-// compared reports whether the runtime compares the readings of the tag with its level.
+// compared reports whether the runtime compares the readings of the tag with its commanded value.
 func (p *point) compared() bool {
 	return p.tag.Readable() && p.tag.OnDifference != v1alpha1.DifferenceAccept
 }
 
-// atSafeValue reports whether the level is the safe value of an Output.
+// atSafeValue reports whether the commanded value is the safe value of an Output.
 func (p *point) atSafeValue() bool {
 	if p.commanded == nil || p.tag.SafeValue == nil {
 		return false
@@ -166,7 +160,7 @@ func (p *point) openLoop() bool {
 	return !p.atSafeValue()
 }
 
-// lose records that the device no longer has the level. The first cause is kept.
+// lose records that the device no longer has the commanded value. The first cause is kept.
 func (p *point) lose(cause string, now time.Time) {
 	if p.commanded.lost == "" {
 		p.commanded.lost = cause
@@ -174,8 +168,8 @@ func (p *point) lose(cause string, now time.Time) {
 	}
 }
 
-// recordWrite creates a new level or begins a pulse after a write that has, or may have, reached the device. The write began at sentAt and
-// ended at now. faultTime is how long the device may take to show the value.
+// recordWrite creates a new commanded value or begins a pulse after a write that has, or may have, reached the device. The write began at
+// sentAt and ended at now. faultTime is how long the device may take to show the value.
 func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Time, faultTime time.Duration) {
 	if result.response != accepted && !result.uncertain() {
 		return
@@ -183,8 +177,8 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 	switch {
 	case p.tag.RetainsValue():
 		next := &commandedValue{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
-		// Keep counting the differences of the previous level. Otherwise each write would reset the count, and a tag that is written often
-		// would never be found lost.
+		// Keep counting the differences of the previous commanded value. Otherwise each write would reset the count, and a tag that is
+		// written often would never be found lost.
 		if p.compared() && p.commanded.reliable() {
 			next.changes = p.commanded.changes
 			next.differences = p.commanded.differences
@@ -199,15 +193,15 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 	case p.tag.Pulse > 0 && !plantconfig.SameValue(r.value, "0"):
 		// The button is now pressed. The flags of the delivery mean that the write of 0 has been neither tried nor accepted yet.
 		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), delivery: delivery{pending: true, needed: true}}
-		// needsLease marks the writes that can start equipment, because only those need the server's permission (the lease).
+		// needsLease marks the writes that can start equipment, because only those need the lease.
 		if r.needsLease {
 			p.pulse.startedIn = r.epoch
 		}
 	}
 }
 
-// keepFallback prepares the level of a write without a response for the case that the write has not arrived. It remembers the last certain
-// level, to which observe returns if the readings differ. Such a write does not end an earlier loss either.
+// keepFallback prepares the commanded value of a write without a response for the case that the write has not arrived. It remembers the
+// last certain commanded value, to which observe returns if the readings differ. Such a write does not end an earlier loss either.
 func (v *commandedValue) keepFallback(replaced *commandedValue) {
 	v.previous = replaced
 	if replaced.uncertain {
@@ -217,7 +211,8 @@ func (v *commandedValue) keepFallback(replaced *commandedValue) {
 	v.lostAt = replaced.lostAt
 }
 
-// expect sets a level without a write. The time of the last refresh is unknown, so renewedAt is backdated to make a refresh due at once.
+// expect sets a commanded value without a write. The time of the last refresh is unknown, so renewedAt is backdated to make a refresh due
+// at once.
 func (p *point) expect(value string, now time.Time) {
 	p.commanded = &commandedValue{value: value, changes: changes{{value: value}}, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod)}
 }
@@ -232,8 +227,8 @@ func (p *point) checksum(d *values.Device) uint32 {
 	return crc32.ChecksumIEEE(fmt.Appendln(nil, p.tag.TagKey, p.tag.Channel, p.tag.Scaling, module.UID, probeapi.DeviceOf(&module.Spec)))
 }
 
-// observe compares a Good reading with the level (stages 2 to 5 of its lifecycle). supervised is true for a Setpoint, and for an Output
-// during a run. If it is false, as for an Output in Idle, differences are counted but the level is not marked as lost.
+// observe compares a Good reading with the commanded value (stages 2 to 5 of its lifecycle). supervised is true for a Setpoint, and for an
+// Output during a run. If it is false, as for an Output in Idle, differences are counted but the commanded value is not marked as lost.
 func (p *point) observe(r values.Reading, supervised bool) {
 	v := p.commanded
 	if v == nil || !p.compared() {

@@ -19,7 +19,8 @@ const progressPeriod = time.Second
 // pageBytes is the size of a write that the end of the process cannot interrupt.
 const pageBytes = 4096
 
-// savedProgress lets the progress survive a restart of the program while the server is away. The file changes too often to be synced.
+// savedProgress lets the progress survive a restart of the process while the server is unavailable. The file changes too often to be
+// synced.
 // The progress consists of the running delays, the tripped interlocks and the counted amount of the batch.
 type savedProgress struct {
 	At time.Time `json:"at"`
@@ -28,7 +29,7 @@ type savedProgress struct {
 
 func (f *StateFile) progressPath() string { return f.path + ".progress" }
 
-// loadProgress continues the progress of the previous program in this pod, if there is any.
+// loadProgress continues the progress of the previous process in this pod, if there is any.
 func (o *Outputs) loadProgress() {
 	var saved savedProgress
 	data, err := os.ReadFile(o.options.State.progressPath())
@@ -55,7 +56,7 @@ func (o *Outputs) saveProgress(ctx context.Context) {
 			fileMayExist = false
 		case empty:
 		case len(progress.Delays) > 0, !reflect.DeepEqual(progress, last):
-			// While a delay runs, save even unchanged progress, because the next program continues the delay from the time in the file.
+			// While a delay runs, save even unchanged progress, because the next process continues the delay from the time in the file.
 			data, _ := json.Marshal(savedProgress{At: o.options.Clock.Now(), Progress: progress})
 			if !onlyTimePassed(last, progress) || !overwritePage(path, data) {
 				replaceFile(path, data)

@@ -4,10 +4,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// This file compares new readings with what the runtime has written. A point is a written tag with its history. During a run, the tag
-// should show its level, which is the last written value. After the run, an Output should show its safe value, which is its safe value.
+// This file compares new readings with what the runtime has written. During a run, the tag should show its commanded value. After the run,
+// an Output should show its safe value.
 
-// observe compares new readings with the safe values and the levels. The caller holds the lock.
+// observe compares new readings with the safe values and the commanded values. The caller holds the lock.
 func (w *writer) observe(readings []values.Reading) {
 	goals := w.goals()
 	inRun := w.current.supervisesOutputs()
@@ -21,7 +21,7 @@ func (w *writer) observe(readings []values.Reading) {
 		}
 		// Ignore readings during a write, because they may show the old or the new value.
 		if r.Good && !w.isWriting(p) {
-			// A Setpoint can lose its level in any state of the Unit, but an Output only during a run.
+			// A Setpoint can lose its commanded value in any state of the Unit, but an Output only during a run.
 			p.observe(r, inRun || !p.isOutput())
 		}
 		// If this very reading has shown the value to be lost, wake the supervision, which may have to hold the Unit.
@@ -41,7 +41,7 @@ func (w *writer) isWriting(p *point) bool {
 }
 
 // observeSafeValue records a reading of an Output whose safe value is enforced. p.hold decides when to write again. p.evidence decides
-// whether the equipment has failed to stop, and outlasts a new round.
+// whether the equipment has failed to stop, and outlasts a new stop attempt.
 func (w *writer) observeSafeValue(p *point, r values.Reading) {
 	switch {
 	case r.Raw == nil:

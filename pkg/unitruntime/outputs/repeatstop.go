@@ -11,7 +11,7 @@ import (
 )
 
 // A device can miss or ignore its stop commands. This file repeats the stop sequence for such devices. Unlike an ordinary sequence, a
-// repetition goes on after a failure. The round tracks the commands of the present stop, and decides when they are due again.
+// repetition goes on after a failure. The stop attempt decides when the commands are due again.
 
 // repeatStopCommands runs the stop sequence for the devices whose commands are due. It returns false if no commands were due.
 func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode) bool {
@@ -24,8 +24,8 @@ func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode) bool {
 	return true
 }
 
-// beginRepetition begins a repetition in the present round, and returns that round and what to send. It returns a nil round if no
-// commands are due, or if m is outdated.
+// beginRepetition returns the current stop attempt, and the repetition that it begins there. The attempt is nil if no commands are due, or
+// if m is outdated.
 func (o *Outputs) beginRepetition(m *mode) (*stopAttempt, repetition) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -52,7 +52,7 @@ func (m *mode) stepsToRepeat(resumeAt int, due map[string]bool) []v1alpha1.Step 
 	return steps[min(resumeAt, len(steps)):]
 }
 
-// repetition is one run of a stop sequence for some devices.
+// repetition is one run of the stop sequence, only for the devices whose commands are due.
 type repetition struct {
 	steps   []v1alpha1.Step
 	modules map[string]bool
@@ -96,7 +96,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 }
 
 // limitWaits returns the context for the waits between stop commands. Long waits, such as minutes of cooling, get their full time only in
-// the first run of the sequence. In a repetition they end after MaxStopTime. A shutdown of the program also ends them.
+// the first run of the sequence. In a repetition they end after MaxStopTime. A shutdown of the process also ends them.
 func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (context.Context, context.CancelFunc) {
 	// idleWait (one hour) stands for no limit.
 	limit := idleWait

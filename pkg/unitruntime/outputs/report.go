@@ -11,12 +11,6 @@ import (
 )
 
 // This file describes the state of the outputs to others: ReportedState to the server, and LostValues to the runtime's alarms.
-//
-// Terms:
-//   - The desired state is what the server asks for. A latch is the runtime's own decision to hold or complete a run.
-//   - A safe value is the safe value that an Output must have after a run.
-//   - The verdict is the last evaluation of the interlocks and the other conditions.
-//   - The runtime is drained if no driver still has a write that an earlier state of the Unit allowed.
 
 // maxExplained is the number of Outputs that get an error message in a reported state, because the server limits the size of the report.
 // An Output that shows a wrong value (ReasonNotKept) always gets its message.
@@ -110,7 +104,7 @@ func (m *mode) missingValues() runtimeapi.MissingValues {
 func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 	switch {
 	case !m.fromServer || !m.stored:
-		// The desired state is only the one from before a restart of the program, or is still being saved.
+		// The desired state is only the one from before a restart of the process, or is still being saved.
 		return false
 	case m.steppedDown || m.unfinished():
 		// Another runtime has taken over, or the sequence has not finished.
@@ -121,7 +115,8 @@ func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 	case reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending:
 		return false
 	default:
-		// The runtime must hold exactly if the server asks for that. The two differ after a latch that the server has not stored yet.
+		// The runtime must hold exactly if the server asks for that. The two differ after a local decision that the server has not stored
+		// yet.
 		return isa88.Holds(m.desired.State) == m.holds()
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // At the end of each run, the runtime records a result for the journal: the outcome, the counted amount, and the final values of the
 // Unit's most important tags (key values). Liquid still flows while a valve closes, so the result waits until the equipment is at rest. It
-// waits at most for safeWithin, the time that the Unit's equipment has to stop.
+// waits at most for safeWithin.
 
 const (
 	// defaultKeyValues is the number of key values of a Unit that names none.
@@ -146,7 +146,7 @@ func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
 	}
 	var keys []runtimeapi.TagKey
 	for _, t := range m.keyTags {
-		// Skip silent devices, because a request would delay the safe values of other devices on the same line.
+		// Skip unresponsive devices, because a request would delay the safe values of other devices on the same line.
 		if d := m.devices[t.IOModule]; d != nil && !d.State().Failing {
 			keys = append(keys, t.TagKey)
 		}
@@ -182,7 +182,7 @@ func (o *Outputs) recordResult() {
 	}
 	result.recorded = true
 	count := o.options.Conditions.FinishCount()
-	// A runtime that starts long after the run must not report the present values as the result.
+	// A runtime that starts long after the run must not report the current values as the result.
 	if finishedAt := o.current.desired.RunFinishedAt; !finishedAt.IsZero() && o.now().Sub(finishedAt) > maxResultAge {
 		return
 	}

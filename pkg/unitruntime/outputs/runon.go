@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// Normally, the Outputs get their safe values (their safe values) when the steps of a hold or stop sequence have ended. But some sequences
+// Normally, the Outputs get their safe values when the steps of a hold or stop sequence have ended. But some sequences
 // are long: "heater off, wait 5 minutes, fan off". An unrelated valve must not stay open for these minutes.
 //
 // A sequence that can take longer than physicalrules.MaxStopTime (10 s) is called a run-on. During a run-on, only the Outputs that the

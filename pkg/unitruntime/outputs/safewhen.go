@@ -7,10 +7,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 )
 
-// safeWhen is the Unit's list of conditions that show that its equipment has stopped, such as "speed below 1". Not every condition always
-// counts: a user may bypass a broken sensor, or take a device out of service for a repair. This file sorts the conditions accordingly.
+// Not every condition of safeWhen always counts: a user may bypass a broken sensor, or take a device out of service for a repair. This file
+// sorts the conditions accordingly.
 //
-// Each condition (a conditions.Feedback) is met, false, blind (without a usable value), or still waiting for a reading or for its delay.
+// Each condition (a conditions.Feedback) is met or false, has bad quality, or still waits for a reading or for its delay.
 
 // safeWhenCheck is the state of safeWhen at one moment.
 type safeWhenCheck struct {
@@ -58,7 +58,7 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 // summary is the state of several conditions of safeWhen.
 type summary struct {
 	// met is true if all conditions are met, or if there are none.
-	// uncertain is true if any condition is false or blind. Both fields are false while a condition only waits.
+	// uncertain is true if any condition is false or has bad quality. Both fields are false while a condition only waits.
 	met, uncertain bool
 	// contradiction is the false condition with the latest reading, or nil.
 	contradiction *conditions.Feedback

@@ -15,10 +15,9 @@ import (
 //
 // No sequence may run twice, and a runtime that takes over in the middle of a state does not know which steps were done. So only the
 // runtime that has seen the state begin executes the sequence. Any other runtime reports the sequence as failed. A failed start then holds
-// the Unit. After a failed stop sequence, the runtime still sends the stop commands and the safe values (the safe values of the Outputs).
+// the Unit. After a failed stop sequence, the runtime still sends the stop commands and the safe values.
 //
-// Two sources ask for a sequence: the desired state from the server, and a latch. A latch is the runtime's own decision to hold or
-// complete the run, for example because an interlock has tripped.
+// Two sources ask for a sequence: the desired state from the server, and a local decision.
 
 // Why a runtime does not execute a sequence.
 const (
@@ -37,8 +36,8 @@ const (
 // A new goal increases goalNumber, sets due, and determines refusal. When the sequence begins, due is cleared and execution is set. The
 // execution ends as Done or Failed, and stays until the next goal.
 type sequencing struct {
-	// goal is the sequence that the desired state or the latch asks for, or "". It is hold in both Holding and Held, and likewise for
-	// stop, abort and complete.
+	// goal is the sequence that the desired state or the local decision asks for, or "". It is hold in both Holding and Held, and likewise
+	// for stop, abort and complete.
 	goal v1alpha1.SequenceName
 	// goalNumber increases with each new goal. It also distinguishes two holds in a row.
 	goalNumber int
@@ -48,8 +47,8 @@ type sequencing struct {
 	refusal string
 	// execution is the current or last sequence for goal, or nil.
 	execution *execution
-	// witness is true once this runtime has seen the Unit without any cause for a latch. A later cause is then known to be new, so no
-	// previous runtime can have begun its sequence.
+	// witness is true once this runtime has seen the Unit without any cause for a local decision. A later cause is then known to be new, so
+	// no previous runtime can have begun its sequence.
 	witness bool
 	// switchedOver is true if this runtime became the active runtime by a planned move. Such a move never interrupts a sequence.
 	switchedOver bool
@@ -103,7 +102,8 @@ func (s sequencing) unfinished() bool {
 	return inProgress || s.startOrResetFailed()
 }
 
-// goalOf returns the required sequence. byDecision is true if it comes from the latch, and not from the server. Both arguments may be nil.
+// goalOf returns the required sequence. byDecision is true if it comes from the local decision, and not from the server. Both arguments may
+// be nil.
 // The order of priority is abort, stop, hold, complete, and then the rest.
 func goalOf(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision) (goal v1alpha1.SequenceName, byDecision bool) {
 	if desired == nil {
@@ -122,7 +122,7 @@ func goalOf(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision
 	case final == isa88.Complete:
 		return v1alpha1.SequenceComplete, false
 	case decision != nil:
-		// A latch that does not hold the run completes it.
+		// A local decision that does not hold the run completes it.
 		return v1alpha1.SequenceComplete, true
 	default:
 		return v1alpha1.UnitState(desired.State).Sequence(), false
@@ -220,19 +220,19 @@ func (m *mode) refusalAfter(before *mode, byDecision bool, now time.Time) string
 // sawGoalBegin reports whether the new goal arose under this runtime, so that no other runtime can have begun its sequence.
 func (m *mode) sawGoalBegin(before *mode, byDecision bool) bool {
 	if byDecision {
-		// PhaseUnwatched means that possibly no runtime has supervised the run, as after a power cut. The equipment may have stopped
+		// PhaseUnwatched means that possibly no runtime has supervised the run, as after a power failure. The equipment may have stopped
 		// meanwhile, and a complete sequence could start it again.
 		return m.witness && m.desired.Phase != runtimeapi.PhaseUnwatched
 	}
 	if m.goal == v1alpha1.SequenceComplete {
-		// Only a runtime's latch completes a run. This goal comes from the server, so another runtime has begun the sequence.
+		// Only a local decision completes a run. This goal comes from the server, so another runtime has begun the sequence.
 		return false
 	}
 	// This runtime must have been active before the goal changed, or have taken over in a planned move, which interrupts no sequence.
 	return m.switchedOver || before.namedByServer()
 }
 
-// inherited reports whether the Unit's present state began before this runtime was in charge.
+// inherited reports whether the Unit's current state began before this runtime was in charge.
 func (m *mode) inherited() bool { return m.refusal == refusalInherited }
 
 // lateTakeover reports whether this runtime has inherited a stop whose sequence is over: the Unit is Held, for example, not Holding.

@@ -15,13 +15,8 @@ import (
 // work there. But it must not leave equipment running that the Unit has started. This file decides when a device is released to those
 // people, and what may still be written to it. All callers hold the lock.
 //
-// Terms:
-//   - The override is the user's request to take the device out of service. The device may leave service later, as after a sequence.
-//   - The stop of a device consists of its stop commands and its safe values (the safe values of its Outputs). The device has taken its
-//     stop when these writes have arrived and had their effect.
-//   - A round tracks the stop commands of the whole Unit after a run has ended.
-//   - A watchdog is a tag that the runtime writes periodically. If the writes pause, the device stops its equipment. When they resume, the
-//     runtime watches for some time (the probation) whether the equipment starts again.
+// The device may leave service later than the user's override begins, as after a sequence. It has taken its stop when its stop commands and
+// safe values have arrived and had their effect.
 
 var errOutOfService = &driver.Error{
 	Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has not taken its stop since"),
@@ -30,7 +25,7 @@ var errOutOfService = &driver.Error{
 // serviceState is who is in charge of the equipment at a device.
 //
 //	inService ── leaves service ──────────────────────────────────► released ── back in service ──► inService
-//	    └─────── leaves before it has its stop ──► awaitingStop ── takes it ──┘
+//	    └─────── leaves before it has its stop ──► awaitingStop ─ takes it ┘
 type serviceState uint8
 
 const (
@@ -49,7 +44,7 @@ const (
 //   - Otherwise it normally releases the device at once. nextServiceState has the exceptions.
 type service struct {
 	state serviceState
-	// started has the Outputs that the present run may have switched on, and the Commands that it may have sent.
+	// started has the Outputs that the current run may have switched on, and the Commands that it may have sent.
 	started map[runtimeapi.TagKey]bool
 	// unstopped is true from the beginning of a stop until the device has taken it.
 	unstopped bool
@@ -73,14 +68,14 @@ func (p *plan) outOfService(module string) bool {
 func (w *writer) hasOverride() bool { return w.device != nil && w.device.OutOfService() }
 
 // serviceForbids reports whether a write must not reach the device.
-// Writes that can start equipment (needsLease) end as soon as a user takes the device out of service. A device that is owed a stop gets
+// Writes that can start equipment (needsLease) end as soon as a user takes the device out of service. A device that has a pending stop gets
 // its safe values, but no steps except those of that stop. A released device gets neither steps nor safe values.
 func (w *writer) serviceForbids(r *request) bool {
 	switch {
 	case r.needsLease:
 		return w.hasOverride() || w.outOfService()
 	case r.kind == kindStep && w.service.state == awaitingStop:
-		// The steps of the owed stop are recognized by their own epoch.
+		// The steps of the pending stop are recognized by their own epoch.
 		return r.epoch != w.service.stop.epoch
 	case r.kind == kindStep, r.kind == kindHold:
 		return w.service.state == released
@@ -116,7 +111,7 @@ func (w *writer) inheritService() {
 	case listed[i].OwedStop == "":
 		w.setServiceState(released)
 	default:
-		// The progress of the owed stop is unknown, so make all its writes due (beginHold).
+		// The progress of the pending stop is unknown, so make all its writes due (beginHold).
 		w.setServiceState(awaitingStop)
 		w.beginHold()
 	}
@@ -162,7 +157,7 @@ func (o *Outputs) followService(check safeWhenCheck, now time.Time) {
 	}
 }
 
-// followPendingStop advances the owed stop of the device, if it has one, and reports whether the stop is still owed.
+// followPendingStop advances the pending stop of the device, if it has one, and reports whether the stop is still pending.
 func (w *writer) followPendingStop(check safeWhenCheck, now time.Time) (stillPending bool) {
 	m := &w.current
 	if w.service.state != awaitingStop || !m.inCharge() {
@@ -176,27 +171,27 @@ func (w *writer) followPendingStop(check safeWhenCheck, now time.Time) (stillPen
 	return !taken
 }
 
-// nextServiceState returns the state for a device that does not wait for an owed stop. The first case that applies decides.
+// nextServiceState returns the state for a device that does not wait for a pending stop. The first case that applies decides.
 func (w *writer) nextServiceState(now time.Time) serviceState {
 	m := &w.current
 	switch {
 	case !w.hasOverride():
 		return inService
 	case w.outOfService(), !m.inCharge():
-		// The device is already released, or has just taken its owed stop. Or this runtime is not the one that must stop it.
+		// The device is already released, or has just taken its pending stop. Or this runtime is not the one that must stop it.
 		return released
 	case w.awaitsSequence():
 		// Delay the user's request until the Unit's sequence has stopped the equipment.
 		return inService
 	case w.sharesOutput():
 		// An output of the device belongs to another Unit, and must not be written. The server's list of such outputs (skipped) is valid
-		// only in the Unit's present state. An owed stop would outlast the list and could then write that output, so owe no stop.
+		// only in the Unit's current state. A pending stop would outlast the list and could then write that output, so release the device.
 		return released
 	case w.service.unstopped, w.hasOpenPulse():
 		// The equipment may still run, or a Command is still set, like a pressed button.
 		return awaitingStop
 	case w.mayRestOnWatchdog(now):
-		// A released device gets watchdog values, which could start the equipment. The probation of an owed stop tests that first.
+		// A released device gets watchdog values, which could start the equipment. The probation of a pending stop tests that first.
 		return awaitingStop
 	default:
 		return released
@@ -233,7 +228,7 @@ func (w *writer) hasWatchdog() bool {
 	return slices.ContainsFunc(w.points, func(p *point) bool { return p.tag.Role == v1alpha1.TagRoleWatchdog })
 }
 
-// setServiceState enters a state. It cancels the writes of a previous owed stop, and resets the other fields of service.
+// setServiceState enters a state. It cancels the writes of a previous pending stop, and resets the other fields of service.
 func (w *writer) setServiceState(state serviceState) {
 	if pending := w.service.stop; pending != nil {
 		pending.epoch.cancel()
@@ -248,7 +243,7 @@ func (w *writer) setServiceState(state serviceState) {
 	w.options.Changes.Notify()
 }
 
-// leaveService enters awaitingStop or released, and removes the device from the Unit's round.
+// leaveService enters awaitingStop or released, and removes the device from the Unit's stop attempt.
 func (w *writer) leaveService(next serviceState, now time.Time) {
 	w.options.Log.Info("A device is out of service", "ioModule", w.module, "stopOwed", next == awaitingStop)
 	w.setServiceState(next)
@@ -257,10 +252,10 @@ func (w *writer) leaveService(next serviceState, now time.Time) {
 	case next != awaitingStop:
 		// A released device gets no stop.
 	case a == nil:
-		// No stop of the Unit is in progress, so the owed stop begins with all its writes due.
+		// No stop of the Unit is in progress, so the pending stop begins with all its writes due.
 		w.beginHold()
 	case a.deliveries[w.module] != nil:
-		// The owed stop continues from the attempts that the round has made.
+		// The pending stop continues the device's delivery from the Unit's stop attempt.
 		w.service.stop.commands = *a.deliveries[w.module]
 	}
 	if a != nil {
@@ -269,8 +264,8 @@ func (w *writer) leaveService(next serviceState, now time.Time) {
 }
 
 // returnToService enters inService, and forgets what the Outputs showed while the device was out of service. If the Unit is stopped, the
-// device gets its safe values and joins the round. It gets its stop commands at once if its stop was still owed, and otherwise only if the
-// sensors do not show a standstill.
+// device gets its safe values and joins the stop attempt. It gets its stop commands at once if its stop was still pending, and otherwise
+// only if the sensors do not show a standstill.
 func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 	m := &w.current
 	w.setServiceState(inService)

@@ -24,11 +24,11 @@ const maxStateSize = 8 << 20
 // saveTimeout is how long a save may take. A disk that hangs must not delay a hold.
 const saveTimeout = time.Second
 
-// State survives a restart of the program, so that the runtime can continue without the server.
+// State survives a restart of the process, so that the runtime can continue without the server.
 type State struct {
 	// Desired is the current desired state. It also identifies the Unit.
 	Desired *runtimeapi.DesiredState `json:"desired,omitempty"`
-	// LocalDecision is the runtime's own decision to hold or complete the run, or nil.
+	// LocalDecision is nil if there is none.
 	LocalDecision *runtimeapi.LocalDecision `json:"latch,omitempty"`
 	// FailedStop is set from when the equipment fails to stop until a user sends CLEAR.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
@@ -156,7 +156,7 @@ func (f *StateFile) write(s State) error {
 	if err := os.Rename(f.path+".next", f.path); err != nil {
 		return err
 	}
-	// Sync the directory too, so that the rename survives a power cut.
+	// Sync the directory too, so that the rename survives a power failure.
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -12,8 +12,7 @@ import (
 // This file executes a Unit's sequences, such as "open the valve, wait until the flow is above 5, start the pump". A sequence runs once,
 // and ends at its first failed step. The single steps are in writestep.go and waitstep.go.
 //
-// The mode is a snapshot of what the runtime may do. Its epoch ends when the activity changes, for example by HOLD. That cancels the
-// running step.
+// The end of the epoch, for example by HOLD, cancels the running step.
 
 // runSequences executes each sequence that the mode begins, and the stop commands after it, until ctx ends.
 func (o *Outputs) runSequences(ctx context.Context) {

@@ -17,18 +17,10 @@ import (
 
 // After a run ends, for example by HOLD, operators need to know whether the equipment has really stopped. This file compares the readings
 // with the safe state. stopcommands.go and stopreport.go draw the conclusions. All callers hold the lock.
-//
-// Terms:
-//   - The safe state has two parts. Each Output has its safe value (its safe value), and the Unit's safeWhen conditions, such as "speed
-//     below 1", are true. The equipment must reach this state within the time to stop (safeWithin in the Unit's spec).
-//   - A condition is trusted unless a user has bypassed it. A trusted condition is supervised unless its device is out of service or
-//     belongs to another Unit. safeWhen is doubted if a supervised condition is false or has no usable value.
-//   - A pulse is a Command that the runtime must set back, like a push button. The pulse is open until then.
-//   - CLEAR is the command with which a user ends a failed stop.
 
 // stop is what the runtime knows about the safe state of its Unit.
 //
-// When the stop sequence has ended, round is set. Each call of assessStop then collects new inputs, advances state, and derives due,
+// When the stop sequence has ended, attempt is set. Each call of assessStop then collects new inputs, advances state, and derives due,
 // equipment and report. If the equipment keeps moving, failed is set and stays until CLEAR. After CLEAR, provingSince and proven follow
 // whether the equipment stays safe.
 type stop struct {
@@ -46,10 +38,10 @@ type stop struct {
 	report runtimeapi.Stop
 	// movedAt is the time of the last reading that has shown a movement after a standstill, or zero.
 	movedAt time.Time
-	// holdPlan is the digest of the stop's settings at the last assessment. An edit of these settings voids a confirmed stop.
+	// holdPlan is the digest of the stop's settings at the last assessment. An edit of these settings invalidates a confirmed stop.
 	holdPlan string
 	// exempt has the devices that were out of service at the last assessment, and the tags that were bypassed. The return of one of them
-	// voids a confirmed stop, because the confirmation did not cover it.
+	// invalidates a confirmed stop, because the confirmation did not cover it.
 	exempt []string
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
 	previousDeadline time.Time
@@ -90,9 +82,9 @@ func (o *Outputs) assessStop(now time.Time) {
 	// Check safeWhen again, because followService may have changed which devices are in service and thus supervised.
 	check := stopCheck{safeWhenCheck: m.checkSafeWhen(feedback, now)}
 	check.pulses, check.failures = o.openPulses()
-	// Do not judge if the monitor has the conditions of another config. That happens briefly during an edit, and at shutdown.
+	// Do not evaluate if the monitor has the conditions of another config. That happens briefly during an edit, and at shutdown.
 	canEvaluate := m.inCharge() && len(feedback) == len(m.config.Logic.SafeWhen)
-	// Begin with the result for a stop that cannot be judged yet. assessStopAttempt and reportStop may replace it.
+	// Begin with the result for a stop that cannot be evaluated yet. assessStopAttempt and reportStop may replace it.
 	s.due = nil
 	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
 	if s.attempt != nil && canEvaluate {
@@ -117,24 +109,24 @@ type stopCheck struct {
 	safeWhenCheck
 	// pulses are the open pulses of the devices in service.
 	pulses []*pulse
-	// failures has a message for each stop command or end of a pulse that a device refuses or does not answer.
+	// failures has a message for each stop command or end of a pulse that a device refuses or ignores.
 	failures []string
-	// attemptExpired is true once the round expects safeWhen to be true. It decides about the status and about repeating stop commands. The
-	// watchdogs follow isOverdue instead, which also grants the time that was left under a previous runtime.
+	// attemptExpired is true once the stop attempt expects safeWhen to be true. It decides about the status and about repeating stop
+	// commands. The watchdogs follow isOverdue instead, which also grants the time that was left under a previous runtime.
 	attemptExpired bool
 }
 
 // fails reports whether safeWhen is not true, or a device does not take a write.
 func (c stopCheck) fails() bool { return !c.met || len(c.failures) > 0 }
 
-// assessStopAttempt compares the present round with the readings, and decides which stop commands are due.
+// assessStopAttempt compares the current stop attempt with the readings, and decides which stop commands are due.
 func (o *Outputs) assessStopAttempt(check stopCheck, now time.Time) {
 	m := &o.current
 	s := &o.stop
 	a := s.attempt
 	check.failures = slices.Concat(a.evaluateDeliveries(m.plan, check.met, check.trusted), check.failures)
 	// If the Unit was already in a final state such as Held when this runtime took over (lateTakeover), the equipment should be safe by
-	// now. So a doubted safeWhen gets no new time to become true.
+	// now. So an uncertain safeWhen gets no new time to become true.
 	foundUnsafe := a.lateTakeover && check.uncertain
 	check.attemptExpired = a.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
 	a.recordCheck(check, now)
@@ -148,7 +140,7 @@ func (o *Outputs) assessStopAttempt(check stopCheck, now time.Time) {
 	s.equipment = o.describeEquipment(check)
 }
 
-// recordCheck moves the round between three states: still stopping, safe (safeSince is set) and not safe (notSafe is set).
+// recordCheck moves the stop attempt between three states: still stopping, safe (safeSince is set) and not safe (notSafe is set).
 func (a *stopAttempt) recordCheck(check stopCheck, now time.Time) {
 	a.lacksSensor = check.lacksSensor
 	// After a reading of a movement, a safe reading is a real change, and cannot be left over from before the stop command. A missing value
@@ -176,12 +168,12 @@ func (a *stopAttempt) recordCheck(check stopCheck, now time.Time) {
 	}
 }
 
-// stopInputs returns what safeWhen and the Outputs show during a round.
+// stopInputs returns what safeWhen and the Outputs show during a stop attempt.
 func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 	m := &o.current
 	a := o.stop.attempt
 	in := stopInputs{now: now, safeWithin: m.config.Logic.TimeToStop(), timeOver: o.isOverdue(now)}
-	// An earlier confirmation is void if a sensor's device is halted or exchanged, if a device refuses the end of a pulse, or if the stop
+	// An earlier confirmation is invalid if a sensor's device is halted or replaced, if a device refuses the end of a pulse, or if the stop
 	// now covers more than it did at the confirmation.
 	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrReplaced(f.Device) })
 	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*pulse).refused)
@@ -204,7 +196,7 @@ func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 	return in
 }
 
-// haltedOrReplaced reports whether a device has shown that it is halted or exchanged. The device may be nil.
+// haltedOrReplaced reports whether a device has shown that it is halted or replaced. The device may be nil.
 func haltedOrReplaced(d *values.Device) bool {
 	if d == nil {
 		return false

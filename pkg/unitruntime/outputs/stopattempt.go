@@ -12,27 +12,19 @@ import (
 // When a run ends, for example by HOLD, a sequence of steps sends stop commands to the devices. A device may miss its command, or the
 // equipment may keep moving. This file tracks which devices need their commands again, and how much time the equipment has left.
 //
-// Terms:
-//   - The goal is the sequence that ends the run: hold, stop, abort or complete.
-//   - safeWhen is the Unit's list of conditions that show a standstill, such as "speed below 1". Here, equipment is safe if they are true.
-//   - The time to stop is how long safeWhen may take to become true (safeWithin in the Unit's spec).
-//   - A repetition is a run of the stop sequence during a round, only for the devices whose commands are due.
-//   - A device's commands are owed until one attempt to send them has ended, and needed until the device has accepted them. They are due
-//     when it is time to send them: owed commands at once, and others when delivery.due asks for a retry.
-//
 // A stop command can itself make safeWhen false for a while. For example, safeWhen asks for the PLC's state "Stopped", and the PLC reacts
 // to each stop command with "Stopping". So only readings from after the last command can confirm a stop.
 
-// stopAttempt is the work to stop the equipment for one goal. A round begins when the goal's sequence has ended or failed. A new round
-// replaces it when a user repeats the command, as with a second HOLD.
+// stopAttempt is the work to stop the equipment for one goal. It begins when the goal's sequence has ended or failed. A new one replaces it
+// when a user repeats the command, as with a second HOLD.
 //
-//	sequence | repetition, if commands are owed | time to stop ............ | overdue
-//	         ^ the round begins                 ^ clockStart                ^ deadline
+//	sequence | repetition, for pending commands | time to stop ............ | overdue
+//	         ^ the attempt begins               ^ clockStart                ^ deadline
 //
 // At first, the equipment is neither safe nor unsafe. Readings that show safeWhen set safeSince. If they do not come by the deadline, or
 // the equipment starts again, notSafe is set instead and further repetitions follow.
 type stopAttempt struct {
-	// command is the ID of the user's last command when the round began. Another ID in the desired state begins a new round.
+	// command is the ID of the user's last command when the stop attempt began. Another ID in the desired state begins a new stop attempt.
 	command string
 	// deliveries has the attempts for each device that gets stop commands, by the name of its IOModule.
 	deliveries map[string]*delivery
@@ -46,7 +38,8 @@ type stopAttempt struct {
 	// lateTakeover is true if the Unit was already in a final state, such as Held, when this runtime took over. The equipment has then had
 	// its time to stop under the previous runtime. The flag is cleared by a repetition, or when the time begins again.
 	lateTakeover bool
-	// wroteAt is the time of the last stop command, or at first the beginning of the round. Earlier readings cannot confirm the stop.
+	// wroteAt is the time of the last stop command, or at first the beginning of the stop attempt. Earlier readings cannot confirm the
+	// stop.
 	wroteAt time.Time
 	// effectVisible is true if a safe reading counts directly after the last stop command. Normally it counts only settleDelay later,
 	// because the PLC may still show its previous state. That wait is unnecessary if the previous state was not safe, or if the sequence
@@ -93,7 +86,7 @@ func (m *mode) skipsCommands(module string) bool {
 	return false
 }
 
-// pendingStopAttempt returns a round in which all stop commands are due.
+// pendingStopAttempt returns a stop attempt in which all stop commands are due.
 func pendingStopAttempt(m *mode, now time.Time) *stopAttempt {
 	a := &stopAttempt{command: m.desired.Command, deliveries: map[string]*delivery{}, wroteAt: now}
 	for module := range m.commandedModules(m.goal) {
@@ -103,8 +96,8 @@ func pendingStopAttempt(m *mode, now time.Time) *stopAttempt {
 	return a
 }
 
-// newStopAttempt returns the first round for the goal. It starts with all stop commands owed, and then takes off those that the goal's
-// sequence has already sent or made unnecessary.
+// newStopAttempt returns the first stop attempt for the goal. It starts with all stop commands pending, and then takes off those that the
+// goal's sequence has already sent or made unnecessary.
 func newStopAttempt(m *mode, now time.Time) *stopAttempt {
 	a := pendingStopAttempt(m, now)
 	e := m.execution
@@ -120,10 +113,11 @@ func newStopAttempt(m *mode, now time.Time) *stopAttempt {
 	completing := !m.stopping() && !m.inherited()
 	switch {
 	case m.lateTakeover():
-		// The commands stay owed, because this runtime does not know which of them the previous runtime has delivered.
+		// The commands stay pending, because this runtime does not know which of them the previous runtime has delivered.
 		a.lateTakeover = true
 	case completing && e.Phase != v1alpha1.SequenceFailed:
-		// The complete sequence has run to its end, so the stop commands are neither owed nor needed. They are sent only if safeWhen fails.
+		// The complete sequence has run to its end, so the stop commands are neither pending nor needed. They are sent only if safeWhen
+		// fails.
 		for _, d := range a.deliveries {
 			*d = delivery{recovered: now}
 		}
@@ -131,14 +125,14 @@ func newStopAttempt(m *mode, now time.Time) *stopAttempt {
 		// This runtime has executed some or all steps of a hold, stop or abort sequence.
 		a.recordSentCommands(m, e, now)
 	}
-	// Begin the time to stop, unless it must wait for a repetition that sends the owed commands.
+	// Begin the time to stop, unless it must wait for a repetition that sends the pending commands.
 	if !a.hasPendingCommands() || a.lateTakeover {
 		a.clockStart = now
 	}
 	return a
 }
 
-// recordSentCommands records the stop commands that e, the execution of the goal's sequence, has sent. They are then no longer owed.
+// recordSentCommands records the stop commands that e, the execution of the goal's sequence, has sent. They are then no longer pending.
 func (a *stopAttempt) recordSentCommands(m *mode, e *execution, now time.Time) {
 	// done is the number of steps that need no other attempt. e.Step counts from 1, and includes a failed step. A failed write or wait
 	// must run again. An "until" step that has timed out need not, because a repetition goes on after a timeout anyway.
@@ -171,7 +165,7 @@ func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
 	return -1
 }
 
-// repeated returns the round that replaces a when a user repeats the command. All stop commands are owed again.
+// repeated returns the stop attempt that follows when a user repeats the command. All stop commands are pending again.
 func (a *stopAttempt) repeated(m *mode, atStandstill bool, now time.Time) *stopAttempt {
 	next := pendingStopAttempt(m, now)
 	switch {
@@ -186,8 +180,8 @@ func (a *stopAttempt) repeated(m *mode, atStandstill bool, now time.Time) *stopA
 	return next
 }
 
-// follow adapts the round to an edit of the config, which may add or remove devices. An edit must not act like a user's command. So an
-// added device is not owed its stop commands, and gets them only if safeWhen is not true.
+// follow adapts the stop attempt to an edit of the config, which may add or remove devices. An edit must not act like a user's command. So
+// an added device has no pending stop commands, and gets them only if safeWhen is not true.
 func (a *stopAttempt) follow(m *mode, now time.Time) {
 	modules := m.commandedModules(m.goal)
 	maps.DeleteFunc(a.deliveries, func(module string, _ *delivery) bool { return !modules[module] })

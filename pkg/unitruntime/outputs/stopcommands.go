@@ -9,9 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 )
 
-// This file decides which devices get their stop commands again, and which count as not taking them. A round tracks one stop of the Unit,
-// and has a delivery with the attempts for each device. The Unit's safeWhen conditions, such as "speed below 1", show whether the commands
-// have worked. safeWhen is doubted if a condition is false or has no usable value. All callers hold the lock.
+// This file decides which devices get their stop commands again, and which count as not taking them. All callers hold the lock.
 
 // retryInputs returns what safeWhen means for the repetition of stop commands.
 // safe and unsafe are not opposites: both are false while the runtime waits for a reading, and safe wins if both are true.
@@ -49,9 +47,9 @@ func (a *stopAttempt) dueCommands(p *plan, s retryInputs) map[string]bool {
 	return due
 }
 
-// evaluateDeliveries returns a message for each device that refuses or does not answer its stop commands. A device is excused if safeWhen
-// is true, and it has either accepted the commands earlier or its own sensor shows the standstill. If an excused device has refused its
-// commands, evaluateDeliveries marks them as no longer needed.
+// evaluateDeliveries returns a message for each device that refuses or does not respond to its stop commands. A device is exempt if
+// safeWhen is true, and it has either accepted the commands earlier or its own sensor shows the standstill. If an exempt device has refused
+// its commands, evaluateDeliveries marks them as no longer needed.
 func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []conditions.Feedback) []string {
 	var failures []string
 	for _, module := range slices.Sorted(maps.Keys(a.deliveries)) {

@@ -11,9 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
-// After its stop commands, equipment has a limited time to stop (safeWithin in the Unit's spec). This file keeps that time for a round,
-// the work to stop the equipment once. The time begins at round.clockStart, which is zero while the first run of the stop sequence is
-// awaited. A repetition runs that sequence for the devices whose commands are due. Commands are owed until one attempt has ended.
+// This file measures the time to stop (safeWithin) of a stop attempt. The time begins at clockStart, which is zero while the first run of
+// the stop sequence is awaited.
 
 // over reports whether the time to stop has run out at the given time.
 func (a *stopAttempt) over(at time.Time, timeToStop time.Duration) bool {
@@ -45,7 +44,7 @@ func (a *stopAttempt) restartTime(now time.Time) {
 }
 
 // beginRepetition records that a repetition begins, and returns the index of its first step. Only the first repetition resumes a failed
-// sequence in the middle, and only if commands are owed. All others begin at index 0.
+// sequence in the middle, and only if commands are pending. All others begin at index 0.
 func (a *stopAttempt) beginRepetition(timeToStop time.Duration, now time.Time) (resumeAt int) {
 	if a.hasPendingCommands() {
 		resumeAt = a.resumeAt

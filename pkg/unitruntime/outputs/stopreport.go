@@ -10,10 +10,6 @@ import (
 )
 
 // This file describes a stop for the Unit's status. All callers hold the lock.
-//
-// Equipment is safe if each Output has its safe value (its safe value), and the Unit's safeWhen conditions, such as "speed below 1", are
-// true. If a stop takes too long, the runtime pauses its periodic writes to the devices' watchdogs, so that the devices stop by themselves.
-// CLEAR is the user's command to resume these writes.
 
 // reportStop completes what the reported state shows of the stop.
 func (o *Outputs) reportStop(check stopCheck, now time.Time) {
@@ -28,7 +24,7 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	s.report.RecentlyMoved = s.attempt != nil && now.Sub(s.movedAt) < readPeriod+conditions.OffDelay
 	switch {
 	case s.failed != nil:
-		// A failed stop is not safe until CLEAR, even if the equipment stands still by now.
+		// A failed stop is not safe until CLEAR, even if the equipment is at standstill by now.
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
 	case s.inputs.safe() && o.watchdogMayRestart(check, now):
 		// The watchdog has just resumed, which may start the equipment again. Wait for readings that would show such a start.
@@ -91,7 +87,7 @@ func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
 	case !a.showsStandstill(), awaited:
 		return equipment(runtimeapi.EquipmentPending, all.messages)
 	case !all.met, len(unverified) > 0:
-		// The supervised equipment stands still, but nothing proves that for the rest.
+		// The supervised equipment is at standstill, but nothing proves that for the rest.
 		return equipment(runtimeapi.EquipmentUnsupervised, append(unverified, all.messages...))
 	case len(check.trusted) == 0 && len(a.deliveries) > 0:
 		return equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})

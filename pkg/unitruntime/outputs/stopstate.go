@@ -11,11 +11,8 @@ import (
 // A pump that was told to stop may keep running, or its sensor may fail. The runtime's last resort is to pause the watchdogs: it no longer
 // writes the changing value that the devices expect, so that they go to their own safe state. This file decides when to do that.
 //
-// Terms:
-//   - Equipment stands still if the Unit's safeWhen conditions, such as "speed below 1", are true, and no reading shows an Output away
-//     from its safe value (its safe value). Equipment moves if a reading of Good quality contradicts either.
-//   - safeWithin is the time that the equipment has to stop.
-//   - CLEAR is the user's command to resume paused watchdogs.
+// Equipment is at standstill if safeWhen is true, and no reading shows an Output away from its safe value. It moves if a reading of Good
+// quality contradicts either.
 
 // forgetMovementsAfter is how long equipment must stand still until its earlier movements no longer count.
 const forgetMovementsAfter = time.Minute
@@ -25,11 +22,11 @@ const forgetMovementsAfter = time.Minute
 //
 //	    ┌──────────── moves again ─────────┬─────────────────────────┐
 //	    ▼                                  │                         │
-//	stopPending ──── stands still ───► stopReached ── all safe ─► stopConfirmed
+//	stopPending ───── standstill ────► stopReached ── all safe ─► stopConfirmed
 //	    │                                  ▲
 //	safeWithin is over                     │
 //	    ▼                                  │
-//	stopOverdue ──── stands still ─────────┘
+//	stopOverdue ───── standstill ──────────┘
 //	    ▲
 //	  CLEAR
 //	    │
@@ -39,9 +36,9 @@ type stopPhase uint8
 const (
 	// stopPending: the equipment has time to stop.
 	stopPending stopPhase = iota
-	// stopOverdue: all watchdogs pause until the equipment stands still.
+	// stopOverdue: all watchdogs pause until the equipment is at standstill.
 	stopOverdue
-	// stopReached: the equipment stands still, but not all Outputs are known to have their safe values.
+	// stopReached: the equipment is at standstill, but not all Outputs are known to have their safe values.
 	stopReached
 	// stopConfirmed: the equipment has stood still with all safe values. The phase stays if readings fail later.
 	stopConfirmed
@@ -68,7 +65,7 @@ type contradiction struct {
 	tag     runtimeapi.TagKey
 	message string
 	readAt  time.Time
-	// delivered is true if the devices have answered the writes that should stop them. So the movement is not due to a lost request.
+	// delivered is true if the devices have responded to the writes that should stop them. So the movement is not due to a lost request.
 	delivered bool
 	// neverSafe is true for an Output that has not shown its safe value yet.
 	neverSafe bool
@@ -250,7 +247,7 @@ func (s *stopState) checkDeadline(in stopInputs) {
 
 // command records a user's HOLD, STOP or ABORT. repeated is true for a second HOLD, for example, and false for ABORT after HOLD.
 //
-// Equipment that stands still begins a new stop, because it may react to the command with a state that is not safe, such as Stopping.
+// Equipment that is at standstill begins a new stop, because it may react to the command with a state that is not safe, such as Stopping.
 // Moving equipment keeps its total after a repeated command, so that users cannot postpone the failure.
 func (s *stopState) command(repeated bool) {
 	if s.atStandstill() || !repeated {
@@ -262,8 +259,8 @@ func (s *stopState) command(repeated bool) {
 	}
 }
 
-// clear records CLEAR. Equipment that stands still first gets the stop again, so that its reaction to the stop does not look like a start
-// by a watchdog. If the equipment moves or cannot be observed, the trial begins at once.
+// clear records CLEAR. Equipment that is at standstill first gets the stop again, so that its reaction to the stop does not look like a
+// start by a watchdog. If the equipment moves or cannot be observed, the trial begins at once.
 func (s *stopState) clear(in stopInputs) {
 	next := stopState{clearing: true}
 	if s.pausesWatchdogs() {
@@ -292,7 +289,7 @@ func (s *stopState) beginProbation(now time.Time, safeWithin time.Duration) {
 type movingTime struct {
 	// earlier is the total of the movements that have ended.
 	earlier time.Duration
-	// since is the beginning of the present movement, or zero. readAt is its last reading.
+	// since is the beginning of the current movement, or zero. readAt is its last reading.
 	since, readAt time.Time
 }
 
@@ -300,13 +297,13 @@ type movingTime struct {
 // cannot fail a stop.
 func (t *movingTime) total() time.Duration { return t.earlier + max(t.readAt.Sub(t.since), 0) }
 
-// extend begins a movement now, or continues the present movement up to the reading at readAt.
+// extend begins a movement now, or continues the current movement up to the reading at readAt.
 func (t *movingTime) extend(readAt, now time.Time) {
 	t.since = cmp.Or(t.since, now)
 	t.readAt = readAt
 }
 
-// interrupt ends the present movement, and adds it to earlier. The movement counts until now, but at most for one readPeriod (1 s) after
+// interrupt ends the current movement, and adds it to earlier. The movement counts until now, but at most for one readPeriod (1 s) after
 // its last reading. For example, a movement that began at 0 s, was last read at 3 s and is interrupted at 9 s counts as 4 s.
 func (t *movingTime) interrupt(now time.Time) {
 	if !t.since.IsZero() {

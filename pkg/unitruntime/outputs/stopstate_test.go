@@ -14,7 +14,7 @@ import (
 //
 //	p  readings are pending        u  values are missing                  U  the same after safeWithin
 //	m  it moves despite its stop   M  the same after safeWithin           n  it moves, and has not got its stop
-//	e  it stands still             s  it also has all safe values         h  a device is halted
+//	e  it is at standstill         s  it also has all safe values         h  a device is halted
 //	w  a watchdog runs again       r  a user repeats the command          c  CLEAR
 const stopEvents = "puUmMneshwrc"
 

@@ -11,9 +11,6 @@ import (
 )
 
 // This file has the writes that a device's writer makes by itself when they are due: watchdog values, the ends of pulses, and refreshes.
-//
-// A point is a written tag with its history. Its level is the value that the device is expected to keep. An epoch is a period with one
-// activity, such as a run. A round tracks the stop commands after a run has ended.
 
 // do executes a task in the writer's goroutine. ctx ends with the current epoch. A queued request does not use ctx, because it may belong
 // to another epoch: a Setpoint that was requested in Idle must survive START.
@@ -30,15 +27,14 @@ func (w *writer) do(ctx context.Context, m *mode, next task) {
 	}
 }
 
-// feed writes the next value of a watchdog, the changing tag from which the device knows that the runtime works.
+// feed writes the next value of a watchdog.
 func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 	r := &request{kind: kindWatchdog, epoch: m.epoch}
 	w.locked(func() {
 		r.tag = p.tag
 		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
 		// A watchdog normally has the second highest priority on the line (Condition). Give it the highest (Hold) while stop steps run,
-		// because their reads have that priority and would crowd it out. They run before the stop has a round, and when the round repeats
-		// them.
+		// because their reads have that priority and would crowd it out. They run before the stop attempt begins, and in its repetitions.
 		stepsRun := w.stop.attempt == nil || w.stop.attempt.repeating
 		if m.goal.EndsWithSafeValues() && stepsRun {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
@@ -49,7 +45,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 	w.locked(func() { p.watchdog.record(started, r.tag.Period, w.device.Tolerance().FaultTime, result) })
 }
 
-// endPulse ends a pulse, like releasing a push button: it writes 0 to the Command, or false if the declared or last read type is bool.
+// endPulse ends a pulse: it writes 0 to the Command, or false if the declared or last read type is bool.
 func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 	r := &request{kind: kindPulse, value: "0", epoch: m.epoch, forHold: true}
 	w.locked(func() { r.tag = p.tag })
@@ -82,8 +78,8 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 	p.pulse = nil
 }
 
-// refresh writes a level again, for a device that falls back to its own value without periodic writes. A refresh must only preserve a
-// value that the device still has. Otherwise it could start equipment that someone has switched off.
+// refresh writes a commanded value again, for a device that falls back to its own value without periodic writes. A refresh must only
+// preserve a value that the device still has. Otherwise it could start equipment that someone has switched off.
 func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	r := &request{kind: kindRefresh, epoch: m.epoch}
 	var expected *commandedValue
@@ -92,7 +88,7 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 		if expected = p.commanded; expected != nil {
 			r.tag = p.tag
 			r.value = expected.value
-			// Any value but the safe value can start equipment, and so needs the server's permission (the lease).
+			// Any value but the safe value can start equipment, and so needs the lease.
 			r.needsLease = !p.atSafeValue()
 			compared = p.compared()
 		}
@@ -116,8 +112,8 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	}
 }
 
-// checkRefresh reports whether the request r may refresh the expected level. The value must be within its range. If the tag can be compared
-// with readings, a new reading from the right device must also show the level.
+// checkRefresh reports whether the request r may refresh the commanded value. The value must be within its range. If the tag can be
+// compared with readings, a new reading from the right device must also show the commanded value.
 func (w *writer) checkRefresh(ctx context.Context, r *request, p *point, expected *commandedValue, compared bool) bool {
 	began := w.now()
 	limits, _ := w.device.KnownRange(r.tag)
@@ -139,7 +135,8 @@ func (w *writer) checkRefresh(ctx context.Context, r *request, p *point, expecte
 	return p.hasShown(expected, began)
 }
 
-// hasShown reports whether v is still the point's level, a reading at or after since has shown it, and no later reading has differed.
+// hasShown reports whether v is still the point's commanded value, a reading at or after since has shown it, and no later reading has
+// differed.
 func (p *point) hasShown(v *commandedValue, since time.Time) bool {
 	shown := v.differences == 0 && !v.shownAt.Before(since)
 	return shown && p.commanded == v

@@ -11,14 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// The mode is everything that decides what the runtime may write: the desired state from the server, the config, the progress of a
-// sequence, and the latch (the runtime's own decision to end a run). This file applies a change of the mode. After HOLD, for example, it
-// cancels the writes of the run. When the hold sequence has ended, it makes the safe values (the safe values of the Outputs) due.
-//
-// Terms:
-//   - An epoch is a period with one activity, such as running or executing a sequence. Its end cancels its writes.
-//   - The mode "holds" after the sequence of a hold, stop, abort or completion has ended.
-//   - A round is one effort to bring the equipment to a standstill while the mode holds. It tracks the stop commands and their deadline.
+// This file applies a change of the mode. After HOLD, for example, it cancels the writes of the run. When the hold sequence has ended, it
+// makes the safe values due.
 
 // transition is one change of the mode. Its predicates name the events that a change can contain.
 type transition struct {
@@ -26,11 +20,11 @@ type transition struct {
 	now           time.Time
 }
 
-// becameActive reports whether this runtime has just become the active one with a config. After a restart of the program, the desired
+// becameActive reports whether this runtime has just become the active one with a config. After a restart of the process, the desired
 // state that names it may come from the state file.
 func (t transition) becameActive() bool { return t.after.inCharge() && !t.before.inCharge() }
 
-// tookOver is like becameActive, but the desired state must come from the server (fresh).
+// tookOver is like becameActive, but the desired state must come from the server.
 func (t transition) tookOver() bool {
 	confirmed := func(m *mode) bool { return m.inCharge() && m.fromServer }
 	return confirmed(t.after) && !confirmed(t.before)
@@ -78,8 +72,8 @@ func (t transition) safeValuesBegan() bool { return t.after.enforced && !t.befor
 // update calls change on the mode, and applies all consequences under the same lock. Each stage uses the results of the earlier ones:
 //  1. Begin or end a sequence, and pass the new state on to the event log and to the result of the run.
 //  2. Replace the epoch, and decide whether the safe values are enforced.
-//  3. Update the round, and what is expected of each device and tag. A runtime that has just become active also inherits the devices that
-//     are out of service, and the open pulses.
+//  3. Update the stop attempt, and what is expected of each device and tag. A runtime that has just become active also inherits the devices
+//     that are out of service, and the open pulses.
 //  4. Evaluate whether the equipment has stopped.
 func (o *Outputs) update(change func(*mode)) {
 	defer o.options.Changes.Notify()
@@ -92,7 +86,7 @@ func (o *Outputs) update(change func(*mode)) {
 	t := transition{before: &before, after: m, now: o.now()}
 	m.schedule(&before, t.now)
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
-	// A latch ends Running at once, because the equipment stops even if the server has not changed the desired state.
+	// A local decision ends Running at once, because the equipment stops even if the server has not changed the desired state.
 	o.options.SetRunning(desired.State == isa88.Running && m.decision == nil)
 	o.options.Events.Observe(m.inCharge(), m.switchedOver, desired.OpenRun())
 	o.result.follow(m, t.now)
@@ -143,7 +137,8 @@ func (t transition) followEpoch(revision int64) {
 	}
 }
 
-// followStopAttempt begins, adapts or ends the round. With each new round, all safe values are due again. The caller holds the lock.
+// followStopAttempt begins, adapts or ends the stop attempt. With each new stop attempt, all safe values are due again. The caller holds
+// the lock.
 func (o *Outputs) followStopAttempt(t transition) {
 	m := t.after
 	if t.safeValuesBegan() {
@@ -154,7 +149,7 @@ func (o *Outputs) followStopAttempt(t transition) {
 	}
 	switch previous := o.stop.attempt; {
 	case !m.holds():
-		// There is no round during a run or a sequence. Safe values can still begin here, if a stop sequence directly follows a hold
+		// There is no stop attempt during a run or a sequence. Safe values can still begin here, if a stop sequence directly follows a hold
 		// sequence.
 		o.stop.attempt = nil
 		if t.safeValuesBegan() {
@@ -180,8 +175,8 @@ func (p *plan) beginHold() {
 	}
 }
 
-// inheritPulses makes the end of each pulse due. A pulse is a Command that the runtime sets and then sets back, like a push button. The
-// previous runtime may have ended while the button was pressed. The caller holds the lock.
+// inheritPulses makes the end of each pulse due. The previous runtime may have ended while the button was pressed. The caller holds the
+// lock.
 func (m *mode) inheritPulses(now time.Time) {
 	for w, p := range m.points() {
 		switch {

@@ -9,12 +9,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file describes the Unit to the rest of the runtime, such as its alarms. The desired state is what the server asks for. A latch is
-// the runtime's own decision to hold or complete a run.
+// This file describes the Unit to the rest of the runtime, such as its alarms.
 
 // UnitStatus is what the runtime knows about its Unit and about its own role.
 type UnitStatus struct {
-	// State is that of the desired state, or Holding or Completing after the runtime's own decision. It is empty without a desired state.
+	// State is that of the desired state, or Holding or Completing after a local decision. It is empty without a desired state.
 	State isa88.State
 	// HeldLocally is true if the runtime has decided by itself to hold the Unit.
 	HeldLocally bool

@@ -18,8 +18,8 @@ import (
 // This file handles the values that users write, such as a new speed from the console. Users may write while the Unit is Running. They may
 // write Setpoints also in Idle and Held, to prepare the next run.
 //
-// Each write needs the lease, the server's short-lived permission for this runtime to start equipment. Each write also belongs to an
-// epoch, a period such as one run. The end of the epoch cancels the write, so that a user's value cannot arrive after a hold.
+// Each write needs the lease, and belongs to an epoch. The end of the epoch cancels the write, so that a user's value cannot arrive after a
+// hold.
 
 // Write writes users' values. It refuses the whole request unless the mode allows each of them. Otherwise each write has its own result.
 // Writes to one device are sent in the order of the request, writes to different devices concurrently.
@@ -99,7 +99,7 @@ func (m *mode) awaitsSetpoints() bool {
 func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time) *wire.Error {
 	switch {
 	case m.decision.Holds():
-		// A latch is the runtime's own decision to hold or complete the run. The server may not know of it yet.
+		// The server may not know of the local decision yet.
 		return conflict("the runtime holds the Unit: %s", m.decision.Causes[0].Message)
 	case !m.fromServer:
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
@@ -113,7 +113,7 @@ func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time)
 	case m.awaitsSetpoints():
 		return conflict("Setpoints from before the start are still being written; try again")
 	case request.Revision != 0 && request.Revision < m.revision:
-		// The server accepted the request before the present epoch began. Revision 0 disables this check.
+		// The server accepted the request before the current epoch began. Revision 0 disables this check.
 		return conflict("the Unit has restarted since the request; write again if you still want the values")
 	}
 	for _, write := range request.Writes {

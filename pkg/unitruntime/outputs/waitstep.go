@@ -83,7 +83,7 @@ func (o *Outputs) readAll(ctx context.Context, keys []runtimeapi.TagKey, forHold
 }
 
 // readNow reads tags on the first path that works, and reports whether any did. It returns no values, because the store delivers the
-// readings to the conditions and the writers. It does not read from exchanged hardware, or through a driver that hangs (Stalled).
+// readings to the conditions and the writers. It does not read from replaced hardware, or through a driver that hangs (Stalled).
 func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold bool) bool {
 	if forHold {
 		ctx = driver.With(ctx, driver.Options{Hold: true})

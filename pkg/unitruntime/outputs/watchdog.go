@@ -11,7 +11,7 @@ import (
 
 // A device can expect a tag, its watchdog, to change periodically. If the changes end, the device assumes that the runtime has failed, and
 // stops its equipment. To feed a watchdog is to write its next value. The runtime also pauses the feeding on purpose, as a last resort if
-// a device does not take its stop commands or its safe values (the safe values of its Outputs).
+// a device does not take its stop commands or its safe values.
 
 // watchdog is the history of the writes to one watchdog tag.
 type watchdog struct {
@@ -38,7 +38,8 @@ func nextValue(dataType driver.DataType, count uint64) string {
 	return strconv.FormatUint(next, 10)
 }
 
-// record records the result of a write, and schedules the next write. faultTime is how long the device may be silent until it is lost.
+// record records the result of a write, and schedules the next write. faultTime is how long the device may be unresponsive until it is
+// lost.
 func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, result writeResult) {
 	switch {
 	case result.superseded():
@@ -48,8 +49,8 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 	default:
 		dog.due = started.Add(min(period, retryDelay))
 		dog.failingSince = cmp.Or(dog.failingSince, started)
-		// Report a refusal at once, but silence only after faultTime and one more retry. A device that is completely silent has its own
-		// alarm by then. So this report is for a device that answers other requests, and ignores only the watchdog.
+		// Report a refusal at once, but missing responses only after faultTime and one more retry. A device that is completely unresponsive
+		// has its own alarm by then. So this report is for a device that responds to other requests, and ignores only the watchdog.
 		ignored := started.Sub(dog.failingSince) > faultTime+retryDelay
 		if result.response == refused || ignored {
 			dog.failure = outputProblem{result.outcome(), result.problem().message}
@@ -58,7 +59,7 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 }
 
 // feeds reports whether the watchdogs of one device get new values. points are the written tags of the device. The first case that applies
-// decides. A lost server does not pause the watchdogs, because the runtime can still stop the equipment by itself.
+// decides. A server failure does not pause the watchdogs, because the runtime can still stop the equipment by itself.
 func feeds(points []*point, c writeInputs) bool {
 	switch {
 	case c.authority < fenced:
@@ -66,7 +67,7 @@ func feeds(points []*point, c writeInputs) bool {
 		// values from this runtime could hide a failure of the runtime that is really active.
 		return false
 	case c.link == linkDown, c.stop == stopFailed:
-		// The device is lost or exchanged. Or the equipment has failed to stop, and a user must first send the command CLEAR.
+		// The device is lost or replaced. Or the equipment has failed to stop, and a user must first send the command CLEAR.
 		return false
 	case c.service == awaitingStop:
 		// The device was taken out of service before it had stopped. Feed it only while it shows that it has stopped.
@@ -76,7 +77,7 @@ func feeds(points []*point, c writeInputs) bool {
 		// accept no other write until their watchdog runs.
 		return true
 	case c.stop == stopOverdue, c.link == linkIgnoresStop:
-		// The equipment has not stopped in time, or the device does not answer its stop commands. Let the watchdog stop the equipment.
+		// The equipment has not stopped in time, or the device does not respond to its stop commands. Let the watchdog stop the equipment.
 		return false
 	}
 	// Check the Outputs that must have their safe values now. During a run there are none.

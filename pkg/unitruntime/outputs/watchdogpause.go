@@ -49,7 +49,7 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 		w.pausedSince = since
 		return false
 	case !feeds(w.points, c):
-		// The runtime withholds the values. Report that only for a device that answers, and not for a short, normal gap.
+		// The runtime withholds the values. Report that only for a device that responds, and not for a short, normal gap.
 		w.pausedSince = since
 		certain := pausedLong || c.stop == stopOverdue
 		return certain && !w.device.State().Failing

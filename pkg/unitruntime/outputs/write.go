@@ -18,12 +18,6 @@ import (
 //
 //	step, user's value:           submit → enqueue → (the writer's goroutine) serve → write → send → admit → driver
 //	watchdog, pulse, refresh:     feed, endPulse or refresh → write → send → admit → driver
-//
-// Terms:
-//   - An epoch is a period with one activity, such as a run or a sequence. Its end supersedes (cancels) its writes.
-//   - The lease is the server's permission to start equipment. It expires within seconds, so that two runtimes never both have it.
-//   - A path is a connection to the device, either direct or through its probe pod. A route selects the usual path or the other one.
-//   - A safe value is the safe value of an Output.
 
 // noChannels is the number of channels that a write reads. The time limit of a driver's call grows with that number.
 const noChannels = 0
@@ -106,7 +100,7 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 	if err != nil {
 		return invalid(reasonInvalid, "%q %s", r.value, err)
 	}
-	// Wait until this write cannot overtake an earlier write that the probe has not answered.
+	// Wait until this write cannot overtake an earlier write that the probe has not responded to.
 	if !w.device.AwaitProbeWrite(ctx, path) {
 		return writeResult{notSent, errSuperseded}
 	}
@@ -176,7 +170,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	if r.needsLease && mayHaveArrived {
 		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.uncertain())
 	}
-	// After an edit during the write, the value went to the tag's previous address. If the tag is refreshed but never read back (blind),
+	// After an edit during the write, the value went to the tag's previous address. If the tag is refreshed but never read back,
 	// give up the value, because a refresh at the new address could start equipment.
 	edited := !d.SameSource(w.device) || !p.tag.SameHold(r.tag)
 	if edited && p.openLoop() {

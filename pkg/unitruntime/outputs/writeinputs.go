@@ -8,13 +8,7 @@ import (
 )
 
 // What the runtime may write to a device depends on the runtime's role, the state of the Unit, and the health of the device. This file
-// condenses each of these into a small enumeration, and collects them in the snapshot circumstances.
-//
-// Terms:
-//   - A safe value is the safe value of an Output. To enforce it means to write it, read it back, and correct it.
-//   - To feed a watchdog means to write a changing value. A device that is not fed goes to its own safe state.
-//   - safeWithin is the time that the Unit's equipment has to stop.
-//   - A device is owed a stop if a user took it out of service before its equipment had stopped. The runtime still sends that stop.
+// condenses each of these into a small enumeration, and collects them in the snapshot write inputs.
 
 // authority is what this runtime may write. A Unit can have two runtime pods during a failover, and the server names one of them as active.
 // Each value allows all that the lower values allow.
@@ -23,7 +17,7 @@ type authority uint8
 const (
 	// standby: another runtime is active. This one writes only safe values and the ends of pulses.
 	standby authority = iota
-	// restored: the program has restarted, and knows only from its state file that it was active. It also sends stop commands, and
+	// restored: the process has restarted, and knows only from its state file that it was active. It also sends stop commands, and
 	// refreshes safe values.
 	restored
 	// fenced: the server has named this runtime as active, but the runtime has no valid lease. It also feeds watchdogs.
@@ -51,9 +45,9 @@ type link uint8
 
 const (
 	linkUp link = iota
-	// linkIgnoresStop: the device does not answer its stop commands.
+	// linkIgnoresStop: the device does not respond to its stop commands.
 	linkIgnoresStop
-	// linkDown: the device is disconnected, or a device with another identity answers at its address.
+	// linkDown: the device is disconnected, or a device with another identity responds at its address.
 	linkDown
 )
 
@@ -67,7 +61,7 @@ const (
 	graceRunning
 	// graceAfterClear: a user has just sent CLEAR, which resumes all watchdogs for safeWithin.
 	graceAfterClear
-	// graceOnProbation: a device that is owed a stop appears stopped. Its watchdog is fed to test whether the equipment stays stopped.
+	// graceOnProbation: a device that has a pending stop appears stopped. Its watchdog is fed to test whether the equipment stays stopped.
 	graceOnProbation
 )
 
@@ -106,7 +100,7 @@ func (c *writeInputs) enforcesAny() bool {
 	return c.phase == phaseSafeValues || len(c.runOn.enforced) > 0
 }
 
-// awaitsPendingStop reports whether the device does not yet show the effect of a stop that it is owed.
+// awaitsPendingStop reports whether the device does not yet show the effect of its pending stop.
 func (c *writeInputs) awaitsPendingStop() bool {
 	return c.service == awaitingStop && c.grace != graceOnProbation
 }
@@ -137,17 +131,17 @@ func (m *mode) phase() phase {
 	}
 }
 
-// goals returns circumstances in which only phase and runOn are set. That is enough for enforces and enforcesAny. The caller holds the
+// goals returns write inputs in which only phase and runOn are set. That is enough for enforces and enforcesAny. The caller holds the
 // lock.
 func (w *writer) goals() writeInputs {
-	// A device that is owed a stop gets its safe values in every state of the Unit.
+	// A device that has a pending stop gets its safe values in every state of the Unit.
 	if w.service.state == awaitingStop {
 		return writeInputs{phase: phaseSafeValues}
 	}
 	return writeInputs{phase: w.current.phase(), runOn: w.current.runOn}
 }
 
-// writeInputs returns the present circumstances. The caller holds the lock.
+// writeInputs returns the current write inputs. The caller holds the lock.
 func (w *writer) writeInputs() writeInputs {
 	m := &w.current
 	c := w.goals()
@@ -176,7 +170,7 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 	if enforcing {
 		in.lost = w.hold.paths.unreachable
 	}
-	// If other hardware answers at the address, the expected device counts as lost.
+	// If other hardware responds at the address, the expected device counts as lost.
 	if err := d.Replaced(); err != nil {
 		in.lost = problemOf(err)
 	}
@@ -185,8 +179,8 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 	}
 	in.aliveAt = d.AliveAt()
 	in.readPeriod = readPeriod
-	// Follow the pace of a slow line only while the device responds. A silent device is polled less often, and that must not keep its
-	// last reading valid for longer.
+	// Follow the pace of a slow line only while the device responds. An unresponsive device is polled less often, and that must not keep
+	// its last reading valid for longer.
 	if !d.State().Failing {
 		in.readPeriod = max(readPeriod, d.Pace().Period)
 	}

@@ -12,9 +12,6 @@ import (
 )
 
 // Steps and users' values come from other goroutines than the one that writes to the device. This file queues them for that goroutine.
-//
-// A write that can start equipment first waits for the lease, the server's short-lived permission. Each write belongs to an epoch, such as
-// one run. The end of the epoch supersedes (cancels) the write.
 
 // submit lets the writer of a device send a step or a user's value, and waits for the result.
 func (w *writer) submit(ctx context.Context, d *values.Device, r *request) writeResult {

@@ -14,18 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// A write of a run, such as "pump on", must never arrive after the "pump off" that ends the run. And a silent device must not delay the
-// others. So each device has one writer, which sends one write at a time. This file has the writer's loop, and keeps the writer's
+// A write of a run, such as "pump on", must never arrive after the "pump off" that ends the run. And an unresponsive device must not delay
+// the others. So each device has one writer, which sends one write at a time. This file has the writer's loop, and keeps the writer's
 // knowledge up to date after reconnects.
-//
-// Terms:
-//   - A point is a written tag with its history. Its level is the value that the device is expected to keep.
-//   - A safe value is the safe value of an Output. After a run has ended, the writer enforces the safe values: it writes them, reads them
-//     back and corrects them. A new round of this work begins with each hold, and when a user repeats the command.
-//   - A task is any other write: a user's value, a step, a watchdog value, the end of a pulse or a refresh.
-//   - A pulse is a Command that is set back after a time, like a push button.
-//   - A refresh repeats a level for a device that would otherwise fall back to its own value. A point is blind if it is refreshed with
-//     another value than its safe value, and no reading would show such a fallback.
 
 // readPeriod is the time between two reads of an output while the Unit holds, if its line has time for that.
 const readPeriod = time.Second
@@ -64,14 +55,14 @@ type writer struct {
 	pausedSince time.Time
 }
 
-// deviceHold is the state of one device during one round of a hold.
+// deviceHold is the state of one device during one stop attempt.
 type deviceHold struct {
 	// reconnected is the time of the last reconnect that catchUp has handled. resumed is the same for a halted program that runs again.
 	// They make catchUp react to each event only once.
 	reconnected, resumed time.Time
 	// paths has the results of the attempts to reach the device, directly or through its probe.
 	paths paths
-	// generation numbers the rounds, so that the late result of a write from an earlier round can be ignored.
+	// generation counts the calls of beginHold, so that the late result of an earlier write can be ignored.
 	generation int
 }
 
@@ -223,11 +214,11 @@ func (w *writer) sleepDuration() time.Duration {
 	return min(limit, max(next.at.Sub(w.now()), 0))
 }
 
-// catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, an exchange
-// of the hardware, or a gap in the refreshes. It returns the snapshot from which the next write is decided. The caller holds the lock.
+// catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, a hardware
+// replacement, or a gap in the refreshes. It returns the snapshot from which the next write is decided. The caller holds the lock.
 func (w *writer) catchUp() writeInputs {
 	if d := w.device; d != nil {
-		// Write all safe values again, because a restarted program or exchanged hardware may not have them.
+		// Write all safe values again, because a restarted program or replaced hardware may not have them.
 		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Replaced() != nil {
 			w.hold.resumed = resumed
 			w.forgetHold()
@@ -269,7 +260,7 @@ func (w *writer) pointOf(t *config.Tag) *point {
 	return nil
 }
 
-// beginHold begins a round: all safe values and the ends of all open pulses are due again. The caller holds the lock.
+// beginHold begins a generation: all safe values and the ends of all open pulses are due again. The caller holds the lock.
 func (w *writer) beginHold() {
 	w.hold = deviceHold{resumed: w.hold.resumed, generation: w.hold.generation + 1}
 	w.forgetHold()
@@ -306,7 +297,7 @@ func (w *writer) forgetHold() {
 	}
 }
 
-// recordReconnect records at each Output that the device answers again, and may have restarted. failedAt is the end of the failure. The
+// recordReconnect records at each Output that the device responds again, and may have restarted. failedAt is the end of the failure. The
 // caller holds the lock.
 func (w *writer) recordReconnect(failedAt time.Time) {
 	if failedAt.After(w.hold.reconnected) {

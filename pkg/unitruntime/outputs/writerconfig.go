@@ -11,9 +11,6 @@ import (
 
 // This file gives a new config to the writer of a device. The writer has a point for each written tag, with the history of its writes. An
 // edit must erase the part of that history that no longer proves anything.
-//
-// A safe value is the safe value of an Output. A level is the value that the device is expected to keep, and a refresh writes it again. A
-// point is blind if no reading would show that the device has lost its refreshed level.
 
 // apply takes the device and the tags from a new config. all are the written tags, and held are those of them with a safe value, in the
 // declared order. A tag keeps its point unless its role has changed. The caller holds the lock.
@@ -83,8 +80,8 @@ func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
 	sameRequest := sameTag && device == sameWrites
 	refreshGoesOn := sameRequest && p.tag.RefreshPeriod > 0
 	p.tag = t
-	// Give up the level of a blind point unless exactly the same refresh continues. It is unknown whether the edited target has the value,
-	// so a refresh could start equipment.
+	// Give up the commanded value of an open-loop point unless exactly the same refresh continues. It is unknown whether the edited target
+	// has the value, so a refresh could start equipment.
 	if p.openLoop() && !refreshGoesOn {
 		p.lose(causeEdit, now)
 	}

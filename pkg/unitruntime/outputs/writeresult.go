@@ -53,7 +53,7 @@ func invalid(reason driver.Reason, format string, args ...any) writeResult {
 }
 
 // resultOf classifies the error of a driver's Write. The class decides about the retries of safe values and stop commands: a refused write
-// is repeated only a few times, but an unanswered one without a limit. notSent allows an attempt on the other path.
+// is repeated only a few times, but one without a response without a limit. notSent allows an attempt on the other path.
 func resultOf(err error) writeResult {
 	e, typed := errors.AsType[*driver.Error](err)
 	switch {
@@ -65,7 +65,7 @@ func resultOf(err error) writeResult {
 	case typed && e.Responded:
 		return writeResult{refused, err}
 	case values.Responded(err):
-		// A driver or a probe has rejected the value. The path works, but the device itself has given no answer.
+		// A driver or a probe has rejected the value. The path works, but the device itself has not responded.
 		return writeResult{noResponse, err}
 	case !driver.MaybeDone(err):
 		return writeResult{notSent, err}

@@ -16,13 +16,6 @@ import (
 )
 
 // This file executes a step that writes a tag, such as "start the pump".
-//
-// Terms:
-//   - Safe values are the safe values of the Outputs. They are written after each sequence that ends a run.
-//   - forHold marks the writes of such a sequence. They have priority, and may use both paths to a device: the direct connection and the
-//     probe pod.
-//   - The lease is the server's short-lived permission to start equipment.
-//   - A pulse is a Command that is set back after a time, like a push button.
 
 // writeStep executes a write step, and records it as an event. If the step begins a pulse, writeStep also waits for the end of the pulse.
 func (o *Outputs) writeStep(
@@ -67,7 +60,8 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 	}
 	limits, _ := d.KnownRange(t)
 	if r.forHold {
-		// Limit the time, and do not ask the device for its range. A silent device must not delay the safe values of the others for long.
+		// Limit the time, and do not ask the device for its range. An unresponsive device must not delay the safe values of the others for
+		// long.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(driver.With(ctx, driver.Options{Hold: true}), stopStepTimeout(d, m))
 		defer cancel()

@@ -327,11 +327,11 @@ func TestStateFile(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, inJSON(want), inJSON(got))
 		for name, text := range map[string]string{
-			"truncated file":                  `{"desired":{"uid":"u","revision":1,"state":"Runn`,
-			"an unknown state":                `{"desired":{"uid":"u","revision":1,"state":"Flying"}}`,
-			"a latch without a desired state": `{"latch":{"id":"l"}}`,
-			"JSON number":                     `7`,
-			"empty file":                      ``,
+			"truncated file":                     `{"desired":{"uid":"u","revision":1,"state":"Runn`,
+			"an unknown state":                   `{"desired":{"uid":"u","revision":1,"state":"Flying"}}`,
+			"a decision without a desired state": `{"latch":{"id":"l"}}`,
+			"JSON number":                        `7`,
+			"empty file":                         ``,
 		} {
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 			state, err := f.Load()

@@ -16,8 +16,8 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		state isa88.State
-		// serverAway: no desired state since before the end. deviceLost: one device does not answer.
-		serverAway, deviceLost bool
+		// serverDown: no desired state since before the end. deviceLost: one device does not respond.
+		serverDown, deviceLost bool
 		// then is the state that the server sends 5 s after the program is asked to end.
 		then isa88.State
 		// least and most limit how long the program continues.
@@ -43,17 +43,17 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 			written: true,
 		},
 		{name: "runs, and then becomes inactive", state: isa88.Running, then: isa88.Idle, least: 5 * time.Second, most: 7 * time.Second},
-		{name: "runs without the server", state: isa88.Running, serverAway: true, most: 2 * time.Second, written: true},
+		{name: "runs without the server", state: isa88.Running, serverDown: true, most: 2 * time.Second, written: true},
 		{
 			name:       "runs without the server and a device",
 			state:      isa88.Running,
-			serverAway: true,
+			serverDown: true,
 			deviceLost: true,
 			least:      runtimeapi.EndLimit,
 			most:       runtimeapi.EndLimit,
 			written:    true,
 		},
-		{name: "inactive without the server", state: isa88.Idle, serverAway: true},
+		{name: "inactive without the server", state: isa88.Idle, serverDown: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -64,7 +64,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 					s.putState(1, c.state, "")
 				}
 				after(2 * time.Second)
-				if c.serverAway {
+				if c.serverDown {
 					stop()
 					after(runtimeapi.ContactTimeout + time.Second)
 				} else {
@@ -84,7 +84,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 					s.putState(2, c.then, "")
 				}
 				for len(ended) == 0 {
-					if !c.serverAway {
+					if !c.serverDown {
 						s.takeEvents()
 					}
 					after(watchPeriod / 5)

@@ -50,7 +50,7 @@ func (s *site) holding() string {
 
 // Req: S-02
 func TestSafeValuesUseOtherPathAfterLoss(t *testing.T) {
-	silent := &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
+	timeout := &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no response")}
 	busy := &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("too many requests at once")}
 	for _, c := range []struct {
 		name   string
@@ -62,10 +62,10 @@ func TestSafeValuesUseOtherPathAfterLoss(t *testing.T) {
 		{"lost probe", true, probeLost, time.Minute},
 		{"probe lost just now", true, probeLost, 0},
 		{"probe lost for a second", true, probeLost, time.Second},
-		{"probe without its device", true, silent, time.Minute},
+		{"probe without its device", true, timeout, time.Minute},
 		{"busy probe", true, busy, 0},
 		{"device lost for the runtime but not for the probe", false, linkDown, time.Minute},
-		{"device lost just now for the runtime but not for the probe", false, silent, 0},
+		{"device lost just now for the runtime but not for the probe", false, timeout, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {

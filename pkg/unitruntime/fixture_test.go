@@ -60,9 +60,9 @@ type fakeDevice struct {
 	ignored   map[string]bool
 	onIgnored func()
 	identity  driver.Identity
-	// answer is the result of a check.
-	answer  driver.CheckResult
-	onWrite func(address string, value any)
+	// checkResult is the result of a check.
+	checkResult driver.CheckResult
+	onWrite     func(address string, value any)
 	// onRead can change each sample.
 	onRead func(address string, sample *driver.Sample)
 }
@@ -115,7 +115,7 @@ func (f *fakeDevice) Check(ctx context.Context) (driver.CheckResult, error) {
 	err := f.enter(ctx, func() chan struct{} { f.checks++; return f.hangs })
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.answer, err
+	return f.checkResult, err
 }
 
 func (f *fakeDevice) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
@@ -320,7 +320,7 @@ func (s *site) boot() {
 		PodUID: s.pod,
 		NewID: func() string {
 			s.ids++
-			return fmt.Sprintf("latch-%d", s.ids)
+			return fmt.Sprintf("decision-%d", s.ids)
 		},
 		StateFile: s.state,
 		Namespace: "site-a",

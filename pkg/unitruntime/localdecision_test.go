@@ -17,20 +17,20 @@ func TestLocalDecisionNeedsLostServerAndLostDevice(t *testing.T) {
 	for _, c := range []struct {
 		name                     string
 		state                    isa88.State
-		serverAway, deviceLost   bool
+		serverDown, deviceLost   bool
 		unrequired, beforeTheEnd bool
-		latched                  bool
+		heldLocally              bool
 	}{
 		{name: "nothing lost", state: isa88.Running},
-		{name: "only the server lost", state: isa88.Running, serverAway: true},
+		{name: "only the server lost", state: isa88.Running, serverDown: true},
 		{name: "only a device lost", state: isa88.Running, deviceLost: true},
-		{name: "both, in Running", state: isa88.Running, serverAway: true, deviceLost: true, latched: true},
-		{name: "both, in Restarting", state: isa88.Restarting, serverAway: true, deviceLost: true, latched: true},
-		{name: "both, in Idle", state: isa88.Idle, serverAway: true, deviceLost: true},
-		{name: "both, in Held", state: isa88.Held, serverAway: true, deviceLost: true},
-		{name: "both, in Completing", state: isa88.Completing, serverAway: true, deviceLost: true},
-		{name: "both, in Stopped", state: isa88.Stopped, serverAway: true, deviceLost: true},
-		{name: "server lost, and a device without tags", state: isa88.Running, serverAway: true, deviceLost: true, unrequired: true},
+		{name: "both, in Running", state: isa88.Running, serverDown: true, deviceLost: true, heldLocally: true},
+		{name: "both, in Restarting", state: isa88.Restarting, serverDown: true, deviceLost: true, heldLocally: true},
+		{name: "both, in Idle", state: isa88.Idle, serverDown: true, deviceLost: true},
+		{name: "both, in Held", state: isa88.Held, serverDown: true, deviceLost: true},
+		{name: "both, in Completing", state: isa88.Completing, serverDown: true, deviceLost: true},
+		{name: "both, in Stopped", state: isa88.Stopped, serverDown: true, deviceLost: true},
+		{name: "server lost, and a device without tags", state: isa88.Running, serverDown: true, deviceLost: true, unrequired: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -44,7 +44,7 @@ func TestLocalDecisionNeedsLostServerAndLostDevice(t *testing.T) {
 				after(10 * time.Second)
 				_ = io.writes()
 				_ = drive.writes()
-				if !c.serverAway {
+				if !c.serverDown {
 					defer stop()
 				} else {
 					stop()
@@ -54,12 +54,12 @@ func TestLocalDecisionNeedsLostServerAndLostDevice(t *testing.T) {
 				}
 				after(time.Minute)
 				reported := s.ReportedState()
-				require.Equal(t, c.latched, reported.LocalDecision != nil)
+				require.Equal(t, c.heldLocally, reported.LocalDecision != nil)
 				want := ""
-				if c.latched {
+				if c.heldLocally {
 					want = ioHolds
 					assert.Equal(t, "Device drive", s.heldFor())
-					assert.Equal(t, "latch-1", reported.LocalDecision.ID)
+					assert.Equal(t, "decision-1", reported.LocalDecision.ID)
 					assert.False(t, reported.Applied)
 				}
 				assert.Equal(t, want, io.writes())
@@ -86,52 +86,52 @@ func TestLocalDecisionComesAfterContactTime(t *testing.T) {
 	})
 }
 
-// Req: P-16b (latched, acknowledged, released)
+// Req: P-16b (decided, acknowledged, released)
 func TestLocalDecisionStaysUntilAcknowledged(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
 		s.putState(1, isa88.Running, "")
 		drive.cut()
 		after(time.Minute)
-		latch := s.ReportedState().LocalDecision
-		require.NotNil(t, latch)
+		decision := s.ReportedState().LocalDecision
+		require.NotNil(t, decision)
 		require.Equal(t, ioHolds, io.writes())
 		drive.restore()
 		after(10 * time.Second)
-		assert.Equal(t, driveHolds, drive.writes(), "after recovery: want the safe values and a latch")
+		assert.Equal(t, driveHolds, drive.writes(), "after recovery: want the safe values and a local decision")
 		assert.NotNil(t, s.ReportedState().LocalDecision, "after recovery")
 
-		// The latch survives a restart.
+		// The local decision survives a restart.
 		s.stop()
 		s.boot()
 		s.apply(plantConfig())
 		after(10 * time.Second)
 		got := s.ReportedState().LocalDecision
 		require.NotNil(t, got, "after a restart")
-		assert.Equal(t, latch.ID, got.ID, "after a restart")
+		assert.Equal(t, decision.ID, got.ID, "after a restart")
 		assert.Equal(t, ioHolds, io.writes(), "after a restart")
 		assert.Equal(t, driveHolds, drive.writes(), "after a restart")
 
-		// The server is back, but does not know the latch yet.
+		// The server is back, but does not know the local decision yet.
 		reported := s.putState(2, isa88.Running, "")
 		assert.False(t, reported.Applied)
 		assert.NotNil(t, reported.LocalDecision)
 		_, failure := s.write("m/set", "10")
-		require.NotNil(t, failure, "write during a latch")
-		assert.Contains(t, failure.Message, "the runtime holds the Unit", "write during a latch")
-		// The acknowledgement of another latch, or in a state that the latch can hold, releases nothing.
+		require.NotNil(t, failure, "write during a local decision")
+		assert.Contains(t, failure.Message, "the runtime holds the Unit", "write during a local decision")
+		// The acknowledgement of another local decision, or in a state that the local decision can hold, releases nothing.
 		for revision, d := range []runtimeapi.DesiredState{
-			{State: isa88.Holding, Episode: "e", AcknowledgedDecision: "latch-0"},
-			{State: isa88.Running, AcknowledgedDecision: latch.ID},
-			{State: isa88.Restarting, AcknowledgedDecision: latch.ID},
+			{State: isa88.Holding, Episode: "e", AcknowledgedDecision: "decision-0"},
+			{State: isa88.Running, AcknowledgedDecision: decision.ID},
+			{State: isa88.Restarting, AcknowledgedDecision: decision.ID},
 		} {
 			d.Revision = int64(revision + 3)
-			assert.NotNil(t, s.putDesired(d).LocalDecision, "%+v: want the same latch", d)
+			assert.NotNil(t, s.putDesired(d).LocalDecision, "%+v: want the same local decision", d)
 		}
 		after(time.Second)
 		_ = io.writes()
 		_ = drive.writes()
-		reported = s.putDesired(runtimeapi.DesiredState{Revision: 6, State: isa88.Holding, Episode: "e2", AcknowledgedDecision: latch.ID})
+		reported = s.putDesired(runtimeapi.DesiredState{Revision: 6, State: isa88.Holding, Episode: "e2", AcknowledgedDecision: decision.ID})
 		assert.Nil(t, reported.LocalDecision, "%s", inJSON(reported))
 		after(time.Second)
 		assert.Empty(t, io.writes()+drive.writes(), "it is the same hold")
@@ -146,7 +146,7 @@ func TestLocalDecisionStaysUntilAcknowledged(t *testing.T) {
 	})
 }
 
-// Req: P-16b (killed after the latch is stored and before the devices are written)
+// Req: P-16b (killed after the local decision is stored and before the devices are written)
 func TestLocalDecisionWritesSafeValuesAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.stop()

@@ -54,8 +54,8 @@ func reasons(blockers []v1alpha1.UnitBlocker) string {
 // causes describes why the runtime holds the Unit.
 func (s *site) causes() string {
 	var texts []string
-	if latch := s.ReportedState().LocalDecision; latch != nil {
-		for _, c := range latch.Causes {
+	if decision := s.ReportedState().LocalDecision; decision != nil {
+		for _, c := range decision.Causes {
 			texts = append(texts, string(c.Cause)+" "+c.Object+": "+c.Message)
 		}
 	}

@@ -79,7 +79,7 @@ func TestExcessAfterStopIsReported(t *testing.T) {
 		b.flows(450, 600)
 		b.next(isa88.Complete, b.stored)
 	}
-	stopBlind := func(b *batch, tenths int) {
+	stopWithBadQuality := func(b *batch, tenths int) {
 		b.plc.cut()
 		after(15 * time.Second)
 		b.next(isa88.Stopped, b.stored)
@@ -111,8 +111,8 @@ func TestExcessAfterStopIsReported(t *testing.T) {
 			b.next(isa88.Held, b.stored)
 			b.flows(600, 650)
 		}, false, 65},
-		"a blind STOP above the limit": {func(b *batch) { stopBlind(b, 960) }, true, 96},
-		"a blind STOP below the limit": {func(b *batch) { stopBlind(b, 500) }, false, 40},
+		"a STOP with bad quality above the limit": {func(b *batch) { stopWithBadQuality(b, 960) }, true, 96},
+		"a STOP with bad quality below the limit": {func(b *batch) { stopWithBadQuality(b, 500) }, false, 40},
 	} {
 		bubble(t, func(t *testing.T, s *site) {
 			b := newBatch(s, "Batch", 0, "")

@@ -420,7 +420,7 @@ func TestOwnHoldDisarmsAlarmsOfTheRun(t *testing.T) {
 		require.Nil(t, s.resumeAlarms())
 		s.device("uid-other").cut()
 		after(time.Minute)
-		require.NotNil(t, s.ReportedState().LocalDecision, "a device has failed while the server is silent")
+		require.NotNil(t, s.ReportedState().LocalDecision, "a device has failed while the server is down")
 		d.set("pump", int16(0))
 		after(time.Minute)
 		assert.Empty(t, s.alarmEvents())

@@ -77,7 +77,7 @@ func TestHoldIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 		assert.Len(t, r.Outstanding, 1)
 		drive.with(func(f *fakeDevice) { delete(f.ignored, "speed") })
 		after(time.Minute)
-		assert.Equal(t, "speed=0", drive.writes(), "the owed stop")
+		assert.Equal(t, "speed=0", drive.writes(), "the pending stop")
 	})
 }
 

@@ -169,7 +169,7 @@ func TestHaltedDeviceCancelsConfirmedStop(t *testing.T) {
 		s.apply(strings.Replace(string(s.Config().File), `"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, 1))
 		s.next(isa88.Holding)
 		require.Equal(t, safeAfter(1), s.observeFor(time.Minute, plc))
-		plc.with(func(f *fakeDevice) { f.answer = driver.CheckResult{Mode: driver.ModeStop} })
+		plc.with(func(f *fakeDevice) { f.checkResult = driver.CheckResult{Mode: driver.ModeStop} })
 		assert.Equal(t, notSafeAfter(1), s.observeFor(7*time.Second, plc))
 		assert.Empty(t, s.ReportedState().Stop.State, "safeWithin begins again")
 		after(time.Minute)
@@ -178,7 +178,7 @@ func TestHaltedDeviceCancelsConfirmedStop(t *testing.T) {
 	})
 }
 
-// The motor never answers its safe value, so only its start by the watchdog can latch.
+// The motor never responds to its safe value, so only its start by the watchdog can latch.
 //
 // Req: S-23
 func TestStartAfterPauseLatchesAtOnce(t *testing.T) {

@@ -50,7 +50,7 @@ func TestStartNeedsFreshValuesOnSafeSide(t *testing.T) {
 		"bad, armed later":       {interlock(`"above":90,"armed":"Running"`), breakSensor, false, "m/level has no good value"},
 		"bad completeWhen":       {dose, breakSensor, false, "completeWhen: m/level has no good value"},
 		"bad safeWhen":           {`"safeWhen":[{"tag":"m/level","below":1}]`, breakSensor, false, "safeWhen: m/level has no good value"},
-		"no answer":              {overfill, func(f *fakeDevice) { f.link = linkDown }, false, "m/level"},
+		"no response":            {overfill, func(f *fakeDevice) { f.link = linkDown }, false, "m/level"},
 		"true, but not for long": {interlock(`"above":90,"for":"1m"`), fill, false, "interlock i: m/level was 93 %, above 90"},
 		"true, armed later":      {interlock(`"above":90,"for":"1m","armed":"Running"`), fill, false, ""},
 		"bypassed":               {interlock(`"above":90`), breakSensor, true, ""},
@@ -237,12 +237,12 @@ func TestOutlookShowsWhatTheNextCommandWouldFind(t *testing.T) {
 		spoil func(*fakeDevice)
 		want  runtimeapi.Outlook
 	}{
-		"true interlock":     {armedLater, fill, runtimeapi.Outlook{TrueInterlocks: []string{"i"}}},
-		"blind interlock":    {armedLater, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
-		"blind step":         {resets, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
-		"blind completeWhen": {dose, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
-		"full meter":         {dose, fill, runtimeapi.Outlook{AlreadyComplete: true}},
-		"not safe":           {`"safeWhen":[{"tag":"m/level","below":90}]`, fill, runtimeapi.Outlook{UnsafeTags: level}},
+		"true interlock":           {armedLater, fill, runtimeapi.Outlook{TrueInterlocks: []string{"i"}}},
+		"bad-quality interlock":    {armedLater, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
+		"bad-quality step":         {resets, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
+		"bad-quality completeWhen": {dose, breakSensor, runtimeapi.Outlook{BadQualityTags: level}},
+		"full meter":               {dose, fill, runtimeapi.Outlook{AlreadyComplete: true}},
+		"not safe":                 {`"safeWhen":[{"tag":"m/level","below":90}]`, fill, runtimeapi.Outlook{UnsafeTags: level}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {

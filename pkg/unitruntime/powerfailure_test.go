@@ -43,7 +43,7 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 						after(time.Minute)
 						require.Empty(t, drive.writes(), "written before the server is back")
 					}
-					latch := s.putDesired(runtimeapi.DesiredState{Revision: 1, State: state, Phase: runtimeapi.PhaseUnwatched}).LocalDecision
+					decision := s.putDesired(runtimeapi.DesiredState{Revision: 1, State: state, Phase: runtimeapi.PhaseUnwatched}).LocalDecision
 					after(3 * time.Second)
 					writes := drive.writes()
 					if !tc.holds {
@@ -51,8 +51,8 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 						assert.NotContains(t, writes, "speed")
 						return
 					}
-					require.NotNil(t, latch)
-					assert.Equal(t, v1alpha1.ObjectSupervision, latch.Causes[0].Object)
+					require.NotNil(t, decision)
+					assert.Equal(t, v1alpha1.ObjectSupervision, decision.Causes[0].Object)
 					assert.True(t, strings.HasPrefix(writes, "speed=0 "), "have writes %q, want the safe value first", writes)
 				})
 			})

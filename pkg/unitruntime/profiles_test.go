@@ -636,7 +636,7 @@ func valuesOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string, ta
 		Open:      func(m config.Module) (driver.Device, error) { return drivers.Open(m.Spec) },
 		Clock:     clock.RealClock{},
 		BootID:    "boot",
-		NewID:     func() string { return "latch" },
+		NewID:     func() string { return "decision" },
 		StateFile: filepath.Join(t.TempDir(), "state.json"),
 		Log:       logr.Discard(),
 		Registry:  prometheus.NewRegistry(),

@@ -13,7 +13,7 @@ import (
 
 // Req: P-15
 func TestDeviceErrorsDetermineQuality(t *testing.T) {
-	answered := func(reason driver.Reason) *driver.Error {
+	responded := func(reason driver.Reason) *driver.Error {
 		return &driver.Error{Reason: reason, Responded: true, Err: errors.New("the device says so")}
 	}
 	for _, c := range []struct {
@@ -21,9 +21,9 @@ func TestDeviceErrorsDetermineQuality(t *testing.T) {
 		fail *driver.Error
 		want string
 	}{
-		{"Modbus 2, 3", answered(driver.ReasonConfigurationError), "7 Bad_ConfigurationError"},
-		{"Modbus 4", answered(driver.ReasonDeviceFailure), "7 Bad_DeviceFailure"},
-		{"Modbus 6", answered(driver.ReasonDeviceBusy), "7 Uncertain_LastUsableValue"},
+		{"Modbus 2, 3", responded(driver.ReasonConfigurationError), "7 Bad_ConfigurationError"},
+		{"Modbus 4", responded(driver.ReasonDeviceFailure), "7 Bad_DeviceFailure"},
+		{"Modbus 6", responded(driver.ReasonDeviceBusy), "7 Uncertain_LastUsableValue"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {

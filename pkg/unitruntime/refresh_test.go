@@ -75,10 +75,10 @@ func (i inverter) alarms() (text string) {
 }
 
 // failWrites makes the device refuse or ignore the writes of the tag, and returns the end of that.
-func (i inverter) failWrites(answers bool) (end func()) {
+func (i inverter) failWrites(responds bool) (end func()) {
 	i.plc.with(func(f *fakeDevice) {
-		f.ignored = map[string]bool{"limit": !answers}
-		if answers {
+		f.ignored = map[string]bool{"limit": !responds}
+		if responds {
 			f.refused["limit"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
 		}
 	})
@@ -309,8 +309,8 @@ func TestLostValueIsNeverRefreshed(t *testing.T) {
 		"narrower range": {
 			writeOnlySetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"range":{"high":30}`) }, "accepted no write for 12s",
 		},
-		"other scaling":       {comparedSetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "reported 80"},
-		"other blind scaling": {writeOnlySetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "an edit"},
+		"other scaling":           {comparedSetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "reported 80"},
+		"other open-loop scaling": {writeOnlySetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "an edit"},
 		"added refreshPeriod": {writeOnlySetpoint, func(i inverter) {
 			i.edit(`"refreshPeriod":"4s",`, "")
 			i.edit(`"period":"1m",`, `"period":"1m","refreshPeriod":"4s",`)

@@ -416,9 +416,9 @@ func TestHealthAndMetricsHaveNoNames(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		registry := s.options.Registry
 		get := func(path string, ready error) (int, string) {
-			answer := httptest.NewRecorder()
-			s.HealthHandler(registry, func() error { return ready }).ServeHTTP(answer, httptest.NewRequest("GET", path, nil))
-			return answer.Code, answer.Body.String()
+			reply := httptest.NewRecorder()
+			s.HealthHandler(registry, func() error { return ready }).ServeHTTP(reply, httptest.NewRequest("GET", path, nil))
+			return reply.Code, reply.Body.String()
 		}
 		code, _ := get("/readyz", nil)
 		assert.Equal(t, 503, code, "ready without a config")
@@ -457,7 +457,7 @@ func TestHealthAndMetricsHaveNoNames(t *testing.T) {
 // Req: P-16b
 func TestEditsDoNotHideLostDevice(t *testing.T) {
 	for name, lose := range map[string]func(*fakeDevice){
-		"silent": func(d *fakeDevice) {
+		"unresponsive": func(d *fakeDevice) {
 			d.delay = time.Second
 			d.link = linkDown
 		},

@@ -436,7 +436,7 @@ func TestHaltedDeviceConfirmsNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		s.apply(strings.Replace(string(s.Config().File), `"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, 1))
-		plc.with(func(f *fakeDevice) { f.answer = driver.CheckResult{Mode: driver.ModeStop} })
+		plc.with(func(f *fakeDevice) { f.checkResult = driver.CheckResult{Mode: driver.ModeStop} })
 		after(5 * time.Second)
 		s.next(isa88.Holding)
 		after(12 * time.Second)
@@ -446,7 +446,7 @@ func TestHaltedDeviceConfirmsNothing(t *testing.T) {
 		assert.True(t, reported.Applied)
 		assert.Equal(t, runtimeapi.EquipmentNotSafe, reported.Equipment.State)
 
-		plc.with(func(f *fakeDevice) { f.answer = driver.CheckResult{Mode: driver.ModeRun} })
+		plc.with(func(f *fakeDevice) { f.checkResult = driver.CheckResult{Mode: driver.ModeRun} })
 		after(8 * time.Second)
 		assert.Regexp(t, "pump=false.*valve=0", plc.writes(), "the program may have loaded initial values")
 		assert.Equal(t, "True", s.outputs.UnitStatus().SafeState)

@@ -246,9 +246,9 @@ func TestConfigChangeDuringHold(t *testing.T) {
 		s.apply(strings.Replace(plantConfig(), `"generation":1,"spec"`, `"generation":2,"spec"`, 2))
 		after(time.Second)
 		assert.Empty(t, io.writes()+drive.writes(), "only a new generation")
-		s.apply(strings.Replace(plantConfig(), `"uid":"uid-drive"`, `"uid":"uid-exchanged"`, 1))
+		s.apply(strings.Replace(plantConfig(), `"uid":"uid-drive"`, `"uid":"uid-replaced"`, 1))
 		after(time.Second)
-		assert.Equal(t, "speed=0", s.device("uid-exchanged").writes(), "another device")
+		assert.Equal(t, "speed=0", s.device("uid-replaced").writes(), "another device")
 		assert.Empty(t, io.writes(), "another device")
 	})
 }

@@ -51,13 +51,13 @@ func (s *site) equip(logic string, period time.Duration, moreTags ...string) *fa
 	return plc
 }
 
-// next sends another desired state, as a server that has stored the latch.
+// next sends another desired state, as a server that has stored the local decision.
 func (s *site) next(state isa88.State, changes ...func(*runtimeapi.DesiredState)) runtimeapi.ReportedState {
 	s.t.Helper()
 	s.revision++
 	desired := runtimeapi.DesiredState{Revision: s.revision, State: state, ActiveRuntime: s.pod}
-	if latch := s.ReportedState().LocalDecision; latch != nil {
-		desired.AcknowledgedDecision = latch.ID
+	if decision := s.ReportedState().LocalDecision; decision != nil {
+		desired.AcknowledgedDecision = decision.ID
 	}
 	for _, change := range changes {
 		change(&desired)
@@ -72,8 +72,8 @@ func inPhase(phase runtimeapi.Phase) func(*runtimeapi.DesiredState) {
 
 // heldFor returns the first cause of the runtime's own hold and its object, or "".
 func (s *site) heldFor() string {
-	if latch := s.ReportedState().LocalDecision; latch.Holds() {
-		return string(latch.Causes[0].Cause) + " " + latch.Causes[0].Object
+	if decision := s.ReportedState().LocalDecision; decision.Holds() {
+		return string(decision.Causes[0].Cause) + " " + decision.Causes[0].Object
 	}
 	return ""
 }

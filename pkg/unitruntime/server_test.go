@@ -70,9 +70,9 @@ func (s *testServer) do(t *testing.T, client *http.Client, method, path string, 
 	response, err := client.Do(request)
 	require.NoError(t, err)
 	defer func() { _ = response.Body.Close() }()
-	answer, err := io.ReadAll(response.Body)
+	reply, err := io.ReadAll(response.Body)
 	require.NoError(t, err)
-	return response.StatusCode, string(answer)
+	return response.StatusCode, string(reply)
 }
 
 // Req: P-15, P-16b
@@ -111,8 +111,8 @@ func TestAccessToAPI(t *testing.T) {
 			{"invalid method", s.namespace, "DELETE", runtimeapi.TagsPath, "", 405},
 			{"invalid path", s.namespace, "GET", "/v1/secrets", "", 404},
 		} {
-			code, answer := s.do(t, c.client, c.method, c.path, strings.NewReader(c.body))
-			assert.Equal(t, c.code, code, "%s: %.200s", c.name, answer)
+			code, reply := s.do(t, c.client, c.method, c.path, strings.NewReader(c.body))
+			assert.Equal(t, c.code, code, "%s: %.200s", c.name, reply)
 		}
 		stranger := wire.HTTPClient("site-a", s.ca.Credentials(t, s.ca.Namespace(t, "site-b")), network.Dial, wire.HTTPOptions{})
 		request, _ := http.NewRequestWithContext(t.Context(), "GET", s.address+runtimeapi.TagsPath, nil)
@@ -156,11 +156,11 @@ func TestTagQueryRefusals(t *testing.T) {
 			{"tags=" + strings.Repeat("a", 508), 400, 0},
 			{"tags=m/**t", 400, 0},
 		} {
-			code, answer := s.do(t, s.controllers, "GET", runtimeapi.TagsPath+"?"+c.query, nil)
+			code, reply := s.do(t, s.controllers, "GET", runtimeapi.TagsPath+"?"+c.query, nil)
 			assert.Equal(t, c.code, code, "%.60s", c.query)
-			assert.Equal(t, c.tags, strings.Count(answer, `"name"`), "%.60s", c.query)
+			assert.Equal(t, c.tags, strings.Count(reply, `"name"`), "%.60s", c.query)
 			if code != http.StatusOK {
-				golden.Record(t, answer)
+				golden.Record(t, reply)
 			}
 		}
 	})
@@ -276,14 +276,14 @@ func FuzzRequestsNeverPanic(f *testing.F) {
 		}
 		request := httptest.NewRequest("PUT", path, bytes.NewReader(data))
 		request.TLS = state
-		answer := httptest.NewRecorder()
-		handler.ServeHTTP(answer, request)
-		switch answer.Code {
+		reply := httptest.NewRecorder()
+		handler.ServeHTTP(reply, request)
+		switch reply.Code {
 		case 200, 400, 409, 413:
 		default:
-			t.Fatalf("%d %s", answer.Code, answer.Body)
+			t.Fatalf("%d %s", reply.Code, reply.Body)
 		}
-		if answer.Code == 200 && desired {
+		if reply.Code == 200 && desired {
 			var d runtimeapi.DesiredState
 			require.NoError(t, json.Unmarshal(data, &d), "%q", data)
 			require.Equal(t, "unit-1", d.UID)

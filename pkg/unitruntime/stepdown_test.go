@@ -95,12 +95,12 @@ func TestReplacedRuntimeStepsDown(t *testing.T) {
 				s.apply(named("own"))
 				s.putDesired(runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own"})
 				after(5 * time.Second)
-				latched := name == "while it holds by itself"
+				heldLocally := name == "while it holds by itself"
 				notify(s)
 				after(5 * time.Second)
 				reported := s.ReportedState()
 				assert.True(t, reported.SteppedDown)
-				assert.Equal(t, latched, reported.LocalDecision != nil)
+				assert.Equal(t, heldLocally, reported.LocalDecision != nil)
 				assert.NotZero(t, io.closed)
 				assert.NotZero(t, drive.closed)
 				drive.cut()
@@ -108,7 +108,7 @@ func TestReplacedRuntimeStepsDown(t *testing.T) {
 				s.apply(named("standby"))
 				after(time.Minute)
 				assert.Empty(t, io.writes()+drive.writes())
-				if latched {
+				if heldLocally {
 					s.putDesired(runtimeapi.DesiredState{
 						Revision: 3, State: isa88.Holding, ActiveRuntime: "standby", AcknowledgedDecision: s.ReportedState().LocalDecision.ID,
 					})

@@ -174,13 +174,13 @@ func TestResumedDeviceGetsItsCommandsAgain(t *testing.T) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		s.apply(strings.Replace(string(s.Config().File), `"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, 1))
 		obey(plc, false)
-		plc.with(func(f *fakeDevice) { f.answer = driver.CheckResult{Mode: driver.ModeStop} })
+		plc.with(func(f *fakeDevice) { f.checkResult = driver.CheckResult{Mode: driver.ModeStop} })
 		after(5 * time.Second)
 		s.next(isa88.Holding)
 		after(time.Minute)
 		plc.writes()
 		obey(plc, true)
-		plc.with(func(f *fakeDevice) { f.answer = driver.CheckResult{Mode: driver.ModeRun} })
+		plc.with(func(f *fakeDevice) { f.checkResult = driver.CheckResult{Mode: driver.ModeRun} })
 		assert.Equal(t, 1, s.observeFor(8*time.Second, plc).commands)
 	})
 }
@@ -224,7 +224,7 @@ func TestRepeatedHoldPostponesNoAlarm(t *testing.T) {
 	})
 }
 
-// Others go on while the disk stores the latch, so the reading that shows the safe state can come first.
+// Others go on while the disk stores the local decision, so the reading that shows the safe state can come first.
 //
 // Req: E-05
 func TestOwnHoldOfSafeEquipmentRaisesNoAlarm(t *testing.T) {

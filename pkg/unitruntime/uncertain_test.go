@@ -18,7 +18,7 @@ func TestUncertainValueIsABadMeasurement(t *testing.T) {
 	const sensorNotAccurate = 0x40930000
 	// Each case has the device that is the cause of the alarm.
 	for cause, fault := range map[string]func(*fakeDevice){
-		"plc": func(f *fakeDevice) { f.answer.Readiness = driver.NotReady },
+		"plc": func(f *fakeDevice) { f.checkResult.Readiness = driver.NotReady },
 		"": func(f *fakeDevice) {
 			f.onRead = func(_ string, sample *driver.Sample) { sample.Status = sensorNotAccurate }
 		},
@@ -40,7 +40,7 @@ func TestUncertainValueIsABadMeasurement(t *testing.T) {
 			assert.True(t, alarms[0].Active())
 
 			plc.with(func(f *fakeDevice) {
-				f.answer.Readiness = driver.Ready
+				f.checkResult.Readiness = driver.Ready
 				f.onRead = nil
 			})
 			after(20 * time.Second)

@@ -18,18 +18,18 @@ import (
 // walker sends a runtime through random desired states, losses, restarts and reloads, and checks its invariants.
 type walker struct {
 	*site
-	random   *rand.Rand
-	steps    []string
-	revision int64
-	state    isa88.State
-	episode  string
-	fresh    bool
-	sentAt   time.Time
-	server   bool
-	cut      map[string]time.Time
-	restored map[string]time.Time
-	changed  time.Time
-	latch    string
+	random     *rand.Rand
+	steps      []string
+	revision   int64
+	state      isa88.State
+	episode    string
+	fromServer bool
+	sentAt     time.Time
+	server     bool
+	cut        map[string]time.Time
+	restored   map[string]time.Time
+	changed    time.Time
+	decision   string
 }
 
 // Req: P-15, P-16b
@@ -63,7 +63,7 @@ func (w *walker) note(format string, args ...any) {
 	w.steps = append(w.steps, fmt.Sprintf("%v ", time.Now().Format("05.000"))+fmt.Sprintf(format, args...))
 }
 
-// putState sends a desired state like the controllers, who know the last reported latch.
+// putState sends a desired state like the controllers, who know the last reported local decision.
 func (w *walker) putState(state isa88.State) {
 	if state == isa88.Holding && w.state != isa88.Holding {
 		w.episode = fmt.Sprint("e", w.revision)
@@ -73,19 +73,19 @@ func (w *walker) putState(state isa88.State) {
 	}
 	w.revision++
 	d := runtimeapi.DesiredState{Revision: w.revision, State: state, Episode: w.episode}
-	if latch := w.ReportedState().LocalDecision; latch != nil && !isa88.Holdable(state) {
-		d.AcknowledgedDecision = latch.ID
+	if decision := w.ReportedState().LocalDecision; decision != nil && !isa88.Holdable(state) {
+		d.AcknowledgedDecision = decision.ID
 	}
 	w.note("desired state %+v", d)
 	reported := w.putDesired(d)
 	if d.AcknowledgedDecision != "" {
 		assert.Nil(w.t, reported.LocalDecision)
 	}
-	if w.state != state || !w.fresh {
+	if w.state != state || !w.fromServer {
 		w.changed = time.Now()
 	}
 	w.state = state
-	w.fresh = true
+	w.fromServer = true
 	w.sentAt = time.Now()
 	w.server = true
 }
@@ -134,7 +134,7 @@ func (w *walker) step() {
 		w.stop()
 		w.boot()
 		w.apply(plantConfig())
-		w.fresh = false
+		w.fromServer = false
 		w.changed = time.Now()
 		w.sentAt = time.Now()
 	case n < 12:
@@ -149,7 +149,7 @@ func (w *walker) step() {
 	for left := time.Duration(w.random.IntN(6000)) * time.Millisecond; left > 0; left -= runtimeapi.KeepAlive {
 		if w.server {
 			w.putDesired(runtimeapi.DesiredState{Revision: w.revision, State: w.state, Episode: w.episode})
-			w.fresh = true
+			w.fromServer = true
 			w.sentAt = time.Now()
 		}
 		after(min(left, runtimeapi.KeepAlive))
@@ -160,10 +160,11 @@ func (w *walker) step() {
 func (w *walker) write() {
 	heard := time.Since(w.sentAt) <= runtimeapi.Lease
 	result, failure := w.site.write("m/set", "12.5")
-	latched := w.ReportedState().LocalDecision != nil
-	allowed := w.state == isa88.Running && w.fresh && heard && !latched
+	heldLocally := w.ReportedState().LocalDecision != nil
+	allowed := w.state == isa88.Running && w.fromServer && heard && !heldLocally
 	w.note("write: %+v, %v", result, failure)
-	assert.Equal(w.t, failure == nil, allowed, "a write in %s, fresh %v, heard %v, latched %v", w.state, w.fresh, heard, latched)
+	assert.Equal(w.t, failure == nil, allowed, "a write in %s, from server %v, heard %v, held locally %v",
+		w.state, w.fromServer, heard, heldLocally)
 	if up := w.cut["io"].IsZero(); failure == nil {
 		assert.Equal(w.t, up, result.Done)
 	}
@@ -182,15 +183,15 @@ func (w *walker) since(name string) time.Duration {
 
 func (w *walker) check() {
 	reported := w.ReportedState()
-	latched := reported.LocalDecision != nil
-	if latched && reported.LocalDecision.ID != w.latch && w.latch != "" && !w.released(reported.LocalDecision.ID) {
-		w.t.Errorf("latch changed from %s to %s", w.latch, reported.LocalDecision.ID)
+	heldLocally := reported.LocalDecision != nil
+	if heldLocally && reported.LocalDecision.ID != w.decision && w.decision != "" && !w.released(reported.LocalDecision.ID) {
+		w.t.Errorf("local decision changed from %s to %s", w.decision, reported.LocalDecision.ID)
 	}
-	if latched {
-		w.latch = reported.LocalDecision.ID
+	if heldLocally {
+		w.decision = reported.LocalDecision.ID
 	}
 	holds := isa88.Holds(w.state)
-	silent := time.Since(w.sentAt)
+	sinceContact := time.Since(w.sentAt)
 
 	lost := false
 	for _, name := range []string{"io", "drive"} {
@@ -204,10 +205,10 @@ func (w *walker) check() {
 		case cut.IsZero() && w.since(name) > 4500*time.Millisecond && !v.Status.Good():
 			w.t.Errorf("%s is connected: have %s with %v (%s), want Good", name, key, v.Status, v.Message)
 		}
-		if (holds || (latched && silent > time.Second)) && cut.IsZero() && w.since(name) > 4500*time.Millisecond {
+		if (holds || (heldLocally && sinceContact > time.Second)) && cut.IsZero() && w.since(name) > 4500*time.Millisecond {
 			w.device("uid-" + name).with(func(d *fakeDevice) {
 				assert.False(w.t, name == "io" && (d.values["valve"] != false || d.values["set"] != int16(25)),
-					"%s, %v, %s, %v", name, d.values, w.state, latched)
+					"%s, %v, %s, %v", name, d.values, w.state, heldLocally)
 				if name == "drive" {
 					assert.Equal(w.t, uint16(0), d.values["speed"], name)
 				}
@@ -221,21 +222,21 @@ func (w *walker) check() {
 			}
 		}
 	}
-	if isa88.Holdable(w.state) && lost && silent > runtimeapi.ContactTimeout+time.Second && !latched {
-		w.t.Errorf("have no latch in %s with a lost device and no desired state for %s", w.state, silent)
+	if isa88.Holdable(w.state) && lost && sinceContact > runtimeapi.ContactTimeout+time.Second && !heldLocally {
+		w.t.Errorf("have no local decision in %s with a lost device and no desired state for %s", w.state, sinceContact)
 	}
-	if holds && w.fresh && time.Since(w.changed) > 9*time.Second && !reported.Applied && w.since("io") > 9*time.Second {
+	if holds && w.fromServer && time.Since(w.changed) > 9*time.Second && !reported.Applied && w.since("io") > 9*time.Second {
 		assert.LessOrEqual(w.t, w.since("drive"), 9*time.Second, "%s is not applied", w.state)
 	}
-	if !holds && !latched {
+	if !holds && !heldLocally {
 		assert.Empty(w.t, reported.Outstanding, "outstanding in %s", w.state)
 	}
 }
 
-// released reports whether a new latch is possible, because the previous one was acknowledged.
+// released reports whether a new local decision is possible, because the previous one was acknowledged.
 func (w *walker) released(id string) bool {
 	for _, step := range w.steps {
-		if strings.Contains(step, "AcknowledgedDecision:"+w.latch) {
+		if strings.Contains(step, "AcknowledgedDecision:"+w.decision) {
 			return true
 		}
 	}

@@ -141,7 +141,7 @@ func TestServerWaitsUntilStoreIsRecognized(t *testing.T) {
 		assert.NoError(t, i.Problem())
 
 		// An unreachable host cluster or store is not a wrong store. An empty store is one, and the server notices it at the first change.
-		store.change(func(s *fakeStore) { s.err = errors.New("no answer") })
+		store.change(func(s *fakeStore) { s.err = errors.New("no response") })
 		pass(time.Hour)
 		require.NoError(t, i.Problem())
 		assert.Empty(t, failed)

@@ -70,7 +70,7 @@ func TestOnlyInvalidPodTemplatesAreRefused(t *testing.T) {
 		{"valid", nil, false},
 		{"invalid", apierrors.NewInvalid(schema.GroupKind{Kind: "Pod"}, "p", nil), true},
 		{"quota or policy of the server's namespace", apierrors.NewForbidden(pods, "p", nil), false},
-		{"webhook that does not answer", apierrors.NewInternalError(context.DeadlineExceeded), false},
+		{"webhook that does not respond", apierrors.NewInternalError(context.DeadlineExceeded), false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			host := fake.NewSimpleClientset()

@@ -21,7 +21,7 @@ func TestControllersWaitForRestoreProcessing(t *testing.T) {
 		tries := 0
 		assert.True(t, retryUntilDone(t.Context(), func(context.Context) error {
 			if tries++; tries < 5 {
-				return errors.New("no answer")
+				return errors.New("no response")
 			}
 			return nil
 		}, clock.RealClock{}), tries)
@@ -29,7 +29,7 @@ func TestControllersWaitForRestoreProcessing(t *testing.T) {
 
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
-		assert.False(t, retryUntilDone(ctx, func(context.Context) error { return errors.New("no answer") }, clock.RealClock{}),
+		assert.False(t, retryUntilDone(ctx, func(context.Context) error { return errors.New("no response") }, clock.RealClock{}),
 			"have done, want not done without a success")
 	})
 }

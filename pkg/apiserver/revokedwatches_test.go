@@ -24,7 +24,7 @@ func TestWatchEndsAfterItsPermission(t *testing.T) {
 		earliest, latest time.Duration
 	}{
 		"revoked":                 {revoked: true, earliest: change, latest: change + 20*time.Second},
-		"no answer":               {silence: 2 * time.Hour, earliest: change + 30*time.Second, latest: change + 50*time.Second},
+		"no response":             {silence: 2 * time.Hour, earliest: change + 30*time.Second, latest: change + 50*time.Second},
 		"short outage":            {silence: 25 * time.Second, earliest: time.Hour, latest: time.Hour},
 		"credentials may be gone": {earliest: time.Hour, latest: time.Hour},
 	} {

@@ -68,7 +68,7 @@ func OfJournal(ctx context.Context, target Target, ofStore string) (names []stri
 
 // Backup describes one backup.
 type Backup struct {
-	// Name is the path of the encrypted file in the target: FOLDER/TIME.db.age.
+	// Name is the path of the encrypted file in the target: DIRECTORY/TIME.db.age.
 	Name string
 	// Time is when the snapshot began.
 	Time time.Time
@@ -93,7 +93,7 @@ func timeOf(name string) (time.Time, bool) {
 	return at, validParts && name == nameOf(dir, at)
 }
 
-// Target is a place for backups. Names have the form FOLDER/FILE. Errors of the volume or the S3 server have the type *TargetError.
+// Target is a place for backups. Names have the form DIRECTORY/FILE. Errors of the volume or the S3 server have the type *TargetError.
 type Target interface {
 	// put creates a file. It appears only if content ends without an error.
 	put(ctx context.Context, name string, content io.Reader) error

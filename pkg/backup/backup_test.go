@@ -322,5 +322,5 @@ func TestS3ServerMustBeTrusted(t *testing.T) {
 
 	assert.Contains(t, summary(nil), "the certificate of the S3 server is not trusted")
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	assert.Equal(t, "the S3 server answers with status 403, AccessDenied", summary(ca))
+	assert.Equal(t, "the S3 server responds with status 403, AccessDenied", summary(ca))
 }

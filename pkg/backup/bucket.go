@@ -136,9 +136,9 @@ func bucketError(err error) error {
 	if err == nil {
 		return nil
 	}
-	summary := "the S3 server does not answer"
+	summary := "the S3 server does not respond"
 	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
-		summary = fmt.Sprintf("the S3 server answers with status %d", response.StatusCode)
+		summary = fmt.Sprintf("the S3 server responds with status %d", response.StatusCode)
 		if errorCode.MatchString(response.Code) {
 			summary += ", " + response.Code
 		}

@@ -29,7 +29,7 @@ func ReadIdentities(path string) ([]age.Identity, error) {
 // one of the snapshot. After an error, discard what w has received.
 func Fetch(ctx context.Context, target Target, name string, identities []age.Identity, w io.Writer) (checksum string, err error) {
 	if _, ok := timeOf(name); !ok {
-		return "", fmt.Errorf("%q is not the name of a backup: it must have the form FOLDER/TIME%s", name, snapshotSuffix)
+		return "", fmt.Errorf("%q is not the name of a backup: it must have the form DIRECTORY/TIME%s", name, snapshotSuffix)
 	}
 	want, err := readChecksum(ctx, target, name)
 	if err != nil {

@@ -108,7 +108,7 @@ func (v Volume) list(ctx context.Context, dir string) (map[string]int64, error) 
 	return files, nil
 }
 
-// addFiles adds the size of each file in a directory to files, with the key FOLDER/FILE. If directory is "", it reads all directories of
+// addFiles adds the size of each file in a directory to files, with the key DIRECTORY/FILE. If directory is "", it reads all directories of
 // backups. It skips other directories, such as lost+found, and files at the top of the volume.
 func (v Volume) addFiles(files map[string]int64, dir string) error {
 	return fs.WalkDir(os.DirFS(string(v)), ".", func(name string, entry fs.DirEntry, err error) error {

@@ -28,8 +28,8 @@ func TestScansShowWhatTheyFound(t *testing.T) {
 	rows := scanRows(s)
 	have := names(rows, func(row ScanRow) string { return fmt.Sprintf("%s %s: %s", row.Name, row.Phase, row.What) })
 	want := []string{
-		"new Complete: Devices that answered: 5. Addresses tried: 256. Without an IOModule: 4.",
-		"old Complete: Devices that answered: 5. Addresses tried: 256. Without an IOModule: 4.",
+		"new Complete: Devices that responded: 5. Addresses tried: 256. Without an IOModule: 4.",
+		"old Complete: Devices that responded: 5. Addresses tried: 256. Without an IOModule: 4.",
 		"failed Failed: The scan was interrupted. Addresses tried: 7.", "waits Pending: ",
 	}
 	assert.Equal(t, fmt.Sprint(want), fmt.Sprint(have))

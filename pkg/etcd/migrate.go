@@ -177,7 +177,7 @@ func verifyCount(ctx context.Context, to *clientv3.Client, prefix string, want i
 		return fmt.Errorf("count the keys in the new etcd: %w", err)
 	}
 	if response.Count != want {
-		return fmt.Errorf("the new etcd has %d keys, want %d: another program writes to it. Stop it and repeat the migration",
+		return fmt.Errorf("the new etcd has %d keys, want %d: another client writes to it. Stop it and repeat the migration",
 			response.Count, want)
 	}
 	return nil

@@ -159,7 +159,7 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 // Found is the status of a scan that has found a device of each protocol.
 func Found() physical.DeviceScanStatus {
 	return physical.DeviceScanStatus{
-		Phase: physical.ScanComplete, Message: "Devices that answered: 5", Tried: 256, StartedAt: Ago(time.Minute), CompletedAt: Ago(0),
+		Phase: physical.ScanComplete, Message: "Devices that responded: 5", Tried: 256, StartedAt: Ago(time.Minute), CompletedAt: Ago(0),
 		Devices: []physical.FoundDevice{
 			{
 				Protocol: physical.ProtocolModbus,

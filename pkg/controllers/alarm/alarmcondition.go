@@ -101,7 +101,7 @@ func (all alarmConditions) deleteOrMarkEnded(cond *alarmCondition, now time.Time
 	delete(all, cond.source)
 }
 
-// resumeStored rebuilds conditions from the active Alarms whose sources the rules cannot decide yet. Conditions exist only in memory, and
+// resumeStored rebuilds conditions from the active Alarms whose sources the rules cannot evaluate yet. Conditions exist only in memory, and
 // an Alarm without a condition is ended. So a new leader would otherwise end these Alarms, and raise them again a moment later.
 func (all alarmConditions) resumeStored(
 	stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, undetermined func(v1alpha1.AlarmSpec) bool, now time.Time,

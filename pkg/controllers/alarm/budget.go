@@ -68,6 +68,6 @@ func tooMany(namespace string) (v1alpha1.AlarmSpec, finding) {
 	return sourceOf(isa18.KindNamespace, namespace, v1alpha1.ReasonTooManyAlarms), finding{
 		priority: v1alpha1.AlarmMedium, summary: "There are too many alarms to list them all", wait: settleDelay,
 		instruction: "Watch the equipment. Acknowledge the Returned alarms, and remove the causes of the others.",
-		details:     "The missing alarms appear when there is room, the most urgent first. NOT SAFE always appears.",
+		details:     "The missing alarms appear when there is capacity, the most urgent first. NOT SAFE always appears.",
 	}
 }

@@ -3,11 +3,10 @@
 //	objects, runtime reports ─▶ rules ─▶ evaluation ─▶ alarm conditions ─▶ root causes ─▶ budget ─▶ decide ─▶ Alarms
 //
 // A source is what an Alarm is about: an object, perhaps a tag, and a reason. A subject is an object with all its sources. Each evaluation
-// applies the rules to the subjects of a namespace, and returns findings. An alarm condition conditions one finding across evaluations. A
-// root cause is an alarm condition that gets an Alarm. It suppresses other conditions, its consequences, which that Alarm only lists. An
+// applies the rules to the subjects of a namespace, and returns findings. An alarm condition follows one finding across evaluations. A root
+// cause is an alarm condition that gets an Alarm. It suppresses other conditions, its consequences, which that Alarm only lists. An
 // occurrence is one period in which a condition is active, and needs its own acknowledgement. The budget limits the number of Alarms in a
 // namespace.
-// A root cause is a condition together with the consequences that it suppresses. The budget limits the number of Alarms in a namespace.
 //
 // One reconcile handles a whole namespace, because a cause and its consequences belong to different objects. The worker is slow on purpose:
 // an alarm flood must not delay a hold.

@@ -158,7 +158,7 @@ func explainConnection(module *v1alpha1.IOModule, c *runtimeapi.ModuleConnection
 	explanation := explain.Connection(module, c.Reason)
 	switch {
 	case c.Problem == runtimeapi.DeviceReplaced:
-		explanation.What = "has been exchanged for another device"
+		explanation.What = "has been replaced by another device"
 		explanation.Todo = "Connect the right device, or accept the new one: kubectl fieldplane device accept " + c.Name
 	case c.Problem == runtimeapi.DeviceHalted:
 		explanation.What = "has stopped working"

@@ -91,7 +91,7 @@ func summarizeCause(cause v1alpha1.UnitHoldCause) string {
 	case cause.Cause == v1alpha1.HoldCauseSystem, cause.Object == v1alpha1.ObjectCompleteWhen:
 		messages := map[string]string{
 			v1alpha1.ObjectRuntime: "its runtime was lost", v1alpha1.ObjectSupervision: "it was not supervised",
-			v1alpha1.ObjectOutputs: "its last stop is in doubt", v1alpha1.ObjectHoldPlan: "an edit removes outputs",
+			v1alpha1.ObjectOutputs: "its last stop is uncertain", v1alpha1.ObjectHoldPlan: "an edit removes outputs",
 			v1alpha1.ObjectStore: "a backup was restored", v1alpha1.ObjectCompleteWhen: "the end of its run is unknown",
 		}
 		return cmp.Or(messages[cause.Object], cause.Object)

@@ -54,7 +54,7 @@ func (e *evaluation) addMachine(machine *talos.TalosMachine) {
 	plannedOutage := status.Operation.In(talos.StepRebooting, talos.StepRemoving, talos.StepErasing)
 	lostContact := ready != nil && hasLostContact(status.Phase, ready.Reason)
 	if lostContact && !plannedOutage {
-		raise(isa18.ReasonUnreachable, "The machine NAME does not answer", finding{
+		raise(isa18.ReasonUnreachable, "The machine NAME does not respond", finding{
 			instruction: "Check power and network of the machine, and look at its own screen.", details: ready.Message,
 			since: ready.LastTransitionTime.Time, wait: settleDelay, mayBeStarting: true,
 		})

@@ -52,7 +52,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if mustPause || c.awaitsCache(n) {
 		return work.After(batchDelay), nil
 	}
-	e := c.evaluation(ctx, n, now)
+	e := c.evaluate(ctx, n, now)
 	stored := map[v1alpha1.AlarmSpec]*v1alpha1.Alarm{}
 	for _, alarm := range c.Alarms.In(n.name) {
 		stored[alarm.Spec] = alarm
@@ -94,8 +94,8 @@ func (n *namespace) chooseRootCauses(stored map[v1alpha1.AlarmSpec]*v1alpha1.Ala
 	return rootCauses
 }
 
-// evaluation applies the rules of all watched subjects, and stops watching those that are healthy.
-func (c *Controller) evaluation(ctx context.Context, n *namespace, now time.Time) *evaluation {
+// evaluate applies the rules of all watched subjects, and stops watching those that are healthy.
+func (c *Controller) evaluate(ctx context.Context, n *namespace, now time.Time) *evaluation {
 	c.mu.Lock()
 	watched := maps.Clone(n.watched)
 	seen := n.seen

@@ -45,7 +45,7 @@ type ruleCase struct {
 	want string
 }
 
-// apply returns a function that evaluations an object. Its namespace has no other objects.
+// apply returns a function that evaluates an object. Its namespace has no other objects.
 func apply[T metav1.Object](add func(*evaluation, T), object T, contacts ...runtimelink.Contact) func(string) *evaluation {
 	return func(name string) *evaluation {
 		object.SetName(name)
@@ -235,7 +235,7 @@ func infrastructureCases() []ruleCase {
 		{"no Talos at the address", machine(talos.MachineRunning, talos.ReasonNodeError, ""), "x.unreachable Medium†"},
 		{"foreign certificate", machine(talos.MachineRunning, talos.ReasonUntrusted, ""), "x.unreachable Medium†"},
 		{"other machine at the address", machine(talos.MachineRunning, talos.ReasonIdentityMismatch, ""), "x.unreachable Medium†"},
-		{"wrong answer during the installation", machine(talos.MachineInstalling, talos.ReasonNodeError, ""), ""},
+		{"wrong response during the installation", machine(talos.MachineInstalling, talos.ReasonNodeError, ""), ""},
 		{"wiped machine", apply((*evaluation).addMachine, &talos.TalosMachine{Status: talos.TalosMachineStatus{
 			Phase: talos.MachineFailed, Conditions: append(conditions("Ready", "False", talos.ReasonBackInMaintenance, settleDelay),
 				conditions(talos.ConditionBackInMaintenance, "True", talos.ReasonBackInMaintenance, settleDelay)...),

@@ -127,7 +127,7 @@ func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
 		if device.OwedStop == v1alpha1.OwedStopOverdue {
 			e.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
 				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
-				details:     "The device " + device.Name + " answers, but does not take the stop that it has missed.",
+				details:     "The device " + device.Name + " responds, but does not accept the stop that it has missed.",
 				instruction: plantconfig.MakeSafeLocally + " Then put the device back into service, and send STOP.",
 			})
 			return

@@ -269,7 +269,7 @@ func TestWithoutMarkNothingChanges(t *testing.T) {
 	require.NoError(t, w.Process(t.Context()))
 	assert.Empty(t, w.api.Fake.Actions())
 	// Until the mark is read, no controller may start.
-	w.marks.fails = errors.New("no answer")
+	w.marks.fails = errors.New("no response")
 	assert.Error(t, w.Process(t.Context()), "unreadable mark")
 }
 

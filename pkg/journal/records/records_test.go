@@ -329,8 +329,8 @@ func TestLargeEditLosesNoChange(t *testing.T) {
 func TestRecordsOfADevice(t *testing.T) {
 	module := create(t, &physical.IOModule{Status: physical.IOModuleStatus{State: physical.ModuleUnknown}}, "eve", "Edit Created by=eve")
 	module.step("", func(m *physical.IOModule) {
-		m.Status = physical.IOModuleStatus{State: physical.ModuleFault, Reason: "Timeout", Message: "no answer"}
-	}, "Device Fault status.state:Unknown→Fault msg=Timeout: no answer")
+		m.Status = physical.IOModuleStatus{State: physical.ModuleFault, Reason: "Timeout", Message: "no response"}
+	}, "Device Fault status.state:Unknown→Fault msg=Timeout: no response")
 	module.step("", func(m *physical.IOModule) { m.Status.Reason = "Refused" })
 	module.step("bo", func(m *physical.IOModule) {
 		m.Status.TimedOverrides = []physical.TimedOverride{{Type: physical.OverrideOutOfService, Actor: "bo", Until: *after(time.Hour)}}

@@ -24,7 +24,7 @@ const (
 
 var (
 	errNotTLS   = errors.New("the endpoint must start with https://")
-	errRedirect = errors.New("the endpoint answers with a redirect")
+	errRedirect = errors.New("the endpoint responds with a redirect")
 )
 
 // RESTConfig returns the server's own access to the Kubernetes API of a managed cluster, as an administrator for ten minutes. Users choose

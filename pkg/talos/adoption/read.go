@@ -157,7 +157,7 @@ func (r *reader) readMember(ctx context.Context, member machine.Member) error {
 	if r.has(member.Hostname) {
 		return nil
 	}
-	return cmp.Or(first, errors.New("it does not answer at any of its addresses"))
+	return cmp.Or(first, errors.New("it does not respond at any of its addresses"))
 }
 
 // has reports whether a machine with that host name was already read. It ignores the domain, because Machine.Hostname has none.
@@ -229,7 +229,7 @@ func (r *reader) checkEtcd() error {
 	}
 	if !answered {
 		return refuse("Bootstrap or repair the cluster with talosctl, or add its control planes to --nodes.",
-			"etcd answers on none of the machines that were found")
+			"etcd responds on none of the machines that were found")
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (r *reader) ownAddress(ctx context.Context, n node) (netip.Addr, error) {
 		}
 	}
 	return netip.Addr{}, refuse("Run the command in a network from which each machine can be reached directly. The server needs that too.",
-		"machine %s does not answer on port 50000 of its own IPv4 addresses %v", n.Hostname, candidates)
+		"machine %s does not respond on port 50000 of its own IPv4 addresses %v", n.Hostname, candidates)
 }
 
 // fixedAddresses returns the IPv4 addresses that do not move to other machines.

@@ -37,7 +37,7 @@ func TestHashDependsOnlyOnContent(t *testing.T) {
 	two, err := rendertest.GenerateBundle()
 	require.NoError(t, err)
 
-	assert.Equal(t, hash(append([]byte("# written by hand\n\n"), one...)), hash(one), "a comment changes the hash")
+	assert.Equal(t, hash(append([]byte("# written manually\n\n"), one...)), hash(one), "a comment changes the hash")
 	assert.NotEqual(t, hash(two), hash(one), "two bundles have the same hash")
 }
 

@@ -258,7 +258,7 @@ func TestDifferenceToRunningConfiguration(t *testing.T) {
 			}
 			unresponsive := apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err)
 			assert.Equal(t, unresponsive, apierrors.HasStatusCause(err, v1alpha1.CauseMachineSilent),
-				"want the cause MachineSilent only if the machine does not answer")
+				"want the cause MachineSilent only if the machine does not respond")
 			if err == nil && tc.says == nil {
 				assert.Empty(t, text)
 			}

@@ -27,7 +27,7 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	if id := Identity(read); !Equal(machine.Spec.Identity, id) {
 		return &Mismatch{
 			v1alpha1.ReasonIdentityMismatch,
-			fmt.Sprintf("another machine answers at %s: %s", address, difference(machine.Spec.Identity, id)),
+			fmt.Sprintf("another machine responds at %s: %s", address, difference(machine.Spec.Identity, id)),
 		}
 	}
 	if mismatch := verifyFingerprint(machine.Spec.Trust, address, fingerprint); mismatch != nil {

@@ -15,7 +15,7 @@ type OtherMachineError struct {
 }
 
 func (e *OtherMachineError) Error() string {
-	return fmt.Sprintf("another machine answers at %s: its UUID is %q", e.Address, e.UUID)
+	return fmt.Sprintf("another machine responds at %s: its UUID is %q", e.Address, e.UUID)
 }
 
 // Connect opens a session with the machine that has the UUID, and verifies the UUID on that connection. The certificate does not

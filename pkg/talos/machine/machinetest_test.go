@@ -168,7 +168,7 @@ func TestRebootAppliesStagedConfiguration(t *testing.T) {
 	again := dialed(t, network, machine.RoleReader)
 	again.Close()
 	_, err = again.Status(t.Context())
-	assert.Equal(t, nodeerror.Unreachable, nodeerror.ClassOf(err), "a closed session answers")
+	assert.Equal(t, nodeerror.Unreachable, nodeerror.ClassOf(err), "a closed session responds")
 }
 
 func TestEtcdIsBootstrappedOnce(t *testing.T) {

@@ -271,7 +271,7 @@ func TestEtcdMembersDistinguishesMissingFromUnresponsiveEtcd(t *testing.T) {
 	) func(context.Context, *machineapi.EtcdMemberListRequest) (*machineapi.EtcdMemberListResponse, error) {
 		return func(_ context.Context, req *machineapi.EtcdMemberListRequest) (*machineapi.EtcdMemberListResponse, error) {
 			if !req.GetQueryLocal() {
-				return nil, errors.New("any node might answer")
+				return nil, errors.New("any node might respond")
 			}
 			answer := &machineapi.EtcdMembers{}
 			for i, hostname := range hostnames {

@@ -19,7 +19,7 @@ func machineWarnings(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 	var warnings []v1alpha1.ReviewWarning
 	if observed := machine.Status.ObservedEndpoint; observed != "" && observed != machine.Spec.Endpoint {
 		warnings = append(warnings, warning(v1alpha1.WarningOtherAddress,
-			"the machine last answered at %s. Its configuration is sent only to spec.endpoint, %s", observed, machine.Spec.Endpoint))
+			"the machine last responded at %s. Its configuration is sent only to spec.endpoint, %s", observed, machine.Spec.Endpoint))
 	}
 	if disk := systemDisk(machine); disk != nil && getsFirstConfiguration(machine) {
 		warnings = append(warnings, warning(v1alpha1.WarningAlreadyInstalled,
@@ -55,7 +55,7 @@ func clusterWarnings(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMach
 	}
 	for _, collision := range cluster.Status.Discovery.Collisions {
 		if collision.MachineName == machine.Name || collision.Identity.UUID == machine.Spec.Identity.UUID {
-			warnings = append(warnings, warning(v1alpha1.ReasonIdentityCollision, "identity in doubt: %s", collision.Message))
+			warnings = append(warnings, warning(v1alpha1.ReasonIdentityCollision, "uncertain identity: %s", collision.Message))
 		}
 	}
 	return warnings

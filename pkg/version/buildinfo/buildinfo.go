@@ -13,7 +13,7 @@ import (
 func NewMetric() prometheus.Collector {
 	info := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "fieldplane_build_info",
-		Help: "Always 1. The labels are the versions of the program and of Go.",
+		Help: "Always 1. The labels are the versions of the binary and of Go.",
 	}, []string{"version", "go_version"})
 	info.WithLabelValues(version.Version, runtime.Version()).Set(1)
 	return info

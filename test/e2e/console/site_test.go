@@ -475,7 +475,7 @@ func dayShift(t testing.TB) *site {
 	}
 	s.add(t, &physical.DeviceScan{ObjectMeta: named("scan-x7k2p"), Status: physical.DeviceScanStatus{
 		Phase:       physical.ScanComplete,
-		Message:     "Devices that answered: 3",
+		Message:     "Devices that responded: 3",
 		Tried:       256,
 		StartedAt:   ago(10 * time.Minute),
 		CompletedAt: ago(9 * time.Minute),

@@ -43,7 +43,7 @@ await run(async page => {
   await page.setViewportSize({ width: 390, height: 664 })
   await page.mouse.wheel(0, 400)
   await page.getByRole('group', { name: 'Switch tank/drain' }).getByRole('button', { name: 'On', exact: true }).click()
-  await advice.getByText('Finish the work by hand.').waitFor()
+  await advice.getByText('Finish the manual work.').waitFor()
   await picture(page, 'advice-manual-390')
   await page.setViewportSize({ width: 1600, height: 1060 })
   await advice.getByRole('button', { name: 'HOLD mixing' }).click()

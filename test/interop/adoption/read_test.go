@@ -123,7 +123,7 @@ func TestMembersAreFoundThroughAnyEndpoint(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, "127.0.183.")
 	source := adoption.Source{Talosconfig: talosconfig(t, role.Admin, "127.0.183.1")}
-	expectRefusal(t, source, "etcd answers on none")
+	expectRefusal(t, source, "etcd responds on none")
 	bootstrap(t, nodes)
 
 	_, port, err := net.SplitHostPort(startBalancer(t, "127.0.0.1:0", nodes[1].Address()))

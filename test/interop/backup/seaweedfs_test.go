@@ -101,5 +101,5 @@ func TestS3HasOnlyCompleteBackups(t *testing.T) {
 	wrong[backup.KeySecretAccessKey] = []byte("wrong")
 	_, err = save(parse(wrong), "store-1", 4, small)
 	require.Error(t, err)
-	assert.Equal(t, "the S3 server answers with status 403, SignatureDoesNotMatch", backup.Explain(err))
+	assert.Equal(t, "the S3 server responds with status 403, SignatureDoesNotMatch", backup.Explain(err))
 }

@@ -149,7 +149,7 @@ func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 		return Decision{Action: Recreate, Reason: "the pod is too small, and has not started yet"}
 	case podspec.SizeOf(have) < podspec.SizeOf(want) && isOutOfMemory(have):
 		// On a full node, the kernel prefers to kill programs with small requests. It would kill this one after each restart.
-		return Decision{Action: Recreate, Reason: "the pod is too small, and its program was killed for lack of memory"}
+		return Decision{Action: Recreate, Reason: "the pod is too small, and its process was killed for lack of memory"}
 	case AvoidsOtherNodes(have, want):
 		return Decision{Action: Recreate, Reason: "the pod finds no node, and may use other nodes now"}
 	case have.Annotations[podspec.ConfigHashAnnotation] != want.Annotations[podspec.ConfigHashAnnotation]:

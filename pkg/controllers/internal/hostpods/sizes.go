@@ -121,7 +121,7 @@ func (r *Sizer) TooSmall(have, want *corev1.Pod) string {
 	if have.Status.Phase != corev1.PodRunning || !r.requestsMoreThan(want, size) {
 		return ""
 	}
-	advice := "Make room for it. Then delete the pod while its Units are Idle"
+	advice := "Free capacity for it. Then delete the pod while its Units are Idle"
 	if r.Outgrown(have, want) {
 		advice = "The server replaces it when no active Unit depends on it"
 	}
@@ -152,7 +152,7 @@ func LacksCapacity(pod *corev1.Pod) bool {
 
 // NoCapacity explains that no node takes the requests of a pod.
 func NoCapacity(pod *corev1.Pod) string {
-	return "No node has room for " + podspec.DescribeSize(pod) + ": add a node, or remove other pods"
+	return "No node has capacity for " + podspec.DescribeSize(pod) + ": add a node, or remove other pods"
 }
 
 // IsRefusal reports whether the host cluster does not admit a pod. A quota returns Forbidden, and a webhook BadRequest. A policy returns

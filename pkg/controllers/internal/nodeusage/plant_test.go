@@ -261,7 +261,7 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"device lost just now":          {changes{blind(0)}, moving, false},
 		"device lost for long":          {changes{blind(time.Hour)}, "DeviceLost", false},
 		"no room just now":              {changes{runtimeOnOld, noCapacity(0)}, moving, false},
-		"no room for long":              {changes{runtimeOnOld, noCapacity(time.Minute)}, "next runtime cannot start", false},
+		"no capacity for long":          {changes{runtimeOnOld, noCapacity(time.Minute)}, "next runtime cannot start", false},
 		"standby does not start":        {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
 		"standby without devices":       {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach", false},
 		"standby awaits sequence":       {changes{runtimeOnOld, otherRuntime("new", running, time.Hour), inSequence}, moving, false},

@@ -58,7 +58,7 @@ func (c *Controller) advance(
 			c.record(status, result, len(endpointsInUse))
 			return pollPeriod, nil
 		}
-		status.Message = notice.Bounded(fmt.Sprintf("Pod %s does not answer yet: %v", PodName, err))
+		status.Message = notice.Bounded(fmt.Sprintf("Pod %s does not respond yet: %v", PodName, err))
 	}
 
 	return c.handleNoResponse(ctx, scan, status, pod, want, configMap, config)

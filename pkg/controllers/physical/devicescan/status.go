@@ -31,7 +31,7 @@ func (c *Controller) record(status *v1alpha1.DeviceScanStatus, result *probeapi.
 	}
 	status.Phase = v1alpha1.ScanComplete
 	status.CompletedAt = now
-	status.Message = fmt.Sprintf("Devices that answered: %d", len(status.Devices))
+	status.Message = fmt.Sprintf("Devices that responded: %d", len(status.Devices))
 	if len(status.Devices) == probeapi.MaxFound {
 		status.Message = fmt.Sprintf("Only the first %d devices are listed. Scan fewer addresses or unit ids", probeapi.MaxFound)
 	}

@@ -80,7 +80,7 @@ func run(t *testing.T, controllers ...*v1alpha1.Controller) *ward {
 		w.beats[is.Name] = append(w.beats[is.Name], time.Now())
 		if refused {
 			assert.NoError(t, w.client.Tracker().Update(v1alpha1.SchemeGroupVersion.WithResource("controllers"), is, ns))
-			return true, nil, errors.New("the answer was lost")
+			return true, nil, errors.New("the response was lost")
 		}
 		return false, nil, nil
 	})

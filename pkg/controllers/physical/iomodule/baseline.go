@@ -49,7 +49,7 @@ func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStat
 		return "", ""
 	}
 	return v1alpha1.ReasonDeviceExchanged, fmt.Sprintf(
-		"%s answers instead of %s, and gets no writes. To use it: kubectl fieldplane device accept %s -n %s",
+		"%s responds instead of %s, and gets no writes. To use it: kubectl fieldplane device accept %s -n %s",
 		plantconfig.DescribeIdentity(*status.Identity), allowed, module.Name, module.Namespace)
 }
 

@@ -107,7 +107,7 @@ func explainController(e evidence, name string) string {
 	case controllerAwaitingNode:
 		return fmt.Sprintf("Controller %s waits for its node", name)
 	case controllerNotReady:
-		return fmt.Sprintf("the node of Controller %s is not ready and its probe does not answer", name)
+		return fmt.Sprintf("the node of Controller %s is not ready and its probe does not respond", name)
 	case controllerUnprobed:
 		return fmt.Sprintf("Controller %s is a simulation without a node, so no probe can run", name)
 	case heartbeatNeverSeen:

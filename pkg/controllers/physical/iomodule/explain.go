@@ -41,7 +41,7 @@ func (c *Controller) explain(
 	case probeStarting:
 		return fmt.Sprintf("probe %s is starting", probe.Name)
 	case probeUnresponsive:
-		return fmt.Sprintf("probe %s does not answer", probe.Name)
+		return fmt.Sprintf("probe %s does not respond", probe.Name)
 	case probeEvicted:
 		return fmt.Sprintf("node %s evicted probe %s. A new one starts", f.pod.node, probe.Name)
 	case probeEnded:
@@ -60,9 +60,9 @@ func (c *Controller) explain(
 	case stale:
 		return fmt.Sprintf("probe %s has not measured the device for more than three periods", probe.Name)
 	case connected:
-		return "the device answers"
+		return "the device responds"
 	case disconnected:
-		return "the device does not answer"
+		return "the device does not respond"
 	default:
 		return ""
 	}

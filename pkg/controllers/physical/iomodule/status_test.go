@@ -29,7 +29,7 @@ func TestNextStatus(t *testing.T) {
 	t0 := metav1.NewTime(begin())
 	t1 := metav1.NewTime(begin().Add(time.Minute))
 	t2 := metav1.NewTime(begin().Add(time.Hour))
-	online := assessment{state: v1alpha1.ModuleOnline, reason: "Connected", message: "the device answers", health: v1alpha1.HealthNormal,
+	online := assessment{state: v1alpha1.ModuleOnline, reason: "Connected", message: "the device responds", health: v1alpha1.HealthNormal,
 		identity: &v1alpha1.DeviceIdentity{Vendor: "Acme"}, probePod: "network-io-probe", observedGeneration: 4}
 
 	s := nextStatus(module, online, t0)
@@ -56,7 +56,7 @@ func TestNextStatus(t *testing.T) {
 	faulty := assessment{
 		state:              v1alpha1.ModuleFault,
 		reason:             "Timeout",
-		message:            "no answer",
+		message:            "no response",
 		health:             v1alpha1.HealthFailure,
 		probePod:           "network-io-probe",
 		observedGeneration: 4,

@@ -19,11 +19,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// Many devices accept only one connection, so the old pod must end before the new pod starts, and no device is checked in between. To keep
-// that gap short, a replacement has these steps, spread over several reconciles:
+// Many devices accept only one connection, so the old probe pod must end before the new pod starts, and no device is checked in between. To
+// keep that gap short, a replacement has these steps, spread over several reconciles:
 //
 //	1. A short-lived image pod makes the probe's next node pull the image. That node is then prepared.
-//	2. The probe waits for a Rollout slot, which never replaces a probe and a runtime of one namespace together.
+//	2. The probe waits for a slot. The Rollout never replaces a probe and a runtime of one namespace together.
 //	3. The old pod is deleted, and the new pod is created for the prepared node.
 //	4. When the new pod is ready, the slot is freed and the image pod is deleted.
 //

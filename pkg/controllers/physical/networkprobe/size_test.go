@@ -89,7 +89,7 @@ func TestProbeWithoutCapacityIsReplacedOnce(t *testing.T) {
 		p.events()
 		p.expect("the probe stays")
 		if want != "m" {
-			assert.Contains(t, p.events(), "has size "+want+", but needs size m (125m CPU, 192Mi memory). Make room")
+			assert.Contains(t, p.events(), "has size "+want+", but needs size m (125m CPU, 192Mi memory). Free capacity")
 		}
 	}
 }

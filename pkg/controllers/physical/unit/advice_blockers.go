@@ -41,7 +41,7 @@ func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
 	case v1alpha1.ReasonModuleMissing:
 		return adviseRepair(device, "Create the IOModule "+device+".", a.overrideFallback())
 	case v1alpha1.ReasonDeviceExchanged:
-		return adviseRepair(device, "Check which device answers as "+device+", and accept or replace it.", outOfServiceStep(device))
+		return adviseRepair(device, "Check which device responds as "+device+", and accept or replace it.", outOfServiceStep(device))
 	case v1alpha1.ReasonDeviceHalted:
 		return adviseRepair(device, "Clear the fault of "+device+", or start its program.", outOfServiceStep(device))
 	case v1alpha1.ReasonModuleUnknown:

@@ -21,7 +21,7 @@ func (a advisor) skipResetSequence() *v1alpha1.UnitAdvice {
 		// Do not advise a command that would be refused. In Held that is not known yet, because STOP must come first.
 		return nil
 	case a.resetFailed():
-		return a.newRun(manualReset, checkStep(string(v1alpha1.SequenceReset), "Find out why RESET has failed, and do its work by hand."))
+		return a.newRun(manualReset, checkStep(string(v1alpha1.SequenceReset), "Find out why RESET has failed, and do its work manually."))
 	case len(a.blockingInterlocks()) > 0:
 		return nil // an interlock would refuse the START that follows, so it needs advice first
 	case stoppedFromIdle && !a.needsResetSequence():

@@ -16,7 +16,7 @@ import (
 // endManualRun advises how to leave a manual run. HOLD and RESTART return to the automatic run. If that RESTART would still be refused
 // after the manual work, the advice is a new run.
 func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
-	finish := checkStep(wholeUnit, "Finish the work by hand.")
+	finish := checkStep(wholeUnit, "Finish the manual work.")
 	blockers := a.predictedBlockers(v1alpha1.CommandRestart, automaticForm)
 	// Manual work does not remove these two blockers, and does not repair a tag with bad quality.
 	lasting := findBlocker(blockers, v1alpha1.ReasonNoRunToContinue, v1alpha1.ReasonModuleOutOfService)
@@ -47,7 +47,7 @@ func (a advisor) finishByHand() *v1alpha1.UnitAdvice {
 		return nil
 	}
 	return adviceOf(manualStep(v1alpha1.CommandRestart),
-		checkStep(string(v1alpha1.SequenceComplete), "Do the remaining steps of the complete sequence by hand."),
+		checkStep(string(v1alpha1.SequenceComplete), "Do the remaining steps of the complete sequence manually."),
 		commandStep(v1alpha1.CommandStop, noRemark))
 }
 
@@ -80,7 +80,7 @@ func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 	case cause.Cause == v1alpha1.HoldCauseInterlock && a.inEffect(cause.Object):
 		return checkStep(cause.Object, instructionOf(a.interlock(cause.Object)))
 	case count != nil && a.status.Run.Manual != nil:
-		return checkStep(count.Tag, "Check the batch: if you have removed a part of it by hand, "+count.Tag+" still counts that part.")
+		return checkStep(count.Tag, "Check the batch: if you have removed a part of it manually, "+count.Tag+" still counts that part.")
 	default:
 		return checkStep(wholeUnit, "Check the equipment.")
 	}

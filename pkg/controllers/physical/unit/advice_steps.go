@@ -89,7 +89,7 @@ func (a advisor) manualFallback() *v1alpha1.AdviceStep {
 	}
 	fallback := onlyIf("that is not possible", manualStep(a.command))
 	if a.command == v1alpha1.CommandReset && plantconfig.HasSteps(a.unit, isa88.Resetting) {
-		fallback.Message += ". Before START, do the work of the reset sequence by hand."
+		fallback.Message += ". Before START, do the work of the reset sequence manually."
 	}
 	return fallback
 }

@@ -16,9 +16,6 @@ import (
 // CLEAR.
 //
 // Some devices accept no write, not even a stop, while their watchdog is not fed.
-//
-// The "outlook" has the runtime's last readings: UnsafeTags show that equipment still runs, and BadQualityTags have no good value. A tag is
-// "supervised" if the Unit relies on it for its stop, which excludes, for example, the tags of a device that is out of service.
 
 // awaitRuntime applies while no runtime observes the equipment.
 func (a advisor) awaitRuntime() *v1alpha1.UnitAdvice {
@@ -137,7 +134,7 @@ func (a advisor) failedHoldWrite() (runtimeapi.HoldWrite, bool) {
 func (a advisor) awaitSafeState() *v1alpha1.UnitAdvice {
 	switch {
 	case a.status.FailedStop != nil:
-		return adviseWait(fmt.Sprintf("Wait until the equipment has stood still for %s.", plantconfig.LogicOf(&a.unit.Spec).TimeToStop()))
+		return adviseWait(fmt.Sprintf("Wait until the equipment stays stopped for %s.", plantconfig.LogicOf(&a.unit.Spec).TimeToStop()))
 	case a.blockedBy(v1alpha1.ReasonSafeStateUnknown):
 		advice := adviseWait("Wait until the equipment shows its safe state.")
 		advice.Fallback = a.overrideFallback()

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// A command with override ignores the blockers that are overridable.
+// This file finds the blockers of START, RESTART and RESET. A command with override ignores those that are overridable.
 // The same code checks a pending command and fills status.blockers, so the status predicts the outcome of a command.
 
 // These constants name the values of the parameter "manual bool", as in predictedBlockers. The manual form of a command executes no

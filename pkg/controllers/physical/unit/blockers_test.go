@@ -26,11 +26,11 @@ func randomScene(t *testing.T, seed uint64) (*scene, []string) {
 	s := newScene(states[r.IntN(len(states))])
 	possible := []string{
 		"has an interlock", "has sequences", "has sequences", "has safeWhen", "interlock trips", "tag invalid", "Unit deleted",
-		"another tag writes the same output", "runtime silent", "runtime refuses its configuration", "equipment safe",
+		"another tag writes the same output", "runtime unresponsive", "runtime refuses its configuration", "equipment safe",
 		"equipment not safe", "runtime done", "runtime held the Unit because of pump",
 	}
 	for _, format := range []string{
-		"%s Fault", "%s Offline", "%s Unknown", "%s deleted", "%s changed", "%s halted", "%s exchanged", "%s too slow",
+		"%s Fault", "%s Offline", "%s Unknown", "%s deleted", "%s changed", "%s halted", "%s replaced", "%s too slow",
 		"%s out of service for 1h", "runtime loses %s", "safe value outside the range of %s",
 	} {
 		possible = append(possible, fmt.Sprintf(format, []string{"pump", "valve"}[r.IntN(2)]))

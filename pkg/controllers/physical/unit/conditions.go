@@ -48,9 +48,9 @@ func (b *statusBuilder) keepsUntilReported(condition string) bool {
 func (r runtime) problem(unit *v1alpha1.Unit) (reason, message string) {
 	switch {
 	case !r.inContact && r.pod == "":
-		return v1alpha1.ReasonRuntimeUnreachable, "no runtime of the Unit answers"
+		return v1alpha1.ReasonRuntimeUnreachable, "no runtime of the Unit responds"
 	case !r.inContact:
-		return v1alpha1.ReasonRuntimeUnreachable, fmt.Sprintf("the runtime %s does not answer", r.pod)
+		return v1alpha1.ReasonRuntimeUnreachable, fmt.Sprintf("the runtime %s does not respond", r.pod)
 	case !r.reportsOn(unit):
 		return v1alpha1.ReasonRuntimeConfigPending, fmt.Sprintf("the runtime %s has not loaded the Unit's configuration yet", r.pod)
 	case r.reported.Runtime.ConfigError != "":
@@ -74,7 +74,7 @@ func (b *statusBuilder) setRuntimeReady() {
 	reason, message := b.runtime.problem(b.unit)
 	if reason == "" {
 		b.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
-			fmt.Sprintf("the runtime %s answers", b.runtime.pod))
+			fmt.Sprintf("the runtime %s responds", b.runtime.pod))
 		return
 	}
 	previous, changed := b.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse, reason, message)
@@ -142,7 +142,7 @@ func (b *statusBuilder) setReady() {
 		return
 	}
 	b.setCondition(v1alpha1.ConditionReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
-		"the runtime answers, and every required device is Online or out of service")
+		"the runtime responds, and every required device is Online or out of service")
 }
 
 // checkTimeout sets the condition TransientStateTimeout if a state such as Starting or Holding takes too long. The condition raises an

@@ -318,7 +318,7 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 			module: func(m *module) { m.confirmed = false },
 			want:   "after the server started",
 		},
-		{name: "no response from the runtime", runtime: func(r *runtime) { r.inContact = false }, want: "does not answer"},
+		{name: "no response from the runtime", runtime: func(r *runtime) { r.inContact = false }, want: "does not respond"},
 		{name: "no runtime", runtime: func(r *runtime) { *r = runtime{} }, want: "no runtime"},
 		{name: "runtime of a previous Unit", runtime: func(r *runtime) { r.reported.Runtime.UID = "another" }, want: "has not loaded"},
 		{

@@ -79,7 +79,7 @@ func (b *statusBuilder) equipmentHealth() (metav1.ConditionStatus, string, strin
 	case len(b.modules) == 0:
 		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "the Unit requires no device"
 	case !b.runtimeReports():
-		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so no tag has a current value"
+		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not respond, so no tag has a current value"
 	case len(unreliable) > 0:
 		message := "all required devices are Online" + b.unreadableTags() + "; " + joinSome(unreliable)
 		return metav1.ConditionTrue, v1alpha1.ReasonSubscriptionUnreliable, message

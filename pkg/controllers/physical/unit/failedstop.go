@@ -67,7 +67,7 @@ func (b *statusBuilder) executeClear(c *v1alpha1.UnitCommandRecord) {
 	switch {
 	case !b.runtimeReports():
 		// Refuse, because the CLEAR would otherwise restart the watchdogs at an unknown later time, when a runtime returns.
-		b.refuseCommand(c, "the runtime does not answer")
+		b.refuseCommand(c, "the runtime does not respond")
 		return
 	case stop == nil || stop.Clear == "":
 		b.refuseCommand(c, "no failed stop is latched, and no watchdog pauses")

@@ -76,7 +76,7 @@ func (b *statusBuilder) runtimeCauses() []v1alpha1.UnitHoldCause {
 	if !b.elapsed(limit, unresponsiveInState, since) {
 		return nil
 	}
-	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit answered for %s", limit))
+	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit responded for %s", limit))
 }
 
 // storedUnresponsiveSince returns the later of two stored times: the loss of the runtime, and the Unit's last state change.

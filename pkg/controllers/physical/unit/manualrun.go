@@ -97,7 +97,7 @@ func (b *statusBuilder) setManualRun() {
 		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionManualRun)
 		return
 	}
-	message := "the operator moves the equipment by hand until " + manual.Until.UTC().Format(time.RFC3339)
+	message := "the operator moves the equipment manually until " + manual.Until.UTC().Format(time.RFC3339)
 	if len(manual.Tolerated) > 0 {
 		message += "; tolerated until they clear: " + strings.Join(manual.Tolerated, ", ")
 	}

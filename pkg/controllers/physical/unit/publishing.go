@@ -33,7 +33,7 @@ func (b *statusBuilder) setPublishing() {
 	case b.runtime.awaited:
 		// Keep the condition until the runtime has had time to report to the new controllers.
 	case !b.runtimeReports():
-		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer")
+		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not respond")
 	case reported == nil || isOtherBroker(b.unit.Spec.Publish, reported.Broker):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonBrokerConnecting, "the runtime has not loaded spec.publish yet")
 	case reported.Reason == v1alpha1.ReasonBrokerConnected:

@@ -55,7 +55,7 @@ func (b *statusBuilder) safeState() (status metav1.ConditionStatus, reason, mess
 		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed,
 			describeFailedStop(b.status.FailedStop) + ". The watchdogs stay stopped until CLEAR"
 	case !b.runtime.inContact:
-		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
+		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not respond, so the equipment is not observed"
 	case !b.reportsOnStop() || b.awaitsClear():
 		// The report is from before the current stop or the last CLEAR, so it proves nothing.
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"

@@ -55,7 +55,7 @@ func adviceEvents() []phrase[eventFunc] {
 			name, finding, _ := strings.Cut(args[0], " ")
 			names := []string{name}
 			s.runtime().Reported.Outlook = map[string]runtimeapi.Outlook{
-				"blind": {BadQualityTags: names}, "unsafe": {UnsafeTags: names}, "full": {AlreadyComplete: true},
+				"bad": {BadQualityTags: names}, "unsafe": {UnsafeTags: names}, "full": {AlreadyComplete: true},
 				"true": {TrueInterlocks: names}, "unread": {UnreadInterlocks: names},
 			}[finding]
 			s.runtime().Reported.Blockers = map[string][]v1alpha1.UnitBlocker{

@@ -464,15 +464,15 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"DEVICE halted", func(s *scene, args []string) {
 			s.device(args[0]).connection = connection{responds: true, problem: runtimeapi.DeviceHalted, detail: "the program is stopped"}
 		}},
-		{"DEVICE exchanged", func(s *scene, args []string) {
-			s.device(args[0]).connection = connection{responds: true, problem: runtimeapi.DeviceReplaced, detail: "another device answers"}
+		{"DEVICE replaced", func(s *scene, args []string) {
+			s.device(args[0]).connection = connection{responds: true, problem: runtimeapi.DeviceReplaced, detail: "another device responds"}
 		}},
 		{"DEVICE too slow", func(s *scene, args []string) { s.device(args[0]).connection.oldTags = "tank/level" }},
 		{"DEVICE misses a change", func(s *scene, args []string) { s.device(args[0]).connection.subscription = "missed" }},
 
 		{"runtime done", func(s *scene, _ []string) { s.runtime().Reported.Applied = true }},
-		{"runtime silent", func(s *scene, _ []string) { s.runtime().InContact = false }},
-		{"runtime answers", func(s *scene, _ []string) {
+		{"runtime unresponsive", func(s *scene, _ []string) { s.runtime().InContact = false }},
+		{"runtime responds", func(s *scene, _ []string) {
 			s.runtime().InContact = true
 			s.runtime().UnresponsiveFor = 0
 			s.runtimeLostFor = 0

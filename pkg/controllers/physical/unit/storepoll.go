@@ -52,7 +52,7 @@ func (c *Controller) runStorePolls(ctx context.Context) {
 		}
 		before := *c.unreadable.Swap(&current)
 		for namespace, err := range current {
-			klog.FromContext(ctx).Error(err, "The store does not answer. Runtimes get no desired state until it does",
+			klog.FromContext(ctx).Error(err, "The store does not respond. Runtimes get no desired state until it does",
 				"namespace", namespace)
 		}
 		if len(before)+len(current) == 0 {

@@ -422,7 +422,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 		reason string
 	}{
 		{"node lost", corev1.ConditionUnknown, hostpods.NodeLostAfter, "RuntimeReplaced Node edge-1 is unreachable"},
-		{"no response", corev1.ConditionTrue, failover.ResponseTimeout, "RuntimeReplaced Pod unit-runtime-mixer does not answer"},
+		{"no response", corev1.ConditionTrue, failover.ResponseTimeout, "RuntimeReplaced Pod unit-runtime-mixer does not respond"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))

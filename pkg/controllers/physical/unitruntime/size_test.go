@@ -139,7 +139,7 @@ func TestStartCancelsOnlyStandbyWithoutNode(t *testing.T) {
 
 // Req: P-15, S-17
 func TestSizeWithoutCapacityLeavesTheUnitARuntime(t *testing.T) {
-	const noCapacity = "No node has room for size l (250m CPU, 256Mi memory)"
+	const noCapacity = "No node has capacity for size l (250m CPU, 256Mi memory)"
 	t.Run("a hold does not wait for room", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitRunning)
 		c.maxSize = new(podspec.Smallest)

@@ -124,7 +124,7 @@ func (c *cluster) hang() { c.hangs[c.unit.Status.RuntimePodUID] = true }
 func (c *cluster) wantOneRuntime() {
 	c.t.Helper()
 	pods := c.pods()
-	require.True(c.t, c.activeRuntimeResponds(), "want one pod that answers")
+	require.True(c.t, c.activeRuntimeResponds(), "want one pod that responds")
 	require.Len(c.t, pods, 1)
 }
 

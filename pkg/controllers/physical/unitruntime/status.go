@@ -49,7 +49,7 @@ func (s podPlan) replacementProblem() deployProblem {
 	case failover.CauseUnusable:
 		return deployProblem{v1alpha1.ReasonRuntimeReplaced, fmt.Sprintf("Pod %s cannot operate the Unit", pod.Name) + starts}
 	default:
-		return deployProblem{v1alpha1.ReasonRuntimeReplaced, fmt.Sprintf("Pod %s does not answer", pod.Name) + starts}
+		return deployProblem{v1alpha1.ReasonRuntimeReplaced, fmt.Sprintf("Pod %s does not respond", pod.Name) + starts}
 	}
 }
 

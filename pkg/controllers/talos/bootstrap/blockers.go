@@ -27,12 +27,12 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 
 	if found := requiredIn(otherMachine); len(found) > 0 {
 		return wait(v1alpha1.ReasonIdentityMismatch,
-			"another machine answers at %s instead of control plane %s: %s. The bootstrap waits for that control plane",
+			"another machine responds at %s instead of control plane %s: %s. The bootstrap waits for that control plane",
 			found[0].address, found[0].title, found[0].detail), true
 	}
 	if found := requiredIn(untrusted); len(found) > 0 {
 		return wait(v1alpha1.ReasonUntrusted,
-			"the machine that answers for control plane %s at %s does not prove that it belongs to this cluster: %s",
+			"the machine that responds for control plane %s at %s does not prove that it belongs to this cluster: %s",
 			found[0].title, found[0].address, found[0].detail), true
 	}
 
@@ -43,7 +43,7 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 	}
 	if found := xslices.Filter(requiredIn(unresponsive), shouldRun); len(found) > 0 {
 		return wait(v1alpha1.ReasonUnreachable,
-			"control plane %s does not answer and may have an etcd. Repair it, or withdraw its approval if it is lost", names(found)), true
+			"control plane %s does not respond and may have an etcd. Repair it, or withdraw its approval if it is lost", names(found)), true
 	}
 
 	unknown := xslices.Filter(reports, func(report etcdReport) bool { return report.state == etcdUnknown })

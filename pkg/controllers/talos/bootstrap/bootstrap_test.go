@@ -245,7 +245,7 @@ func TestBootstrapWaitsForAllPossibleEtcds(t *testing.T) {
 	}{
 		{
 			name: "no response", second: controlPlane(2), is: func(w *fixture) { w.network.Put(address(2)+":50000", nil) },
-			reason: v1alpha1.ReasonUnreachable, inMessage: serial(2) + " does not answer and may have an etcd", warns: true,
+			reason: v1alpha1.ReasonUnreachable, inMessage: serial(2) + " does not respond and may have an etcd", warns: true,
 		},
 		{
 			name:      "connection lost",

@@ -158,12 +158,12 @@ func explain(err error, bundle *secrets.Bundle) string {
 	failure, isKnown := errors.AsType[*nodeerror.Error](err)
 	switch {
 	case isOther:
-		return fmt.Sprintf("the machine that answers has the UUID %q", other.UUID)
+		return fmt.Sprintf("the machine that responds has the UUID %q", other.UUID)
 	case !isKnown:
 		return "the connection to the machine failed"
 	case failure.Class == nodeerror.Unreachable:
 		// Leave out the details. They have local port numbers, which would change the status at each attempt.
-		return fmt.Sprintf("%s: no answer", failure.Op)
+		return fmt.Sprintf("%s: no response", failure.Op)
 	}
 	text := fmt.Sprintf("%s: %s", failure.Op, failure.Class)
 	if failure.Detail != "" {

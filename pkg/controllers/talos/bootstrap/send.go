@@ -84,7 +84,7 @@ func (b *Bootstrapper) progressOfUnconfirmedTarget(a attempt, report etcdReport)
 		return decided.progress
 	}
 	// Never send after an unconfirmed response, even if the decision has a target again.
-	return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s gave two different answers about its etcd",
+	return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s gave two different responses about its etcd",
 		report.title, report.address).progress
 }
 

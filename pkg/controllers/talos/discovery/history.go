@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Every sweep has the same findings again. This file remembers findings between sweeps, so that each causes only one Event in the time
+// Each sweep finds a lasting problem again. This file remembers findings between sweeps, so that each causes only one Event in the time
 // repeatEvent, and so that the status can show since when the problem exists.
 
 // findings records when each finding of a cluster began and when its last Event was sent.

@@ -250,7 +250,7 @@ func TestAnotherControlPlaneReplacesFaultyOne(t *testing.T) {
 		want  string
 	}{
 		"unreachable":     {func(n *machinetest.Node) { n.Fail(machine.OpDial, nodeerror.Unreachable) }, "Unreachable"},
-		"another machine": {func(n *machinetest.Node) { n.SetHardware(hardware(uuidPrefix + "9")) }, "another machine answers"},
+		"another machine": {func(n *machinetest.Node) { n.SetHardware(hardware(uuidPrefix + "9")) }, "another machine responds"},
 		"a worker lies":   {func(n *machinetest.Node) { n.SetConfiguration([]byte("version: v1alpha1")) }, "no control plane keys"},
 		"no quorum":       {func(n *machinetest.Node) { n.Fail(machine.OpEtcdMembers, nodeerror.NodeError) }, "list etcd members"},
 		"broken stream":   {func(n *machinetest.Node) { n.Fail(machine.OpEtcdSnapshot, nodeerror.Unreachable) }, "read etcd snapshot"},

@@ -24,7 +24,7 @@ import (
 
 var (
 	errNoControlPlane = errors.New("the cluster has no control plane that is approved and configured")
-	errNoKeys         = errors.New("the machine that answers has no control plane keys of this cluster")
+	errNoKeys         = errors.New("the machine that responds has no control plane keys of this cluster")
 )
 
 // reconcile takes a backup of a cluster, if one is due. It ignores spec.paused, because a backup changes no machine.

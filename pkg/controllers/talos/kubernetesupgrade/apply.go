@@ -150,7 +150,7 @@ func apiError(subject string, err error) error {
 	case errors.Is(err, errUnknownKind):
 		return fmt.Errorf("%s: %w", subject, errUnknownKind)
 	case errors.As(err, &status):
-		return fmt.Errorf("%s: the Kubernetes API answers %d %s", subject, status.Status().Code, http.StatusText(int(status.Status().Code)))
+		return fmt.Errorf("%s: the Kubernetes API returns %d %s", subject, status.Status().Code, http.StatusText(int(status.Status().Code)))
 	}
 	return fmt.Errorf("%s: the request to the Kubernetes API failed", subject)
 }

@@ -77,7 +77,7 @@ func (a *kubernetesAPI) dial(
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.faults.down {
-		return nil, errors.New("the Kubernetes API does not answer")
+		return nil, errors.New("the Kubernetes API does not respond")
 	}
 	return &rest.Config{Host: "https://192.0.2.100:6443", Transport: a, QPS: -1}, nil
 }

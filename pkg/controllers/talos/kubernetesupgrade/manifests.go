@@ -106,7 +106,7 @@ func (s *subject) readManifests(ctx context.Context, m Machine) ([]*unstructured
 	// Accept manifests only from a machine with the keys of a control plane, because the server applies them as an administrator. A
 	// compromised worker has a certificate of the cluster too, and can report any UUID.
 	if !render.HasKeys(config, s.bundle) {
-		return nil, fmt.Errorf("the machine that answers as TalosMachine %s has no control plane keys of this cluster", m.title())
+		return nil, fmt.Errorf("the machine that responds as TalosMachine %s has no control plane keys of this cluster", m.title())
 	}
 	items, err := session.Manifests(ctx)
 	if err != nil {

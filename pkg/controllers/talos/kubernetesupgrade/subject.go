@@ -156,7 +156,7 @@ func (s *subject) complete() Outcome {
 func (s *subject) connect(ctx context.Context, m Machine, role machine.Role) (machine.Client, error) {
 	session, err := machines.Connect(ctx, s.Dial, m.TalosMachine, machine.Access{Bundle: s.bundle, Role: role})
 	if err != nil {
-		return nil, errors.New("TalosMachine " + m.title() + " does not answer. Repair it, or replace it")
+		return nil, errors.New("TalosMachine " + m.title() + " does not respond. Repair it, or replace it")
 	}
 	return session, nil
 }

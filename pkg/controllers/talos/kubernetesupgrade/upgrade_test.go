@@ -406,7 +406,7 @@ func TestFailedManifestsStopUpgrade(t *testing.T) {
 			faults apiFaults
 			want   string
 		}{
-			{apiFaults{refusesProxy: true}, "DaemonSet kube-system/kube-proxy: the Kubernetes API answers 422"},
+			{apiFaults{refusesProxy: true}, "DaemonSet kube-system/kube-proxy: the Kubernetes API returns 422"},
 			{apiFaults{proxyCrashes: true}, "DaemonSet kube-system/kube-proxy does not start: pod kube-proxy-x is in CrashLoopBackOff"},
 			{apiFaults{proxyInitCrashes: true}, "pod kube-proxy-x is in CrashLoopBackOff"},
 			{apiFaults{proxyHangs: true}, "after 12m0s: DaemonSet kube-system/kube-proxy: 1 of 2 pods are new and ready"},
@@ -474,7 +474,7 @@ func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
 		assert.Empty(t, problems("v1.35.4"))
 		assert.Contains(t, problems("v1.34.0")[0], "cannot be downgraded")
 		f.kubernetes.fail(apiFaults{down: true})
-		assert.Equal(t, []string{"the Kubernetes API does not answer"}, problems(target))
+		assert.Equal(t, []string{"the Kubernetes API does not respond"}, problems(target))
 
 		assert.Equal(t, writes, f.api.Writes())
 		assert.Empty(t, f.kubernetes.applied)

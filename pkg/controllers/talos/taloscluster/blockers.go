@@ -57,7 +57,7 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
 	switch {
 	case !m.responds():
-		return new(newBlocker(v1alpha1.ReasonUnreachable, m.BlockerObject(), "waits until the machine answers"))
+		return new(newBlocker(v1alpha1.ReasonUnreachable, m.BlockerObject(), "waits until the machine responds"))
 	case !m.isUp():
 		return new(newBlocker(v1alpha1.ReasonMachineBusy, m.BlockerObject(), "waits until the machine runs: its stage is "+m.stage()))
 	case s.inTrial(m) && m.Status.Trial.RolledBackAt == nil:
@@ -99,7 +99,7 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 	if kind == v1alpha1.OperationReset {
 		if !m.responds() {
 			add(v1alpha1.ReasonUnreachable,
-				"the machine does not answer. If it is gone for good: "+s.command("machine replace "+m.title()))
+				"the machine does not respond. If it is permanently gone: "+s.command("machine replace "+m.title()))
 		}
 	} else if uncertainty := s.whyNotOff(m); uncertainty != "" {
 		// This is a replacement, which needs a machine that is off. A reset needs one that responds.
@@ -119,7 +119,7 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 func (s *observedState) whyNotOff(m *member) string {
 	switch {
 	case m.responds():
-		return "the machine still answers. Erase it first: " + s.command("machine erase "+m.title())
+		return "the machine still responds. Erase it first: " + s.command("machine erase "+m.title())
 	case m.nodeProblem != "":
 		return "the server cannot check that the machine is off: " + m.nodeProblem
 	case m.nodeReady():

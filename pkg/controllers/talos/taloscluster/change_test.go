@@ -415,10 +415,10 @@ func TestChangeWaitsForOtherMachines(t *testing.T) {
 		sent   bool
 	}{
 		"another worker is not ready":               {4, unready(5), false},
-		"a control plane does not answer":           {4, func(s *site) { s.switchOff(2) }, false},
+		"a control plane does not respond":          {4, func(s *site) { s.switchOff(2) }, false},
 		"a Node is not ready":                       {1, func(s *site) { s.setNodeReady(5, false) }, false},
-		"another etcd does not answer":              {1, withoutEtcd(2), false},
-		"the target's etcd does not answer":         {1, withoutEtcd(1), true},
+		"another etcd does not respond":             {1, withoutEtcd(2), false},
+		"the target's etcd does not respond":        {1, withoutEtcd(1), true},
 		"one mistake has broken two workers":        {4, unready(4, 5), true},
 		"one mistake has broken all machines":       {1, unready(1, 2, 3, 4, 5), true},
 		"a worker cannot recover before the others": {4, unready(1, 4), false},

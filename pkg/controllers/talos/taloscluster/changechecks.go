@@ -38,7 +38,7 @@ func changeChecks() []changeCheck {
 func checkRendered(_ *observedState, m *member) string { return m.desired.problem }
 
 func checkResponds(_ *observedState, m *member) string {
-	return unless(m.responds(), "the change waits until the machine answers")
+	return unless(m.responds(), "the change waits until the machine responds")
 }
 
 func checkNoOpenDrift(s *observedState, m *member) string {
@@ -49,7 +49,7 @@ func checkNoOpenDrift(s *observedState, m *member) string {
 
 func checkAtEndpoint(_ *observedState, m *member) string {
 	return unless(m.atEndpoint,
-		"the change waits: spec.endpoint is %q, but the machine answers at %s. Set spec.endpoint (talosmachines/endpoint)",
+		"the change waits: spec.endpoint is %q, but the machine responds at %s. Set spec.endpoint (talosmachines/endpoint)",
 		m.Spec.Endpoint, m.address)
 }
 
@@ -63,7 +63,7 @@ func checkConfigReadable(_ *observedState, m *member) string {
 func checkOwnsKeys(_ *observedState, m *member) string {
 	return unless(!m.controlPlane() || m.running.hasKeys,
 		"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
-			"Another machine answers, or it was installed as a worker: reinstall it", m.address)
+			"Another machine responds, or it was installed as a worker: reinstall it", m.address)
 }
 
 func checkSameNetworks(s *observedState, m *member) string {

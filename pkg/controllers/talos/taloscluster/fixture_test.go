@@ -496,7 +496,7 @@ func (s *site) connect(
 ) (client kubernetes.Interface, err error) {
 	s.locked(func() {
 		if s.apiDown {
-			err = errors.New("the Kubernetes API does not answer")
+			err = errors.New("the Kubernetes API does not respond")
 		}
 	})
 	return s.kube, err

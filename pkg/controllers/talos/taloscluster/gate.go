@@ -174,7 +174,7 @@ func (s *observedState) etcdProblem(exempt *member) string {
 		isLearner := func(candidate machine.EtcdMember) bool { return candidate.Learner && candidate.ID != exemptMember.ID }
 		switch {
 		case len(members) == 0:
-			return "etcd of TalosMachine " + m.title() + " does not answer"
+			return "etcd of TalosMachine " + m.title() + " does not respond"
 		case slices.ContainsFunc(members, isLearner):
 			return "an etcd member cannot vote yet, reports TalosMachine " + m.title()
 		// The exempt machine may or may not be a member. So with three control planes, one of them exempt, two or three members are

@@ -40,8 +40,8 @@ func TestEachMissingObservationStopsOperations(t *testing.T) {
 		want        string
 		overridable bool
 	}{
-		"status":             {fails(machine.OpStatus), "does not answer", false},
-		"programs":           {fails(machine.OpPrograms), "does not answer", false},
+		"status":             {fails(machine.OpStatus), "does not respond", false},
+		"programs":           {fails(machine.OpPrograms), "does not respond", false},
 		"etcd":               {fails(machine.OpEtcdMembers), "etcd of TalosMachine", false},
 		"configuration":      {fails(machine.OpConfiguration), "cannot read its configuration", true},
 		"static pods":        {func(s *site) { s.node(2).SetPrograms(machine.Programs{}) }, "the pod of kube-apiserver", true},
@@ -49,7 +49,7 @@ func TestEachMissingObservationStopsOperations(t *testing.T) {
 		"controller manager": {noPod("kube-controller-manager"), "the pod of kube-controller-manager", true},
 		"scheduler":          {noPod("kube-scheduler"), "the pod of kube-scheduler", true},
 		"list of pods":       {(*site).refusePodLists, "does not list the pods: forbidden", true},
-		"Kubernetes API":     {func(s *site) { s.apiDown = true }, "the Kubernetes API does not answer", true},
+		"Kubernetes API":     {func(s *site) { s.apiDown = true }, "the Kubernetes API does not respond", true},
 		"control plane Node": {func(s *site) { s.removeNode(2) }, "no Node has its UUID", true},
 		"worker Node":        {func(s *site) { s.removeNode(4) }, "no Node has its UUID", true},
 	} {

@@ -38,7 +38,7 @@ func (s *observedState) fault(m *member) string {
 	subject := "TalosMachine " + m.title()
 	switch {
 	case !m.responds() || m.statusProblem != nil:
-		return subject + " does not answer"
+		return subject + " does not respond"
 	case !s.bootstrapped() && m.isUp():
 		return ""
 	case !m.reportsReady():

@@ -47,7 +47,7 @@ func TestKubernetesAPIFallsBackToControlPlanes(t *testing.T) {
 		{Spec: v1alpha1.TalosMachineSpec{Role: v1alpha1.RoleWorker, Endpoint: responding}},
 	}
 	_, err = machines.KubernetesAPI(t.Context(), cluster, members, bundle, time.Now())
-	require.ErrorContains(t, err, "answers neither")
+	require.ErrorContains(t, err, "responds neither")
 
 	members[1].Spec.Role = v1alpha1.RoleControlPlane
 	config, err := machines.KubernetesAPI(t.Context(), cluster, members, bundle, time.Now())

@@ -101,7 +101,7 @@ func (o Options) readBundle(ctx context.Context, s, last *observedState) {
 	}
 	klog.FromContext(ctx).Error(err, "Cannot read the secrets bundle")
 	// Show only the kind of the error. Its text differs each time, which would change the status in every reconcile.
-	kind := cmp.Or(string(apierrors.ReasonForError(err)), "the host cluster does not answer")
+	kind := cmp.Or(string(apierrors.ReasonForError(err)), "the host cluster does not respond")
 	s.bundleProblem = problem(v1alpha1.ReasonBundleUnreadable,
 		fmt.Sprintf("the server cannot read Secret %s in its namespace: %s", s.cluster.Spec.SecretsRef.Name, kind))
 }

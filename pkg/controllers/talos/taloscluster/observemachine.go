@@ -83,7 +83,7 @@ type configurations struct {
 }
 
 func notQueried() observation {
-	return observation{contactProblem: problem(v1alpha1.ReasonNotObserved, "the server does not ask the machine")}
+	return observation{contactProblem: problem(v1alpha1.ReasonNotObserved, "the server does not query the machine")}
 }
 
 // inMaintenance reports whether a machine in maintenance mode responds at spec.endpoint. It cannot prove its identity.
@@ -127,7 +127,7 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 	if err != nil {
 		seen.contactProblem = explainContact(address, err, s.bundle)
 		if seen.contactProblem.Reason == v1alpha1.ReasonUnreachable && !m.controlPlane() {
-			seen.contactProblem.Message += ". After a boot, a worker answers only if its clock is right and a control plane runs"
+			seen.contactProblem.Message += ". After a boot, a worker responds only if its clock is right and a control plane runs"
 		}
 		if failure, ok := errors.AsType[*nodeerror.Error](err); ok && failure.Class == nodeerror.InMaintenance {
 			seen.maintenanceMode = true
@@ -234,11 +234,11 @@ func readConfigurations(
 func explainContact(address netip.Addr, err error, bundle *secrets.Bundle) *v1alpha1.Blocker {
 	if other, ok := errors.AsType[*machine.OtherMachineError](err); ok {
 		return problem(v1alpha1.ReasonIdentityMismatch,
-			fmt.Sprintf("another machine of the cluster answers at %s, with UUID %q", address, other.UUID))
+			fmt.Sprintf("another machine of the cluster responds at %s, with UUID %q", address, other.UUID))
 	}
 	switch nodeerror.ClassOf(err) {
 	case nodeerror.Unreachable, nodeerror.OutcomeUnknown:
-		return problem(v1alpha1.ReasonUnreachable, fmt.Sprintf("no machine answers at %s", address))
+		return problem(v1alpha1.ReasonUnreachable, fmt.Sprintf("no machine responds at %s", address))
 	case nodeerror.NotTalos:
 		return problem(v1alpha1.ReasonNodeError, fmt.Sprintf("the response from %s is not from a Talos machine", address))
 	case nodeerror.InMaintenance:

@@ -116,7 +116,7 @@ func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
 	longUnresponsive := ready != nil && d.observedFor(returnTimeout, ready.LastTransitionTime)
 	// The request must be that old too, so that a new request for an unresponsive machine does not expire at once.
 	if longUnresponsive && d.observedFor(returnTimeout, op.CreatedAt) {
-		return fmt.Sprintf("the machine has not answered for %s", returnTimeout)
+		return fmt.Sprintf("the machine has not responded for %s", returnTimeout)
 	}
 	return ""
 }
@@ -135,7 +135,7 @@ func (d *decision) cancel(m *member) {
 			fmt.Sprintf("%s: the request has expired, because %s. Request it again", op.Type, expired))
 	case op.Is(v1alpha1.OperationReplace) && m.responds():
 		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted,
-			"The replacement was cancelled, because the machine answers again")
+			"The replacement was cancelled, because the machine responds again")
 	case op.Is(v1alpha1.OperationReboot):
 		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
 			"The reboot was cancelled, because the configuration or the approval has changed. Request it again")

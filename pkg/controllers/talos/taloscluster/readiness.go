@@ -76,7 +76,7 @@ func (d *decision) setReported(m *member) {
 		d.setCondition(m, kind, yes, v1alpha1.ReasonReady, "the machine is ready")
 	case m.reported.WaitsForTime:
 		d.setCondition(m, kind, no, v1alpha1.ReasonWaitingForTime,
-			"no time server has answered, so etcd and the kubelet wait. "+
+			"no time server has responded, so etcd and the kubelet wait. "+
 				"Check spec.network.timeServers, DNS, UDP port 123, and for NTS TCP port 4460")
 	case m.reported.Stage == machine.StageRunning || failsBeforeEtcd:
 		d.setCondition(m, kind, no, v1alpha1.ReasonNotReady,
@@ -192,10 +192,10 @@ func (d *decision) whyMaintenanceUncertain(m *member) *v1alpha1.Blocker {
 	// Discovery has found an unconfigured machine at this address, so the response probably comes from that machine.
 	case newcomer != "" && !identified:
 		return problem(v1alpha1.ReasonIdentityMismatch,
-			fmt.Sprintf("TalosMachine %s answers at %s, in maintenance mode", newcomer, m.address))
+			fmt.Sprintf("TalosMachine %s responds at %s, in maintenance mode", newcomer, m.address))
 	case !m.atEndpoint:
 		return problem(v1alpha1.ReasonIdentityMismatch,
-			fmt.Sprintf("another machine answers at %s, in maintenance mode. Set spec.endpoint to the machine's address", m.address))
+			fmt.Sprintf("another machine responds at %s, in maintenance mode. Set spec.endpoint to the machine's address", m.address))
 	// The fingerprint does not help, but the machine was never seen outside maintenance mode. So it may still be installing.
 	case since <= firstStartTimeout && !knownToHaveLeft:
 		return leaving

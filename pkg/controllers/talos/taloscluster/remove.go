@@ -140,7 +140,7 @@ func (d *decision) erase(m *member) {
 	planned := disturbing(callReset, m)
 	switch last := d.keepCall(planned.callKey); {
 	case d.stepHasLasted(m, returnTimeout):
-		d.fail(m, fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
+		d.fail(m, fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is permanently gone: %s",
 			returnTimeout, d.command("machine replace "+m.title())))
 	// The boot ID is empty while the machine does not respond with its configuration, which is expected during the reset.
 	case m.bootID == "":

@@ -74,8 +74,8 @@ func TestNeededMachineIsNotRemoved(t *testing.T) {
 		{"its store", reset, 3, func(s *site) { s.addServer(1) }},
 		{"no other control plane", reset, 1, func(*site) {}},
 		{"no quorum", reset, 3, func(s *site) { s.switchOff(2) }},
-		{"does not answer", reset, 3, func(s *site) { s.switchOff(1) }},
-		{"still answers", replace, 3, func(*site) {}},
+		{"does not respond", reset, 3, func(s *site) { s.switchOff(1) }},
+		{"still responds", replace, 3, func(*site) {}},
 		{"still ready", replace, 3, func(s *site) { s.node(1).Fail(machine.OpDial, nodeerror.Unreachable) }},
 		{"no quorum", replace, 2, func(s *site) { s.switchOff(1) }},
 		{"cannot check", replace, 3, func(s *site) {
@@ -104,7 +104,7 @@ func TestNeededMachineIsNotRemoved(t *testing.T) {
 			// The state may change after the check of the request.
 			s.request(1, c.kind)
 			s.pass(time.Minute)
-			if c.refusal != "still answers" { // See TestReplacementEndsWhenMachineReturns.
+			if c.refusal != "still responds" { // See TestReplacementEndsWhenMachineReturns.
 				assert.Contains(t, s.operation(1).Message, c.refusal)
 				assert.Equal(t, check.Assessment, s.operation(1).Assessment)
 			}
@@ -345,7 +345,7 @@ func TestReplacementEndsWhenMachineReturns(t *testing.T) {
 		s.request(1, v1alpha1.OperationReplace)
 		s.pass(time.Minute)
 		s.expectInService(1)
-		assert.Len(t, s.events.With("the machine answers again"), 1)
+		assert.Len(t, s.events.With("the machine responds again"), 1)
 		s.switchOff(1)
 		s.pass(time.Minute)
 		assert.Empty(t, s.removedMembers())

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// A bad configuration can cut a machine off from fieldplane's server, which then cannot undo the mistake. So a healthy machine gets a
+// A bad configuration can disconnect a machine from fieldplane's server, which then cannot undo the mistake. So a healthy machine gets a
 // change on trial, in Talos's mode TRY: the machine starts a timer, and returns to its previous configuration unless the server confirms
 // the change in time. The server confirms by sending the same configuration again, this time permanently.
 //

@@ -32,7 +32,7 @@ func installsAtReboot(talosVersion string) bool {
 // imageFor returns the installer image that upgrades a machine. The error explains why there is none.
 func (s *observedState) imageFor(m *member, target string) (string, error) {
 	if !m.responds() || m.statusProblem != nil {
-		return "", errors.New("the machine does not answer")
+		return "", errors.New("the machine does not respond")
 	}
 	// The validation reads the version from the status, so give it a copy with the latest known version.
 	running := m.DeepCopy()
@@ -111,7 +111,7 @@ func (d *decision) install(m *member) {
 		d.fail(m, withDetail("the installation failed", last.failure)+
 			". Check the version, the registry and the disk. Its next boot may start either version")
 	case m.bootID == "":
-		d.wait(m, requestFailed("the installation waits until the machine answers"))
+		d.wait(m, requestFailed("the installation waits until the machine responds"))
 	default:
 		d.request(planned, installing(op))
 	}

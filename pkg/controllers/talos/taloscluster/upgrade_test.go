@@ -296,7 +296,7 @@ func TestFailedStepStopsTheRollout(t *testing.T) {
 		"the image does not exist": {
 			midTalos, func(s *site) { s.node(2).Fail(machine.OpInstall, nodeerror.Rejected) }, "installation failed",
 		},
-		"the registry never answers": {
+		"the registry never responds": {
 			oldTalos, func(s *site) { s.node(2).Fail(machine.OpPull, nodeerror.NodeError) }, "installation failed",
 		},
 		"the machine refuses": {oldTalos, func(s *site) { s.node(2).Fail(machine.OpUpgrade, nodeerror.NodeError) }, "refuses to reboot"},
@@ -311,7 +311,7 @@ func TestFailedStepStopsTheRollout(t *testing.T) {
 		},
 		"it is never ready": {midTalos, boots(func(status *machine.Status) { status.Ready = false }), "is not ready, 20m0s after"},
 		"talos#14146: the cold boot hangs": {
-			midTalos, func(s *site) { s.afterBoot[2] = func() { s.switchOff(2) } }, "does not answer, 20m0s after",
+			midTalos, func(s *site) { s.afterBoot[2] = func() { s.switchOff(2) } }, "does not respond, 20m0s after",
 		},
 		"it starts in maintenance mode": {
 			oldTalos, func(s *site) { s.afterBoot[2] = func() { s.node(2).Fail(machine.OpDial, nodeerror.InMaintenance) } },

@@ -73,7 +73,7 @@ type facts struct {
 //
 // A normal Unit is steady. When runtime B replaces runtime A, the Unit typically passes through these situations:
 //
-//	A stops responding:  revoking (A's lease runs out), failingOver (B is named), doubled (until A's pod is gone), steady
+//	A stops responding: revoking (A's lease runs out), failingOver (B is named), doubled (until A's pod is gone), steady
 //	A moves as planned: switchingOver (B is named), movingIn (until B has accepted and A's lease has ended), steady
 type situation string
 
@@ -108,7 +108,7 @@ type rule struct {
 
 // decide returns the plan for a Unit. The first row of the table that applies is the situation.
 func decide(f facts) Plan {
-	e := f.evaluation()
+	e := f.evaluate()
 	table := []rule{
 		// The named runtime is lost. Wait for all leases first, so that two runtimes never have one at the same time. Then name the
 		// successor. In the row vacant, no runtime is active, so none gets the lease of PhaseSteady.

@@ -50,7 +50,7 @@ type evaluation struct {
 	anyLeaseLeft, otherLeaseLeft time.Duration
 }
 
-func (f facts) evaluation() evaluation {
+func (f facts) evaluate() evaluation {
 	named, others := f.split()
 	return evaluation{
 		named:          named,

@@ -20,7 +20,7 @@ func Explain(err error, bundle *secrets.Bundle) string {
 		return notice.Redacted(other.Error(), bundle)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "the machine did not answer in time"
+		return "the machine did not respond in time"
 	}
 	return "the connection to the machine failed"
 }

@@ -51,7 +51,7 @@ func KubernetesAPI(
 			return config, nil
 		}
 	}
-	return nil, errors.New("the Kubernetes API answers neither at spec.controlPlaneEndpoint nor on a control plane")
+	return nil, errors.New("the Kubernetes API responds neither at spec.controlPlaneEndpoint nor on a control plane")
 }
 
 func responds(ctx context.Context, config *rest.Config) bool {

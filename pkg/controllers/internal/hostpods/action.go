@@ -69,7 +69,7 @@ type NodeHealth struct {
 // UnresponsiveFor returns the time since a pod last responded to this server, or since the server started to listen.
 type UnresponsiveFor func(pod *corev1.Pod) time.Duration
 
-// Decide compares a pod with the wanted one. The pod is nil if it does not exist. Silent is the time since it last responded.
+// Decide compares a pod, which may be nil, with the wanted one. unresponsiveFor is the time since its last response.
 func Decide(have, want *corev1.Pod, node NodeHealth, unresponsiveFor time.Duration, now time.Time) Decision {
 	if have == nil {
 		return Decision{Action: Create, Reason: "the pod does not exist"}

@@ -49,8 +49,9 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		"0 c-held-by-hand Held RESTART: bob held it: leak at the pump. +0",
 		"1 F d-held Held RESTART: held. +2",
 		"2 F e-endangered Running HOLD: silent. +0",
-		"0 ? f-reads Running HOLD: valve is not measured yet: its probe starts. +0",
-		"0 ? f-waits Running HOLD: valve is not measured yet: its probe starts. The Unit is held if this lasts longer than 1 min. +0",
+		"0 ? f-reads Running HOLD: valve is not measured yet: its probe is starting. +0",
+		"0 ? f-waits Running HOLD: valve is not measured yet: its probe is starting. " +
+			"The Unit is held if this lasts longer than 1 min. +0",
 		"0 C g-serviced Running HOLD: scale is out of service: New seal. +0",
 		"0 h-stopped Stopped RESET: +0",
 		"0 i-holding Holding : +0",
@@ -197,7 +198,7 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 		{Name: "STOP", Label: "STOP", To: "Stopped"},
 		{Name: "ABORT", Label: "ABORT", To: "Aborted"},
 	}, head.Commands)
-	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F true}]", fmt.Sprint(head.Blockers))
+	assert.Equal(t, "[{pump does not respond (Timeout). Check power and cable of 192.0.2.1. F true}]", fmt.Sprint(head.Blockers))
 	have := fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))
 	assert.Equal(t, "[mixer network-io-probe pump Fnetwork-io-probe]", have)
 	assert.True(t, unitHeadOf(s, alarmsOf(s), "absent", now).Missing, "a Unit that does not exist is not missing")

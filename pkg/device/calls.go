@@ -109,7 +109,7 @@ func (m *Monitor) excusePause(started time.Time, err error) error {
 	}
 	return &driver.Error{
 		Reason: driver.ReasonNotMeasured,
-		Err:    fmt.Errorf("this program was paused for %s while it waited: %w", paused.Round(time.Millisecond), err),
+		Err:    fmt.Errorf("this process was paused for %s while it waited: %w", paused.Round(time.Millisecond), err),
 	}
 }
 

@@ -2,7 +2,7 @@ package device
 
 import "time"
 
-// stableTime is how long a lost device must answer without a failure before it is connected again.
+// stableTime is how long a lost device must respond without a failure before it is connected again.
 const stableTime = 5 * time.Second
 
 // connectivity is what the exchanges so far show about the device.

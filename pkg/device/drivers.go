@@ -21,7 +21,7 @@ func DialAll(dial protocol.Dial) Dialer {
 }
 
 // NewDrivers returns drivers for all protocols. They read credentials from credentialsDir. serial is the first serial number of
-// connections; it must differ between programs.
+// connections; it must differ between processes.
 func NewDrivers(dial Dialer, connects *driver.ConnectLimit, credentialsDir string, serial uint32) Drivers {
 	env := protocol.Environment{
 		Connects: connects, Credentials: CredentialFiles(credentialsDir).Read, Serial: serial,
@@ -39,7 +39,7 @@ func (d Drivers) Open(spec v1alpha1.IOModuleSpec) (driver.Device, error) {
 	return d[spec.Protocol].Open(&spec)
 }
 
-// Endpoints returns the number of connections that the drivers have when all devices answer.
+// Endpoints returns the number of connections that the drivers have when all devices respond.
 func (d Drivers) Endpoints() int {
 	n := 0
 	for _, client := range d {

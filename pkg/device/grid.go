@@ -9,7 +9,8 @@ import (
 const gridSpacing = 500 * time.Millisecond
 
 // Grid has the two moments of each second at which a program sends its periodic requests. Waking the process costs more CPU time than a
-// request, so all devices share these moments. The first device sets them, so they differ between programs. The zero value is ready to use.
+// request, so all devices share these moments. The first device sets them, so they differ between processes. The zero value is ready to
+// use.
 //
 // Only the first request to a device is moved. Shorter periods would delay a fault: five periods of 0.98 s miss a fault time of 5 s.
 type Grid struct {
@@ -39,7 +40,7 @@ func (g *Grid) align(first, now time.Time, spread time.Duration) time.Time {
 
 // WithoutDrift returns the moment of Options.Grid if a routine check has started just after it, and otherwise started. Timers fire a
 // little late, so checks that count their interval from the real start would leave the grid. A check that has left it drifts on to the
-// next moment. The checks of a device in doubt are not corrected, because their distance decides when the state changes.
+// next moment. The checks of a device with an uncertain state are not corrected, because their distance decides when the state changes.
 func (m *Monitor) WithoutDrift(started time.Time) time.Time {
 	state := m.State()
 	routine := state.Connected && !state.Failing

@@ -38,7 +38,7 @@ type Program struct {
 // AwaitedHeartbeat describes an unproven Program.
 const AwaitedHeartbeat = "its heartbeat has not changed yet"
 
-// Apply adds the state of the program to the answer of a check. If the device itself reports that it is halted, the answer stays as it is.
+// Apply adds the state of the program to a check result. If the device itself reports that it is halted, the result stays as it is.
 func (p Program) Apply(result driver.CheckResult) driver.CheckResult {
 	switch {
 	case result.Halted():
@@ -49,7 +49,7 @@ func (p Program) Apply(result driver.CheckResult) driver.CheckResult {
 		result.Message = p.Stopped
 	case p.Unproven:
 		result.Reason = driver.ReasonNotMeasured
-		result.Message = "the device answers, but " + AwaitedHeartbeat
+		result.Message = "the device responds, but " + AwaitedHeartbeat
 	}
 	return result
 }
@@ -60,14 +60,14 @@ type heartbeatSource struct {
 	layout  protocol.Layout
 }
 
-// heartbeat detects a PLC whose program has stopped, although the PLC still answers requests with frozen values. The program changes one
-// value all the time, such as a counter or a toggling bit (spec.heartbeat). This type decides from readings of that value whether the
+// heartbeat detects a PLC whose program has stopped, although the PLC still responds to requests with frozen values. The program changes
+// one value all the time, such as a counter or a toggling bit (spec.heartbeat). This type decides from readings of that value whether the
 // program runs, and when the next reading is due. The states are:
 //
 //	unproven   no change has been seen yet
 //	running    the value has changed recently; every change leads back to this state
-//	in doubt   the value has stood still for half of the timeout, so the readings become frequent
-//	overdue    the value has stood still for the whole timeout, but chance or long pauses could still explain that
+//	uncertain  the value has been frozen for half of the timeout, so the readings become frequent
+//	overdue    the value has been frozen for the whole timeout, but chance or long pauses could still explain that
 //	halted     the program counts as stopped; also if the value cannot be read for the device's fault time
 //
 // Chance: a bit that toggles as fast as it is read looks constant. So the readings are irregular, and requiredReadings of them must agree:
@@ -150,7 +150,7 @@ func (h *heartbeat) inherit(previous heartbeat) {
 	h.aliveAt = previous.aliveAt
 }
 
-// heartbeatValue returns the value in the result of a read. It is a text, because NaN would differ from itself.
+// heartbeatValue returns the value in the result of a read. It is a string, because NaN would differ from itself.
 func heartbeatValue(samples []driver.Sample, err error) (string, error) {
 	switch {
 	case err != nil:
@@ -209,7 +209,7 @@ func (h *heartbeat) recordAlive() {
 	h.aliveAt = times.Later(h.aliveAt, ranAfter)
 }
 
-// beginObserving begins to measure for how long a new value stands still.
+// beginObserving begins to measure for how long a new value stays unchanged.
 func (h *heartbeat) beginObserving(value string) {
 	if len(h.values) < maxValues && !slices.Contains(h.values, value) {
 		h.values = append(h.values, value)
@@ -236,7 +236,7 @@ func (h *heartbeat) haltIfStill() {
 	pausesMadeUpFor := !h.started.Before(h.observeUntil) || h.longPauses >= h.requiredReadings()
 	certain := agreed && pausesMadeUpFor
 	if certain && h.started.Sub(h.changedAt) >= h.timeout {
-		h.Stopped = fmt.Sprintf("the program is stopped (its heartbeat has stood still for %s)", h.timeout)
+		h.Stopped = fmt.Sprintf("the program is stopped (its heartbeat has been frozen for %s)", h.timeout)
 		h.StoodStill = true
 	}
 }

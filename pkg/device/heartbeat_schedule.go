@@ -32,8 +32,8 @@ const (
 // For example, for a bit with a timeout of 9 s on a fast line, the mean pause is:
 //
 //	1 s     usually
-//	150 ms  while a proof of life is wanted (hurried)
-//	100 ms  once the bit has stood still for 4.5 s (uncertain), so that 30 readings take 3 s
+//	150 ms  while a proof of life is wanted (pollsFast)
+//	100 ms  once the bit has been frozen for 4.5 s (uncertain), so that 30 readings take 3 s
 func (h *heartbeat) due(paced time.Duration) time.Time {
 	if h.Stopped == "" && h.unreadable.Open() {
 		// Retry a failed reading after the usual pause. With a longer one, two short outages could look like one long outage.
@@ -60,7 +60,7 @@ func (h *heartbeat) due(paced time.Duration) time.Time {
 	return due
 }
 
-// usualPause returns the mean pause while nothing is in doubt.
+// usualPause returns the mean pause while the heartbeat changes normally.
 func (h *heartbeat) usualPause() time.Duration { return min(max(h.timeout/4, minPause), maxPause) }
 
 // readableAndNotHalted reports whether the last reading has succeeded, and the device is not halted.
@@ -72,10 +72,10 @@ func (h *heartbeat) stillFor(d time.Duration) bool {
 	return h.readableAndNotHalted() && unchanged
 }
 
-// uncertain reports whether the value has stood still for half of the timeout. The readings then become frequent.
+// uncertain reports whether the value has been frozen for half of the timeout. The readings then become frequent.
 func (h *heartbeat) uncertain() bool { return h.stillFor(h.timeout / 2) }
 
-// overdue reports whether the value has stood still for the whole timeout, although the device is not halted yet. The readings then get
+// overdue reports whether the value has been frozen for the whole timeout, although the device is not halted yet. The readings then get
 // priority over other requests, so that the decision is not delayed further.
 func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
 

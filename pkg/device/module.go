@@ -1,5 +1,5 @@
 // Package device supervises one field device (requirements P-06, P-13): its entry in the config file, its driver and credentials, and
-// whether it answers. Probes and runtimes share it, so that both reach the same result.
+// whether it responds. Probes and runtimes share it, so that both reach the same result.
 package device
 
 import (

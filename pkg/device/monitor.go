@@ -49,8 +49,8 @@ type Options struct {
 	ProgramChanged func()
 }
 
-// Monitor decides whether one field device answers, and when to check the device next. A device does not announce its failure, and one lost
-// packet must not stop production. So the state changes only after repeated results:
+// Monitor decides whether one field device responds, and when to check the device next. A device does not announce its failure, and one
+// lost packet must not stop production. So the state changes only after repeated results:
 //
 //	undetermined ─▶ connected      after SuccessThreshold successes in a row
 //	any state    ─▶ disconnected   after only failures for the whole fault time, by default 5 s
@@ -137,11 +137,11 @@ func (s State) Lost() bool { return s.Known && !s.Connected }
 
 // Change describes the effect of an exchange.
 type Change struct {
-	// Measured is true if the exchange shows whether the device answers, or if the device stays lost.
+	// Measured is true if the exchange shows whether the device responds, or if the device stays lost.
 	Measured bool
 	// Connectivity is true if the device is now connected or lost, and was not before.
 	Connectivity bool
-	// Returned is true if the device answers after a failure or a stalled call.
+	// Returned is true if the device responds after a failure or a stalled call.
 	Returned bool
 }
 
@@ -299,8 +299,8 @@ func (m *Monitor) recordSuccess(started, ended time.Time) {
 	}
 }
 
-// recordFailure counts a failed exchange. If a concurrent call has timed out just before, the device was already silent during that call.
-// So the call is counted as a failure first, which moves the start of the gap back. For example, with a timeout of 1 s:
+// recordFailure counts a failed exchange. If a concurrent call has timed out just before, the device was already unresponsive during that
+// call. So the call is counted as a failure first, which moves the start of the gap back. For example, with a timeout of 1 s:
 //
 //	0 s to 1 s   a client's read gets no response, and blocks the line
 //	1 s to 2 s   the check gets no response; the gap began at 0 s, and not at 1 s

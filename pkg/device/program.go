@@ -22,7 +22,8 @@ func (m *Monitor) AliveAt() time.Time {
 	return m.currentHeartbeat().aliveAt
 }
 
-// HeartbeatUncertain reports whether the heartbeat has kept its value for half of its timeout, but the program does not count as stopped yet.
+// HeartbeatUncertain reports whether the heartbeat has kept its value for half of its timeout, but the program does not count as stopped
+// yet.
 func (m *Monitor) HeartbeatUncertain() bool { return m.currentHeartbeat().uncertain() }
 
 // currentHeartbeat returns a copy of the heartbeat, or the zero value.
@@ -73,7 +74,7 @@ func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
 		return
 	}
 	gotValue := m.readHeartbeat(ctx, read)
-	// The heartbeat is hurried as long as a proof of life is wanted and has not arrived.
+	// The heartbeat is polled fast as long as a proof of life is wanted and has not arrived.
 	if gotValue && m.currentHeartbeat().pollsFast() {
 		m.sleep(ctx, m.untilHeartbeat(), nil)
 		m.readHeartbeat(ctx, read)
@@ -89,8 +90,8 @@ func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
 	h := m.heartbeat
 	started := m.options.Clock.Now()
 	if m.currentHeartbeat().overdue() {
-		// The value has stood still for its whole timeout, so this reading may decide that the program has stopped. Give it the highest
-		// priority, which is that of a hold: the writes that bring equipment into its safe state.
+		// The value has been frozen for its whole timeout, so this reading may decide that the program has stopped. Give it the highest
+		// priority, which is that of a hold.
 		ctx = driver.With(ctx, driver.Options{Hold: true})
 	}
 	var value string

@@ -8,7 +8,6 @@ import (
 
 const (
 	// waitTimeouts is how many request timeouts (of at most 1 s) a call may wait for a connection, and for its turn on the line.
-	// The line is the connection that all devices behind one gateway share.
 	waitTimeouts = 3
 	// A call may take one more request timeout for each channelsPerTimeout channels, up to maxCall.
 	channelsPerTimeout = 50
@@ -38,7 +37,7 @@ func (m *Monitor) Slow(channels int, took time.Duration) bool {
 	return took > max(m.CallTime(channels)/2, 2*m.settings.Timeout.Duration)
 }
 
-// HoldCallTime is CallTime for a call that brings equipment into its safe state (driver.Options.Hold). Its timeout has a minimum.
+// HoldCallTime is CallTime for a call of a hold (driver.Options.Hold). Its timeout has a minimum.
 func (m *Monitor) HoldCallTime(channels int) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,12 +9,12 @@ import (
 )
 
 // dialWaitLimit is how long a dial keeps its slot. A reachable peer accepts within milliseconds. Slower dials continue without a slot, so
-// that silent devices do not block the rest.
+// that unresponsive devices do not block the rest.
 const dialWaitLimit = 50 * time.Millisecond
 
 // ConnectLimit limits how many connections are established at once, so that a returning network is not overloaded.
 //
-// Peers that did not answer last time (suspects) get at most 70 % of the slots. So a failed switch with hundreds of devices does not delay
+// Peers that did not respond last time (suspects) get at most 70 % of the slots. So a failed switch with hundreds of devices does not delay
 // healthy ones. The suspect that has waited longest for a slot goes first, so that each is tried in time.
 type ConnectLimit struct {
 	// Suspects may use suspectSlots of all slots.
@@ -62,7 +62,7 @@ type Slot struct {
 	dialling bool
 }
 
-// Acquire waits for a slot to connect to peer until ctx ends. suspect means that the peer did not answer last time.
+// Acquire waits for a slot to connect to peer until ctx ends. suspect means that the peer did not respond last time.
 // The caller must release the slot. Errors have ReasonNotMeasured, or ReasonTimeout for a suspect.
 func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, position *QueuePosition) (*Slot, error) {
 	s := &Slot{limit: l, position: position}

@@ -87,9 +87,9 @@ func shifted(r *big.Rat, exponent int) *big.Rat {
 	return power.Mul(r, power)
 }
 
-// parseExact returns all digits of a text. nearest is the finite float64 of the same text.
+// parseExact returns all digits of a string. nearest is the finite float64 of the same text.
 func parseExact(text string, nearest float64) *big.Rat {
-	// Skip the exact parsing if the float is 0, because a text such as 1e-999999 would take very long.
+	// Skip the exact parsing if the float is 0, because a string such as 1e-999999 would take very long.
 	if nearest != 0 {
 		if exact, ok := new(big.Rat).SetString(text); ok {
 			return exact

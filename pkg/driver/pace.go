@@ -4,7 +4,7 @@ import "time"
 
 // Paced is a Device that shares a line with others, such as a serial bus behind a gateway.
 type Paced interface {
-	// Pace returns how often the line has time for a check, for the desired period. lost means that the device does not answer.
+	// Pace returns how often the line has time for a check, for the desired period. lost means that the device does not respond.
 	Pace(period time.Duration, lost bool) Pace
 }
 

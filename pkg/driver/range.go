@@ -11,7 +11,7 @@ type Range struct {
 	High float64 `json:"high"`
 }
 
-// Excludes reports whether a text is a number outside the range. It compares exactly, even digits that a float64 would lose.
+// Excludes reports whether a string is a number outside the range. It compares exactly, even digits that a float64 would lose.
 func (r Range) Excludes(text string) bool {
 	value, err := strconv.ParseFloat(text, 64)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Raw converts a text in engineering units to a raw value of type t. It rounds scaled integers. Without a type, the text decides. The error
-// is the rule that the text breaks.
+// Raw converts a string in engineering units to a raw value of type t. It rounds scaled integers. Without a type, the text decides. The
+// error is the rule that the text breaks.
 func (s Scaling) Raw(text string, t DataType) (any, error) {
 	switch t {
 	case String:
@@ -33,7 +33,7 @@ func (s Scaling) Raw(text string, t DataType) (any, error) {
 		return nil, errors.New("cannot be scaled: scaling.factor must not be 0, and its numbers must be finite")
 	}
 
-	// Without scaling, most texts can be parsed directly. The others, such as "1e3" for an integer, need the exact arithmetic below.
+	// Without scaling, most strings can be parsed directly. The others, such as "1e3" for an integer, need the exact arithmetic below.
 	if !s.on {
 		if raw, ok := parsePlain(text, t); ok {
 			return raw, nil
@@ -50,7 +50,7 @@ func (s Scaling) Raw(text string, t DataType) (any, error) {
 	return nil, errors.New(t.rule())
 }
 
-// rawOfText is Raw for a text that is not a number. Only a value without a type and without scaling accepts it, as a bool or a string.
+// rawOfText is Raw for a string that is not a number. Only a value without a type and without scaling accepts it, as a bool or a string.
 func (s Scaling) rawOfText(text string, t DataType) (any, error) {
 	switch {
 	case t != "" && strings.Contains(text, ","):
@@ -66,7 +66,7 @@ func (s Scaling) rawOfText(text string, t DataType) (any, error) {
 	}
 }
 
-// parsePlain parses a float, or an integer without point and exponent. It returns false for other texts, and if the number does not fit.
+// parsePlain parses a float, or an integer without point and exponent. It returns false for other strings, and if the number does not fit.
 func parsePlain(text string, t DataType) (any, bool) {
 	if t.Float() {
 		asFloat, err := strconv.ParseFloat(text, t.size())

@@ -191,10 +191,11 @@ func IsRefusal(err error, reasons ...Reason) bool {
 	return refusal != nil && slices.Contains(reasons, refusal.Reason)
 }
 
-// IsNoResponse reports whether the device did not respond. A missing unit blocks its gateway like a silent device blocks its line.
+// IsNoResponse reports whether the device did not respond. A missing unit blocks its gateway like an unresponsive device blocks its line.
 func IsNoResponse(err error) bool { return isLinkFailure(err, ReasonTimeout, ReasonUnitNotResponding) }
 
-// IsUnusable reports whether a request got no usable response: the device was silent, closed the connection, or sent a malformed reply.
+// IsUnusable reports whether a request got no usable response: the device was unresponsive, closed the connection, or sent a malformed
+// reply.
 func IsUnusable(err error) bool {
 	return IsNoResponse(err) || isLinkFailure(err, ReasonConnectionLost, ReasonProtocolError)
 }

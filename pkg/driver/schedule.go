@@ -16,7 +16,7 @@ type Schedule struct {
 }
 
 // ErrPending is the cause of a pending sample.
-var ErrPending = &Error{Reason: ReasonNotMeasured, Err: errors.New("not read yet: the subscription is beginning")}
+var ErrPending = &Error{Reason: ReasonNotMeasured, Err: errors.New("not read yet: the subscription is starting")}
 
 // PendingSample returns the sample of a channel whose subscription is beginning.
 func PendingSample() Sample { return Sample{Status: StatusBadWaitingForInitialData, Err: ErrPending} }

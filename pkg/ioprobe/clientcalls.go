@@ -17,7 +17,7 @@ import (
 
 // This file makes the reads and writes of clients on the probe's connection to a device. The connection belongs to the device's supervisor,
 // the goroutine that checks the device. An edit of the IOModule can replace the supervisor at any time, so each call first joins the
-// current one. A hold brings the equipment of a Unit into its safe state, so the calls of a hold have fewer restrictions than other calls.
+// current one. The calls of a hold have fewer restrictions than other calls.
 
 // unitReadWindow is how long a device counts as used by Units after the last read of a runtime.
 const unitReadWindow = time.Minute
@@ -97,9 +97,9 @@ func asReader[A any](ctx context.Context, s *supervisor, do func(context.Context
 			return result, err
 		}
 		defer func() {
-			// A device counts as lost after it has been silent for a set time. Report a timeout of this read, so that the probe counts that
-			// time from the same moment as the client. Otherwise the client's Unit could notice the loss first and begin a hold. The writes
-			// of a hold have priority, so they would delay the checks from which the other Units learn of the loss.
+			// A device counts as lost after it has been unresponsive for a set time. Report a timeout of this read, so that the probe
+			// counts that time from the same moment as the client. Otherwise the client's Unit could notice the loss first and begin a
+			// hold. The writes of a hold have priority, so they would delay the checks from which the other Units learn of the loss.
 			s.RecordConcurrent(err)
 			s.precedence.endRead(ctx, err)
 		}()

@@ -67,7 +67,9 @@ func TestClientsReadAndWriteThroughProbe(t *testing.T) {
 			asked = channels
 			return []driver.Sample{
 				{Value: int16(-2), Status: 0x00300000},
-				driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: errors.New("no such register")}),
+				driver.Refused(&driver.Error{
+					Reason: driver.ReasonConfigurationError, Responded: true, Err: errors.New("no such register"),
+				}),
 			}, nil
 		}
 		channels := []probeapi.Channel{

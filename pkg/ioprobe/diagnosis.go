@@ -15,14 +15,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// maxDiagnosisBytes is the maximum size of a request for an examination in bytes.
+// maxDiagnosisBytes is the maximum size of a request for a diagnosis in bytes.
 const maxDiagnosisBytes = 16 << 20
 
-// recoveryPollInterval is how often an examination looks whether a device answers its checks again.
+// recoveryPollInterval is how often a diagnosis checks whether a device responds to its checks again.
 const recoveryPollInterval = 700 * time.Millisecond
 
-// serveDiagnosis serves "kubectl fieldplane device doctor". An examination tries reads on a device to find its quirks: the deviations
-// from its protocol that need a setting. The body has the groups of channels to examine.
+// serveDiagnosis serves "kubectl fieldplane device doctor". A diagnosis tries reads on a device to find its quirks: the deviations
+// from its protocol that need a setting. The body has the groups of channels to test.
 func (p *Probe) serveDiagnosis(w http.ResponseWriter, r *http.Request) (*probeapi.ChannelPage, *wire.Error) {
 	body, refusal := wire.ReadRequestUpTo(w, r, maxDiagnosisBytes)
 	if refusal != nil {
@@ -41,7 +41,7 @@ func (p *Probe) serveDiagnosis(w http.ResponseWriter, r *http.Request) (*probeap
 	return &probeapi.ChannelPage{Quirks: findings}, nil
 }
 
-// diagnose returns the quirks that an examination finds, and those that the driver has noticed in normal operation. The examiner makes its
+// diagnose returns the quirks that a diagnosis finds, and those that the driver has noticed in normal operation. The diagnoser makes its
 // reads through its function Turn, which waits until the connection is free: inReaderQueue normally, exclusively for a lost device.
 func (p *Probe) diagnose(ctx context.Context, uid string, groups []quirk.Group) (findings []quirk.Finding, err error) {
 	s, ctx, leave, err := p.joinSupervisor(ctx, probeapi.Target{UID: uid})
@@ -53,13 +53,13 @@ func (p *Probe) diagnose(ctx context.Context, uid string, groups []quirk.Group) 
 	spec := &s.module.Spec
 	endpoint, _ := protocol.Connection(spec)
 	if _, busy := p.diagnosedEndpoints.LoadOrStore(endpoint, true); busy {
-		return nil, errors.New("a device at " + endpoint + " is being examined")
+		return nil, errors.New("a device at " + endpoint + " is being diagnosed")
 	}
 	defer p.diagnosedEndpoints.Delete(endpoint)
 
 	state := s.State()
 	// Failing means that the last check has failed, and Lost that checks have failed for long enough to cause a Fault. Require both,
-	// because a device stays Lost for some seconds after it answers again.
+	// because a device stays Lost for some seconds after it responds again.
 	diagnoser := quirk.Diagnoser{
 		Device: s.device, Lost: state.Lost() && state.Failing, HasChannels: len(spec.Channels) > 0, Turn: s.inReaderQueue,
 	}
@@ -82,9 +82,9 @@ func (p *Probe) diagnose(ctx context.Context, uid string, groups []quirk.Group) 
 	return findings, nil
 }
 
-// exclusively calls use while it holds the lock s.checkLock, which each check also holds. So the reads that examine a lost device alternate
-// with its checks, and checks do not pile up before a read. That matters for Modbus RTU: its replies have no request number, so after
-// several unanswered checks, a reply could belong to any of them.
+// exclusively calls use while it holds the lock s.checkLock, which each check also holds. So the reads that diagnose a lost device
+// alternate with its checks, and checks do not pile up before a read. That matters for Modbus RTU: its replies have no request number, so
+// after several unanswered checks, a reply could belong to any of them.
 func (s *supervisor) exclusively(ctx context.Context, use func(context.Context) error) error {
 	select {
 	case s.checkLock <- struct{}{}:
@@ -100,14 +100,15 @@ func (s *supervisor) exclusively(ctx context.Context, use func(context.Context) 
 func (s *supervisor) inReaderQueue(ctx context.Context, use func(context.Context) error) error {
 	for {
 		if !s.State().Failing {
-			// ran is false if the queue has rejected the call without running it. If the cause is a silent device, wait and try again.
+			// ran is false if the queue has rejected the call without running it. If the cause is an unresponsive device, wait and try
+			// again.
 			ran, err := asReader(ctx, s, func(ctx context.Context, _ *supervisor) (bool, error) { return true, use(ctx) })
 			if ran || !driver.IsNoResponse(err) {
 				return err
 			}
 		}
 		if s.State().Lost() || !wire.Sleep(ctx, s.clock, recoveryPollInterval) {
-			return errors.New("the device no longer answers its checks")
+			return errors.New("the device no longer responds to checks")
 		}
 	}
 }

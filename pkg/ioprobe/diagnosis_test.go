@@ -33,7 +33,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// diagnosedLine is a gateway with the examined unit 1, and its healthy neighbour 2.
+// diagnosedLine is a gateway with the diagnosed unit 1, and its healthy neighbour 2.
 type diagnosedLine struct {
 	t       *testing.T
 	gateway *modbustest.Device
@@ -76,7 +76,7 @@ func onDiagnosedLine(t *testing.T, rtu bool, respond func(first, count int) []ui
 	})
 }
 
-// apply applies a merge patch to the examined IOModule, and waits for its state.
+// apply applies a merge patch to the diagnosed IOModule, and waits for its state.
 func (l *diagnosedLine) apply(patch string) {
 	require.NoError(l.t, json.Unmarshal([]byte(patch), &l.modules[0]))
 	var entries []any
@@ -240,7 +240,7 @@ func TestFaultyAddressIsNamedWithoutDisturbance(t *testing.T) {
 			var units sync.WaitGroup
 			for _, uid := range []string{"uid-1", "uid-2"} {
 				units.Go(func() {
-					// With RTU, the server allows no examination while an interlock has this period.
+					// With RTU, the server allows no diagnosis while an interlock has this period.
 					limit := map[bool]time.Duration{false: 1500 * time.Millisecond, true: 3 * time.Second}[seed%2 == 1]
 					condition := driver.With(l.t.Context(), driver.Options{Condition: true})
 					for range 40 {
@@ -272,7 +272,7 @@ func TestIgnoredCheckIsCuredByChannel(t *testing.T) {
 		return trueValues(first, count)
 	}
 	for _, rtu := range []bool{false, true} {
-		// The examination begins at each moment between two checks, in virtual time.
+		// The diagnosis begins at each moment between two checks, in virtual time.
 		for offset := time.Duration(0); offset < 2*time.Second; offset += 130 * time.Millisecond {
 			onDiagnosedLine(t, rtu, respond, func(l *diagnosedLine) {
 				l.apply("{}")

@@ -97,7 +97,7 @@ func (s *supervisor) discover(ctx context.Context) (list driver.ChannelList, err
 	list, err = s.listChannels(ctx)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = &driver.Error{
-			Reason: driver.ReasonTimeout, Err: fmt.Errorf("the discovery of channels did not finish within %s", discoveryTime),
+			Reason: driver.ReasonTimeout, Err: fmt.Errorf("channel discovery did not finish within %s", discoveryTime),
 		}
 	}
 	return list, err
@@ -130,7 +130,7 @@ func (s *supervisor) recordDiscovery(now time.Time, result discoveryResult) {
 		reason := driver.ReasonOf(result.err)
 		s.state.Channels.Reason = string(reason)
 		s.state.Channels.Message = printable(driver.CauseOf(result.err))
-		s.log.Info("Discovery of channels failed", "module", s.module.Name, "reason", reason, "message", s.state.Channels.Message)
+		s.log.Info("Channel discovery failed", "module", s.module.Name, "reason", reason, "message", s.state.Channels.Message)
 		// Retry later, unless the device cannot list its channels at all.
 		if reason != driver.ReasonNotSupported {
 			d.scheduleRetry(now)

@@ -28,7 +28,7 @@ const (
 type identification struct {
 	// asked is true after the first request.
 	asked bool
-	// stayedConnected is true if the device has been connected ever since the last result. After a loss another device may answer, so the
+	// stayedConnected is true if the device has been connected ever since the last result. After a loss another device may respond, so the
 	// fields of the previous identity must not be carried over.
 	stayedConnected bool
 	// due is the time of the next request, and delay its distance from the last one.

@@ -27,15 +27,15 @@ func newMetrics(registry *prometheus.Registry, p *Probe) *metrics {
 	m := &metrics{
 		checks: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_probe_checks_total",
-			Help: "Checks of devices by result: Connected or the reason of the failure.",
+			Help: "Device checks by result: Connected or the failure reason.",
 		}, []string{"reason"}),
 		discoveries: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_probe_discoveries_total",
-			Help: "Discoveries of channels by result: Discovered or the reason of the failure.",
+			Help: "Channel discoveries by result: Discovered or the failure reason.",
 		}, []string{"reason"}),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_probe_device_requests_total",
-			Help: "Requests of clients to devices by kind (check, read, write) and result: Done or the reason of the failure.",
+			Help: "Client requests to devices by kind (check, read, write) and result: Done or the failure reason.",
 		}, []string{"request", "reason"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "fieldplane_probe_check_duration_seconds",
@@ -48,7 +48,7 @@ func newMetrics(registry *prometheus.Registry, p *Probe) *metrics {
 		}),
 		watches: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "fieldplane_probe_watches",
-			Help: "Clients that watch the states of devices.",
+			Help: "Clients that watch device states.",
 		}),
 	}
 	registry.MustRegister(m.checks, m.discoveries, m.requests, m.duration, m.configErrors, m.watches,

@@ -13,20 +13,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
-// its connection for a whole timeout, and the device would become Fault too late. The rules are:
+// precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of an unresponsive device could
+// occupy its connection for a whole timeout, and the device would become Fault too late. The rules are:
 //   - the readers of a queue run one at a time, and none starts while a check waits or runs;
 //   - readers of conditions, such as interlocks, have their own queue. A check blocks that queue last (see beginCheck);
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
 //   - if that check gets no response either, the waiting readers fail. New readers wait for the next check, as the device may be back;
 //   - once the device is lost, readers fail at once.
 //
-// A device is silent if a request gets no response. It is lost once its checks have failed for its whole fault time. For a new reader:
+// A device is lost once its checks have failed for its whole fault time. For a new reader:
 //
 //	device                 awaitsCheck   readerError   the reader
-//	answers                false         nil           starts when it is its turn
-//	silent, not yet lost   true          nil           waits for the next check, and fails if that gets no response
-//	silent and lost        any           set           fails at once
+//	responds               false         nil           starts when it is its turn
+//	timed out, not lost    true          nil           waits for the next check, and fails if that gets no response
+//	timed out and lost     any           set           fails at once
 //
 // Writes and the calls of a hold do not wait here: a safe value is always sent.
 type precedence struct {
@@ -60,7 +60,7 @@ func (p *precedence) readersOf(ctx context.Context) *readers {
 	return &p.ordinary
 }
 
-// update calls change, then starts the next readers if they may start, or fails all readers if the device is silent.
+// update calls change, then starts the next readers if they may start, or fails all readers if the device is unresponsive.
 func (p *precedence) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,7 +146,7 @@ func (p *precedence) endCheck(err error, lost bool) {
 	}
 }
 
-// beginRead waits until a reader may start. It returns the device's error if the device is known to be silent.
+// beginRead waits until a reader may start. It returns the device's error if the device is known to be unresponsive.
 func (p *precedence) beginRead(ctx context.Context) error {
 	r := p.readersOf(ctx)
 	admitted := make(chan error, 1)

@@ -41,7 +41,7 @@ func (o *oneConnection) ask(ctx context.Context) error {
 	return nil
 }
 
-// Req: P-16, P-14 (silent → Fault ≤ 5 s, with any number of readers)
+// Req: P-16, P-14 (unresponsive → Fault ≤ 5 s, with any number of readers)
 func TestReadersDoNotDelayFault(t *testing.T) {
 	for _, readers := range []int{1, 2, 8} {
 		t.Run(fmt.Sprint(readers, " readers"), func(t *testing.T) {

@@ -32,9 +32,9 @@ type Options struct {
 	Stalls device.Stalls
 }
 
-// Probe finds out whether field devices answer. Its config has an entry for each IOModule, and each IOModule gets a supervisor: a goroutine
-// that checks the device. Many devices accept only one connection, so clients, such as the runtimes of Units, can also read and write
-// through the supervisor's connection.
+// Probe finds out whether field devices respond. Its config has an entry for each IOModule, and each IOModule gets a supervisor: a
+// goroutine that checks the device. Many devices accept only one connection, so clients, such as the runtimes of Units, can also read and
+// write through the supervisor's connection.
 //
 // An IOModule is in one of three situations:
 //
@@ -56,7 +56,7 @@ type Probe struct {
 	grid        device.Grid
 	// faultCount counts the faults of all devices, to give each fault an ID.
 	faultCount atomic.Int64
-	// diagnosedEndpoints has each host:port at which "device doctor" is examining a device.
+	// diagnosedEndpoints has each host:port at which "device doctor" is diagnosing a device.
 	diagnosedEndpoints sync.Map
 
 	// applyMu serializes Apply and Stop, and guards the fields of this group. Its maps are keyed by the name of the IOModule.

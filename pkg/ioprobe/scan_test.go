@@ -183,8 +183,8 @@ func TestMissingUnitsCostLittleTime(t *testing.T) {
 // Req: F-08 (a gateway cannot ask the next unit while it waits for a missing one)
 func TestSlowGatewayHidesNoDevice(t *testing.T) {
 	for name, c := range map[string]struct {
-		absent                   modbustest.AbsentUnit
-		checked, missing, warmUp time.Duration
+		absent                        modbustest.AbsentUnit
+		responseTime, missing, warmUp time.Duration
 	}{
 		"silent about missing units":            {modbustest.NoResponse, 0, 5 * timeout / 2, 0},
 		"that reports missing units":            {modbustest.RespondTargetFailed, 0, 5 * timeout / 2, 0},
@@ -196,7 +196,7 @@ func TestSlowGatewayHidesNoDevice(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				gateway := modbustest.New("127.0.0.1:0")
 				gateway.Absent(c.absent)
-				gateway.Bus(c.checked, c.missing)
+				gateway.Bus(c.responseTime, c.missing)
 				gateway.WarmUp(c.warmUp)
 				for _, id := range []byte{2, 5} {
 					gateway.Unit(id).SetHolding(0, 7).SetIdentity(map[byte]string{0: "Example"})

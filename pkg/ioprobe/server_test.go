@@ -211,16 +211,16 @@ func TestProbeServesChannelsInPages(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			response, body := get(t, server.URL+probeapi.ModulesPath+"/"+c.module+"/channels"+c.query)
-			var checked struct {
+			var decoded struct {
 				probeapi.ChannelPage
 				wire.Error
 			}
-			require.NoError(t, json.Unmarshal([]byte(body), &checked), body)
+			require.NoError(t, json.Unmarshal([]byte(body), &decoded), body)
 			assert.Equal(t, c.code, response.StatusCode, "%.300s", body)
-			assert.Len(t, checked.Items, c.items, response.StatusCode)
-			assert.Equal(t, c.more, checked.Continue != "", response.StatusCode)
-			assert.Equal(t, c.reason, checked.Reason, response.StatusCode)
-			assert.Equal(t, checked.Message != "", c.reason != "", response.StatusCode)
+			assert.Len(t, decoded.Items, c.items, response.StatusCode)
+			assert.Equal(t, c.more, decoded.Continue != "", response.StatusCode)
+			assert.Equal(t, c.reason, decoded.Reason, response.StatusCode)
+			assert.Equal(t, decoded.Message != "", c.reason != "", response.StatusCode)
 			assert.Equal(t, "application/json", response.Header.Get("Content-Type"), response.StatusCode)
 		})
 	}

@@ -30,16 +30,16 @@ type serialBus struct {
 	lock chan struct{}
 
 	mu sync.Mutex
-	// checked is the time for a response. missing is how long the gateway waits for a missing unit. warmUp is how long it ignores requests
-	// after a connect.
-	checked, missing, warmUp time.Duration
-	dead                     map[byte]bool
-	unresponsive             bool
-	conns                    []net.Conn
+	// responseTime is the time for a response. missing is how long the gateway waits for a missing unit. warmUp is how long it ignores
+	// requests after a connect.
+	responseTime, missing, warmUp time.Duration
+	dead                          map[byte]bool
+	unresponsive                  bool
+	conns                         []net.Conn
 }
 
-func newSerialBus(checked time.Duration) *serialBus {
-	return &serialBus{lock: make(chan struct{}, 1), checked: checked, dead: map[byte]bool{}}
+func newSerialBus(responseTime time.Duration) *serialBus {
+	return &serialBus{lock: make(chan struct{}, 1), responseTime: responseTime, dead: map[byte]bool{}}
 }
 
 func (b *serialBus) set(change func()) {
@@ -88,7 +88,7 @@ func (b *serialBus) serve(conn net.Conn, connected time.Time) {
 		b.mu.Lock()
 		dead := b.dead[request[6]]
 		unresponsive := b.unresponsive
-		takes := b.checked
+		takes := b.responseTime
 		if dead {
 			takes = b.missing
 		}
@@ -252,7 +252,7 @@ func TestUnresponsiveDeviceIsFaultWithinFaultTime(t *testing.T) {
 	}
 }
 
-// faultBound returns the longest time from the silence of a device to its Fault, as in docs/reference/units.md.
+// faultBound returns the longest time from the failure of a device to its Fault, as in docs/reference/units.md.
 func faultBound(s *supervisor) time.Duration {
 	return s.Interval() + s.Tolerance().FaultTime + 2*plantconfig.BlockingTime(&s.module.Spec)
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// respondModbus answers every read of one register.
+// respondModbus responds to every read of one register.
 func respondModbus(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	request := make([]byte, 12)
@@ -46,7 +46,7 @@ func respondModbus(conn net.Conn) {
 	}
 }
 
-// Req: P-16 (device back → Online ≤ 15 s, beside any number of silent devices)
+// Req: P-16 (device back → Online ≤ 15 s, beside any number of unresponsive devices)
 //
 //test:extended
 func TestStateChangesInTimeBesideManyUnresponsiveDevices(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 // With the defaults (period 1 s, timeout 1 s, fault time 5 s, success threshold 2), the state changes after at most:
 //
 //	to Fault            7 s = 1 s until the next check + the fault time + 1 s for one more check
-//	Fault to Online     9 s = 2 s until the next check + 1 s for the running check + 5 s of answers + 1 s for the last check
+//	Fault to Online     9 s = 2 s until the next check + 1 s for the running check + 5 s of responses + 1 s for the last check
 //	Unknown to Online   2 s = 1 s of jitter + 1 s until the second check
 //
 // A new device that ignores the request for its identity needs one timeout more.
@@ -145,14 +145,14 @@ const noChannels = 0
 
 // step runs one check and handles its result.
 func (s *supervisor) step(ctx context.Context, started time.Time) {
-	var checked driver.CheckResult
+	var checkResult driver.CheckResult
 	err := s.Call(ctx, noChannels, func(ctx context.Context) (err error) {
 		s.precedence.beginCheck(ctx, s.clock, s.module.Spec.Probe.Timeout.Duration)
-		checked, err = s.device.Check(ctx)
+		checkResult, err = s.device.Check(ctx)
 		return err
 	})
 	if err == nil {
-		s.lastCheckResult.set(checked, s.clock.Now())
+		s.lastCheckResult.set(checkResult, s.clock.Now())
 	}
 	s.precedence.endCheck(err, s.State().Lost())
 	if ctx.Err() != nil {
@@ -161,7 +161,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 	now := s.clock.Now()
 	s.metrics.observe(err, now.Sub(started))
 	s.moduleMetrics.observe(err, now.Sub(started))
-	s.updateState(started, checked, err)
+	s.updateState(started, checkResult, err)
 
 	if err == nil && s.State().Connected {
 		s.identifyIfDue(ctx, now)
@@ -170,7 +170,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 }
 
 // updateState updates the state after a check.
-func (s *supervisor) updateState(started time.Time, checked driver.CheckResult, err error) {
+func (s *supervisor) updateState(started time.Time, checkResult driver.CheckResult, err error) {
 	change := s.Record(started, err)
 	current := s.State()
 	now := s.clock.Now()
@@ -182,8 +182,8 @@ func (s *supervisor) updateState(started time.Time, checked driver.CheckResult, 
 	if certificate := driver.CertificateOf(s.device); certificate != nil {
 		s.state.Certificate = certificate
 	}
-	s.updateReason(current, checked, err)
-	// Handle the transitions: the device has become connected, has become lost, or answers again after a short interruption.
+	s.updateReason(current, checkResult, err)
+	// Handle the transitions: the device has become connected, has become lost, or responds again after a short interruption.
 	switch {
 	case change.Connectivity && current.Connected:
 		s.enterOnline(now)
@@ -224,18 +224,18 @@ func (s *supervisor) enterFault(now time.Time) {
 }
 
 // updateReason shows the result of a check to users, but only if the result agrees with the current state. One failure of a connected
-// device, or one answer of a lost device, changes nothing that users see.
-func (s *supervisor) updateReason(current device.State, checked driver.CheckResult, err error) {
+// device, or one response of a lost device, changes nothing that users see.
+func (s *supervisor) updateReason(current device.State, checkResult driver.CheckResult, err error) {
 	switch {
 	case current.Connected && err == nil:
-		if checked.Mode == driver.ModeRun || checked.Mode == driver.ModeStop {
+		if checkResult.Mode == driver.ModeRun || checkResult.Mode == driver.ModeStop {
 			s.state.ReportsMode = true
 		}
 		// Add what the device's heartbeat shows about its program.
-		checked = s.Program().Apply(checked)
-		s.state.Reason = cmp.Or(string(checked.Reason), probeapi.ReasonConnected)
-		s.state.Message = printable(checked.Message)
-		s.state.Health = cmp.Or(checked.Health, driver.HealthNormal)
+		checkResult = s.Program().Apply(checkResult)
+		s.state.Reason = cmp.Or(string(checkResult.Reason), probeapi.ReasonConnected)
+		s.state.Message = printable(checkResult.Message)
+		s.state.Health = cmp.Or(checkResult.Health, driver.HealthNormal)
 	case current.Lost() && err != nil:
 		s.state.Reason = current.Reason
 		s.state.Message = printable(current.Message)

@@ -102,8 +102,7 @@ func Next(s State, c Command) (State, bool) {
 	return next, ok
 }
 
-// AllowsManual reports whether a command can begin a manual run, in which the operator switches the outputs by hand. Such a command does
-// not follow the table: it leads directly to Running.
+// AllowsManual reports whether a command can begin a manual run. Such a command does not follow the table: it leads directly to Running.
 func AllowsManual(s State, c Command) bool {
 	startsAtRest := c == Start && !Active(s)
 	restarts := c == Restart && s == Held
@@ -145,7 +144,7 @@ func Holdable(s State) bool { return slices.Contains([]State{Starting, Restartin
 func AcceptsSetpoints(s State) bool { return s == Idle || s == Held }
 
 // Holds reports whether the equipment must be in its safe state, or on the way there. That applies not only after HOLD, but also after
-// STOP, ABORT and the end of a run. In all these cases the outputs get their safe values, which the API calls safe values.
+// STOP, ABORT and the end of a run. In all these cases the outputs get their safe values.
 func Holds(s State) bool { return HoldOf(s) != "" }
 
 // HoldOf returns the state with safe outputs that the unit is in or is heading for. For example, it returns Stopped for both Stopping and

@@ -12,13 +12,13 @@ import (
 )
 
 // The baseline of an IOModule is what its device reported first: its identity and, for OPC UA, its table of namespace URIs. Later reports
-// are compared with the baseline, to detect an exchanged device or a changed table.
+// are compared with the baseline, to detect a replaced device or a changed table.
 
 // maxNamespaceBytes limits the namespaces in a baseline, which is part of a status and of config files.
 const maxNamespaceBytes = 8 << 10
 
 // NextBaseline completes a baseline with what a device reports now. It only fills gaps, such as a serial number that was unknown, and
-// never replaces a value, because that would hide an exchanged device. An empty baseline is nil, as argument and as result.
+// never replaces a value, because that would hide a replaced device. An empty baseline is nil, as argument and as result.
 func NextBaseline(
 	spec *v1alpha1.IOModuleSpec, baseline *v1alpha1.DeviceBaseline, identity v1alpha1.DeviceIdentity, namespaces []string,
 ) *v1alpha1.DeviceBaseline {
@@ -34,7 +34,7 @@ func NextBaseline(
 			Serial:  cmp.Or(first.Serial, identity.Serial),
 		}
 	}
-	// Extend the table of namespaces only from a device that is allowed to answer for this IOModule.
+	// Extend the table of namespaces only from a device that is allowed for this IOModule.
 	if spec.Protocol == v1alpha1.ProtocolOPCUA && IdentitiesOf(spec, &next).Allow(identity) {
 		// Bind keeps the URI of each known index, and adds those of new indexes: [A] and the report [B, C] give [A, C].
 		extended := address.Bind(next.Namespaces, StorableNamespaces(namespaces))

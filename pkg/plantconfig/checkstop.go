@@ -16,7 +16,7 @@ import (
 
 // This file checks that a Unit can stop everything that it starts. How it stops depends on the role of the written tag:
 //
-//	Output     has a safe value, such as "closed" for a valve, which the runtime writes by itself
+//	Output     has a safe value, such as "closed" for a valve, which the runtime writes automatically
 //	Command    is an event, such as a start button; only another Command in the sequence hold, stop or abort can undo it
 //	Setpoint   is a setting, such as a speed, which these sequences must not write
 //

@@ -106,7 +106,7 @@ func Of(objects Objects) Config {
 		c.Modules = append(c.Modules, Module{IOModule: module, MonitorOnly: !required[name]})
 	}
 	if AllMonitorOnly(objects.Unit, members) {
-		// No user starts this Unit, so "when: Running" would switch an alarm off for good.
+		// No user starts this Unit, so "when: Running" would switch an alarm off permanently.
 		alarmAlways(c.Tags)
 	}
 	return c

@@ -41,8 +41,8 @@ func (r resolver) channelsOf(name string) Channels {
 type destinations struct {
 	// safeValues has a key for each output that gets a safe value, and watchdogs one for each watchdog.
 	safeValues, watchdogs map[string]string
-	// The keys of these two maps also include the written value. atRest has the tags that the runtime writes by itself while the Unit is
-	// at rest, such as in Stopped. inSteps has the other writable tags, which only the step of a sequence or a user writes.
+	// The keys of these two maps also include the written value. atRest has the tags that the runtime writes automatically while the Unit
+	// is at rest, such as in Stopped. inSteps has the other writable tags, which only the step of a sequence or a user writes.
 	atRest, inSteps map[string]string
 	// unresolved are the tags with a safe value that have no address on their IOModule. The runtime keeps their previous outputs.
 	unresolved []string

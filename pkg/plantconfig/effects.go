@@ -14,11 +14,11 @@ import (
 // A runtime applies an edit at once, even while its Unit controls equipment. So admission first asks what the edit would do to each Unit,
 // and refuses a risky edit unless the user has unlocked the Unit or may override the protection.
 //
-// The risk depends on the state of the Unit. While the Unit is active, as in Running, almost every change matters. A Unit is "at rest" in
-// Idle, Stopped, Aborted and Complete. In the last three states, its runtime still writes safe values (the safe values of outputs), watches
-// spec.safeWhen, and can repeat stop commands. Changes of these things therefore matter at rest too.
+// The risk depends on the state of the Unit. While the Unit is active, as in Running, almost every change matters. In Stopped, Aborted and
+// Complete, the Unit is at rest, but its runtime still writes safe values, watches spec.safeWhen, and can repeat stop commands. Changes of
+// these things therefore matter at rest too.
 //
-// Effects has the answers for all states, and admission selects those for the current state.
+// Effects has the results for all states, and admission selects those for the current state.
 
 // CauseUnitLocked is in the details of a refused edit, once for each Unit that needs an unlock. Its message is the name of the Unit.
 const CauseUnitLocked metav1.CauseType = "UnitLocked"
@@ -44,7 +44,7 @@ type Effects struct {
 	// affected. The lookup is deferred because only OnLogicAtRest gets the Unit's spec, and so knows which tags to ask for.
 	tagChangeLookups []func(runtimeapi.TagKey) []string
 	// These two lists have the tags whose written value or address the edit changes. Rewrites combines them.
-	//	rewritten          tags that the runtime writes by itself at rest, for example with a safe value
+	//	rewritten          tags that the runtime writes automatically at rest, for example with a safe value
 	//	rewrittenInSteps   other writable tags, which matter only if the stop or abort sequence writes them
 	rewritten, rewrittenInSteps []string
 }

@@ -12,8 +12,7 @@ import (
 // This file computes the Effects of an edit of a ControlModule, from which admission decides whether to allow the edit. A ControlModule has
 // "listed" tags, which are in spec.tags, and "sourced" tags, which spec.tagsFrom generates from the channels of an IOModule.
 //
-// A Unit is "at rest" in Idle, Stopped, Aborted and Complete. Fewer changes matter then, but the runtime can still write some tags, such as
-// those with a safe value (the safe value of an output).
+// Fewer changes matter while a Unit is at rest, but the runtime can still write some tags, such as those with a safe value.
 
 // controlModuleEffects compares two versions of a ControlModule in one Unit. A version that does not exist is empty, not nil.
 func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Effects {

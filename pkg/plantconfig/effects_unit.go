@@ -12,8 +12,7 @@ import (
 
 // This file computes the Effects of an edit of the Unit itself, from which admission decides whether to allow the edit.
 //
-// A Unit is "at rest" in Idle, Stopped, Aborted and Complete. Fewer changes matter then, but the runtime can still write some tags, such as
-// those with a safe value (the safe value of an output).
+// Fewer changes matter while a Unit is at rest, but the runtime can still write some tags, such as those with a safe value.
 
 // unitEffects returns the effects of the creation, edit or deletion of a Unit on that Unit.
 func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {

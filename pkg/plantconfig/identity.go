@@ -13,7 +13,7 @@ import (
 // MaxIdentityField is the number of characters of an identity's field that are stored and compared.
 const MaxIdentityField = 128
 
-// Identities are the devices that may answer at the endpoint of an IOModule. If there are none, any device may.
+// Identities are the devices that may respond at the endpoint of an IOModule. If there are none, any device may.
 type Identities []v1alpha1.DeviceIdentity
 
 // IdentitiesOf returns the allowed identities of a device. baseline may be nil.
@@ -24,7 +24,7 @@ func IdentitiesOf(spec *v1alpha1.IOModuleSpec, baseline *v1alpha1.DeviceBaseline
 	return append(Identities{*baseline.Identity}, spec.AllowedIdentities...)
 }
 
-// Allow reports whether a device may answer. It ignores the revision, and fields that are empty on either side.
+// Allow reports whether a device may respond. It ignores the revision, and fields that are empty on either side.
 func (all Identities) Allow(device v1alpha1.DeviceIdentity) bool {
 	// Try without normalizing first, because a runtime calls this at each read and the texts are usually equal already.
 	if len(all) == 0 || identitiesMatch(all[0], device) {

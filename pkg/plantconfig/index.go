@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// Index answers questions about the relations between objects, such as "which Units use this IOModule?". A ControlModule links the two. It
+// Index serves queries about the relations between objects, such as "which Units use this IOModule?". A ControlModule links the two. It
 // is a "member" of its Unit, and a "user" of each IOModule that its tags refer to:
 //
 //	Unit <-- ControlModule --> IOModule --> DeviceProfile

@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// site has the objects of one namespace. It answers questions by a search of all objects, without code of the index.
+// site has the objects of one namespace. It serves queries by a search of all objects, without code of the index.
 type site struct {
 	namespace string
 	// objects are by name: c0 is a ControlModule, m0 an IOModule, p0 a DeviceProfile.
@@ -274,7 +274,7 @@ func (s site) requireResults(t *testing.T, x *Index) {
 	}
 }
 
-// requireReported checks that a change names each Unit and ControlModule that gets another answer.
+// requireReported checks that a change names each Unit and ControlModule that gets another response.
 func requireReported(t *testing.T, before, after site, change *Change) {
 	for _, unit := range after.keys("u") {
 		modules := after.modulesOf(unit.Name)

@@ -6,7 +6,7 @@ import (
 
 // The field status.writes of a Unit records the values that were written to its tags. This file keeps that list small.
 
-// These limits apply to finished writes. They leave room in the status and in the desired state to record a hold of the Unit.
+// These limits apply to finished writes. They leave space in the status and in the desired state to record a hold of the Unit.
 const (
 	maxKeptWrites     = 256
 	maxKeptValueBytes = 32 << 10
@@ -15,7 +15,7 @@ const (
 // KeptWrites returns the writes that status.writes keeps: those in progress, and for each tag the last one that was not refused.
 // Above its limits, it drops the oldest finished ones. Both lists have the newest write first.
 func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
-	// capacity is how many finished writes still fit. Writes in progress are always kept, so they take their room first.
+	// capacity is how many finished writes still fit. Writes in progress are always kept, so they count first.
 	capacity := maxKeptWrites
 	for _, write := range writes {
 		if write.Outcome == v1alpha1.WritePending {

@@ -80,7 +80,7 @@ func connectionLimit(members []lineMember) int {
 	}
 }
 
-// lineClients are the programs that connect to a line with a limit.
+// lineClients are the pods that connect to a line with a limit.
 type lineClients struct {
 	limit int
 	// probes has the values of lineMember.probe. units has the Units that ControlModules name, which might not exist.

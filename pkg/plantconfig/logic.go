@@ -12,7 +12,7 @@ import (
 // DefaultPeriod is the period of a tag that sets none.
 const DefaultPeriod = time.Second
 
-// Logic is the part of a Unit's spec that its runtime evaluates and executes by itself. It goes into the digest of the HoldPlan, which
+// Logic is the part of a Unit's spec that its runtime evaluates and executes autonomously. It goes into the digest of the HoldPlan, which
 // shows whether two configurations behave alike. It therefore omits texts that are only for people.
 type Logic struct {
 	Interlocks   []v1alpha1.Interlock     `json:"interlocks,omitempty"`

@@ -22,8 +22,8 @@ func RefusesStart(interlock *v1alpha1.Interlock, reading InterlockReading, manua
 	}
 }
 
-// ExcusedInManual reports whether a manual run can begin although an interlock is true or blind. That is so if manual runs ignore the
-// interlock, or if it has good values and lists in "allows" the tags with which an operator can clear it.
+// ExcusedInManual reports whether a manual run can begin although an interlock is true or has bad quality. That is so if manual runs ignore
+// the interlock, or if it has good values and lists in "allows" the tags with which an operator can clear it.
 func ExcusedInManual(interlock *v1alpha1.Interlock, badQuality bool) bool {
 	tolerated := len(interlock.Allows) > 0 && !badQuality
 	return tolerated || interlock.Manual == v1alpha1.ManualIgnore

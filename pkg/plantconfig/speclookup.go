@@ -4,11 +4,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// SpecLookup returns the specification of an IOModule with its profile, or nil. Its answer for an IOModule must not change.
+// SpecLookup returns the specification of an IOModule with its profile, or nil. Its result for an IOModule must not change.
 type SpecLookup func(module string) *v1alpha1.IOModuleSpec
 
 // NewSpecLookup returns the lookup for IOModules and their profiles. Both functions return nil for an object that does not exist.
-// They may read a cache that changes, so the lookup keeps its first answer for each IOModule. It must not be called concurrently.
+// They may read a cache that changes, so the lookup keeps its first result for each IOModule. It must not be called concurrently.
 func NewSpecLookup(
 	moduleOf func(name string) *v1alpha1.IOModule, profileOf func(namespace, name string) *v1alpha1.DeviceProfile,
 ) SpecLookup {

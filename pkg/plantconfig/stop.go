@@ -10,9 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// A Unit stops its equipment with safe values (the safe values of outputs) and with the sequences hold, stop and abort. The sensors in
-// spec.safeWhen confirm the stop, and the condition SafeState has the result. A failed stop is "latched": it stays in the status until it
-// is cleared. The functions in this file interpret that status.
+// A Unit stops its equipment with safe values and with the sequences hold, stop and abort. The sensors in spec.safeWhen confirm the stop,
+// and the condition SafeState has the result. A failed stop stays latched in the status until it is cleared. The functions in this file
+// interpret that status.
 
 // NotSafe reports whether the stop of a Unit has failed, or its condition SafeState is False. Edits of such a Unit need an unlock, as if
 // it were running. Two reasons do not count, because they show nothing about the Unit's equipment: an outdated hold plan, and safe values

@@ -57,7 +57,7 @@ const (
 // scanLimit ends a scan whose server has gone. The largest scan takes less than 3 hours.
 const scanLimit = 4 * time.Hour
 
-// Names and ports that the programs get as arguments.
+// Names and ports that the containers get as arguments.
 const (
 	// ContainerName and RuntimeContainerName are the names of the containers.
 	ContainerName        = "io-probe"
@@ -78,7 +78,7 @@ const (
 	stateDir       = "/var/lib/fieldplane"
 )
 
-// nonRootID is the id of the user and the group in which the programs run.
+// nonRootID is the id of the user and the group in which the containers run.
 const nonRootID = 65532
 
 // The periods of the kubelet's checks.
@@ -310,7 +310,7 @@ func NodeTerm(name string) corev1.NodeSelectorTerm {
 	}}}
 }
 
-// tolerations keep a pod on a node without heartbeat. The server itself replaces the pod if it does not answer. A pod that can run
+// tolerations keep a pod on a node without heartbeat. The server itself replaces the pod if it does not respond. A pod that can run
 // only on one node tolerates all taints.
 func tolerations(nodeName string) []corev1.Toleration {
 	if nodeName == "" {

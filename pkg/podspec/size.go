@@ -14,7 +14,7 @@ import (
 const (
 	// SizeAnnotation has the name of the pod's Size.
 	SizeAnnotation = "fieldplane.dev/size"
-	// WantedSizeAnnotation has the name of a larger Size that found no room when the pod was created.
+	// WantedSizeAnnotation has the name of a larger Size for which no node had capacity when the pod was created.
 	WantedSizeAnnotation = "fieldplane.dev/wanted-size"
 )
 
@@ -86,7 +86,7 @@ type Load struct {
 	QueueBytes int64
 }
 
-// The costs are measured, and rounded up. BenchmarkLongSizes compares the memory with that of real programs.
+// The costs are measured, and rounded up. BenchmarkLongSizes compares the memory with that of real processes.
 const (
 	baseMilliCPU = 9
 	readMilliCPU = 0.2

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// configs has the config in force, and a newer one that cannot replace it yet. A runtime must always be able to hold its Unit, so it keeps
+// configs has the config in effect, and a newer one that cannot replace it yet. A runtime must always be able to hold its Unit, so it keeps
 // a working config while the Unit is not Idle. A configs value is replaced, but never changed.
 type configs struct {
 	current *config.Config
@@ -23,7 +23,7 @@ type configs struct {
 	err error
 }
 
-// Config returns the config in force. It is empty before the first valid one.
+// Config returns the config in effect. It is empty before the first valid one.
 func (r *Runtime) Config() *config.Config { return r.configs.Load().current }
 
 // Parse reads a config file for Apply. See config.ParseNext.
@@ -31,7 +31,8 @@ func (r *Runtime) Parse(data []byte) (*config.Config, error) {
 	return config.ParseNext(r.Config(), data)
 }
 
-// Apply activates a config. If it is not understood or its hold plan is incomplete, the previous one stays in force until the Unit is Idle.
+// Apply activates a config. If it is not understood or its hold plan is incomplete, the previous one stays in effect until the Unit is
+// Idle.
 func (r *Runtime) Apply(c *config.Config) {
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
@@ -56,7 +57,7 @@ func (r *Runtime) Apply(c *config.Config) {
 	r.activate(configs{current: c, err: c.NotUnderstood})
 }
 
-// Refuse reports the error of a new config file. The previous config stays in force.
+// Refuse reports the error of a new config file. The previous config stays in effect.
 func (r *Runtime) Refuse(err error) {
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
@@ -80,7 +81,7 @@ func (r *Runtime) applyWaiting() {
 	}
 }
 
-// keep leaves the previous config in force, and reports why the newest file is not used. The caller holds applyMu.
+// keep leaves the previous config in effect, and reports why the newest file is not used. The caller holds applyMu.
 func (r *Runtime) keep(next configs) {
 	before := r.configs.Load()
 	next.superseded = cmp.Or(before.waiting, before.superseded)
@@ -89,7 +90,7 @@ func (r *Runtime) keep(next configs) {
 	r.activate(next)
 }
 
-// activate puts a config in force. The caller holds applyMu.
+// activate puts a config in effect. The caller holds applyMu.
 func (r *Runtime) activate(next configs) {
 	defer r.changes.Notify()
 	if r.outputs.SteppedDown() {
@@ -98,7 +99,7 @@ func (r *Runtime) activate(next configs) {
 		return
 	}
 	mqttSelection := next.selection()
-	// If the config in force stays the same, only the MQTT settings can have changed.
+	// If the config in effect stays the same, only the MQTT settings can have changed.
 	if next.current == r.Config() {
 		r.configs.Store(&next)
 		r.publisher.Apply(mqttSelection)
@@ -116,7 +117,7 @@ func (r *Runtime) activate(next configs) {
 	r.saveConfig(next.current)
 }
 
-// savedConfigPath is the path of the copy of the config in force. It keeps the hold plan through a restart of the program.
+// savedConfigPath is the path of the copy of the config in effect. It keeps the hold plan through a process restart.
 func (r *Runtime) savedConfigPath() string { return r.options.StateFile + ".config" }
 
 func (r *Runtime) saveConfig(c *config.Config) {
@@ -131,7 +132,7 @@ func (r *Runtime) saveConfig(c *config.Config) {
 	}
 }
 
-// previousConfig returns the config in force, or else the one from before the restart of the program, or else an empty one.
+// previousConfig returns the config in effect, or else the one from before the process restart, or else an empty one.
 func (r *Runtime) previousConfig() *config.Config {
 	if r.Config().Hash == "" {
 		// Ignore the error: without a copy, data is empty and Parse fails.

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 )
 
-// handoverTime is how long a program that ends waits until the journal has its events.
+// handoverTime is how long a terminating process waits until the journal has its events.
 const handoverTime = 3 * time.Second
 
 // Events forgets the events that a cursor confirms, and returns the next ones.
@@ -18,7 +18,7 @@ func (r *Runtime) Events(cursor runtimeapi.EventCursor) runtimeapi.EventList {
 	return r.events.After(cursor)
 }
 
-// awaitHandover waits until the journal has all events, unless the server is away.
+// awaitHandover waits until the journal has all events, unless the server is unavailable.
 func (r *Runtime) awaitHandover(ctx context.Context) {
 	deadline := r.options.Clock.Now().Add(handoverTime)
 	for r.events.State() == runtimeapi.EventsWaiting && r.options.Clock.Now().Before(deadline) {

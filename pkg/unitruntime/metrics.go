@@ -24,7 +24,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 	m := &metrics{
 		exchanges: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_reads_total",
-			Help: "Reads and checks of devices by result: Answered or the reason of the failure.",
+			Help: "Device reads and checks by result: Answered or the failure reason.",
 		}, []string{"reason"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "fieldplane_runtime_read_duration_seconds",
@@ -78,7 +78,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 		}, func() float64 { return float64(r.Config().Unpublished) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_runtime_since_desired_state_seconds",
-			Help: "Time since the last desired state from the controllers, or since the start of the program.",
+			Help: "Time since the last desired state from the controllers, or since the process started.",
 		}, func() float64 { return r.outputs.SinceDesiredState().Seconds() }))
 	return m
 }

@@ -104,8 +104,7 @@ func (m slowMutex) TryLock() bool {
 	}
 }
 
-// New returns a runtime without a config. It loads the desired state and the latch (the runtime's own decision to end a run)
-// from the state file.
+// New returns a runtime without a config. It loads the desired state and the local decision from the state file.
 func New(o Options) *Runtime {
 	r := &Runtime{options: o, store: values.NewStore(o.Clock), applyMu: make(slowMutex, 1)}
 	r.configs.Store(&configs{current: &config.Config{}})
@@ -172,7 +171,7 @@ func (r *Runtime) Stop() {
 	r.changes.Notify()
 }
 
-// AwaitEnd is called when the pod is asked to terminate, and returns when the program may exit. See outputs.Outputs.AwaitEnd. An active
+// AwaitEnd is called when the pod is asked to terminate, and returns when the process may exit. See outputs.Outputs.AwaitEnd. An active
 // runtime also steps down. Otherwise the next runtime would have to wait until this one's lease, its permission to start equipment,
 // expires.
 func (r *Runtime) AwaitEnd(ctx context.Context) {

@@ -46,7 +46,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	connects := driver.NewConnectLimit(maxConnects)
 	dials := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "fieldplane_probe_dials_total",
-		Help: "Attempts to connect to devices, by protocol and result: Connected or the reason of the failure.",
+		Help: "Attempts to connect to devices, by protocol and result: Connected or the failure reason.",
 	}, []string{"protocol", "reason"})
 	dial := func(protocol v1alpha1.Protocol) func(context.Context, string, string) (net.Conn, error) {
 		return counted(driver.Dial, dials.MustCurryWith(prometheus.Labels{"protocol": string(protocol)}))

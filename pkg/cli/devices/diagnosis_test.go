@@ -212,7 +212,7 @@ func TestDoctorReportsMissingDiagnosis(t *testing.T) {
 	s := newSession(meter())
 	s.Channels = func(options v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
 		if options.Quirks {
-			return nil, errors.New("a device at 192.0.2.20:502 is being examined")
+			return nil, errors.New("a device at 192.0.2.20:502 is being diagnosed")
 		}
 		return valuesOf(v1alpha1.QualityBad), nil
 	}

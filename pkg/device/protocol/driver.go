@@ -19,13 +19,13 @@ type Environment struct {
 	Connects *driver.ConnectLimit
 	// Credentials returns the content of a key of the Secret with the devices' credentials.
 	Credentials func(key string) ([]byte, error)
-	// Serial is the first serial number of connections. It must differ between programs.
+	// Serial is the first serial number of connections. It must differ between processes.
 	Serial uint32
 }
 
 // Driver opens the devices of one protocol. The zero value reports NotSupported.
 type Driver struct {
-	// Endpoints returns the number of connections that the driver has when all devices answer.
+	// Endpoints returns the number of connections that the driver has when all devices respond.
 	Endpoints func() int
 	open      func(spec *v1alpha1.IOModuleSpec) (driver.Device, error)
 }

@@ -155,7 +155,7 @@ func openEtherNetIP(client *ethernetip.Driver, spec *v1alpha1.IOModuleSpec) (dri
 	})
 }
 
-// readableFirst moves the first readable channel to the front: the driver reads the first channel to check whether the device answers.
+// readableFirst moves the first readable channel to the front: the driver reads the first channel to check whether the device responds.
 func readableFirst(channels []driver.Channel) []driver.Channel {
 	for i, c := range channels {
 		if c.Access != driver.AccessWrite {

@@ -24,19 +24,19 @@ const (
 	gatewayWait = 5 * time.Second
 	// warmUpDelay is how long a device may ignore requests after a connect.
 	warmUpDelay = 3 * time.Second
-	// quickResponse is the maximum time for an answer if nothing else is on the line.
+	// quickResponse is the maximum time for a response if nothing else is on the line.
 	quickResponse = scanTimeout / 4
 )
 
 // unitSearch looks for the Modbus units (devices with a unit ID) at one host and port.
 //
-// It begins with the short scanTimeout, because most units answer quickly. But a gateway handles one request at a time. If it still waits
-// for the missing unit 2 when the search asks unit 3, then unit 3 seems to be missing too. So after a silent unit, the search asks a known
-// unit: one that has answered before, and so answers again as soon as the gateway is free.
+// It begins with the short scanTimeout, because most units respond quickly. But a gateway handles one request at a time. If it still waits
+// for the missing unit 2 when the search asks unit 3, then unit 3 seems to be missing too. So after an unresponsive unit, the search asks a
+// known unit: one that has responded before, and so responds again as soon as the gateway is free.
 //
-//	the known unit answers quickly  the silent unit is missing: continue with scanTimeout
-//	it answers late or not at all   ask the silent unit again, and continue with the longer gatewayWait
-//	no unit is known yet            the same, after a pause in which the device can warm up
+//	the known unit responds quickly  the unresponsive unit is missing: continue with scanTimeout
+//	it responds late or not at all   ask the unresponsive unit again, and continue with the longer gatewayWait
+//	no unit is known yet             the same, after a pause in which the device can warm up
 type unitSearch struct {
 	client   *modbus.Driver
 	endpoint string
@@ -45,14 +45,14 @@ type unitSearch struct {
 	// reportSlow is called if missing units take long.
 	reportSlow func()
 
-	// unitTimeout is how long a unit may take to answer: scanTimeout or gatewayWait.
+	// unitTimeout is how long a unit may take to respond: scanTimeout or gatewayWait.
 	unitTimeout time.Duration
 	// connectDelay is the wait after each further connect.
 	connectDelay time.Duration
 	// current is the unit that was asked last, or nil. It stays open until the next unit is opened, because the driver would otherwise
 	// close their shared connection.
 	current driver.Device
-	// known is a unit that has answered, or nil.
+	// known is a unit that has responded, or nil.
 	known driver.Device
 }
 
@@ -107,7 +107,7 @@ func (s *unitSearch) checkWithRetry(ctx context.Context, id uint8) error {
 	return s.check(ctx, id)
 }
 
-// describe reads the identity and the SunSpec models of the unit that has just answered.
+// describe reads the identity and the SunSpec models of the unit that has just responded.
 func (s *unitSearch) describe(ctx context.Context, id uint8) v1alpha1.FoundDevice {
 	device := v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolModbus, Endpoint: s.endpoint, UnitID: ptr.To(int32(id))}
 	device.Identity = s.identify(ctx)
@@ -121,8 +121,8 @@ func (s *unitSearch) describe(ctx context.Context, id uint8) v1alpha1.FoundDevic
 	return device
 }
 
-// check opens a unit, makes it the current one, and reads one register to see whether it exists. The first unit that answers becomes the
-// known one. Asking for the identity would not do, because many units never answer that request.
+// check opens a unit, makes it the current one, and reads one register to see whether it exists. The first unit that responds becomes the
+// known one. Asking for the identity would not do, because many units never respond to that request.
 func (s *unitSearch) check(ctx context.Context, id uint8) error {
 	config := modbus.Config{Endpoint: s.endpoint, UnitID: id, Timeout: gatewayWait, ConnectDelay: s.connectDelay, Scan: true}
 	unit, err := s.client.Open(config)
@@ -138,7 +138,7 @@ func (s *unitSearch) check(ctx context.Context, id uint8) error {
 	elapsed := time.Since(began)
 	if err == nil && s.known == nil {
 		s.known = unit
-		// An earlier silence may have raised the timeout. Return to the short one if the line turns out to be quick.
+		// An earlier missing response may have raised the timeout. Return to the short one if the line turns out to be quick.
 		if elapsed < quickResponse {
 			s.unitTimeout = scanTimeout
 		}
@@ -197,7 +197,7 @@ func (s *unitSearch) listModels(ctx context.Context) []int32 {
 	return ids
 }
 
-// adaptToTimeouts is called after a unit did not answer. It waits until the gateway is free again. If the timeout may have been too short,
+// adaptToTimeouts is called after a unit did not respond. It waits until the gateway is free again. If the timeout may have been too short,
 // it raises unitTimeout to gatewayWait and returns true, so that the caller can try again.
 func (s *unitSearch) adaptToTimeouts(ctx context.Context) bool {
 	// There is nothing to adapt if the timeout is already the long one, or if the host has never accepted a connection.
@@ -211,7 +211,7 @@ func (s *unitSearch) adaptToTimeouts(ctx context.Context) bool {
 	}
 	quick := s.askKnown(ctx)
 	if quick {
-		// The gateway was free, so the silence was not caused by the short timeout.
+		// The gateway was free, so the missing response was not caused by the short timeout.
 		return false
 	}
 	s.unitTimeout = gatewayWait
@@ -227,7 +227,7 @@ func (s *unitSearch) awaitWarmUp(ctx context.Context) {
 	}
 }
 
-// askKnown releases the current unit, and asks the known unit. It forgets a known unit that no longer answers.
+// askKnown releases the current unit, and asks the known unit. It forgets a known unit that no longer responds.
 func (s *unitSearch) askKnown(ctx context.Context) (quick bool) {
 	s.releaseCurrent()
 	began := time.Now()
@@ -253,7 +253,7 @@ func (s *unitSearch) forgetKnown() {
 	s.known = nil
 }
 
-// isNoResponse reports whether an error means that no answer came in time.
+// isNoResponse reports whether an error means that no response came in time.
 func isNoResponse(err error) bool {
 	if err == nil {
 		return false

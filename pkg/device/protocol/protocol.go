@@ -49,7 +49,7 @@ type Protocol struct {
 	ReportsProperties bool
 	// ReportsState is true if a check may show a failure or a stopped program. Only status.reportsMode shows what one device does.
 	ReportsState bool
-	// Subscribes is true if the driver can answer repeated reads from a subscription. See driver.ReadOptions.Schedule.
+	// Subscribes is true if the driver can serve repeated reads from a subscription. See driver.ReadOptions.Schedule.
 	Subscribes bool
 	// ValueTime is the measured CPU time in which a runtime reads one of many values. It decides the requests of its pod.
 	ValueTime time.Duration
@@ -83,7 +83,7 @@ type Network struct {
 	// Advise is optional: it returns what users can do about a reason, or "" if the usual advice fits the settings.
 	Advise func(spec *v1alpha1.IOModuleSpec, reason driver.Reason) string
 
-	// Scan returns the devices that answer at a host and port. It never writes, and has at most one connection at a time.
+	// Scan returns the devices that respond at a host and port. It never writes, and has at most one connection at a time.
 	Scan func(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice
 	// ScansUnitIDs is true if Scan uses ScanTarget.UnitIDs.
 	ScansUnitIDs bool
@@ -129,13 +129,13 @@ type Profile struct {
 	Validate func(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList
 }
 
-// Memory describes values whose type and size only their channel defines. They may be BCD, and the count of a text is its size.
+// Memory describes values whose type and size only their channel defines. They may be BCD, and the count of a string is its size.
 type Memory struct {
 	// DataType returns the data type of a channel, or else an unsigned one with the size of its address.
 	DataType func(spec *v1alpha1.IOModuleSpec, channel driver.Channel) driver.DataType
 	// CheckEncoding returns an error if a channel leaves open what its bytes mean. It ignores invalid addresses.
 	CheckEncoding func(spec *v1alpha1.IOModuleSpec, channel driver.Channel, path *field.Path) *field.Error
-	// CheckText returns the rule that a text breaks in a channel with a count, or "".
+	// CheckText returns the rule that a string breaks in a channel with a count, or "".
 	CheckText func(text string, count int) string
 	// Suspects returns, by index, why the addresses of values are probably mistaken. It also compares them with the declared channels.
 	Suspects func(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel) map[int]string

@@ -99,8 +99,8 @@ var s7Advice = map[driver.Reason]string{
 	driver.ReasonTimeout: "Check power, cable, IP address and firewall, and then spec.s7.rack and slot. " +
 		"For a slow CPU, set a longer spec.probe.timeout.",
 	driver.ReasonPathRejected: "Set spec.s7.slot: 1 for an S7-1200 or S7-1500, 2 for an S7-300, and as in the project for an S7-400. " +
-		"A LOGO! needs localTSAP and remoteTSAP. If these are right, end other clients, or set spec.s7.maxConnections.",
-	driver.ReasonTooManySessions: "End other clients of the CPU, or set spec.s7.maxConnections to 1.",
+		"A LOGO! needs localTSAP and remoteTSAP. If these are right, disconnect other clients, or set spec.s7.maxConnections.",
+	driver.ReasonTooManySessions: "Disconnect other clients of the CPU, or set spec.s7.maxConnections to 1.",
 	driver.ReasonAccessDenied: `In TIA Portal, open "Protection & Security" of the CPU. Select "Permit access with PUT/GET communication ` +
 		`from remote partner" and an access level other than "No access". Then download the hardware configuration.`,
 }

@@ -70,7 +70,7 @@ func Channels(
 		}
 		samples, err := NewBatch(points[from:to]).Read(ctx, read)
 		if err != nil {
-			// Give up on all remaining channels, because each further request to a silent device would wait for its timeout.
+			// Give up on all remaining channels, because each further request to an unresponsive device would wait for its timeout.
 			setAll(targets[from:], Result{Status: driver.StatusBadNoCommunication, Message: driver.CauseOf(err)})
 			break
 		}

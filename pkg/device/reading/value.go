@@ -29,7 +29,7 @@ const (
 type Value struct {
 	kind Kind
 	bits uint64
-	// str is a text, or a scaled integer that has more digits than the float64 in bits.
+	// str is a string, or a scaled integer that has more digits than the float64 in bits.
 	str string
 }
 
@@ -37,7 +37,7 @@ type Value struct {
 func (v Value) Exists() bool { return v.kind != KindNone }
 
 // Parts returns the value without a conversion. bits has a bool as 0 or 1, an integer, or a real number in IEEE 754.
-// text is a text, or the digits of a scaled integer that do not fit into bits.
+// text is a string, or the digits of a scaled integer that do not fit into bits.
 func (v Value) Parts() (kind Kind, bits uint64, text string) { return v.kind, v.bits, v.str }
 
 // Text returns the value as text. Numbers have as many digits as necessary to distinguish them.
@@ -76,7 +76,7 @@ func (v Value) Append(b []byte) []byte {
 	}
 }
 
-// Number returns the value as a number. A bool is 0 or 1. A text has none.
+// Number returns the value as a number. A bool is 0 or 1. A string has none.
 func (v Value) Number() (number float64, ok bool) {
 	switch v.kind {
 	case KindBool, KindUint:
@@ -110,7 +110,7 @@ func AppendReal(b []byte, f float64, bits int) []byte {
 	return strconv.AppendFloat(b, f, format, -1, bits)
 }
 
-// maxText is the maximum length of a text from a device.
+// maxText is the maximum length of a string from a device.
 const maxText = 1024
 
 // rawWithExponent is a raw value with the power of ten from its device.
@@ -160,7 +160,7 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 	case string:
 		if len(r) > maxText {
 			return Value{}, &Error{
-				driver.StatusBadConfigurationError, fmt.Sprintf("the device sent a text with more than %d bytes", maxText),
+				driver.StatusBadConfigurationError, fmt.Sprintf("the device sent a string with more than %d bytes", maxText),
 			}
 		}
 		v = Value{kind: KindString, str: r}

@@ -104,7 +104,7 @@ func attributeText(data []byte, whole bool) (reading, error) {
 		return reading{code: codeString, data: data[:size]}, nil
 	}
 	if len(data) == 0 || len(data) < 1+int(data[0]) {
-		return reading{}, mismatchError("the attribute has no text with its length in the first byte")
+		return reading{}, mismatchError("the attribute has no string with its length in the first byte")
 	}
 	return reading{code: codeShortString, data: data[:1+int(data[0])]}, nil
 }

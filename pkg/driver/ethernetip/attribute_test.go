@@ -54,7 +54,7 @@ func TestAttributes(t *testing.T) {
 			{"4/100/3", driver.Int16, nil, "add [n]"},
 			{"4/100/3[8]", driver.Int16, nil, "too few"},
 			{"4/100/3[99]", driver.Int16, nil, "none at 99"},
-			{"4/100/3[6]", driver.String, nil, "no text"},
+			{"4/100/3[6]", driver.String, nil, "no string"},
 			{"4/100/3", "", nil, "must be declared"},
 			{"4/101/3", driver.Int16, nil, "CIP status"},
 		}

@@ -10,8 +10,9 @@ import (
 )
 
 // Users of Logix controllers can define their own string types, which are structures with the members LEN and DATA. A reply identifies a
-// structure only by a number (its handle), which does not show whether it is a string. Writing a text to another structure would overwrite
-// its members. So the driver reads LEN and DATA to check the layout. It does so each time, because a new program can change the type.
+// structure only by a number (its handle), which does not show whether it is a string. Writing a string to another structure would
+// overwrite its members. So the driver reads LEN and DATA to check the layout. It does so each time, because a new program can change the
+// type.
 
 // A string has the four bytes of LEN, then DATA, and at most three bytes of padding.
 const (
@@ -43,8 +44,8 @@ func newStringCheck(v *locatedValue, characters int) stringCheck {
 	}
 }
 
-// checkStrings marks each value as refused that is not a string with room for a number of characters. It returns an error only if the link
-// fails.
+// checkStrings marks each value as refused that is not a string with capacity for a number of characters. It returns an error only if the
+// link fails.
 func (d *device) checkStrings(ctx context.Context, values []*locatedValue, characters int, trialTimeout time.Duration) error {
 	checks := make([]stringCheck, len(values))
 	var reads []*tagRead
@@ -67,7 +68,7 @@ func (d *device) checkStrings(ctx context.Context, values []*locatedValue, chara
 		sameType := again.handle == v.reading.handle && len(again.data) == len(v.reading.data)
 		stringLayout := hasMembers && lengthIsFirst
 		if !stringLayout || !sameType {
-			v.refuse(mismatchError("the tag is a structure, not a string with room for the text: name one of its members"))
+			v.refuse(mismatchError("the tag is a structure, not a string with enough capacity: name one of its members"))
 		}
 	}
 	return nil

@@ -81,7 +81,7 @@ func (d *device) check(ctx context.Context, n int, trialTimeout time.Duration) (
 	}
 }
 
-// checkValueAndStatus reads a channel and then the status. A refusal of the channel is a response too, and is described in the answer.
+// checkValueAndStatus reads a channel and then the status. A refusal of the channel is a response too, and is described in the result.
 func (d *device) checkValueAndStatus(ctx context.Context, channel driver.Channel, trialTimeout time.Duration) (driver.CheckResult, error) {
 	// Ignore the error, because Open has checked the address. If the channel is an array, only its first element is read.
 	at, _ := address.Parse(channel.Address)
@@ -133,11 +133,11 @@ func (d *device) checkStatus(ctx context.Context) (driver.CheckResult, error) {
 	case k != unknownKind:
 		// The kind was already read on this connection.
 	case modeOf(status, logixKind) == driver.ModeOther:
-		// Only Logix controllers report a mode, and even for them this status means neither run nor stop. So the answer is the same for
+		// Only Logix controllers report a mode, and even for them this status means neither run nor stop. So the result is the same for
 		// every kind, and the kind need not be read.
 		k = otherKind
 	default:
-		// Ignore the error, because the device has responded. The kind then stays unknown, and the answer has no mode.
+		// Ignore the error, because the device has responded. The kind then stays unknown, and the result has no mode.
 		k, _ = d.readKind(ctx, noTrial)
 	}
 	return checkResultOf(status, k), nil

@@ -124,7 +124,7 @@ func TestCheckReads(t *testing.T) {
 	})
 }
 
-// Req: P-13 (a refusal is an answer: connected, and the channel is Bad)
+// Req: P-13 (a refusal is a response: connected, and the channel is Bad)
 func TestCheckReportsRefusedChannel(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -523,7 +523,7 @@ func TestRoutesHaveSeparateConnections(t *testing.T) {
 	})
 }
 
-// Req: P-16 (device silent → Fault ≤ 5 s: three failures of one timeout each, for every IOModule on it)
+// Req: P-16 (device unresponsive → Fault ≤ 5 s: three failures of one timeout each, for every IOModule on it)
 func TestUnresponsiveDeviceIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t)

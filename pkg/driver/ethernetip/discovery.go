@@ -218,8 +218,8 @@ func (disc *discovery) addTag(address string, s symbolInfo) error {
 	return disc.addChannels(address, s.typ, s.dimensions, s.access, depth)
 }
 
-// addChannels lists the channels at an address. A number, a text, or an array of them is one channel. A structure is expanded recursively,
-// so an array of two motors gives Motors[0].Speed and Motors[1].Speed. depth is the number of enclosing structures.
+// addChannels lists the channels at an address. A number, a string, or an array of them is one channel. A structure is expanded
+// recursively, so an array of two motors gives Motors[0].Speed and Motors[1].Speed. depth is the number of enclosing structures.
 func (disc *discovery) addChannels(address string, typ uint16, dimensions []uint32, access driver.Access, depth int) error {
 	disc.steps++
 	if disc.steps > maxSteps {

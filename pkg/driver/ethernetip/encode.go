@@ -96,16 +96,16 @@ func (e elementary) bitsOf(value any) (uint64, error) {
 	return bits, nil
 }
 
-// encodeText returns a text in the binary form of the device's type.
+// encodeText returns a string in the binary form of the device's type.
 func (r reading) encodeText(text string) ([]byte, error) {
 	if r.code != codeStructure && !r.isText() {
-		return nil, fmt.Errorf("a %s cannot hold a text", r.typeName())
+		return nil, fmt.Errorf("a %s cannot hold a string", r.typeName())
 	}
 	prefix := r.lengthSize()
 	length := binary.LittleEndian.AppendUint32(nil, uint32(len(text)))[:prefix]
 	if r.code != codeStructure {
 		if len(text) >= 1<<(8*prefix) || len(text) > maxText {
-			return nil, fmt.Errorf("a text of %d characters is too long", len(text))
+			return nil, fmt.Errorf("a string of %d characters is too long", len(text))
 		}
 		return append(length, text...), nil
 	}
@@ -116,7 +116,7 @@ func (r reading) encodeText(text string) ([]byte, error) {
 		capacity = min(capacity, stringCharacters)
 	}
 	if len(text) > capacity {
-		return nil, fmt.Errorf("the tag has room for %d characters, but the text has %d", max(0, capacity), len(text))
+		return nil, fmt.Errorf("the tag's capacity is %d characters, but the string has %d", max(0, capacity), len(text))
 	}
 	data := make([]byte, len(r.data))
 	copy(data, length)
@@ -124,5 +124,5 @@ func (r reading) encodeText(text string) ([]byte, error) {
 	return data, nil
 }
 
-// maxText is the maximum length of a text that is written to a text without a fixed size.
+// maxText is the maximum length of a string that is written to a string without a fixed size.
 const maxText = 400

@@ -140,7 +140,7 @@ func (e *endpoint) establish(ctx context.Context, deadline func() time.Time) err
 		}
 		e.cip = nil
 	}
-	// Forget the kind, because the device at the end of the route may have been exchanged while TCP stayed connected.
+	// Forget the kind, because the device at the end of the route may have been replaced while TCP stayed connected.
 	e.kind = unknownKind
 	return e.openConnection(ctx, deadline())
 }

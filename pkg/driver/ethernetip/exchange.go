@@ -151,7 +151,7 @@ func (e *endpoint) attempt(ctx context.Context, d *device, exch exchange, limit 
 type timeLimit struct {
 	timeout  time.Duration
 	deadline time.Time
-	// restarts gives each request a new timeout. It is set for a hold, which writes safe values and must not fail after a slow connect.
+	// restarts gives each request a new timeout. It is set for a hold, which must not fail after a slow connect.
 	restarts bool
 }
 
@@ -176,7 +176,7 @@ type noReplyError struct{ error }
 func (s noReplyError) Unwrap() error { return s.error }
 
 // dropUnlessBriefOutage closes the connection, with one exception: it stays open after the first request that times out without any reply.
-// That is safe, because a late reply is recognized by its number. If the silence lasts for a second timeout, the device may have lost the
+// That is safe, because a late reply is recognized by its number. If no response arrives for a second timeout, the device may have lost the
 // connection, so it is closed.
 func (e *endpoint) dropUnlessBriefOutage(timeout time.Duration, sent bool, err error) {
 	timedOut := driver.LinkReason(err) == driver.ReasonTimeout

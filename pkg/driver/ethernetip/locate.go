@@ -99,7 +99,7 @@ func (d *device) locate(ctx context.Context, locations []*tagRead, trialTimeout 
 	if err := d.locateElements(ctx, elements, trialTimeout); err != nil {
 		return err
 	}
-	// Unlike a write, a read needs no room for a new text.
+	// Unlike a write, a read needs no capacity for a new string.
 	const neededCharacters = 0
 	return d.checkStrings(ctx, texts, neededCharacters, trialTimeout)
 }

@@ -193,7 +193,7 @@ func (e *endpoint) countFitting(remaining []*tagRead) int {
 	return limit
 }
 
-// recordSize remembers the largest size seen of a tag's reply. With the latest size instead, a text of varying length would regroup the
+// recordSize remembers the largest size seen of a tag's reply. With the latest size instead, a string of varying length would regroup the
 // packets in each read.
 func (e *endpoint) recordSize(path []byte, size int) {
 	e.mu.Lock()

@@ -18,7 +18,7 @@ import (
 // tagRead reads one location in the controller, for all channels there.
 type tagRead struct {
 	path []byte
-	// text is true if a string is expected, which needs more room in the reply.
+	// text is true if a string is expected, which needs more space in the reply.
 	text bool
 	// attribute is true if path names an attribute of a CIP object instead of a tag.
 	attribute bool
@@ -117,14 +117,14 @@ func (d *device) readPackets(ctx context.Context, locations []*tagRead) error {
 }
 
 // retryPackets tests whether a device that has ignored packets accepts them now. The caller has already read the locations one by one.
-// retryPackets reads copies of them in a packet and discards the values, so a failure spoils no sample. If the packet works, readBatch
+// retryPackets reads copies of them in a packet and discards the values, so a failure affects no sample. If the packet works, readBatch
 // clears ignoresPackets. After a failure, countFitting returns 1 for the time limitedFor, so the test is rare.
 func (d *device) retryPackets(ctx context.Context, locations []*tagRead) {
 	if !d.endpoint.ignoresPackets.Load() || len(locations) < 2 {
 		return
 	}
 	if driver.OptionsOf(ctx).Hold {
-		// Do not delay a hold, which brings equipment into its safe state.
+		// Do not delay a hold.
 		return
 	}
 	spares := make([]*tagRead, len(locations))
@@ -155,7 +155,7 @@ func readsOf(values []*locatedValue) []*tagRead {
 }
 
 // readTags stores a value or a refusal in each read, with as many requests as necessary. A value that was too large for a shared reply is
-// read again by itself. readTags returns an error only if the link fails. trialTimeout is 0, or the timeout of a read that the device may
+// read again separately. readTags returns an error only if the link fails. trialTimeout is 0, or the timeout of a read that the device may
 // ignore.
 func (d *device) readTags(ctx context.Context, remaining []*tagRead, trialTimeout time.Duration) error {
 	for len(remaining) > 0 {

@@ -202,7 +202,7 @@ func TestReadFallsBackToSingleTags(t *testing.T) {
 		dev.Mutate(nil)
 		time.Sleep(limitedFor)
 		mustCount(t, mustRead(t, d, channels))
-		// A device that accepts packets is silent: that is a failure of the link.
+		// A device that accepts packets is unresponsive: that is a failure of the link.
 		dev.Blackhole(true)
 		samples, err := d.Read(t.Context(), channels)
 		assert.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err), "want no samples and Timeout")

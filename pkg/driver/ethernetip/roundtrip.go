@@ -141,7 +141,7 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 	return frame{}, errTooManyStale
 }
 
-// receive reads the next frame, and records since when the device is silent.
+// receive reads the next frame, and records since when the device is unresponsive.
 func (e *endpoint) receive(ctx context.Context, conn net.Conn) (frame, error) {
 	response, n, err := readFrame(conn)
 	if err != nil {

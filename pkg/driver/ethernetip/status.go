@@ -24,7 +24,7 @@ func (e encapsulationError) Error() string {
 	case statusNoMemory:
 		return "the device has no memory for another session"
 	case statusInvalidSession:
-		return "the device has forgotten the session"
+		return "the device has dropped the session"
 	default:
 		return fmt.Sprintf("the device refuses with encapsulation status 0x%02x", uint32(e))
 	}
@@ -59,7 +59,7 @@ type meaning struct {
 // requestStatuses maps the status of a reply. All others are device failures.
 var requestStatuses = map[cipStatus]meaning{
 	{0x01, 0}:      {driver.ReasonConnectionLost, false, "the connection behind the device failed"},
-	{0x01, 0x0107}: {driver.ReasonConnectionLost, false, "the device has forgotten the connection"},
+	{0x01, 0x0107}: {driver.ReasonConnectionLost, false, "the device has dropped the connection"},
 	{0x01, 0x0203}: {driver.ReasonUnitNotResponding, false, "the CPU behind the device does not respond"},
 	{0x01, 0x0204}: {driver.ReasonUnitNotResponding, false, "the CPU behind the device does not respond"},
 	{0x02, 0}:      {driver.ReasonDeviceBusy, true, "the device has no resources for the request now"},

@@ -22,7 +22,7 @@ const (
 	codeStructure = 0x02A0
 	// handleString is the handle of the STRING in every Logix controller.
 	handleString = 0x0FCE
-	// codeString and codeShortString are the texts of CIP itself, with a length of two bytes and one byte.
+	// codeString and codeShortString are the string types of CIP itself, with a length of two bytes and one byte.
 	codeString      = 0xD0
 	codeShortString = 0xDA
 )
@@ -158,14 +158,14 @@ func (r reading) typeName() string {
 	}
 }
 
-// isText reports whether the value is a text of CIP or Logix.
+// isText reports whether the value is a string of CIP or Logix.
 func (r reading) isText() bool {
 	logixString := r.code == codeStructure && r.handle == handleString
 	cipString := r.code == codeString || r.code == codeShortString
 	return cipString || logixString
 }
 
-// lengthSize returns the size of the length before a text. All string types of Logix have the layout of STRING: LEN as a DINT, then DATA.
+// lengthSize returns the size of the length before a string. All string types of Logix have the layout of STRING: LEN as a DINT, then DATA.
 func (r reading) lengthSize() int {
 	switch r.code {
 	case codeShortString:
@@ -181,7 +181,7 @@ func (r reading) lengthSize() int {
 func (r reading) text() (string, error) {
 	prefix := r.lengthSize()
 	if len(r.data) < prefix {
-		return "", mismatchError("the tag is a %s without the length of a text", r.typeName())
+		return "", mismatchError("the tag is a %s without a string length", r.typeName())
 	}
 	var n uint64
 	for i := prefix - 1; i >= 0; i-- {
@@ -193,7 +193,7 @@ func (r reading) text() (string, error) {
 	}
 	text := rest[:n]
 	if r.code == codeString {
-		// In Omron controllers a text ends at a zero byte. The rest of an older text may follow it.
+		// In Omron controllers a string ends at a zero byte. The rest of an older text may follow it.
 		text, _, _ = bytes.Cut(text, []byte{0})
 	}
 	return driver.Text(text), nil
@@ -267,7 +267,7 @@ func (e elementary) convertsTo(to elementary) bool {
 
 // otherValue returns a value whose type is not elementary.
 func (r reading) otherValue(t driver.DataType) (any, error) {
-	// Users can define their own string types in Logix, which look like any structure. Read one as a text only if it is declared so.
+	// Users can define their own string types in Logix, which look like any structure. Read one as a string only if it is declared so.
 	declaredStructure := t == driver.String && r.code == codeStructure
 	wantedText := r.isText() && cmp.Or(t, driver.String) == driver.String
 	if declaredStructure || wantedText {

@@ -18,8 +18,8 @@ import (
 // A write must state the type that the tag has in the device, which may be narrower than the declared type. There are three ways to get
 // that type:
 //   - An ordinary write reads the tag first.
-//   - A hold, which brings equipment into its safe state, must also reach a device that ignores reads. So it uses the declared type without
-//     a read, if the address names an entire tag (not a bit) that is a number or a bool.
+//   - A hold must also reach a device that ignores reads. So it uses the declared type without a read, if the address names an entire tag
+//     (not a bit) that is a number or a bool.
 //   - Any other write of a hold reads first. If that read fails, it assumes a type where possible.
 func (d *device) Write(ctx context.Context, channel driver.Channel, value any) error {
 	if channel.Count > 1 {
@@ -98,7 +98,7 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 		// The value has fewer bytes than its attribute, and an attribute can be written only as a whole.
 		return partOfAttributeError(channel)
 	case r.code == codeStructure && r.handle != handleString:
-		// Check that this structure is a string with enough room, because writing a text overwrites all its members.
+		// Check that this structure is a string with enough capacity, because writing a string overwrites all its members.
 		text, _ := value.(string)
 		if err := d.checkStrings(ctx, []*locatedValue{v}, len(text), noTrial); err != nil {
 			return err
@@ -165,12 +165,13 @@ func (d *device) writesDespiteFailedRead(ctx context.Context, err error) bool {
 	if deviceRefused(err) && driver.ReasonOf(err) != driver.ReasonConfigurationError {
 		return driver.OptionsOf(ctx).Hold
 	}
-	// If the read got no response, a hold goes on only if the device has answered its last check.
+	// If the read got no response, a hold goes on only if the device has responded to its last check.
 	return d.tracker.WritesUnread(ctx, err)
 }
 
 // assumedValue returns a substitute for the result of a read: a tag of type t with the value zero. A wrong assumption does no harm, because
-// the device refuses a write with a wrong type. It returns nil for an unknown type, a text, an attribute or a bit, which need a real read.
+// the device refuses a write with a wrong type. It returns nil for an unknown type, a string, an attribute or a bit, which need a real
+// read.
 func assumedValue(at address.Address, t driver.DataType) *locatedValue {
 	code := uint16(attributeTypes[t])
 	e, ok := elementaryOf(code)

@@ -82,8 +82,8 @@ func (e *endpoint) busyFor() time.Duration {
 	return max(0, time.Until(e.backlog.busyUntil))
 }
 
-// listeningSince returns the later of t and the estimated end of the gateway's backlog. For a request that has waited since t, silence
-// counts only from then, because no unit can respond while the gateway waits for a missing unit.
+// listeningSince returns the later of t and the estimated end of the gateway's backlog. For a request that has waited since t, the time
+// without a response counts only from then, because no unit can respond while the gateway waits for a missing unit.
 func (e *endpoint) listeningSince(t time.Time) time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()

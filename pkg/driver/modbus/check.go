@@ -56,7 +56,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 	}
 	if driver.ReasonOf(err) == driver.ReasonNotMeasured && d.endpoint.keepsMissing(d, err) {
 		// The check has no result, for example because it had to wait for late replies. But the unit has missed its last requests, so
-		// report it as silent. Otherwise such waits could hide its fault for ever.
+		// report it as unresponsive. Otherwise such waits could hide its fault forever.
 		err = d.endpoint.noResponseError(d.unit)
 	}
 	if rangeOf(r) == rangeOf(d.probe) {

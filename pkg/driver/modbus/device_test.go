@@ -295,7 +295,7 @@ func poll(t *testing.T, devices []driver.Device, period, during time.Duration) [
 	return longest
 }
 
-// Req: P-13, P-16 (ten silent units do not fault an eleventh on the same gateway)
+// Req: P-13, P-16 (ten unresponsive units do not fault an eleventh on the same gateway)
 func TestUnresponsiveUnitsDoNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}
@@ -318,7 +318,7 @@ func TestUnresponsiveUnitsDoNotAffectOthers(t *testing.T) {
 	})
 }
 
-// Req: P-16 (device silent → Fault ≤ 5 s at a period and timeout of 1 s; the test uses half of that)
+// Req: P-16 (device unresponsive → Fault ≤ 5 s at a period and timeout of 1 s; the test uses half of that)
 func TestUnresponsiveGatewayIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []byte{1, 2, 3, 4, 5, 6, 7, 8}

@@ -87,7 +87,7 @@ func (d *device) checkFlag(ctx context.Context, channel driver.Channel, r reques
 		// The register cannot be read, so it is write-only too.
 		return nil
 	}
-	// A hold writes the safe values of a Unit, which is urgent. It skips this check if the read must wait or gets no response.
+	// A hold is urgent. It skips this check if the read must wait or gets no response.
 	awaitsLostReply := driver.OptionsOf(ctx).Hold && errors.Is(err, errMustWait)
 	if awaitsLostReply || d.tracker.WritesUnread(ctx, err) {
 		return nil

@@ -24,7 +24,7 @@ const (
 	maxStale = 8
 	// maxRemembered is how many unanswered requests are remembered to recognize late replies.
 	maxRemembered = 16
-	// minSlot is the shortest slot when many silent units share one timeout.
+	// minSlot is the shortest slot when many unresponsive units share one timeout.
 	minSlot = 50 * time.Millisecond
 	// listenPeriod is how often a Modbus RTU request tries again while it must wait for the late reply to an older request.
 	listenPeriod = 100 * time.Millisecond
@@ -79,7 +79,7 @@ type unit struct {
 //   - If a request does not get the line, that counts against its device only if no unit has responded meanwhile.
 //
 // While a gateway waits for a missing unit, no other unit can respond. So the slot of a request starts only when the gateway has finished
-// the earlier requests, and silent units are asked less often (pace.go).
+// the earlier requests, and unresponsive units are asked less often (pace.go).
 //
 // The kernel enforces the deadlines of sockets, so this code uses the real time instead of an injected clock.
 type endpoint struct {

@@ -13,7 +13,7 @@ import (
 )
 
 // Every request to a Modbus device goes through exchange. Devices with the same host and port share one connection, so a request first
-// waits for the line, which is the lock of that connection. A hold is the sequence of writes that brings equipment into its safe state.
+// waits for the line, which is the lock of that connection.
 
 // query is a request with its options.
 type query struct {
@@ -34,7 +34,7 @@ type purpose struct {
 	trial time.Duration
 	// optional is true if a working device may ignore the request, such as a request for its identity. A timeout is then no fault.
 	optional bool
-	// proven is true if the device has answered this optional request last time, so the request is unlikely to block the line.
+	// proven is true if the device has responded to this optional request last time, so the request is unlikely to block the line.
 	proven bool
 	// more is true if other requests follow at once. The connection then stays open even with closeAfterPoll.
 	more bool

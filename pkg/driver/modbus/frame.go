@@ -37,7 +37,7 @@ const recentIDs = 256
 
 var (
 	errNotModbus      = errors.New("the peer does not speak Modbus TCP")
-	errEndlessNoise   = errors.New("the peer sends too many bytes that are no replies")
+	errEndlessNoise   = errors.New("the peer sends too many bytes that are not replies")
 	errMalformedReply = errors.New("malformed reply")
 	errTooManyStale   = errors.New("too many replies to older requests")
 )

@@ -39,7 +39,7 @@ type framer interface {
 type frameReader struct {
 	framer  framer
 	request []byte
-	// source must have room for two frames.
+	// source must have space for two frames.
 	source *bufio.Reader
 	// noise is the number of skipped bytes.
 	noise int

@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// A Modbus device can report its vendor and product in two ways. The standard way is a request that returns numbered texts (objects) in the
-// categories basic and regular. Solar devices may instead have these texts in a group of registers, the SunSpec common model.
+// A Modbus device can report its vendor and product in two ways. The standard way is a request that returns numbered strings (objects) in
+// the categories basic and regular. Solar devices may instead have these texts in a group of registers, the SunSpec common model.
 
 // Objects and categories of function code (FC) 43/14, "read device identification".
 const (
@@ -54,7 +54,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	if conformity&0x0F >= identifyRegular {
 		if _, err := d.identify(ctx, identifyRegular, objects); err != nil && !alwaysRefused(err) {
 			// The request for the product name has failed only this time. Leave the product empty instead of falling back to the product
-			// code, because a different text would look as if the device had been exchanged.
+			// code, because a different text would look as if the device had been replaced.
 			return id, nil
 		}
 	}
@@ -68,7 +68,7 @@ func alwaysRefused(err error) bool {
 }
 
 // identify adds the objects of one category to objects, and returns the conformity level of the device. It also records whether the device
-// has answered, because a request that was answered before is unlikely to block the shared connection next time.
+// has responded, because a request that got a response before is unlikely to block the shared connection next time.
 func (d *device) identify(ctx context.Context, category byte, objects map[byte]string) (conformity byte, err error) {
 	defer func() { d.identifies[category].Store(responded(err)) }()
 	var next byte

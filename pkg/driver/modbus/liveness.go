@@ -8,18 +8,18 @@ import (
 )
 
 // A Modbus gateway passes one request at a time to the devices (units) on its serial bus. If a unit is switched off, the gateway may wait
-// for it much longer than our timeout, and meanwhile all other units look silent too. This file keeps the records that distinguish a dead
-// unit from a busy or dead gateway. For example, with a timeout of 1 s and a gateway that waits for 2 s:
+// for it much longer than our timeout, and meanwhile all other units look unresponsive too. This file keeps the records that distinguish a
+// dead unit from a busy or dead gateway. For example, with a timeout of 1 s and a gateway that waits for 2 s:
 //
 //	0 s    We ask unit 1, which is switched off.
-//	1 s    The request times out. Unit 1 is now "suspect". The endpoint is "in doubt", because the gateway itself may be dead.
-//	       We ask unit 2. While the endpoint is in doubt, timeouts are shortened, so that all units are tried soon.
+//	1 s    The request times out. Unit 1 is now "suspect". The endpoint's state is uncertain, because the gateway itself may be dead.
+//	       We ask unit 2. While the state is uncertain, timeouts are shortened, so that all units are tried soon.
 //	1.3 s  That request times out too. Unit 2 is suspect, but also "excusable", because it has missed only a shortened timeout.
-//	2 s    The gateway gives up on unit 1, and the late reply of unit 2 arrives. The doubt ends, and unit 2 is no longer suspect.
+//	2 s    The gateway gives up on unit 1, and the late reply of unit 2 arrives. The uncertainty ends, and unit 2 is no longer suspect.
 //	       Unit 1 stays suspect, and its blockedFor is 2 s. After its next timeout, we expect the gateway to be busy that long.
 //
-// A unit has two similar flags. "responsive" is the plain fact that it has answered its last request (recordResponsiveness). "suspect" is
-// the judgment that the unit itself is to blame for its silence (recordSuspicion). At 2 s, unit 2 is neither responsive nor suspect.
+// A unit has two similar flags. "responsive" is the plain fact that it has responded to its last request (recordResponsiveness). "suspect"
+// means that the unit itself has probably caused its timeouts (recordSuspicion). At 2 s, unit 2 is neither responsive nor suspect.
 
 // liveness is what the replies and timeouts of all units show about their endpoint. endpoint.mu guards it.
 type liveness struct {
@@ -38,7 +38,7 @@ type liveness struct {
 	echoes int
 	// noisy becomes true when a request gets bytes that form no frame, and no reply. Only the advice of "device doctor" uses it.
 	noisy bool
-	// readyAt is when the last connection began to accept requests. Silence before that time does not count.
+	// readyAt is when the last connection began to accept requests. A missing response before that time does not count.
 	readyAt time.Time
 	// connectedAt is when the last connection was opened.
 	connectedAt time.Time
@@ -57,7 +57,7 @@ func (e *endpoint) recordNoise() {
 }
 
 // recordResponsiveness records whether the unit has responded to a request. Unlike recordSuspicion, it is also called for a request that
-// was interrupted. Silence after an optional request does not count, because a working unit may ignore such a request.
+// was interrupted. A timeout of an optional request does not count, because a working unit may ignore such a request.
 func (e *endpoint) recordResponsiveness(ctx context.Context, d *device, q query, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -73,16 +73,15 @@ func (e *endpoint) recordResponsiveness(ctx context.Context, d *device, q query,
 	case driver.IsNoResponse(err) && !q.optional:
 		d.unit.responsive = false
 		d.unit.misses++
-		// A hold, which writes safe values, waits longer than a timeout below the default. So a unit that has missed only a short
-		// timeout may still respond to a hold.
+		// A hold waits longer than a timeout below the default. So a unit that has missed only a short timeout may still respond to a hold.
 		if driver.RequestTimeout(ctx, d.timeout) >= defaultTimeout {
 			d.unit.responsiveToHolds = false
 		}
 	}
 }
 
-// noResponseSince reports whether the whole endpoint has been silent since t, although its connection was ready. The caller then
-// reports the unit of a waiting request as silent, without asking that unit. If the waiting unit is not suspect, the evidence must be
+// noResponseSince reports whether the whole endpoint has been unresponsive since t, although its connection was ready. The caller then
+// reports the unit of a waiting request as unresponsive, without asking that unit. If the waiting unit is not suspect, the evidence must be
 // stronger: at least two units must have timed out, because one dead unit shows nothing about the gateway.
 func (e *endpoint) noResponseSince(t time.Time, waiting *unit) bool {
 	e.mu.Lock()
@@ -138,9 +137,9 @@ func (e *endpoint) suspectAfterTimeout(d *device, limit time.Duration) {
 	d.unit.suspect = true
 }
 
-// recordReply records a reply of any unit, which ends the doubt about the endpoint.
+// recordReply records a reply of any unit, which ends the uncertainty about the endpoint.
 //
-// gatewayWasBusy is true if the reply was late or slow. A busy gateway explains the silence of the excusable units, so they are then no
+// gatewayWasBusy is true if the reply was late or slow. A busy gateway explains the timeouts of the excusable units, so they are then no
 // longer suspect. matchesRequest is false if the reply has a transaction ID that we do not know.
 func (e *endpoint) recordReply(gatewayWasBusy, matchesRequest bool) {
 	e.endBacklog(gatewayWasBusy)

@@ -151,14 +151,14 @@ func (l *load) factor(used bool) int {
 	return l.slowdown.unused
 }
 
-// describeLoad adds to the answer of a device that its line is overloaded.
+// describeLoad adds to the check result of a device that its line is overloaded.
 func (d *device) describeLoad(result driver.CheckResult) driver.CheckResult {
 	e := d.endpoint
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	factor := e.load.factor(time.Since(d.usedAt) < usedFor)
 	slowedDown := factor > 1 && len(e.devices) > 1
-	// An answer has only one reason, so do not overwrite another one.
+	// A check result has only one reason, so do not overwrite another one.
 	if !slowedDown || result.Reason != "" {
 		return result
 	}

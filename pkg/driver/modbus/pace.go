@@ -11,8 +11,8 @@ import (
 // suspect if it has not responded to its last request.
 
 const (
-	// unresponsiveShare limits the checks of silent units to 1/unresponsiveShare of a line's time. maxPeriod is the longest time between two
-	// checks.
+	// unresponsiveShare limits the checks of unresponsive units to 1/unresponsiveShare of a line's time. maxPeriod is the longest time
+	// between two checks.
 	unresponsiveShare = 4
 	maxPeriod         = time.Minute
 )
@@ -35,7 +35,7 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 	dead := lost && d.unit.suspect
 	switch factor := e.load.factor(now.Sub(d.usedAt) < usedFor); {
 	case dead && e.delaysWorkingUnits(d):
-		// For example, three silent devices that cost 1 s each are checked every 12 s, and so use a quarter of the time.
+		// For example, three unresponsive devices that cost 1 s each are checked every 12 s, and so use a quarter of the time.
 		pace.Period = max(period, min(maxPeriod, unresponsiveShare*e.totalTimeoutCost()))
 	case factor > 1:
 		pace.Period = period * time.Duration(factor)
@@ -74,7 +74,7 @@ func (e *endpoint) demands(now time.Time) []demand {
 // timeoutCost returns how long an unanswered check blocks the line: for our timeout, or for as long as the gateway waits for the unit.
 func (d *device) timeoutCost() time.Duration { return max(d.unit.blockedFor, d.timeout) }
 
-// totalTimeoutCost returns the time that it takes to check each silent device once. The caller holds mu.
+// totalTimeoutCost returns the time that it takes to check each unresponsive device once. The caller holds mu.
 func (e *endpoint) totalTimeoutCost() time.Duration {
 	var total time.Duration
 	for d := range e.devices {
@@ -92,8 +92,8 @@ func (e *endpoint) delaysWorkingUnits(dead *device) bool {
 			return true
 		}
 	}
-	// All units look silent, but some may work. If the gateway waits for a missing unit for longer than our timeout, the requests to the
-	// working units time out meanwhile. So slow down a unit that the gateway itself has reported as missing.
+	// All units look unresponsive, but some may work. If the gateway waits for a missing unit for longer than our timeout, the requests to
+	// the working units time out meanwhile. So slow down a unit that the gateway itself has reported as missing.
 	reportedMissing := dead.unit.gatewayCode != 0
 	return reportedMissing && e.gatewayOutlastsTimeout(dead)
 }

@@ -13,10 +13,10 @@ import (
 // Many physical devices (units) can share one gateway, which handles one request at a time. So each request first waits for the endpoint's
 // line, which is a lock with priorities. This file implements that wait. Two kinds of request are special:
 //   - A request to a suspect unit, which has missed its last response. It will probably block the line until its timeout, so it goes last.
-//   - A request of a hold, which writes the values that bring equipment into its safe state. It goes first.
+//   - A request of a hold. It goes first.
 
 // acquireLine waits for the line, as long as ctx leaves time for the request. Waiting does not count against the device, unless the whole
-// endpoint is silent meanwhile.
+// endpoint is unresponsive meanwhile.
 func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrupt context.CancelCauseFunc) error {
 	waitingSince := time.Now()
 	waitCtx, cancel := d.waitContext(ctx)
@@ -57,7 +57,7 @@ func (e *endpoint) waitInQueue(ctx context.Context, d *device, q query, futile f
 		return e.line.Acquire(ctx, newRequest())
 	}
 	for {
-		// Before asking a silent unit, let the gateway finish the requests that have timed out. Otherwise they would pile up there.
+		// Before asking an unresponsive unit, let the gateway finish the requests that have timed out. Otherwise they would pile up there.
 		ready := e.awaitGateway(ctx, d.unit, futile)
 		if !ready {
 			return line.ErrFutile
@@ -76,15 +76,15 @@ func (e *endpoint) waitInQueue(ctx context.Context, d *device, q query, futile f
 	}
 }
 
-// isWaitFutile reports whether the whole endpoint has been silent for one and a half timeouts while a request of d was waiting. The unit
-// of d then counts as silent without being asked. Otherwise the last of many units behind a dead gateway would be reported only after the
-// timeouts of all the others. A hold never gives up in this way.
+// isWaitFutile reports whether the whole endpoint has been unresponsive for one and a half timeouts while a request of d was waiting. The
+// unit of d then counts as unresponsive without being asked. Otherwise the last of many units behind a dead gateway would be reported only
+// after the timeouts of all the others. A hold never gives up in this way.
 func (e *endpoint) isWaitFutile(ctx context.Context, d *device, waitingSince time.Time) bool {
 	if driver.OptionsOf(ctx).Hold {
 		return false
 	}
-	// Keep waiting if holds have used the line and this unit is not suspect. The holds may have asked only dead units, so the silence
-	// shows nothing about this unit.
+	// Keep waiting if holds have used the line and this unit is not suspect. The holds may have asked only dead units, so their timeouts
+	// show nothing about this unit.
 	if e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit) {
 		return false
 	}
@@ -120,7 +120,7 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 		// A hold may wait longer than other requests, so a miss of a very short timeout does not lower its priority.
 		suspect = !d.unit.responsiveToHolds
 	}
-	// A request is risky if it may well get no response. A working unit may ignore an optional request, unless it answered it last time.
+	// A request is risky if it may well get no response. A working unit may ignore an optional request, unless it responded last time.
 	mayBeIgnored := q.optional && !q.proven
 	risky := !d.unit.responsive || mayBeIgnored
 	// d.cost is the measured time of one request, including the pause between requests.

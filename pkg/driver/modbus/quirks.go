@@ -18,11 +18,11 @@ type evidence struct {
 	mu sync.Mutex
 	// The next three fields detect a device that needs time after a connect (see recordCheck).
 	//
-	// answered becomes true with the first response to a check, which ends the detection.
+	// responded becomes true with the first response to a check, which ends the detection.
 	responded bool
 	// ignoredOn identifies the last connection whose first check was ignored, by the time at which that connection was opened.
 	ignoredOn time.Time
-	// warmUp is how old that connection was when the device first answered on it, or zero.
+	// warmUp is how old that connection was when the device first responded on it, or zero.
 	warmUp          time.Duration
 	registers, bits blockEvidence
 	// wrongSize describes the shortest read whose reply had the wrong size. wrongSizeLength is the length of that read, or 0 if none had.
@@ -85,7 +85,7 @@ func (d *device) linkFindings(link liveness) []quirk.Finding {
 	return nil
 }
 
-// lateReplies returns the finding for a unit with Modbus RTU that has recently answered after its timeout, or nil.
+// lateReplies returns the finding for a unit with Modbus RTU that has recently responded after its timeout, or nil.
 func (d *device) lateReplies() []quirk.Finding {
 	if d.endpoint.serial == nil {
 		return nil
@@ -125,7 +125,7 @@ func setting(evidence, name string, value any) quirk.Finding {
 }
 
 // recordCheck records a check on the connection that began at connectedAt.
-// If the device ignores the check that opened a connection, and answers a later one on the same connection, it needs time to warm up.
+// If the device ignores the check that opened a connection, and responds to a later one on the same connection, it needs time to warm up.
 func (e *evidence) recordCheck(connectedAt, started time.Time, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -168,7 +168,7 @@ func TestPauseHoldsForAllUnitsAndConnections(t *testing.T) {
 	})
 }
 
-// HOLD and RESTART cancel requests. The device answers them anyway, and then needs its pause.
+// HOLD and RESTART cancel requests. The device responds to them anyway, and then needs its pause.
 //
 // Req: F-09, F-12
 func TestPauseFollowsTheReplyToACanceledRequest(t *testing.T) {
@@ -207,7 +207,7 @@ func TestReadLimitSplitsLongStrings(t *testing.T) {
 	})
 }
 
-// Surplus bytes after a reply spoil neither that reply nor the next one.
+// Surplus bytes after a reply affect neither that reply nor the next one.
 //
 // Req: F-09 (grid-x/modbus#52, home-assistant/core#114173)
 func TestBytesAfterReplyAreIgnored(t *testing.T) {

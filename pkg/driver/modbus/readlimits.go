@@ -55,7 +55,7 @@ func (l readLimits) splits(r request) bool {
 	return int(r.quantity) > max(l.registers, maxNumberSize)
 }
 
-// fetchLongText reads a text that is too long for one request. The text may change between two requests, and the result would mix the old
+// fetchLongText reads a string that is too long for one request. The text may change between two requests, and the result would mix the old
 // and the new text. So the whole text is read until two results in a row are equal.
 func (d *device) fetchLongText(ctx context.Context, r request, p purpose) ([]byte, error) {
 	const maxReads = 4
@@ -68,7 +68,7 @@ func (d *device) fetchLongText(ctx context.Context, r request, p purpose) ([]byt
 		previous = raw
 	}
 	return nil, &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true,
-		Err: errors.New("the text changes during each read: raise maxReadRegisters or lower count, so that one request reads it")}
+		Err: errors.New("the string changes during each read: raise maxReadRegisters or lower count, so that one request reads it")}
 }
 
 // fetchParts reads a range of registers in several requests of the maximum length, and concatenates their data.

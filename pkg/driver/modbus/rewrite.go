@@ -21,7 +21,7 @@ const (
 	settlePeriod = 100 * time.Millisecond
 )
 
-// rewriter serves devices that cannot write a value by itself: they accept only whole blocks of registers, or no single bits. It reads the
+// rewriter serves devices that cannot write a single value: they accept only whole blocks of registers, or no single bits. It reads the
 // neighbours of the value, inserts the value, and writes all of them back (read-modify-write).
 //
 // Some devices confirm a write at once, but show the new value in reads only later. If we stop a pump and then write its neighbour, the
@@ -61,7 +61,7 @@ func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, 
 	spentOnReads := outOfTime && w.reads > 1
 	if spentOnReads && driver.OptionsOf(ctx).Hold {
 		// The device responds, but the reads take so long that each retry may run out of time too. Report a configuration error, so that
-		// the hold (which writes safe values) goes on with its next output.
+		// the hold goes on with its next output.
 		return driver.ConfigurationError("not written: the reads of %s took all the time. Raise probe.timeout", plan.Block)
 	}
 	return err

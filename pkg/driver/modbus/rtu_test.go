@@ -134,7 +134,7 @@ func TestRTUReplyOfOtherRequestIsNotUsed(t *testing.T) {
 	shortReply := sealRTU([]byte{1, 3, 2, 0, 7})
 	longReply := sealRTU([]byte{1, 3, 4, 0, 7, 0, 8})
 	now := time.Now()
-	// start returns a line whose unit has answered the long read.
+	// start returns a line whose unit has responded to the long read.
 	start := func() *serialLine {
 		line := &serialLine{units: map[byte]*serialUnit{}}
 		require.Equal(t, ownReply, line.attribute(longReply, line.add(long, query{}, timeout, now), now, now))

@@ -12,13 +12,13 @@ import (
 // 20. The late reply to the first read would pass for the second reply, and a tag would get the value of the wrong register.
 //
 // So unanswered requests are kept in groups whose replies look the same (lookalikes). Each request takes three steps: mustWait delays it
-// while a similar reply is still expected, add puts it into a group, and attribute judges each frame that arrives. With a timeout of 1 s,
-// an unanswered request goes through these stages:
+// while a similar reply is still expected, add puts it into a group, and attribute evaluates each frame that arrives. With a timeout of
+// 1 s, an unanswered request goes through these stages:
 //
 //	 0 s    The request is sent. Its reply is "expected".
 //	 1 s    The caller gets a timeout. A reply is now "late", but still expected, so similar requests wait.
 //	 2.5 s  The request is "overdue", and counts as "ignored". Similar requests are sent again, but get at best a likelyReply.
-//	12.5 s  The group is removed, and no longer casts doubt on other replies.
+//	12.5 s  The group is removed, and no longer makes other replies ambiguous.
 //
 // In every frame, byte 0 is the unit ID, and byte 1 is the function. rtuHead is the length of these two bytes. An optional request is a
 // request that the unit may ignore without a fault.
@@ -84,8 +84,8 @@ type serialUnit struct {
 }
 
 // lookalikes is a group of unanswered requests whose replies begin with the same bytes, and so cannot be distinguished. Normally a group
-// has one request, and ends with its reply. A group grows only through requests that do not wait: the reads of a silent unit, and the
-// writes of a hold, which brings equipment into its safe state.
+// has one request, and ends with its reply. A group grows only through requests that do not wait: the reads of an unresponsive unit, and
+// the writes of a hold.
 type lookalikes struct {
 	// prefix is the bytes with which all replies of the group begin.
 	prefix []byte
@@ -101,7 +101,7 @@ type lookalikes struct {
 	// lastReply is the last frame that was counted as a reply to one of the requests.
 	lastReply []byte
 	// retriesIgnored is true if the newest request is the retry of an ignored request. A reply is then unlikely. So the group gets no extra
-	// time for a slow unit, and once overdue it casts no doubt on other replies.
+	// time for a slow unit, and once overdue it does not make other replies ambiguous.
 	retriesIgnored bool
 	// expectedFor is how long replies are expected after the last request or reply of the group.
 	expectedFor time.Duration
@@ -168,9 +168,9 @@ func (u *serialUnit) recentDelay(now time.Time) time.Duration {
 
 // prefixOf returns the bytes with which a reply to a request must begin.
 //
-// Some devices answer a read with another size than requested. So the prefix of a read has only the unit ID and the function, until a reply
-// has had the right size. Such a short prefix makes all reads with that function wait. A read that the unit has always ignored is unlikely
-// to get any reply, so it keeps the full prefix.
+// Some devices respond to a read with another size than requested. So the prefix of a read has only the unit ID and the function, until a
+// reply has had the right size. Such a short prefix makes all reads with that function wait. A read that the unit has always ignored is
+// unlikely to get any reply, so it keeps the full prefix.
 func (u *serialUnit) prefixOf(request []byte) []byte {
 	rightSize, responded := u.rightSize[string(request)]
 	alwaysIgnored := !responded && u.ignored[string(request)]
@@ -186,8 +186,8 @@ func (u *serialUnit) isIgnoredRetry(request []byte, q query) bool {
 	return q.optional && u.ignored[string(request)]
 }
 
-// mustWait reports whether a request must not be sent yet, because a reply that looks like its own is still expected. The reads of a silent
-// unit never wait, because waiting would delay the detection of a dead unit.
+// mustWait reports whether a request must not be sent yet, because a reply that looks like its own is still expected. The reads of an
+// unresponsive unit never wait, because waiting would delay the detection of a dead unit.
 func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,7 +221,7 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 		u = &serialUnit{ignored: map[string]bool{}, rightSize: map[string]bool{}}
 		s.units[request[0]] = u
 	}
-	// The unit counts as silent from now until attribute sees its next frame.
+	// The unit counts as unresponsive from now until attribute sees its next frame.
 	if !q.optional {
 		u.unresponsive = true
 	}
@@ -313,7 +313,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 		// The frame may belong to the current request or to another expected group, so it is counted for neither.
 		if isRead(current.request[1]) {
 			// Shorten the prefix to unit and function, so that all such reads wait. Otherwise two refused reads, whose exceptions look the
-			// same, could keep each other ambiguous for ever.
+			// same, could keep each other ambiguous forever.
 			current.prefix = current.request[:rtuHead]
 		}
 		return ambiguousReply
@@ -340,7 +340,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 	return otherReply
 }
 
-// attributeMismatch judges a frame that fits no group, but may be a faulty reply to the current request.
+// attributeMismatch evaluates a frame that fits no group, but may be a faulty reply to the current request.
 func (u *serialUnit) attributeMismatch(frame []byte, current *lookalikes, now time.Time) attribution {
 	switch {
 	case isRead(frame[1]) && bytes.HasPrefix(current.request, frame[:rtuHead]):

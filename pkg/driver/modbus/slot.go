@@ -12,8 +12,8 @@ import (
 // request waited for its full timeout of 1 s, the working units would not be read for 10 s. So requests that will probably get no response
 // get less time. The time that a request gets is called its slot.
 //
-// A unit is suspect if it has missed its last response. The endpoint is in doubt if a unit has newly fallen silent and no other unit has
-// replied since, so that the gateway itself may be dead.
+// A unit is suspect if it has missed its last response. The endpoint's state is uncertain if a unit has just stopped responding and no
+// other unit has replied since, so that the gateway itself may be dead.
 
 // slot returns how long one request of d may wait for its response. trial is zero for an ordinary request. For a read that the device may
 // ignore, trial is the timeout that the caller proposes.
@@ -25,15 +25,14 @@ func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) tim
 		return driver.RequestTimeout(ctx, d.timeout)
 	}
 	if d.unit.slow || driver.OptionsOf(ctx).Hold {
-		// Do not shorten the slot of a unit that has replied late before, because it needs the time. Do not shorten it for a hold either,
-		// because a hold brings equipment into its safe state.
+		// Do not shorten the slot of a unit that has replied late before, because it needs the time. Do not shorten it for a hold either.
 		return cmp.Or(trial, driver.RequestTimeout(ctx, d.timeout))
 	}
 	timeout := e.tolerableTimeout(d)
 	if !d.unit.suspect && !e.liveness.uncertain {
 		return cmp.Or(trial, timeout)
 	}
-	// All devices that may be silent share one timeout. For example, four such devices with a timeout of 1 s get 250 ms each.
+	// All devices that may be unresponsive share one timeout. For example, four such devices with a timeout of 1 s get 250 ms each.
 	sharers := 0
 	for _, u := range e.units {
 		if u.suspect || e.liveness.uncertain {

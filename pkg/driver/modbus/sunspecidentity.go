@@ -27,7 +27,7 @@ func (d *device) commonIndex(ctx context.Context) (int, error) {
 			indexes = append(indexes, max(0, r.position.device-1))
 		case isMissingModel(err):
 			// If no model is found at all, fail instead of identifying the first device of the chain. Otherwise the IOModule of a missing
-			// meter would get the identity of its inverter, and the meter would seem to have been exchanged.
+			// meter would get the identity of its inverter, and the meter would seem to have been replaced.
 			missing = &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true, Err: errors.Unwrap(err)}
 		case err != nil:
 			return 0, err

@@ -37,7 +37,7 @@ var (
 //   - noise, which is bytes that form no frame, such as the banner of a serial server
 //
 // With Modbus TCP, the transaction ID identifies the reply. Modbus RTU has no such ID, so endpoint.serial keeps a list of the unanswered
-// requests and judges each frame. endpoint.serial is nil for Modbus TCP.
+// requests and evaluates each frame. endpoint.serial is nil for Modbus TCP.
 //
 // An echo is hard to recognize, because a device also confirms some writes with an exact copy of the request. Three steps handle echoes:
 //  1. nextFrame skips each copy that must be an echo.
@@ -71,7 +71,7 @@ func (t *transaction) Send(request []byte) ([]byte, error) {
 	t.sent = time.Now()
 	await := t.awaitNumbered
 	if e.serial != nil {
-		// The write of a hold brings equipment into its safe state, so it does not wait for late replies to older requests.
+		// The write of a hold is urgent, so it does not wait for late replies to older requests.
 		urgent := t.query.writes && driver.OptionsOf(t.ctx).Hold
 		if !urgent && e.serial.mustWait(request, t.query, t.sent) {
 			return nil, errMustWait
@@ -85,7 +85,7 @@ func (t *transaction) Send(request []byte) ([]byte, error) {
 	defer line.InterruptOnCancel(t.ctx, conn)()
 
 	e.lastTraffic = t.sent
-	// Shutdown may have handed the line over to other programs. With this request, we are its last user again.
+	// Shutdown may have handed the line over to other processes. With this request, we are its last user again.
 	e.handedOver = false
 	if _, err := conn.Write(request); err != nil {
 		return nil, err
@@ -238,8 +238,8 @@ func (t *transaction) handleReadError(err error) error {
 		e.recordNoise()
 	}
 	if e.serial == nil {
-		// A partial frame must not count as silence, because endpoint.dropIfUnusable keeps a silent connection open. Modbus TCP has no
-		// checksum, so the next reply on that connection would be taken for the rest of this frame.
+		// A partial frame must not count as a missing response, because endpoint.dropIfUnusable keeps an unresponsive connection open.
+		// Modbus TCP has no checksum, so the next reply on that connection would be taken for the rest of this frame.
 		t.gotResponse = t.hasPartialFrame()
 		// The peer probably speaks another protocol if it has sent only noise, and no frame has ever followed its noise.
 		unexplainedNoise := t.frames.noise > 0 && !e.hasHarmlessNoise

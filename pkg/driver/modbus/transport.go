@@ -67,8 +67,8 @@ func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSinc
 		return nil
 	}
 	if driver.OptionsOf(ctx).Hold {
-		// A hold (which writes safe values) must not fail because of a dial with a shorter timeout. It reuses only the
-		// failure of another hold with at least its timeout, and only if that happened while it waited.
+		// A hold must not fail because of a dial with a shorter timeout. It reuses only the failure of another hold with at least its
+		// timeout, and only if that happened while it waited.
 		waitsAsLong := f.hold && f.device.timeout >= d.timeout
 		if !waitsAsLong || f.at.Before(waitingSince) {
 			return nil
@@ -344,7 +344,7 @@ func dataSize(reply []byte, want int) int {
 	return max(0, len(reply)-1)
 }
 
-// sizeError means that a device has answered a read with too many or too few bytes. That concerns the addresses, and not the link.
+// sizeError means that a device has responded to a read with too many or too few bytes. That concerns the addresses, and not the link.
 type sizeError struct{ have, want int }
 
 func (e *sizeError) Error() string {

@@ -31,8 +31,8 @@ func (e *endpoint) recordException(body []byte) {
 	}
 }
 
-// noResponseError returns the error for a unit that does not respond: UnitNotResponding if the gateway has recently reported that it cannot reach
-// the unit, and otherwise a timeout. So the reason does not depend on whether the gateway's report comes before or after our timeout.
+// noResponseError returns the error for a unit that does not respond: UnitNotResponding if the gateway has recently reported that it cannot
+// reach the unit, and otherwise a timeout. So the reason does not depend on whether the gateway's report comes before or after our timeout.
 func (e *endpoint) noResponseError(u *unit) *driver.Error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

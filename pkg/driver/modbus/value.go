@@ -117,7 +117,7 @@ func textOf(raw []byte, order WordOrder) string {
 	return driver.Text(bytes.TrimRight(raw, " "))
 }
 
-// swapBytes converts registers to the byte order of a text, or back. The order of the registers does not change.
+// swapBytes converts registers to the byte order of a string, or back. The order of the registers does not change.
 func swapBytes(raw []byte, order WordOrder) []byte {
 	raw = bytes.Clone(raw)
 	if order == BADC || order == DCBA {

@@ -85,7 +85,7 @@ func requestForNone() *ua.OpenSecureChannelRequest {
 	}
 }
 
-// respondWithRequest opens the channel, and answers the first request with a request. It is encrypted, so no filter can see it.
+// respondWithRequest opens the channel, and responds to the first request with a request. It is encrypted, so no filter can see it.
 func respondWithRequest(a attacker, opening []byte) {
 	plain, err := a.unsealOPN(opening)
 	assert.NoError(a.t, err)

@@ -118,7 +118,7 @@ func (b *browser) attributes(ctx context.Context, all []attribute) ([]sample, er
 	return samples, err
 }
 
-// maxDescription is the maximum length of a text that describes a channel. maxDimensions is the maximum length of an array.
+// maxDescription is the maximum length of a string that describes a channel. maxDimensions is the maximum length of an array.
 const (
 	maxDescription = 4096
 	maxDimensions  = 64

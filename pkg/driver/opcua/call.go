@@ -11,7 +11,7 @@ import (
 // This file runs one call on the shared session of a connection, and decides whether the session can stay after a failure. A small PLC
 // needs seconds for a login, so the session is kept if possible. do is the entry point.
 //
-// A hold writes the values that bring equipment into its safe state. Its calls are urgent, and its caller repeats them if they fail.
+// The calls of a hold are urgent, and their caller repeats them if they fail.
 
 // repetition defines whether a call may be sent again on a new session.
 type repetition int
@@ -82,8 +82,8 @@ func (c *connection) closeIfUnusable(ctx context.Context, s *session, timeout ti
 	}
 }
 
-// doDespiteRenewal is do for a repeatable f. The channel renews its security token periodically, and a small PLC answers nothing while it
-// computes the new token. So f is called again after each timeout during a renewal, except for a hold, whose caller retries by itself.
+// doDespiteRenewal is do for a repeatable f. The channel renews its security token periodically, and a small PLC does not respond at all
+// while it computes the new token. So f is called again after each timeout during a renewal, except for a hold, whose caller retries.
 func (c *connection) doDespiteRenewal(ctx context.Context, timeout time.Duration, f func(context.Context, *session) error) error {
 	for {
 		var blocked bool
@@ -109,7 +109,7 @@ func (c *connection) drop(s *session, cause *driver.Error) {
 	if c.current != s {
 		return
 	}
-	// A silent server is connected after the other servers, so that it does not delay them.
+	// An unresponsive server is connected after the other servers, so that it does not delay them.
 	c.unreachable = c.unreachable || cause.Reason == driver.ReasonTimeout
 	s.fail(cause)
 	c.release(s)
@@ -131,7 +131,7 @@ func (c *connection) replace(s *session) {
 // seemsLost reports whether the TCP connection should be closed after a call has timed out. One timeout is no reason, because a late reply
 // is recognized by its ID and does no harm. But after two timeouts without any reply, the server may have lost the connection.
 //
-// For example, with a timeout of 1 s, the limit is 1.9 s of silence. If the server has needed 3 s for our handshake, it is 4 s.
+// For example, with a timeout of 1 s, the limit is 1.9 s without a response. If the server has needed 3 s for our handshake, it is 4 s.
 func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Duration) bool {
 	almostTwoTimeouts := timeout * 19 / 10
 	// After a recent hold, wait at least the hold's timeout, so that a call with a short timeout does not close the hold's session.

@@ -109,7 +109,7 @@ type channel struct {
 	opening *uapolicy.EncryptionAlgorithm
 	// authentication is the token of the session, or nil.
 	authentication *ua.NodeID
-	// acknowledgedAt is when the server has answered the Hello.
+	// acknowledgedAt is when the server has responded to the Hello.
 	acknowledgedAt time.Time
 
 	// Limits of the server.

@@ -16,8 +16,8 @@ import (
 // PLCs allow few OPC UA sessions, and a small PLC needs seconds for one login. So IOModules share a session, and the driver gives it up
 // only with good reason. This file decides when a session is opened. The entry point for all calls is do, in call.go.
 //
-// A hold writes the values that bring equipment into its safe state. Its calls are urgent, and its caller repeats them if they fail. The
-// connect limit restricts how many servers the driver connects to at the same time. A slot is the permission for one such connect.
+// The calls of a hold are urgent, and their caller repeats them if they fail. The connect limit restricts how many servers the driver
+// connects to at the same time. A slot is the permission for one such connect.
 
 const (
 	// credentialsPeriod is how often the credentials are checked while a connection is open.
@@ -87,13 +87,14 @@ type connection struct {
 	hold atomic.Pointer[recentHold]
 	// checkedAt is when the credentials were last read.
 	checkedAt time.Time
-	// unreachable is true if the last attempt found no OPC UA server, or the session was closed because of silence. Such a server gets its
-	// slot after the other servers.
+	// unreachable is true if the last attempt found no OPC UA server, or the session was closed because the server did not respond. Such a
+	// server gets its slot after the other servers.
 	unreachable bool
 	// tried becomes true when the first attempt that has got a slot ends.
 	tried bool
 	// waitLimit is how long the server may compute for each step of the next attempt. It starts as slowHandshake. After a login, it is at
-	// most twice the measured time: if a quick server is silent for longer, the network has probably failed, and a new attempt is better.
+	// most twice the measured time: if a quick server is unresponsive for longer, the network has probably failed, and a new attempt is
+	// better.
 	waitLimit time.Duration
 	// refusal is the error with which the server has last refused a login. A successful login clears it.
 	refusal error
@@ -116,7 +117,7 @@ type attempt struct {
 	unreachable bool
 	// first is true if no earlier attempt of this connection has dialed.
 	first bool
-	// acknowledged becomes true when the server answers the Hello, which is the first message of a connection.
+	// acknowledged becomes true when the server responds to the Hello, which is the first message of a connection.
 	acknowledged atomic.Bool
 	started      time.Time
 	waitLimit    time.Duration
@@ -163,7 +164,7 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 		return s, false, err
 	}
 	// joined is true if an ordinary call waits for an attempt that an earlier call has started. If that attempt times out, the call gets
-	// another attempt. A hold does not, because its caller retries by itself.
+	// another attempt. A hold does not, because its caller retries.
 	joined := a.started.Before(called) && !driver.OptionsOf(ctx).Hold
 	select {
 	case <-a.done:
@@ -307,7 +308,7 @@ func (c *connection) finishAttempt(a *attempt, s *session, secrets secrets, err 
 	if err != nil {
 		a.err = err
 		c.recordFailure(err, secrets)
-		// The server has answered the Hello, so it may only be slow. Give the next attempt the longest time for its handshake.
+		// The server has responded to the Hello, so it may only be slow. Give the next attempt the longest time for its handshake.
 		if a.timedOut() && a.acknowledged.Load() {
 			c.waitLimit = slowHandshake
 		}

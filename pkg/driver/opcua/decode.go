@@ -117,7 +117,7 @@ func (d *decoder) bytes() []byte {
 	return d.take(int(n))
 }
 
-// textOf converts a text for users. The standard demands UTF-8, but many PLCs pass their own bytes on.
+// textOf converts a string for users. The standard demands UTF-8, but many PLCs pass their own bytes on.
 func textOf(raw string) string { return driver.Text([]byte(raw)) }
 
 // count reads the length of an array with elements of at least size bytes.

@@ -275,7 +275,7 @@ func (f *fixture) plain() Config {
 	return Config{Endpoint: f.endpoint(), SecurityPolicy: PolicyNone, Timeout: 5 * time.Second}
 }
 
-// shortTimeout returns the configuration for tests with silent servers.
+// shortTimeout returns the configuration for tests with unresponsive servers.
 func shortTimeout(config Config) Config {
 	config.Timeout = 250 * time.Millisecond
 	return config
@@ -294,7 +294,7 @@ func opened(t testing.TB, d *Driver, c Config) *device {
 	return dev.(*device)
 }
 
-// reasonOf returns the reason of a check's error or answer.
+// reasonOf returns the reason of a check's error or result.
 func reasonOf(dev *device) driver.Reason {
 	response, err := dev.Check(context.Background())
 	if err != nil {

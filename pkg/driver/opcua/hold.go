@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// A hold brings equipment into its safe state, so its writes must reach the server even if ordinary calls fail. This file has the
-// exceptions for that: a hold has its own timeout, connects without a backoff, and writes nodes that it cannot read.
+// The writes of a hold must reach the server even if ordinary calls fail. This file has the exceptions for that: a hold has its own
+// timeout, connects without a backoff, and writes nodes that it cannot read.
 
 // holdLasts is how long the open session keeps using the timeout of a hold after the hold's last call. An IOModule may have a much shorter
 // timeout than the hold. Without this rule, its ordinary calls would time out and close the session again and again.

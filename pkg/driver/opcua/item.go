@@ -39,7 +39,7 @@ const (
 )
 
 // itemState is the state of a monitored item. An item goes through the states in this order, and the code compares them with >=. A
-// notification with a new value returns a doubted item to itemNotified. The end of the subscription returns each item to itemAbsent.
+// notification with a new value returns an uncertain item to itemNotified. The end of the subscription returns each item to itemAbsent.
 type itemState int
 
 const (
@@ -59,7 +59,7 @@ type item struct {
 	//   - itemAbsent: the earliest time to ask the server for the item again after a refusal. Zero means at once.
 	//   - itemUncertain: the time by which the server must have sent the missing notification. Zero means that the last read agreed again.
 	deadline time.Time
-	// conflictingRead is the read that has made the item doubted.
+	// conflictingRead is the read that has made the item uncertain.
 	conflictingRead *sample
 	// handle is our number for the item, which the server repeats in notifications. serverID is the server's number, needed to delete it.
 	handle, serverID uint32
@@ -116,7 +116,7 @@ func (it *item) fallBack(from time.Time) {
 
 // checkAgainstRead compares the result of a read with the last notification, and reports whether the server has failed to notify a change.
 //
-// One difference is no proof, because the notification may be on its way. So the first difference only makes the item doubted, and sets a
+// One difference is no proof, because the notification may be on its way. So the first difference only makes the item uncertain, and sets a
 // deadline. The change counts as missed if a later read still differs, although all messages up to the deadline have arrived. completeAt is
 // the time up to which all messages have arrived, and requestedAt is when the read was sent.
 func (it *item) checkAgainstRead(read sample, requestedAt, completeAt time.Time) (missed bool) {
@@ -129,8 +129,8 @@ func (it *item) checkAgainstRead(read sample, requestedAt, completeAt time.Time)
 	same := sameValue(read, notified) || sameText(read, notified)
 	// A notification with an unusable status never replaces a read, so it does no harm if it differs.
 	if same || !usable(driver.StatusCode(notified.status)) {
-		// Cancel the deadline, but leave a doubted item doubted. If a value alternates between 0 and 1 and its notifications have stopped,
-		// half of the reads still agree with the last notification.
+		// Cancel the deadline, but leave an uncertain item uncertain. If a value alternates between 0 and 1 and its notifications have
+		// stopped, half of the reads still agree with the last notification.
 		it.deadline = time.Time{}
 		return false
 	}
@@ -161,7 +161,7 @@ func sameText(a, b sample) bool {
 	return a.status == b.status && fmt.Sprint(a.value) == fmt.Sprint(b.value)
 }
 
-// lagsBehindRead reports whether a notification is older than the read that has made the item doubted, and has another value.
+// lagsBehindRead reports whether a notification is older than the read that has made the item uncertain, and has another value.
 func (it *item) lagsBehindRead(notified sample) bool {
 	if it.state != itemUncertain || notified.source.IsZero() {
 		return false
@@ -169,7 +169,7 @@ func (it *item) lagsBehindRead(notified sample) bool {
 	return notified.source.Before(it.conflictingRead.source) && !sameValue(notified, *it.conflictingRead)
 }
 
-// store keeps the value of a notification. A doubted item stays doubted if the notification repeats its value, or lags behind a read.
+// store keeps the value of a notification. An uncertain item stays uncertain if the notification repeats its value, or lags behind a read.
 func (it *item) store(encoded []byte, value sample, now time.Time) {
 	if it.latest == nil || !sameValue(value, notifiedValue(it.latest)) {
 		it.changedAt = now

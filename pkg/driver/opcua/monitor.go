@@ -48,7 +48,7 @@ const (
 
 // monitor keeps a monitored item for each value that the devices of a connection read.
 //
-// A read passes the monitor twice. First, serve answers as many channels as possible from notifications. The device sends a Read request
+// A read passes the monitor twice. First, serve responds as many channels as possible from notifications. The device sends a Read request
 // for the other channels. Then admit adds items for these channels, and withholds the results that may be frozen. Meanwhile a worker
 // (subscription.go) creates the items in the server, and passes their notifications to notify.
 type monitor struct {
@@ -157,7 +157,7 @@ func (m *monitor) startWorker() {
 	}
 }
 
-// serve answers a read from notifications as far as possible.
+// serve responds to a read from notifications as far as possible.
 //
 // samples has one element for each channel. unread has the indexes of the channels that still need a Read request. Their samples have no
 // value yet, but may have Changes, which are the values that were notified since the previous read. changed has the entries with Changes.
@@ -246,8 +246,8 @@ func (m *monitor) mustWithhold(ctx context.Context, it *item, at time.Time) bool
 	return !it.readable(at) && !m.readsBack(ctx, it)
 }
 
-// readsBack reports whether a hold, which writes safe values, reads a value that has just been written. Such a read need not wait for the
-// item, because the write has refreshed the value. The exception is a server that is known to need a subscription. The caller holds mu.
+// readsBack reports whether a hold reads a value that has just been written. Such a read need not wait for the item, because the write has
+// refreshed the value. The exception is a server that is known to need a subscription. The caller holds mu.
 func (m *monitor) readsBack(ctx context.Context, it *item) bool {
 	if !driver.OptionsOf(ctx).Hold || m.evidence.needsSubscription() {
 		return false
@@ -426,8 +426,8 @@ func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 //
 // The caller holds mu.
 func (m *monitor) forget(it *item, now time.Time) {
-	// The value may freeze if the server is known to refresh only monitored values, or if the subscription has been silent for so long that
-	// the server may have deleted it.
+	// The value may freeze if the server is known to refresh only monitored values, or if the subscription has sent nothing for so long
+	// that the server may have deleted it.
 	mayFreeze := m.evidence.needsSubscription() || now.Sub(m.completeAt) >= m.timing.lifetime
 	switch {
 	case it.live(now) && !mayFreeze:

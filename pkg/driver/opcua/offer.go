@@ -16,7 +16,7 @@ type Offer struct {
 	Security []string
 }
 
-// Offer asks a server for its endpoints, without a session. timeout applies to each request. A server that refuses to answer without
+// Offer asks a server for its endpoints, without a session. timeout applies to each request. A server that refuses to respond without
 // security returns ReasonSecurityModeRejected or ReasonClientCertificateRejected.
 func (d *Driver) Offer(ctx context.Context, endpoint string, timeout time.Duration) (offer Offer, err error) {
 	config, hostPort, err := Config{Endpoint: endpoint, SecurityPolicy: PolicyNone, Timeout: timeout}.normalize()

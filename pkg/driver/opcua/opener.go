@@ -24,7 +24,7 @@ type opener struct {
 	dial     Dial
 	// presented receives the server's certificate before it is verified.
 	presented func(certificate []byte)
-	// acknowledged is called when the server has answered the Hello, which is the first message of a connection. It may be nil.
+	// acknowledged is called when the server has responded to the Hello, which is the first message of a connection. It may be nil.
 	acknowledged func()
 	// waitLimit is how long the server may compute for one step of the handshake.
 	waitLimit time.Duration

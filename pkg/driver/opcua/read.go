@@ -144,7 +144,7 @@ func (p *readPass) read(ctx context.Context, indexes []int) error {
 // prepareRequest returns the attributes to request, and a result without a reply for each channel that can be read. Each result has the
 // position of its attribute in the request. A channel that cannot be read gets a sample with the error instead.
 func (p *readPass) prepareRequest(indexes []int) ([]attribute, []readResult) {
-	// Leave room for the namespace array, which readChecked appends.
+	// Leave space for the namespace array, which readChecked appends.
 	values := attributeList{all: make([]attribute, 0, len(indexes)+1)}
 	results := make([]readResult, 0, len(indexes))
 	for _, i := range indexes {

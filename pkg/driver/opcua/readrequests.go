@@ -15,9 +15,9 @@ import (
 
 // This file divides a read into Read requests. readAttributes is the entry point. It handles three ways in which a request can fail:
 //   - The server refuses the request as too large. The request is repeated with fewer attributes (readBatch.record).
-//   - The request is "stuck": the server answers other requests, but not this one. Typically the server is a gateway, and one PLC behind it
-//     is dead. Each node is then read with its own request (readStuck). The nodes without a response "stall", which means that later reads
-//     leave them out until they respond again (stalls.go).
+//   - The request is "stuck": the server responds to other requests, but not to this one. Typically the server is a gateway, and one PLC
+//     behind it is dead. Each node is then read with its own request (readStuck). The nodes without a response "stall", which means that
+//     later reads leave them out until they respond again (stalls.go).
 //   - The request is "lost": the server closes the connection, or stops responding altogether. If that happens twice in a row, the request
 //     is probably the cause, so later reads use smaller requests or leave its nodes out (avoidNextLoss).
 
@@ -103,7 +103,7 @@ func (r *nodeReader) lateAndBad(f *flight, i int) bool {
 	return meaningOf(f.samples[i].status).reason != driver.ReasonConfigurationError
 }
 
-// responds reports whether the server answers a request for its state within a time.
+// responds reports whether the server responds to a request for its state within a time.
 func (r *nodeReader) responds(ctx context.Context, within time.Duration) bool {
 	f := r.start(ctx, []attribute{{node: numeric(nodeServerState), id: ua.AttributeIDValue}})
 	f.end(within)
@@ -160,7 +160,7 @@ func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, inde
 // readAttributes reads attributes in as few requests as the server allows. ordered is false if the server may have read them in any order.
 //
 // One dead PLC behind a gateway holds up a whole request, and only the gateway knows which nodes are its own. So if a request is overdue
-// while the server answers others, its nodes are read singly. Those without a response stall.
+// while the server responds to others, its nodes are read singly. Those without a response stall.
 func (d *device) readAttributes(ctx context.Context, s *session, all []attribute) (samples []sample, ordered bool, err error) {
 	options := driver.ReadOptionsOf(ctx)
 	r := &nodeReader{connection: d.connection, session: s, timeout: driver.RequestTimeout(ctx, d.timeout), began: time.Now()}
@@ -256,14 +256,15 @@ func (r *nodeReader) avoidNextLoss(attributes []attribute, repeated, oversized b
 	}
 }
 
-// detectStuck waits for the request f, which has n attributes. It reports whether f is overdue or has failed although the server answers a
-// request for its state. deadline is when f times out.
+// detectStuck waits for the request f, which has n attributes. It reports whether f is overdue or has failed although the server responds
+// to a request for its state. deadline is when f times out.
 func (r *nodeReader) detectStuck(ctx context.Context, f *flight, n int, deadline time.Time) bool {
 	if f.awaitSuccess(r.waitLimit) {
 		return false
 	}
 	serverResponds := r.responds(ctx, max(time.Until(deadline), r.timeout/4))
-	// If the server is silent altogether, no single node is at fault. If it responds, give f a last moment, because f may only be slow.
+	// If the server is unresponsive altogether, no single node is at fault. If it responds, give f a last moment, because f may only be
+	// slow.
 	if !serverResponds || f.awaitSuccess(waveGap) {
 		return false
 	}

@@ -117,5 +117,5 @@ func printable(text string) string {
 	return clip(text, maxNameplate)
 }
 
-// clip returns at most n characters of a text without control characters, because it is shown on terminals.
+// clip returns at most n characters of a string without control characters, because it is shown on terminals.
 func clip(text string, n int) string { return driver.Printable([]byte(text), n) }

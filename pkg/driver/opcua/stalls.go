@@ -74,7 +74,7 @@ func unanswered(badAt time.Time) sample {
 }
 
 // leaveOut sets the samples of stalled nodes, and returns the remaining attributes with their indexes in all. A read of "device doctor"
-// (examining) leaves nothing out.
+// (diagnosing) leaves nothing out.
 func (r *nodeReader) leaveOut(all []attribute, samples []sample) ([]attribute, []int) {
 	r.stalls.mu.Lock()
 	defer r.stalls.mu.Unlock()
@@ -192,7 +192,7 @@ func (c *connection) retryStalled(timeout time.Duration) {
 	}
 }
 
-// retryOthers tries more nodes after the node all[answered] has responded, because its whole PLC has probably returned. It tries all nodes
+// retryOthers tries more nodes after the node all[responded] has responded, because its whole PLC has probably returned. It tries all nodes
 // together, unless that has filled the server's queue before.
 func (r *nodeReader) retryOthers(all []attribute, responded int) {
 	if !r.stalls.queueFilled.Load() {
@@ -210,7 +210,7 @@ func (r *nodeReader) retryOthers(all []attribute, responded int) {
 	}
 }
 
-// retry reads stalled nodes, and reports whether one was answered.
+// retry reads stalled nodes, and reports whether one got a response.
 func (r *nodeReader) retry(attributes []attribute) bool {
 	return r.endStalls(r.readSingly(r.ctx, attributes), attributes)
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// gateway describes how a server answers a Read that includes a node of its dead PLC.
+// gateway describes how a server responds to a Read that includes a node of its dead PLC.
 type gateway struct {
 	name                  string
 	workers, nodesPerRead int
-	// wait is the gateway's own timeout, or 0 if it never answers. It then refuses the request with fault, or else returns Bad values.
+	// wait is the gateway's own timeout, or 0 if it never responds. It then refuses the request with fault, or else returns Bad values.
 	wait  time.Duration
 	fault ua.StatusCode
 	// maxDead limits the nodes of the dead PLC. minPeriod is the shortest period that the gateway can serve.

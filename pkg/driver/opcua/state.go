@@ -62,7 +62,7 @@ func (s *session) readState(ctx context.Context, timeout time.Duration) ([]sampl
 	return s.read(ctx, attributes, timeout)
 }
 
-// withMode adds the mode of a Siemens CPU to an answer. samples has its value, or is empty for other servers.
+// withMode adds the mode of a Siemens CPU to a check result. samples has its value, or is empty for other servers.
 func withMode(response driver.CheckResult, samples []sample) driver.CheckResult {
 	if len(samples) == 0 || isUnknownNode(samples[0].status) {
 		response.Mode = driver.ModeOther

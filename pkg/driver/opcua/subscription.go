@@ -13,7 +13,7 @@ import (
 )
 
 // This file keeps the OPC UA subscription of a session alive. A subscription has one monitored item for each value that readers (the
-// callers of Read) need. The client sends a Publish request, and the server answers with the changes of these values, or with an empty
+// callers of Read) need. The client sends a Publish request, and the server responds with the changes of these values, or with an empty
 // keep-alive message if nothing has changed.
 //
 // Small controllers may refuse a subscription, or even close the connection. The worker then pauses, and readers fall back to plain Read
@@ -231,7 +231,7 @@ func (w *worker) causedBySubscription(ctx context.Context, fromServer, worked bo
 	if fromServer {
 		return true
 	}
-	// If the server answers another request, the link works.
+	// If the server responds to another request, the link works.
 	_, err := w.session.readState(ctx, w.timeout)
 	return err == nil || isStatus(err)
 }

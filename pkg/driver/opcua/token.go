@@ -106,8 +106,8 @@ func (c *channel) renew(timeout time.Duration) {
 	}
 }
 
-// renewalBlocks reports whether a pending renewal explains the server's silence. A small PLC answers nothing while it computes.
-// The renewal explains the silence only if the silence has not begun earlier.
+// renewalBlocks reports whether a pending renewal explains why the server does not respond. A small PLC does not respond at all while it
+// computes. The renewal explains the outage only if the outage has not begun earlier.
 func (c *channel) renewalBlocks() bool {
 	r := c.renewal.Load()
 	return r != nil && c.unresponsiveFor() <= time.Since(r.started)

@@ -120,10 +120,10 @@ func (o opener) checkWeakPassword(secured security, policy SecurityPolicy, bound
 		return nil
 	case !o.config.AllowInsecureAuth:
 		return &driver.Error{Reason: driver.ReasonInsecureAuthentication, Err: fmt.Errorf(
-			"the server wants the password %s on a channel that does not encrypt: "+
+			"the server requests the password %s on a channel that does not encrypt: "+
 				"choose SignAndEncrypt, or accept it with allowInsecureAuth", form)}
 	case !bound.endpoint:
-		return bound.refuse("this endpoint, and the server wants the password "+form, "opc.tcp://"+o.hostPort)
+		return bound.refuse("this endpoint, and the server requests the password "+form, "opc.tcp://"+o.hostPort)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 // A write has two steps. prepare reads the node to learn its type, and may be repeated. send sends the Write request once. The connection
 // can open a new session between the two steps.
 //
-// A write may be part of a hold, which brings equipment into its safe state. Such a write is sent even if the read gets no response.
+// A write may be part of a hold. Such a write is sent even if the read gets no response.
 func (d *device) Write(ctx context.Context, channel driver.Channel, value any) error {
 	if channel.Count > 1 {
 		return channel.Array()
@@ -39,7 +39,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 
 	timeout := d.timeout
 	if !forHold && w.preparedIn.renewalBlocks() {
-		// Wait longer, because a renewal of the security token has begun, and a small PLC answers nothing meanwhile.
+		// Wait longer, because a renewal of the security token has begun, and a small PLC does not respond at all meanwhile.
 		timeout += slowHandshake
 	}
 	err = d.connection.do(ctx, timeout, onlyOnce, func(ctx context.Context, s *session) error { return w.send(ctx, s, timeout) })
@@ -109,7 +109,7 @@ func (w *pendingWrite) send(ctx context.Context, s *session, timeout time.Durati
 // contains a namespace index, which is valid only in one session.
 func (w *pendingWrite) resolveNode(ctx context.Context, s *session) error {
 	// Stop if the server has renumbered its namespaces. Wait only briefly for this check and ignore its other errors, because a server that
-	// answers no reads must still get the value of a hold.
+	// ignores reads must still get the value of a hold.
 	checkCtx, cancel := context.WithTimeout(ctx, driver.MinHoldTimeout/4)
 	defer cancel()
 	if err := s.readNamespaces(checkCtx, w.device.timeout); err == errOutdated {

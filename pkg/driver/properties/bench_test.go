@@ -39,11 +39,11 @@ type breakingDevice struct {
 	build   func(*bench)
 }
 
-// bench runs one breakingDevice. Its build function sets the server, adds IOModules, and says what the fault may spoil.
+// bench runs one breakingDevice. Its build function sets the server, adds IOModules, and says what the fault may affect.
 type bench struct {
 	*testing.T
 	network testnet.Network
-	// configured is true in the run with the setting. Nothing may be spoiled in it.
+	// configured is true in the run with the setting. Nothing may be affected in it.
 	configured bool
 
 	server  server
@@ -82,8 +82,8 @@ type tag struct {
 	text func(value uint16) string
 	// get makes the tag an output, which is written instead of read. It returns the value in the device.
 	get func() uint16
-	// spoiled is a part of the tag's message if the fault makes the tag Bad.
-	spoiled string
+	// affected is a part of the tag's message if the fault makes the tag Bad.
+	affected string
 	// misread is true if no driver can notice the fault, so that values are wrong without the setting.
 	misread bool
 
@@ -324,11 +324,11 @@ func (b *bench) evaluate(m *module) {
 	for i := range m.tags {
 		t := &m.tags[i]
 		b.evaluateValues(m, t)
-		if m.fault != "" && t.spoiled == "" {
+		if m.fault != "" && t.affected == "" {
 			// Users see the message of the IOModule, which is checked above.
 			b.evaluatePhases(t.Channel.Address, t.results, ":", false)
 		} else {
-			b.evaluatePhases(t.Channel.Address, t.results, t.spoiled, true)
+			b.evaluatePhases(t.Channel.Address, t.results, t.affected, true)
 		}
 	}
 }

@@ -27,7 +27,7 @@ type registers struct {
 	value uint16
 }
 
-// serve answers reads from the registers that layout returns. Others are missing, or ignored if silent is true.
+// serve responds to reads from the registers that layout returns. Others are missing, or ignored if unresponsive is true.
 func (r *registers) serve(unit *modbustest.Unit, unresponsive bool, layout func(request int, value uint16) map[int]uint16) {
 	unit.Intercept(func(request []byte, _ func() []byte) []byte {
 		r.mu.Lock()
@@ -103,7 +103,7 @@ func scaledDevices() []breakingDevice {
 			if b.configured {
 				config.MaxReadGap = 1
 			}
-			distant(b, config, 1).tags[0].spoiled = "raise maxReadGap"
+			distant(b, config, 1).tags[0].affected = "raise maxReadGap"
 		}},
 		{name: "restless SunSpec factor", build: func(b *bench) { inverter(b, 1, false) }},
 		{name: "SunSpec model with a hole", build: func(b *bench) { inverter(b, 37, true) }},
@@ -122,7 +122,7 @@ func scaledDevices() []breakingDevice {
 			part.WholeNoValue = []string{"0xFFFFFFFF"}
 			set := func(value uint16) {
 				r.set(value)
-				// The tag is rightly Bad at times, so that must end before the steady state is judged.
+				// The tag is rightly Bad at times, so that must end before the steady state is evaluated.
 				flickers.Store(b.history.now() < settleTime)
 			}
 			m.tags = []tag{{Point: part, set: set}}
@@ -162,9 +162,9 @@ func sunSpec(models ...[]uint16) map[int]uint16 {
 
 // moving is a device whose models change while its connection stays.
 type moving struct {
-	config           modbus.Config
-	address, spoiled string
-	unresponsive     bool
+	config            modbus.Config
+	address, affected string
+	unresponsive      bool
 	// trigger delays the move until a request begins at this register, unless it is 0.
 	trigger int
 	// models returns the models before or after the move.
@@ -182,7 +182,7 @@ func (d moving) build(b *bench) {
 		}
 		return sunSpec(d.models(moved, value)...)
 	})
-	m.tags = []tag{{Point: uint16At(d.address), set: r.set, spoiled: d.spoiled}}
+	m.tags = []tag{{Point: uint16At(d.address), set: r.set, affected: d.affected}}
 	b.change = func() { changed.Store(true) }
 }
 
@@ -201,7 +201,7 @@ func movingModels() []breakingDevice {
 			address: "sunspec:103:14", config: modbus.Config{MaxReadRegisters: 4}, trigger: 40069 + 14, models: inserted,
 		}.build},
 		{name: "shortened model", build: moving{
-			address: "sunspec:160:41", spoiled: "has only the registers 0 to 29",
+			address: "sunspec:160:41", affected: "has only the registers 0 to 29",
 			models: func(moved bool, value uint16) [][]uint16 {
 				if moved {
 					return [][]uint16{common, model(160, 28, nil), inverter(0)}
@@ -218,7 +218,8 @@ func movingModels() []breakingDevice {
 			return all
 		}}.build},
 		{name: "silent old place", build: moving{
-			address: "sunspec:103:14", unresponsive: true, models: func(moved bool, value uint16) [][]uint16 { return inserted(!moved, value) },
+			address: "sunspec:103:14", unresponsive: true,
+			models: func(moved bool, value uint16) [][]uint16 { return inserted(!moved, value) },
 		}.build},
 	}
 }

@@ -1,7 +1,7 @@
 // Package properties tests the same promises for every driver (requirement F-12):
 //
 //   - A Good value is the value of its address, and was measured during its read. An acknowledged write has reached its address.
-//   - A faulty address spoils only the tags of its request. A faulty device on a shared line spoils only its own tags. The driver
+//   - A faulty address affects only the tags of its request. A faulty device on a shared line affects only its own tags. The driver
 //     recovers without a user.
 //   - A device with a permanent fault has one state and one true message.
 //

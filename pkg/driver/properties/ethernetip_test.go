@@ -92,27 +92,27 @@ func downloads() []breakingDevice {
 		{name: "download with another type", build: func(b *bench) {
 			c := controllerBench(b)
 			c.download(b, "Speed", ethernetiptest.UINT, ethernetiptest.REAL)
-			c.addNumber("Speed", driver.Uint16).spoiled = "is a REAL"
+			c.addNumber("Speed", driver.Uint16).affected = "is a REAL"
 		}},
 		{name: "download with another type of an output", build: func(b *bench) {
 			c := controllerBench(b)
 			c.download(b, "Valve", ethernetiptest.UINT, ethernetiptest.REAL)
-			c.tags[1].spoiled = "is a REAL"
+			c.tags[1].affected = "is a REAL"
 		}},
 		{name: "download with a BOOL array", build: func(b *bench) {
 			c := controllerBench(b)
 			c.download(b, "States", ethernetiptest.UDINT, ethernetiptest.BOOL, 64)
-			c.addNumber("States[1]", driver.Uint32).spoiled = "one BOOL of an array"
+			c.addNumber("States[1]", driver.Uint32).affected = "one BOOL of an array"
 		}},
 		{name: "download that replaces a string", build: func(b *bench) {
 			c := controllerBench(b)
 			c.download(b, "Batch", c.defineText("LEN", 90), c.defineText("Count", 90))
-			c.addText("Batch").spoiled = "not a string"
+			c.addText("Batch").affected = "not a string"
 		}},
 		{name: "download with a huge string", build: func(b *bench) {
 			c := controllerBench(b)
 			c.download(b, "Batch", ethernetiptest.STRING, c.defineText("LEN", 5000))
-			c.addText("Batch").spoiled = "too large"
+			c.addText("Batch").affected = "too large"
 		}},
 		{name: "download with another assembly", build: func(b *bench) {
 			c := controllerBench(b)
@@ -123,7 +123,7 @@ func downloads() []breakingDevice {
 				return func(value uint16) { c.SetAttribute(4, instance, 3, binary.LittleEndian.AppendUint16(before, value)) }
 			}
 			c.tags = append(c.tags,
-				tag{Point: uint16At("4/100/3"), set: set(100), spoiled: "has 4 bytes"},
+				tag{Point: uint16At("4/100/3"), set: set(100), affected: "has 4 bytes"},
 				tag{Point: uint16At("4/101/3[0]"), set: set(101), misread: true})
 		}},
 		{name: "controller in program mode", build: func(b *bench) {
@@ -176,7 +176,7 @@ func limitedControllers() []breakingDevice {
 				}
 				return execute()
 			})
-			c.tags[0].spoiled = "device doctor"
+			c.tags[0].affected = "device doctor"
 		}},
 		{name: "ignored status", build: func(b *bench) { controllerBench(b).ignore(getAttributeSingle) }},
 		{name: "Omron controller", build: func(b *bench) {
@@ -196,7 +196,7 @@ func limitedControllers() []breakingDevice {
 			c := controllerBench(b)
 			c.FailService(getAttributesAll, 0x08).Add("Words", ethernetiptest.DWORD, 3)
 			c.addNumber("Words[1]", driver.Uint32)
-			c.addNumber("Words[2]", "").spoiled = "set dataType"
+			c.addNumber("Words[2]", "").affected = "set dataType"
 		}},
 		{name: "CPU in another slot", setting: "path", build: func(b *bench) {
 			c := controllerBench(b)

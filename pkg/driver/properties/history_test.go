@@ -135,8 +135,8 @@ func (h *history) wrongWrites() (violations []string) {
 	return violations
 }
 
-// spoiled checks the calls that began in a span of time. Each point must have some, most must succeed, and each failure needs an excuse.
-func (h *history) spoiled(points []point, from, to time.Duration, excused func(call) bool) (violations []string) {
+// affected checks the calls that began in a span of time. Each point must have some, most must succeed, and each failure needs an excuse.
+func (h *history) affected(points []point, from, to time.Duration, excused func(call) bool) (violations []string) {
 	all := slices.Concat(h.reads, h.writes)
 	for _, p := range points {
 		var count int

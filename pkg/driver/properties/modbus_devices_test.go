@@ -20,17 +20,17 @@ func modbusDevices() []breakingDevice {
 	return slices.Concat(modbusRegisterDevices(), modbusValueDevices(), modbusLinkDevices(), modbusGateways(), modbusWriteDevices())
 }
 
-// modbusRegisterDevices break the assumptions about which reads a device answers.
+// modbusRegisterDevices break the assumptions about which reads a device accepts.
 func modbusRegisterDevices() []breakingDevice {
 	return []breakingDevice{
 		{name: "missing register", build: func(b *bench) {
 			_, unit, m := modbusBench(b, modbus.Config{})
-			m.tags = []tag{holdingTag(unit, 10), holdingTag(unit, 12), {Point: uint16At("holding:11"), spoiled: "illegal data address"}}
+			m.tags = []tag{holdingTag(unit, 10), holdingTag(unit, 12), {Point: uint16At("holding:11"), affected: "illegal data address"}}
 		}},
 		{name: "register that comes back", build: func(b *bench) {
 			_, unit, m := modbusBench(b, modbus.Config{})
 			m.tags = holdingTags(unit, 10, 11, 12)
-			m.tags[1].spoiled = "illegal data address"
+			m.tags[1].affected = "illegal data address"
 			missing := b.faultSwitch()
 			onRegisterReads(unit, func(first, count uint16, reply []byte) []byte {
 				if missing.Load() && first <= 11 && first+count > 11 {
@@ -62,7 +62,7 @@ func modbusRegisterDevices() []breakingDevice {
 		{name: "ignored first channel", build: func(b *bench) {
 			_, unit, m := modbusBench(b, modbus.Config{})
 			m.tags = holdingTags(unit, 10, 20, 30)
-			m.tags[0].spoiled = ignoredRequest
+			m.tags[0].affected = ignoredRequest
 			onRegisterReads(unit, func(first, _ uint16, reply []byte) []byte {
 				if first == 10 {
 					return nil
@@ -130,7 +130,7 @@ func modbusValueDevices() []breakingDevice {
 		{name: "Enron registers", build: func(b *bench) {
 			_, unit, m := modbusBench(b, modbus.Config{})
 			m.tags = holdingTags(unit, 10, 7001)
-			m.tags[1].spoiled = "4 bytes instead of 2"
+			m.tags[1].affected = "4 bytes instead of 2"
 			onRegisterReads(unit, func(first, _ uint16, reply []byte) []byte {
 				if first == 7001 {
 					return []byte{3, 4, 0, 0, reply[2], reply[3]}
@@ -188,12 +188,12 @@ func modbusLinkDevices() []breakingDevice {
 		{name: "copied length", build: func(b *bench) {
 			server, unit, m := modbusBench(b, modbus.Config{})
 			server.Malform(modbustest.CopiedLength)
-			m.tags = append(holdingTags(unit, 0, 1, 2, 10), tag{Point: uint16At("holding:20"), spoiled: "illegal data address"})
+			m.tags = append(holdingTags(unit, 0, 1, 2, 10), tag{Point: uint16At("holding:20"), affected: "illegal data address"})
 		}},
 		{name: "exception with a wrong length", build: func(b *bench) {
 			server, unit, m := modbusBench(b, modbus.Config{})
 			server.Malform(modbustest.UncountedException)
-			m.tags = []tag{holdingTag(unit, 10), {Point: uint16At("holding:11"), spoiled: "illegal data address"}}
+			m.tags = []tag{holdingTag(unit, 10), {Point: uint16At("holding:11"), affected: "illegal data address"}}
 		}},
 		{name: "other framing", setting: "framing", build: func(b *bench) {
 			config := modbus.Config{Framing: modbus.FramingRTU}
@@ -304,18 +304,18 @@ func modbusWriteDevices() []breakingDevice {
 		{name: "ignored function 6", setting: "registerWriteFunction", build: func(b *bench) {
 			unit, output := withWrites(b, address.WriteSettings{RegisterFunction: 16})
 			unit.IgnoreFunction(6)
-			output.spoiled = "registerWriteFunction: 16"
+			output.affected = "registerWriteFunction: 16"
 		}},
 		{name: "no function 22", setting: "bitWrite", build: func(b *bench) {
 			unit, output := withWrites(b, address.WriteSettings{ReadModifyWrite: true})
 			unit.FailFunction(22, 1)
 			output.Channel.Address = "holding:20.0-15"
-			output.spoiled = "bitWrite: ReadModifyWrite"
+			output.affected = "bitWrite: ReadModifyWrite"
 		}},
 		{name: "registers that are written together", setting: "writeBlocks", build: func(b *bench) {
 			unit, output := withWrites(b, address.WriteSettings{Blocks: []address.Block{{Table: address.Holding, Offset: 20, Count: 2}}})
 			unit.SetHolding(21, 0).RequireBlock(modbustest.Block{Address: 20, Count: 2})
-			output.spoiled = "writeBlocks"
+			output.affected = "writeBlocks"
 		}},
 		{name: "overwritten output", build: func(b *bench) {
 			unit, output := withWrites(b, address.WriteSettings{})
@@ -386,6 +386,6 @@ func outputTag(unit *modbustest.Unit, register uint16) tag {
 
 func expectBad(tags []tag, message string) {
 	for i := range tags {
-		tags[i].spoiled = message
+		tags[i].affected = message
 	}
 }

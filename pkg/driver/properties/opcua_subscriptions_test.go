@@ -84,7 +84,7 @@ func silentItems(unresponsive func(path string) bool) func(*bench) {
 	}
 }
 
-// corruptedMessages returns a server that passes each message through spoil during the fault.
+// corruptedMessages returns a server that passes each message through corrupt during the fault.
 func corruptedMessages(corrupt func(*ua.PublishResponse) ua.Response) func(*bench) {
 	return func(b *bench) {
 		var faulty atomic.Bool

@@ -108,7 +108,7 @@ func downloaded(edit func([]opcuatest.Member) []opcuatest.Member) func(*bench) {
 	}
 }
 
-// faultyNode builds a gateway whose node V1 has a Bad value during the fault. Each response with that node then passes through spoil.
+// faultyNode builds a gateway whose node V1 has a Bad value during the fault. Each response with that node then passes through corrupt.
 func faultyNode(workers int, corrupt func(*ua.ReadResponse) ua.Response) func(*bench) {
 	return func(b *bench) {
 		plc := subscribedServer(b, opcuatest.Options{Workers: workers})
@@ -129,7 +129,7 @@ func faultyNode(workers int, corrupt func(*ua.ReadResponse) ua.Response) func(*b
 			}
 			return corrupt(read)
 		})
-		b.modules[0].tags[1].spoiled = "the server responds, but not for this node"
+		b.modules[0].tags[1].affected = "the server responds, but not for this node"
 		b.change = func() { dead.Store(true) }
 		b.repair = func() { dead.Store(false) }
 	}

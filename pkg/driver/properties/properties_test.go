@@ -159,7 +159,7 @@ func (r *run) keepReading(ctx context.Context, device driver.Device, points []po
 	repeatCall(ctx, limit, func(ctx context.Context) time.Duration {
 		start := r.history.now()
 		if reads++; reads%4 != 0 {
-			// A driver with subscriptions may answer these reads from notifications.
+			// A driver with subscriptions may serve these reads from notifications.
 			ctx = driver.WithRead(ctx, driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: r.period}})
 		}
 		samples, err := device.Read(ctx, channels)
@@ -232,9 +232,9 @@ func (r *run) evaluate() {
 		recovered = 0
 	}
 	for property, violations := range map[string][]string{
-		"wrong values":   r.history.wrongValues(),
-		"wrong writes":   r.history.wrongWrites(),
-		"spoiled points": r.history.spoiled(r.healthy(r.link), recovered, totalTime-2*callTime, r.isExcused),
+		"wrong values":    r.history.wrongValues(),
+		"wrong writes":    r.history.wrongWrites(),
+		"affected points": r.history.affected(r.healthy(r.link), recovered, totalTime-2*callTime, r.isExcused),
 	} {
 		if len(violations) > 0 {
 			r.Errorf("%d %s:\n%s", len(violations), property, strings.Join(violations[:min(3, len(violations))], "\n"))

@@ -111,11 +111,11 @@ func s7Requests() []breakingDevice {
 			c := newS7Bench(b, s7test.S71500)
 			c.tags = nil
 			for i := range 25 {
-				spoiled := ""
+				affected := ""
 				if i < s7.MaxItems {
-					spoiled = "device doctor"
+					affected = "device doctor"
 				}
-				c.add(1, 4*i, spoiled)
+				c.add(1, 4*i, affected)
 			}
 			var ignores atomic.Bool
 			c.plc.Intercept(func(r s7test.Request, execute func() []byte) []byte {
@@ -218,22 +218,22 @@ func newS7Bench(b *bench, family s7test.Family) *s7Bench {
 	return c
 }
 
-func (c *s7Bench) add(block, offset int, spoiled string) {
+func (c *s7Bench) add(block, offset int, affected string) {
 	set := func(value uint16) {
 		if size, shortened := c.sizes[block]; !shortened || offset < size {
 			c.plc.Set(s7test.DB(block), offset, byte(value>>8), byte(value))
 		}
 	}
-	c.tags = append(c.tags, tag{Point: uint16At(fmt.Sprintf("DB%d.DBW%d", block, offset)), set: set, spoiled: spoiled})
+	c.tags = append(c.tags, tag{Point: uint16At(fmt.Sprintf("DB%d.DBW%d", block, offset)), set: set, affected: affected})
 }
 
 // addText adds a STRING whose channel has a count, and whose length in the CPU is declared.
-func (c *s7Bench) addText(count int, spoiled string, text func(uint16) string, declared *byte) {
+func (c *s7Bench) addText(count int, affected string, text func(uint16) string, declared *byte) {
 	channel := driver.Channel{Name: "text", Address: "DB1.DBB100", DataType: driver.String, Count: count}
 	set := func(value uint16) {
 		c.plc.Set(s7test.DB(1), 100, append([]byte{*declared, byte(len(text(value)))}, text(value)...)...)
 	}
-	c.tags = append(c.tags, tag{Point: reading.Point{Channel: channel}, set: set, text: text, spoiled: spoiled})
+	c.tags = append(c.tags, tag{Point: reading.Point{Channel: channel}, set: set, text: text, affected: affected})
 }
 
 func (c *s7Bench) shorten(block, size int) {

@@ -138,7 +138,7 @@ func (s scenario) points() (points []point) {
 	return points
 }
 
-// healthy returns the points that a lasting fault must not spoil. A faulty address may spoil the other inputs of its request.
+// healthy returns the points that a lasting fault must not affect. A faulty address may affect the other inputs of its request.
 func (s scenario) healthy(l link) []point {
 	return slices.DeleteFunc(s.points(), func(p point) bool {
 		if s.lasting.ofDevice() {

@@ -29,7 +29,7 @@ type Span struct {
 
 // Blocks describes how a driver joins neighbouring addresses into blocks, and blocks into requests.
 //
-// It is a model of the driver's planning: an examination uses it to predict the requests for other settings, such as a larger gap.
+// It is a model of the driver's planning: a diagnosis uses it to predict the requests for other settings, such as a larger gap.
 type Blocks struct {
 	// Locate returns false for an invalid channel.
 	Locate func(driver.Channel) (Span, bool)

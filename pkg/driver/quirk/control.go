@@ -9,12 +9,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// An examination looks for requests that a device ignores. A timeout does not show whether the request is at fault or the device is dead.
-// So the examination first finds a witness: a call that the device is known to answer. A check is the periodic request that shows whether a
+// A diagnosis looks for requests that a device ignores. A timeout does not show whether the request is at fault or the device is dead. So
+// the diagnosis first finds a control call, to which the device is known to respond. A check is the periodic request that shows whether a
 // device is connected, and a device is lost while its checks fail.
 
-// findControl sets e.control, preferably to the read of one value. If such a read works, it also examines the pause and the check of the
-// device. It returns false if there is nothing to read, or the device answers nothing.
+// findControl sets e.control, preferably to the read of one value. If such a read works, it also tests the pause and the check of the
+// device. It returns false if there is nothing to read, or the device does not respond at all.
 func (e *diagnosis) findControl(ctx context.Context) bool {
 	var all []value
 	for _, group := range e.groups {
@@ -23,7 +23,7 @@ func (e *diagnosis) findControl(ctx context.Context) bool {
 	if len(all) == 0 {
 		return false
 	}
-	// Begin with the check as the witness. The first read that works replaces it.
+	// Begin with the check as the control call. The first read that works replaces it.
 	e.control = func(ctx context.Context) error {
 		_, err := e.Device.Check(ctx)
 		return err
@@ -38,7 +38,7 @@ func (e *diagnosis) findControl(ctx context.Context) bool {
 			return true
 		}
 	}
-	// No read has worked. The check stays the witness, if the device answers it.
+	// No read has worked. The check stays the control call, if the device responds to it.
 	return !e.Lost
 }
 
@@ -65,7 +65,7 @@ func (e *diagnosis) diagnosePause(ctx context.Context) {
 	e.ended = errors.New("the device needs a pause")
 }
 
-// findShortPause returns the first pause with which the device answers two requests in a row, or false if none works.
+// findShortPause returns the first pause with which the device responds to two requests in a row, or false if none works.
 func (e *diagnosis) findShortPause(ctx context.Context) (time.Duration, bool) {
 	// The pause 0 is tried twice, because one lost request is no evidence.
 	for _, milliseconds := range []time.Duration{0, 0, 20, 50, 100, 200, 500} {
@@ -92,10 +92,12 @@ func (e *diagnosis) diagnoseCheck(ctx context.Context, check func(context.Contex
 	if !e.Lost || e.confirmFailure(ctx, check) == nil {
 		return
 	}
-	evidence := "the device ignores the address of its check, but answers " + describe(responded)
+	evidence := "the device ignores the address of its check, but responds to " + describe(responded)
 	finding := Finding{Evidence: evidence, Remedy: "Make this address the first of spec.channels"}
 	if !e.HasChannels {
-		channel := map[string]any{"name": "check", "address": responded.Address, "dataType": responded.DataType, "access": driver.AccessRead}
+		channel := map[string]any{
+			"name": "check", "address": responded.Address, "dataType": responded.DataType, "access": driver.AccessRead,
+		}
 		if responded.Count > 0 {
 			channel["count"] = responded.Count
 		}
@@ -104,8 +106,8 @@ func (e *diagnosis) diagnoseCheck(ctx context.Context, check func(context.Contex
 	e.findings = append(e.findings, finding)
 }
 
-// confirmFailure sends a call, and returns its error if the call itself is at fault: it fails twice, and the device then answers the
-// witness. If the witness fails too, the device is dead. confirmFailure then ends the examination and returns nil.
+// confirmFailure sends a call, and returns its error if the call itself is at fault: it fails twice, and the device then responds to the
+// control call. If the control call fails too, the device is dead. confirmFailure then ends the diagnosis and returns nil.
 func (e *diagnosis) confirmFailure(ctx context.Context, call func(context.Context) error) error {
 	err := e.sendTwice(ctx, call)
 	if err == nil {

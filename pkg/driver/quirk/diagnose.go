@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// An examination begins no request after maxDuration, or after maxTurns. A turn is one use of the device: see Diagnoser.Turn.
+	// A diagnosis begins no request after maxDuration, or after maxTurns. A turn is one use of the device: see Diagnoser.Turn.
 	maxDuration = 30 * time.Second
 	maxTurns    = 3000
-	// After a turn, the examination pauses for its duration × restFactor. After a failed turn, it pauses for its duration + failureRest.
+	// After a turn, the diagnosis pauses for its duration × restFactor. After a failed turn, it pauses for its duration + failureRest.
 	// The request may have failed because it collided with a periodic check of the device. failureRest is not a whole second, so that
 	// the next request does not fall at the same point of the period.
 	restFactor  = 2
@@ -29,10 +29,10 @@ type Diagnoser struct {
 	Device driver.Device
 	// Blocks is the zero value if the driver has none.
 	Blocks Blocks
-	// Lost is true if the device does not answer its checks. HasChannels is true if its IOModule declares channels.
+	// Lost is true if the device does not respond to its checks. HasChannels is true if its IOModule declares channels.
 	Lost, HasChannels bool
 	// Turn waits until no check or other read needs the device. It then calls use, and returns that error. If Turn fails without calling
-	// use, the examination ends.
+	// use, the diagnosis ends.
 	Turn func(ctx context.Context, use func(context.Context) error) error
 }
 
@@ -40,9 +40,9 @@ type Diagnoser struct {
 type diagnosis struct {
 	Diagnoser
 	groups []locatedGroup
-	// control is a call that the device answers. It distinguishes a faulty request from a dead device.
+	// control is a call that the device responds. It distinguishes a faulty request from a dead device.
 	control func(context.Context) error
-	// faulty are the channels without a usable response, and durations are those of the answered reads.
+	// faulty are the channels without a usable response, and durations are those of the reads with a response.
 	faulty    map[driver.Channel]bool
 	durations []time.Duration
 	findings  []Finding
@@ -52,11 +52,11 @@ type diagnosis struct {
 
 	until time.Time
 	turns int
-	// ended is the error that ended the examination early, or nil.
+	// ended is the error that ended the diagnosis early, or nil.
 	ended error
 }
 
-// Diagnose returns the quirks that affect the groups. It returns none if the device answers nothing.
+// Diagnose returns the quirks that affect the groups. It returns none if the device does not respond at all.
 func (x Diagnoser) Diagnose(ctx context.Context, groups []Group) []Finding {
 	ctx = driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForDiagnosis, WithoutSubscription: true})
 	if x.Blocks.Locate == nil {
@@ -88,8 +88,8 @@ func (x Diagnoser) Diagnose(ctx context.Context, groups []Group) []Finding {
 	return e.findings
 }
 
-// forEachRequest calls examine for the requests of all groups. diagnose returns true if it has changed a setting or found a faulty channel.
-// The same values are then examined again, with the new settings and without faulty channels.
+// forEachRequest calls diagnose for the requests of all groups. diagnose returns true if it has changed a setting or found a faulty
+// channel. The same values are then tested again, with the new settings and without faulty channels.
 func (e *diagnosis) forEachRequest(diagnose func(request) (changed bool)) {
 	isFaulty := func(v value) bool { return e.faulty[v.channel] }
 	for i := range e.groups {
@@ -102,14 +102,14 @@ func (e *diagnosis) forEachRequest(diagnose func(request) (changed bool)) {
 				done += len(r.values)
 				continue
 			}
-			// Stay at the same position, to examine the remaining values again.
+			// Stay at the same position, to test the remaining values again.
 			remaining = slices.DeleteFunc(remaining, isFaulty)
 			group.values = append(group.values[:done], remaining...)
 		}
 	}
 }
 
-// send makes a call in one turn, and then rests. It returns an error if the call got no usable response, or the examination has ended.
+// send makes a call in one turn, and then rests. It returns an error if the call got no usable response, or the diagnosis has ended.
 func (e *diagnosis) send(ctx context.Context, call func(context.Context) error) error {
 	e.countTurn()
 	if e.ended != nil {
@@ -136,12 +136,12 @@ func (e *diagnosis) send(ctx context.Context, call func(context.Context) error) 
 	return err
 }
 
-// countTurn counts a turn, and ends the examination if its turns or its time are used up.
+// countTurn counts a turn, and ends the diagnosis if its turns or its time are used up.
 func (e *diagnosis) countTurn() {
 	e.turns++
 	exhausted := e.turns > maxTurns || time.Now().After(e.until)
 	if e.ended == nil && exhausted {
-		e.ended = fmt.Errorf("an examination ends after %s or %d reads", maxDuration, maxTurns)
+		e.ended = fmt.Errorf("a diagnosis ends after %s or %d reads", maxDuration, maxTurns)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// This file has the experiments of an examination. Each one varies how the channels are read, and adds a finding if the device reacts to
-// that. Between them, a witness (a call that is known to work) shows whether the device is still alive.
+// This file has the experiments of a diagnosis. Each one varies how the channels are read, and adds a finding if the device reacts to that.
+// Between them, the control call shows whether the device is still alive.
 
 // diagnoseResponse finds the cause of a request without a usable response: an address, a gap, or its length.
 func (e *diagnosis) diagnoseResponse(ctx context.Context, r request) (changed bool) {
@@ -43,7 +43,7 @@ func (e *diagnosis) diagnoseResponse(ctx context.Context, r request) (changed bo
 		}
 		size = e.Blocks.firstRequest(r.values[:n]).size
 	}
-	evidence := fmt.Sprintf("the device answers %d values from %s singly, but not together", len(r.values), describe(r.values[0].channel))
+	evidence := fmt.Sprintf("the device returns %d values from %s singly, but not together", len(r.values), describe(r.values[0].channel))
 	return e.shorten(r, size, evidence)
 }
 

@@ -23,9 +23,9 @@ type Finding struct {
 	Type  string `json:"type,omitempty"`
 }
 
-// Incomplete returns the finding that the examination has left addresses out.
+// Incomplete returns the finding that the diagnosis has left addresses out.
 func Incomplete(cause, remedy string) Finding {
-	return Finding{Type: TypeIncomplete, Evidence: "not all addresses were examined: " + cause, Remedy: remedy}
+	return Finding{Type: TypeIncomplete, Evidence: "not all addresses were tested: " + cause, Remedy: remedy}
 }
 
 // Set returns a finding whose remedy is a value for a field of the IOModule, such as spec.modbus.maxReadGap.

@@ -12,14 +12,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Some devices answer a read of many neighbouring addresses (a block) without an error, but with wrong data: they fill it with zeros, or
-// shift the values. This file detects that by reading each value both in its block and singly.
+// Some devices respond to a read of many neighbouring addresses (a block) without an error, but with wrong data: they fill it with zeros,
+// or shift the values. This file detects that by reading each value both in its block and singly.
 
 // comparisons is the number of reads that confirm a wrong value. A value that is random in each read passes once in a million times.
 const comparisons = 24
 
-// diagnoseValues compares the values of a request with single reads, from the last value down to the index downTo. At the first wrong value,
-// it adds a finding, and reports whether it has changed a setting to prevent such requests.
+// diagnoseValues compares the values of a request with single reads, from the last value down to the index downTo. At the first wrong
+// value, it adds a finding, and reports whether it has changed a setting to prevent such requests.
 func (e *diagnosis) diagnoseValues(ctx context.Context, r request, downTo int) (changed bool) {
 	// A request that is no longer than its first value is already a single read, so there is nothing to compare.
 	if r.size == r.values[0].Count {
@@ -28,7 +28,7 @@ func (e *diagnosis) diagnoseValues(ctx context.Context, r request, downTo int) (
 	read := func(values []value) []driver.Sample {
 		samples := make([]driver.Sample, len(values))
 		if err := e.sendTwice(ctx, e.readOf(values, &samples)); err != nil {
-			// End the examination: the device may answer only whole blocks, and each further single read would block its line.
+			// End the diagnosis: the device may accept only whole blocks, and each further single read would block its line.
 			e.ended = err
 		}
 		return samples

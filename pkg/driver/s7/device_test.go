@@ -171,7 +171,7 @@ func TestIdentityHasOrderAndSerialNumbers(t *testing.T) {
 	})
 }
 
-// checkFor checks the device once a second, and returns the last answer.
+// checkFor checks the device once a second, and returns the last response.
 func (r *rig) checkFor(d time.Duration) (result driver.CheckResult) {
 	for range d / time.Second {
 		result = r.check()

@@ -51,7 +51,8 @@ type exchange struct {
 	writes bool
 	// trial is the timeout of a request that the CPU may ignore, or 0.
 	trial time.Duration
-	// mayBeUnsupported is true if the CPU may not support the request at all. As with a trial, a failure then does not count for other IOModules.
+	// mayBeUnsupported is true if the CPU may not support the request at all. As with a trial, a failure then does not count for other
+	// IOModules.
 	mayBeUnsupported bool
 	// do sends requests with ask, and parses the responses. All errors except a *driver.Error close the connection.
 	do func(ask func(request pdu) (pdu, error)) error
@@ -106,7 +107,7 @@ func (e *endpoint) send(ctx context.Context, timeout time.Duration, q exchange) 
 	if e.conn == nil {
 		if err := e.connectWithRetries(ctx, timeout); err != nil {
 			e.drop()
-			// After an outage, the status lists are tried again, because the CPU may have been exchanged. A rejected connection does not
+			// After an outage, the status lists are tried again, because the CPU may have been replaced. A rejected connection does not
 			// count as an outage, because our own request for a list may have caused it.
 			if driver.ReasonOf(err) != driver.ReasonPathRejected {
 				e.lists.recordOutage()

@@ -168,7 +168,7 @@ func (d *device) recordListResult(ctx context.Context, id uint16, trial time.Dur
 	}
 }
 
-// readOptionalList reads a list after the CPU has answered another request. It returns no records if the CPU does not have the list, or
+// readOptionalList reads a list after the CPU has responded to another request. It returns no records if the CPU does not have the list, or
 // keeps ignoring it.
 func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]byte, err error) {
 	// Send the request through the tracker, which pauses a request that the CPU keeps ignoring. records then stays nil.
@@ -188,7 +188,7 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 	return records, err
 }
 
-// justResponded is the check of the tracker for optional lists. It sends nothing, because the CPU has just answered another request.
+// justResponded is the check of the tracker for optional lists. It sends nothing, because the CPU has just responded to another request.
 func justResponded(context.Context, int, time.Duration) (driver.CheckResult, error) {
 	return driver.CheckResult{}, nil
 }

@@ -22,7 +22,7 @@ const (
 	functionWrite = 0x05
 	functionSetup = 0xF0
 
-	// maxPDU is the size that the driver proposes. CPUs accept 240, 480 or 960 bytes. minPDU has room for a write of any number.
+	// maxPDU is the size that the driver proposes. CPUs accept 240, 480 or 960 bytes. minPDU has space for a write of any number.
 	maxPDU = 960
 	minPDU = 64
 	// MaxItems is the number of items that all CPUs accept in one request.

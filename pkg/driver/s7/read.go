@@ -160,7 +160,7 @@ func (r reading) readLongText(ctx context.Context, v *address.Value, trial time.
 		}
 	}
 	if !bytes.Equal(texts[0], texts[1]) {
-		return driver.Refused(refusal(driver.ReasonDeviceBusy, "the text at %s changed while it was read in parts", v)), nil
+		return driver.Refused(refusal(driver.ReasonDeviceBusy, "the string at %s changed while it was read in parts", v)), nil
 	}
 	return decode(v, texts[0]), nil
 }

@@ -39,7 +39,7 @@ func decode(v *address.Value, raw []byte) driver.Sample {
 	return driver.Sample{Value: value}
 }
 
-// checkDeclaredLength checks the first byte of a STRING. With a wrong address or count, a text would include or overwrite other values.
+// checkDeclaredLength checks the first byte of a STRING. With a wrong address or count, a string would include or overwrite other values.
 func checkDeclaredLength(v *address.Value, declared byte) *driver.Error {
 	if count := v.Size - address.TextHeader; int(declared) != count {
 		return refusal(driver.ReasonConfigurationError,

@@ -29,7 +29,7 @@ const (
 type Config struct {
 	// Seed determines the values. Devices with the same seed and channels have the same values at the same time after Start.
 	Seed int64
-	// Start is when the curves start. The default is the same for all programs, so that they show the same values.
+	// Start is when the curves start. The default is the same for all processes, so that they show the same values.
 	Start time.Time
 	// Now returns the current time; the default is time.Now.
 	Now func() time.Time

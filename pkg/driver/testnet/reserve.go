@@ -7,7 +7,7 @@ import (
 )
 
 // Reserve returns a free real TCP address of 127.0.0.1, which refuses connections while no program listens on it. Until release is
-// called, Linux does not give it to programs that ask for any free port.
+// called, Linux does not give it to processes that ask for any free port.
 func Reserve() (address string, release func(), err error) {
 	// A socket that is bound and does not listen shares its port with listeners that name it.
 	syscall.ForkLock.RLock()

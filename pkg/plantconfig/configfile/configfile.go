@@ -1,5 +1,5 @@
 // Package configfile has the types of the config files of probes and runtimes.
-// The controllers write these files, and the programs read them.
+// The controllers write these files, and the pods read them.
 package configfile
 
 import (

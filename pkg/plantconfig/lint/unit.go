@@ -70,8 +70,7 @@ func (c *check) checkMembership(unit *v1alpha1.Unit, references []plantconfig.Re
 	return named, allAreMembers
 }
 
-// maxBadQualityTime is the longest fault time that causes no warning. The fault time is how long a device may be silent before it counts as
-// faulty. In that time an interlock or counter is blind: it has no current values.
+// maxBadQualityTime is the longest fault time that causes no warning. During the fault time, an interlock or counter has no current values.
 const maxBadQualityTime = 30 * time.Second
 
 // faultTimes warns once about each device whose fault time lets the Unit run for long without current values.
@@ -90,7 +89,7 @@ func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plan
 		}
 		checked.Insert(tag.IOModule)
 		if spec := c.specOf(tag.IOModule); spec != nil && plantconfig.FaultTime(spec) > maxBadQualityTime {
-			c.warn(r.Path, tag.Path(), "can be blind for %s while the Unit runs: set spec.faultTime of IOModule %s to at most %s",
+			c.warn(r.Path, tag.Path(), "can lack a value for %s while the Unit runs: set spec.faultTime of IOModule %s to at most %s",
 				plantconfig.FaultTime(spec), tag.IOModule, maxBadQualityTime)
 		}
 	}

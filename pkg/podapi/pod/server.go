@@ -25,13 +25,13 @@ const (
 	maxConnections = 256
 	// BodyTimeout is how long the body of a request may take.
 	BodyTimeout = 5 * time.Second
-	// shutdownTimeout is how long current requests may take when the program ends.
+	// shutdownTimeout is how long current requests may take when the process exits.
 	shutdownTimeout = 5 * time.Second
 	// memoryLimit is the default of GOMEMLIMIT. Pods set the variable from their memory limit.
 	memoryLimit = 448 << 20
 )
 
-// The defaults of GOGC. Field programs keep their data for long, so they need less room for garbage than Go's default of 100. A runtime
+// The defaults of GOGC. I/O pods keep their data for long, so they need less headroom for garbage than Go's default of 100. A runtime
 // needs the least, because most of its memory is tags.
 const (
 	ProbeGCPercent   = 75
@@ -170,7 +170,7 @@ func limitCollector(namespace string, next http.Handler) http.Handler {
 }
 
 // limitBodyTime limits the time for a request's body. Otherwise clients that never send an announced body could use up all connections, and
-// the kubelet could not check the program.
+// the kubelet could not check the process.
 func limitBodyTime(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Body != http.NoBody {
@@ -180,7 +180,7 @@ func limitBodyTime(next http.Handler) http.Handler {
 	})
 }
 
-// checkCredentials returns an error if peers would reject this program's certificate.
+// checkCredentials returns an error if peers would reject this process's certificate.
 func checkCredentials(credentials wire.Credentials, namespace string) error {
 	certificate, _, err := credentials()
 	if err != nil {

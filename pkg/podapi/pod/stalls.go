@@ -1,4 +1,4 @@
-// Package pod has what the programs on the plant floor share: flags, config file, servers, health and the detection of pauses of the
+// Package pod has the code that the I/O pods share: flags, config file, servers, health and the detection of pauses of the
 // process.
 package pod
 

@@ -14,7 +14,8 @@ const MaxDeviceChannels = driver.MaxChannels
 // connect and 30 s for its response. The client may ask for a shorter time.
 const MaxDeviceTime = 45 * time.Second
 
-// While a probe works on a POST, it sends "102 Processing" every ProgressPeriod. A client gives up after ResponseTimeout without any response.
+// While a probe works on a POST, it sends "102 Processing" every ProgressPeriod. A client gives up after ResponseTimeout without any
+// response.
 const (
 	ProgressPeriod  = 250 * time.Millisecond
 	ResponseTimeout = 2 * time.Second
@@ -137,7 +138,7 @@ type Changes struct {
 // Sequence. It skips a write if it already received a later one. So a client that gives up a write can send the next one, such as a safe
 // value, and be sure that the first is not executed after it.
 type WriteRequest struct {
-	// Client is unique for each client and each start of its program.
+	// Client is unique for each client and each start of its process.
 	Client string `json:"client"`
 	// Sequence starts at 1 or more and increases with each write of the client to the device.
 	Sequence uint64  `json:"sequence"`

@@ -22,6 +22,6 @@ type Scan struct {
 	Done  bool  `json:"done,omitempty"`
 	// Message explains why the scan takes long, or is empty.
 	Message string `json:"message,omitempty"`
-	// Devices are those that answered, in the order of the addresses. Profile and IOModule are empty.
+	// Devices are those that responded, in the order of the addresses. Profile and IOModule are empty.
 	Devices []v1alpha1.FoundDevice `json:"devices,omitempty"`
 }

@@ -21,7 +21,7 @@ const ModulesPath = "/v1/modules"
 
 // Reasons of a state without an error of the driver.
 const (
-	// ReasonConnected: the device answers.
+	// ReasonConnected: the device responds.
 	ReasonConnected = "Connected"
 	// ReasonMeasuring: the first checks of the device are not complete.
 	ReasonMeasuring = "Measuring"
@@ -109,7 +109,7 @@ type ChannelSummary struct {
 
 // ProbeInfo describes the probe in every response.
 type ProbeInfo struct {
-	// BootID is different after each start of the program.
+	// BootID is different after each process start.
 	BootID string `json:"bootID"`
 	// ConfigHash is the SHA-256 of the current config file in hexadecimal. It is empty before the first valid one.
 	ConfigHash string `json:"configHash,omitempty"`
@@ -178,7 +178,7 @@ type ChannelQuery struct {
 	Filter string
 	// Values reads the values of the page's channels from the device.
 	Values bool
-	// Quirks asks for a page that has only Quirks. The probe examines Groups for that.
+	// Quirks asks for a page that has only Quirks. The probe tests Groups for that.
 	Quirks bool
 	Groups []quirk.Group
 }

@@ -34,10 +34,10 @@ func (*UnresponsiveError) Error() string {
 }
 
 // liveness distinguishes a probe that hangs from a device that is slow. A working probe sends signs of life while it waits for a device.
-// Without any sign, the probe counts as silent: requests then fail at once, until a ping gets a response.
+// Without any sign, the probe counts as unresponsive: requests then fail at once, until a ping gets a response.
 type liveness struct {
 	// lastSign is the time of the last sign of life: an interim response (HTTP 1xx), or a part of a final response. All requests share it,
-	// so a probe that is busy with other requests does not count as silent.
+	// so a probe that is busy with other requests does not count as unresponsive.
 	lastSign     atomic.Pointer[time.Time]
 	unresponsive atomic.Bool
 
@@ -66,7 +66,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 	var connected atomic.Pointer[time.Time]
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		// Add up the periods instead of reading the clock. If this program itself is paused for some seconds, the pause then counts as
+		// Add up the periods instead of reading the clock. If this process itself is paused for some seconds, the pause then counts as
 		// only one period, and the probe is not blamed for it.
 		for quiet := time.Duration(0); quiet < probeapi.ResponseTimeout; {
 			wait := min(wakeup.UntilTick(time.Now(), checkPeriod), probeapi.ResponseTimeout-quiet)

@@ -25,7 +25,7 @@ type Remote struct {
 	sequence atomic.Uint64
 }
 
-// NewRemote returns a probe at address (host:port). name must be unique, also across restarts of the program; use a random one.
+// NewRemote returns a probe at address (host:port). name must be unique, also across process restarts; use a random one.
 func NewRemote(address string, client *Client, name string) *Remote {
 	return &Remote{address: address, client: client, name: name}
 }

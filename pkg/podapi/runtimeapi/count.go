@@ -20,7 +20,7 @@ func (c Count) NewerThan(other v1alpha1.RunCount) bool {
 	case c.Amount != other.Amount:
 		return c.Amount > other.Amount
 	default:
-		// Of two equal amounts, the uncertain one wins, so that a doubt is never lost.
+		// Of two equal amounts, the uncertain one wins, so that the uncertainty is never lost.
 		return c.Uncertain && !other.Uncertain
 	}
 }

@@ -15,7 +15,7 @@ const (
 	Lease = 3 * time.Second
 	// RenewalWait is how long such a write waits for the next lease.
 	RenewalWait = 2 * time.Second
-	// ContactTimeout is the time without a desired state after which the runtime assumes that the server is away.
+	// ContactTimeout is the time without a desired state after which the runtime assumes that the server is unavailable.
 	ContactTimeout = 10 * time.Second
 	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for safe values
 	// before it removes the runtime of a deleted Unit.
@@ -30,9 +30,6 @@ const (
 //
 // A Unit can have two runtimes during a move to another node. Only the active runtime operates the equipment, and it needs a lease to
 // start anything. The other one is a standby.
-//
-// A Unit "holds" while the runtime brings the equipment to its safe state and keeps it there. The runtime then writes the safe value,
-// which is the safe value, to each output. A LocalDecision is the runtime's own decision to hold or complete the Unit.
 type DesiredState struct {
 	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
 	UID string `json:"uid"`
@@ -76,8 +73,8 @@ type DesiredState struct {
 	Skipped []TagKey `json:"skipped,omitempty"`
 	// FailedStop is the one in the Unit's status, or nil. Each runtime keeps it latched until it has ClearedAt.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
-	// AcknowledgedDecision is the ID of the runtime's LocalDecision that the server has stored as a hold. The runtime then releases the latch when the
-	// state allows it to.
+	// AcknowledgedDecision is the ID of the runtime's LocalDecision that the server has stored as a hold. The runtime then releases the
+	// decision when the state allows it to.
 	AcknowledgedDecision string `json:"latchAcknowledged,omitempty"`
 
 	// ActiveRuntime is the UID of the pod whose runtime operates the Unit. Other runtimes that get this desired state write only safe
@@ -85,9 +82,9 @@ type DesiredState struct {
 	ActiveRuntime string `json:"activeRuntime,omitempty"`
 	// Phase is the state of the failover or switchover to that runtime.
 	Phase Phase `json:"phase,omitempty"`
-	// LeaseStart is the RuntimeInfo.Uptime in the last reported state that the server received. The lease counts from that uptime, so a delay
-	// in the network cannot extend it. With LeaseStart at 100 s, the lease ends at an uptime of 103 s, whenever the message arrives. With 0,
-	// the desired state grants no lease.
+	// LeaseStart is the RuntimeInfo.Uptime in the last reported state that the server received. The lease counts from that uptime, so a
+	// delay in the network cannot extend it. With LeaseStart at 100 s, the lease ends at an uptime of 103 s, whenever the message arrives.
+	// With 0, the desired state grants no lease.
 	LeaseStart time.Duration `json:"heard,omitempty"`
 	// Previous is the progress that the last active runtime has reported, or nil. A new active runtime continues it.
 	Previous *PreviousProgress `json:"previous,omitempty"`
@@ -108,7 +105,7 @@ const (
 	// PhaseSwitchover is Fencing in a planned move. The previous runtime had no sequence to execute, and has not operated the Unit in a
 	// later state. So the new one may execute the sequence of this desired state. It lasts at least until the new runtime has accepted it.
 	PhaseSwitchover Phase = "Switchover"
-	// PhaseFailover means that the lease of a silent runtime has expired. It may have sent stop commands, or may still do so. So the
+	// PhaseFailover means that the lease of an unresponsive runtime has expired. It may have sent stop commands, or may still do so. So the
 	// active runtime holds a Running Unit with Commands if safeWhen is true when it takes over, or becomes true in this phase.
 	PhaseFailover Phase = "Failover"
 	// PhaseUnwatched means that the server has started, and does not know whether any runtime has supervised the running Unit meanwhile.

@@ -18,7 +18,7 @@ type ModuleConnection struct {
 	// Via is "probe" if the runtime uses the device through its probe, because the device accepts fewer connections than it has clients.
 	// Otherwise it is empty.
 	Via string `json:"via,omitempty"`
-	// Problem is why the Unit must not rely on the device although it may answer, or empty. ProblemMessage has the details.
+	// Problem is why the Unit must not rely on the device although it may respond, or empty. ProblemMessage has the details.
 	Problem        DeviceProblem `json:"problem,omitempty"`
 	ProblemMessage string        `json:"problemMessage,omitempty"`
 	// UnreadableTags names the tags whose reads keep failing, such as "tank/level and 2 more".

@@ -10,8 +10,8 @@ import (
 
 // ReportedState is what the runtime observes of itself and its Unit. The controllers derive the status of the Unit from it.
 //
-// A Unit "holds" in the states in which the runtime brings the equipment to its safe state (isa88.Holds). The runtime then writes the safe
-// value of each output, sends the stop commands, and checks that spec.safeWhen becomes true within spec.safeWithin.
+// While the Unit holds (isa88.Holds), the runtime writes the safe value of each output, sends the stop commands, and checks that
+// spec.safeWhen becomes true within spec.safeWithin.
 type ReportedState struct {
 	Runtime RuntimeInfo `json:"runtime"`
 	// Desired is the current desired state, or nil.
@@ -19,13 +19,13 @@ type ReportedState struct {
 	// Applied is true while the desired state is reached. If it is a hold, Outstanding then has only Unreachable outputs, and
 	// Equipment is not pending.
 	Applied bool `json:"applied"`
-	// IsActiveRuntime is true if a desired state since the start of the program names this pod as the one that operates the Unit. Only
+	// IsActiveRuntime is true if a desired state since the start of the process names this pod as the one that operates the Unit. Only
 	// then can a later desired state begin a sequence.
 	IsActiveRuntime bool `json:"isActiveRuntime,omitempty"`
 
 	// The run.
 
-	// Sequence is the progress or the result of the steps for the desired state or the latch, or nil.
+	// Sequence is the progress or the result of the steps for the desired state or the local decision, or nil.
 	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
 	// Interlocks are the tripped interlocks, including bypassed ones, the first to trip first. UndecidedInterlocks are those that a new
 	// runtime has not observed for long enough.
@@ -73,18 +73,18 @@ type ReportedState struct {
 	Sent []TagKey `json:"sent,omitempty"`
 	// Outstanding are the outputs that are neither Confirmed nor Sent while the Unit holds.
 	Outstanding []HoldWrite `json:"outstanding,omitempty"`
-	// Watchdogs are the watchdog tags whose device answers but rejects their values.
+	// Watchdogs are the watchdog tags whose device responds but rejects their values.
 	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
 	// OutOfRange are the safe values and the values of steps outside the range that their device reports. START is then refused.
 	OutOfRange []HoldWrite `json:"outOfRange,omitempty"`
-	// LocalDecision is a hold or completion that the runtime has begun without the server, or nil. It survives a restart of the program.
+	// LocalDecision is a hold or completion that the runtime has begun without the server, or nil. It survives a process restart.
 	LocalDecision *LocalDecision `json:"latch,omitempty"`
 
 	// Devices, alarms and the runtime itself.
 
 	// Modules are the devices from the view of the runtime, sorted by name.
 	Modules []ModuleConnection `json:"modules,omitempty"`
-	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
+	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its process exits.
 	SteppedDown bool `json:"steppedDown,omitempty"`
 	// Alarms are the first alarms of the AlarmList. AlarmCount counts all. The runtime sends at most MaxAlarms here, and
 	// all at AlarmsPath. They change at most once a second, and when the Unit leaves Running.
@@ -123,7 +123,7 @@ type Outlook struct {
 
 // Permissive is the result of reading the tags of all conditions, the Setpoints and the Outputs before a start.
 type Permissive struct {
-	// Check is the ID of the DesiredState.Check that it answers.
+	// Check is the ID of the DesiredState.Check that it belongs to.
 	Check string `json:"check"`
 	// Blockers are the reasons why the Unit must not start.
 	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
@@ -173,9 +173,10 @@ type Stop struct {
 	// Safe is true if all supervised equipment shows its safe state now, even if a failed stop is latched. When a paused watchdog runs
 	// again, only later readings count.
 	Safe bool `json:"safe,omitempty"`
-	// Paused is true if the runtime pauses the watchdog of a device that answers.
+	// Paused is true if the runtime pauses the watchdog of a device that responds.
 	Paused bool `json:"paused,omitempty"`
-	// Contradiction describes a condition of safeWhen that a Good value shows to be false. It is set only during a pause or a latch.
+	// Contradiction describes a condition of safeWhen that a Good value shows to be false. It is set only during a pause, or while a failed
+	// stop is latched.
 	Contradiction string `json:"contradiction,omitempty"`
 	// RecentlyMoved is true if equipment has left its safe state again, and a Good value has shown that within the last 5 s.
 	// It only keeps the alarm NotSafe active.
@@ -236,7 +237,7 @@ func (r ReportedState) CanReplace(other ReportedState) bool {
 
 // RuntimeInfo describes the runtime in every response.
 type RuntimeInfo struct {
-	// BootID is different after each start of the program.
+	// BootID is different after each process start.
 	BootID string `json:"bootID"`
 	// Unit and UID are from the current config file.
 	Unit string `json:"unit,omitempty"`
@@ -247,7 +248,7 @@ type RuntimeInfo struct {
 	ConfigError string `json:"configError,omitempty"`
 	// Time is the runtime's clock.
 	Time time.Time `json:"time"`
-	// Uptime is the time since the program started. It does not depend on the system time.
+	// Uptime is the time since the process started. It does not depend on the system time.
 	Uptime time.Duration `json:"uptime,omitempty"`
 }
 
@@ -271,7 +272,7 @@ type HoldWrite struct {
 	ControlModule string `json:"controlModule"`
 	Name          string `json:"name"`
 	IOModule      string `json:"ioModule"`
-	// Unreachable is true if the hold does not wait for the output: it is skipped, or its device is lost, exchanged or out of service.
+	// Unreachable is true if the hold does not wait for the output: it is skipped, or its device is lost, replaced or out of service.
 	Unreachable bool `json:"unreachable,omitempty"`
 	// Reason and Message explain why the device did not confirm the value. They are empty during the first attempts.
 	Reason  string `json:"reason,omitempty"`
@@ -280,19 +281,19 @@ type HoldWrite struct {
 
 // LocalDecision is the runtime's own decision to hold or to complete the Unit.
 type LocalDecision struct {
-	// ID identifies the latch.
+	// ID identifies the decision.
 	ID string `json:"id"`
-	// At is the time of the latch by the runtime's clock.
+	// At is the time of the decision by the runtime's clock.
 	At time.Time `json:"at"`
 	// Causes has at least one cause, unless the run is complete.
 	Causes []HoldCause `json:"causes,omitempty"`
-	// Completion describes completeWhen and its value if it has ended the run. Such a latch is no hold.
+	// Completion describes completeWhen and its value if it has ended the run. Such a decision is not a hold.
 	Completion string `json:"completion,omitempty"`
 	// InCompleting is true if the hold has interrupted the complete sequence. The server may not know that it had begun.
 	InCompleting bool `json:"inCompleting,omitempty"`
 }
 
-// Holds reports whether the latch is a hold. l may be nil.
+// Holds reports whether the decision is a hold. l may be nil.
 func (l *LocalDecision) Holds() bool { return l != nil && l.Completion == "" }
 
 // HoldCause is a v1alpha1.UnitHoldCause without its time.

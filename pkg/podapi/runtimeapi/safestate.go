@@ -9,7 +9,7 @@ import (
 // SafeState reports whether the equipment of a Unit that holds shows its safe state. The Unit's condition and MQTT both use it.
 func (r *ReportedState) SafeState() metav1.ConditionStatus {
 	equipment := r.equipmentState()
-	// An outstanding output does not show its safe value (its safe value). With one of these reasons, the result is Unknown instead of
+	// An outstanding output does not show its safe value. With one of these reasons, the result is Unknown instead of
 	// False. The reason is empty during the first attempts to write.
 	inconclusive := []string{"", ReasonOutOfService, ReasonUnobserved}
 	outputFailed := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return !slices.Contains(inconclusive, w.Reason) })

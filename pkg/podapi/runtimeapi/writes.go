@@ -1,7 +1,7 @@
 package runtimeapi
 
 // WriteRequest asks the runtime to write users' values. The runtime refuses it with 409 unless the current desired state is for the same
-// UID, its state allows the writes, and there is no latch.
+// UID, its state allows the writes, and there is no local decision.
 type WriteRequest struct {
 	UID string `json:"uid"`
 	// Revision of the Unit when the server accepted the writes. If the Unit was held or stopped since and then started again, the request

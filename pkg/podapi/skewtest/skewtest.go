@@ -1,4 +1,4 @@
-// Package skewtest makes the messages that a newer version of a program might send.
+// Package skewtest makes the messages that a newer version of a binary might send.
 package skewtest
 
 import (

@@ -35,7 +35,7 @@ type Client struct {
 	// URL is https://host:port.
 	URL  string
 	HTTP *http.Client
-	// Clock measures the silence of streams.
+	// Clock measures the idle time of streams.
 	Clock clock.Clock
 }
 

@@ -71,7 +71,9 @@ type StatusError struct {
 }
 
 // Error returns the status and the body.
-func (e *StatusError) Error() string { return fmt.Sprintf("%s answers %d: %s", e.Peer, e.Code, e.Body) }
+func (e *StatusError) Error() string {
+	return fmt.Sprintf("%s returned %d: %s", e.Peer, e.Code, e.Body)
+}
 
 // StaleError means that a peer sends nothing any longer. What it last reported may be outdated.
 type StaleError struct {

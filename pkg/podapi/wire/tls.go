@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 )
 
-// Credentials returns the current certificate of this program and the authorities that it trusts.
+// Credentials returns the current certificate of this process and the authorities that it trusts.
 type Credentials func() (*tls.Certificate, *x509.CertPool, error)
 
 // ServerConfig accepts only the controllers, peers of the namespace, and clients with one of the URIs in also. It reads the credentials

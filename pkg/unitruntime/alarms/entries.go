@@ -61,8 +61,8 @@ func (l *List) collect() {
 	}
 }
 
-// mayStillBeLost reports whether an entry is a ValueLost that this runtime cannot judge now. ValueLost means that a device no longer has a
-// written value, and only the runtime in charge compares these values. So the absence of the alarm proves nothing just after this runtime
+// mayStillBeLost reports whether an entry is a ValueLost that this runtime cannot evaluate now. ValueLost means that a device no longer has
+// a written value, and only the runtime in charge compares these values. So the absence of the alarm proves nothing just after this runtime
 // has taken over, or after it has stepped down in favour of the next runtime.
 func (l *List) mayStillBeLost(e *entry, steppedDown bool, now time.Time) bool {
 	if e.Reason != v1alpha1.ReasonValueLost {

@@ -32,7 +32,7 @@ type Options struct {
 	Store  *values.Store
 	Clock  clock.PassiveClock
 	BootID string
-	// Restored are the alarms that this pod has saved before its program restarted.
+	// Restored are the alarms that this pod has saved before its process restarted.
 	Restored []runtimeapi.Alarm
 	// IsActive reports whether this is the Unit's active runtime, and not a standby that waits to take over.
 	IsActive func() bool
@@ -45,7 +45,7 @@ type Options struct {
 	Holding func() []string
 	// Moved reports whether stopped equipment has moved again within the off-delay of the alarm NotSafe.
 	Moved func() bool
-	// Silence returns the time since the server last sent a desired state.
+	// SinceContact returns the time since the server last sent a desired state.
 	SinceContact func() time.Duration
 	// LostValues returns an alarm for each output whose device no longer has the written value. The List adds the ID and the summary.
 	LostValues func() []runtimeapi.Alarm
@@ -62,10 +62,9 @@ type Options struct {
 // List has the alarms of a Unit. An occurrence is one period in which an alarm is active. It moves through three stages:
 //   - Each reading updates the alarms of its tag in byTag.
 //   - Once a second, Update collects their occurrences in entries.
-//   - announce copies the entries into current, which the runtime reports to the server. The server answers through Receive.
+//   - announce copies the entries into current, which the runtime reports to the server. The server responds through Receive.
 //
-// Alarms must never delay a hold, which brings the equipment into its safe state. So the code of a hold calls only SetRunning and AddTo,
-// which take no lock.
+// Alarms must never delay a hold. So the code of a hold calls only SetRunning and AddTo, which take no lock.
 type List struct {
 	options Options
 	running atomic.Bool

@@ -24,17 +24,17 @@ const provisionalDelay = runtimeapi.Lease
 // provisional is an alarm of the Unit or of a device. Normally the server raises such alarms. While the server is unreachable, the
 // runtime publishes them by MQTT in its place, so that operators still learn of holds and failed devices.
 //
-// For example, the server falls silent at 0 s, and the runtime holds the Unit at 60 s. The runtime publishes the alarm Held a few seconds
-// later. The server is back at 300 s. The runtime keeps the alarm until 320 s, so that the server has time to raise its own.
+// For example, the server stops responding at 0 s, and the runtime holds the Unit at 60 s. The runtime publishes the alarm Held a few
+// seconds later. The server is back at 300 s. The runtime keeps the alarm until 320 s, so that the server has time to raise its own.
 type provisional struct {
 	// since is when the runtime first saw the problem.
 	since time.Time
-	// missedAt is the last time at which the server was silent before it could decide about the alarm, or zero.
+	// missedAt is the last time at which the server was unresponsive before it could decide about the alarm, or zero.
 	missedAt time.Time
 }
 
 // contactDuration returns how long the server has been in contact to decide about the alarm. That time begins with the problem, and begins
-// again after each silence that has interrupted the decision. It is negative if the server was already silent then.
+// again after each server outage that has interrupted the decision. It is negative if the server was already unresponsive then.
 func (p provisional) contactDuration(now time.Time, sinceContact time.Duration) time.Duration {
 	decisionBegan := p.since
 	if !p.missedAt.IsZero() {
@@ -47,7 +47,7 @@ func (p provisional) contactDuration(now time.Time, sinceContact time.Duration) 
 // advanced returns the new state of a problem that exists now. p is zero for a new problem.
 func (p provisional) advanced(now time.Time, sinceContact time.Duration) provisional {
 	p.since = cmp.Or(p.since, now)
-	// If the server had enough time before it fell silent, it has raised the alarm or suppressed it on purpose.
+	// If the server had enough time before it stopped responding, it has raised the alarm or suppressed it on purpose.
 	serverHasDecided := p.contactDuration(now, sinceContact) >= serverDecisionWindow
 	if sinceContact > serverTimeout && !serverHasDecided {
 		p.missedAt = now
@@ -63,8 +63,8 @@ func (p provisional) isDue(reason string, now time.Time) bool {
 	if reason == v1alpha1.ReasonNotSafe {
 		return true // The server never suppresses this alarm on purpose.
 	}
-	// missedAt keeps advancing while the server is silent, so the alarm stays until the returned server has had time to decide. If the
-	// server has missed nothing, missedAt is zero, and the result is false.
+	// missedAt keeps advancing while the server is unresponsive, so the alarm stays until the returned server has had time to decide. If
+	// the server has missed nothing, missedAt is zero, and the result is false.
 	return now.Sub(p.missedAt) < serverDecisionWindow
 }
 

@@ -6,10 +6,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// While the server is unreachable, alarms begin and end without its knowledge. If the program restarts in that time, their events survive
+// While the server is unreachable, alarms begin and end without its knowledge. If the process restarts in that time, their events survive
 // in a file. The list of alarms is saved with them, because the new program must end the occurrences that those events have begun.
 
-// ToSave returns the alarms that the program needs after a restart, as Options.Restored.
+// ToSave returns the alarms that the process needs after a restart, as Options.Restored.
 func (l *List) ToSave() []runtimeapi.Alarm {
 	// Wait for a running update, whose events may already be in the file.
 	l.updateMu.Lock()
@@ -17,7 +17,7 @@ func (l *List) ToSave() []runtimeapi.Alarm {
 	if s := l.current.Load(); s.resumed {
 		return s.alarms
 	}
-	// This program has not continued the restored alarms yet, so the next one must.
+	// This process has not continued the restored alarms yet, so the next one must.
 	return l.options.Restored
 }
 

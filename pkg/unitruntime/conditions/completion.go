@@ -18,12 +18,6 @@ import (
 
 // This file follows completeWhen, the condition that ends a run. It is a plain comparison, or has a counter such as a flow meter.
 // With a counter, the run ends when the amount since START reaches the limit. counter.go computes that amount.
-//
-// A Total counter counts on for ever, and a Batch counter is cleared (reset to 0) before each run. The count is the run's record of its
-// amount. It is open while its phase is Counting or Paused, and Final once the run has its result.
-//
-// In an automatic run, sequences of steps switch the equipment. In a manual run, an operator does. A hold interrupts a run, and RESTART
-// continues it. isa88.Holdable are the states Starting, Restarting and Running.
 
 // applyCounter creates, updates or removes the counter after a change of the config or the parameters. It reuses an existing counter, so
 // that an edit does not lose the amount of the run.
@@ -167,8 +161,8 @@ func (m *Monitor) startBlockers() []v1alpha1.UnitBlocker {
 	return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonAlreadyComplete, Object: v1alpha1.ObjectCompleteWhen, Message: problem}}
 }
 
-// CounterUncertain reports whether the meter was read since a time, but its last two readings do not agree. The caller should read it again,
-// because a run must not count from a single wrong value.
+// CounterUncertain reports whether the meter was read since a time, but its last two readings do not agree. The caller should read it
+// again, because a run must not count from a single wrong value.
 func (m *Monitor) CounterUncertain(since time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -203,7 +197,7 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 		// The sequence will clear the meter. Pause until then, so that the reset is not mistaken for a faulty meter.
 		count = inPhase(count, v1alpha1.CountPaused)
 	case count.Phase != v1alpha1.CountCounting:
-		// The count is new or paused. Count on from the meter's present value.
+		// The count is new or paused. Continue from the meter's present value.
 		count = c.resumed(count)
 	}
 	return &count.RunCount
@@ -221,7 +215,7 @@ func (m *Monitor) clearsMeter(start Start) bool {
 	return m.counter.clearsIn(m.logic.Sequences.Steps(sequence)) > 0
 }
 
-// AmountIsSteady reports whether a reading since a time shows that the counter stands still. It is true if nothing is counted.
+// AmountIsSteady reports whether a reading since a time shows that the counter is steady. It is true if nothing is counted.
 func (m *Monitor) AmountIsSteady(since time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

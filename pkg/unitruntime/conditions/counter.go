@@ -18,7 +18,7 @@ const maxFall = 0.02
 
 const (
 	// The server stores the amount each time it has risen by checkpointStep of the batch size. The finer restingStep applies while the Unit
-	// is Held and the meter stands still.
+	// is Held and the meter is steady.
 	checkpointStep = 0.1
 	restingStep    = 0.005
 	// maxOverrun is the largest rise, as a share of the batch size, with which a value outside the tag's range is accepted. See overruns.
@@ -26,19 +26,16 @@ const (
 )
 
 // counter measures a batch, as in "fill 200 l". It turns the readings of a meter, the tag of completeWhen, into the amount of the run. The
-// run ends when the amount reaches limit, the batch size. A meter of the kind Total counts on for ever. A meter of the kind Batch is
-// cleared, which means reset to 0, before each run.
+// run ends when the amount reaches limit, the batch size. A Total meter is never reset. A Batch meter is cleared to 0 before each run.
 //
 // Meters show wrong values, for example when they restart. So one reading decides nothing. The amount is the meter's value minus
 // count.Base, and rises only to what two readings in a row show. With a base of 1000, the readings 1010, 1020 and 1030 give the amounts 0,
-// 10 and 20. If two readings show that the meter has fallen, the count pauses and the Unit is held: its equipment stops until an operator
-// sends RESTART. An implausible jump upwards is treated like a fall. The phases of a count are:
+// 10 and 20. If two readings show that the meter has fallen, the count pauses and the Unit is held until RESTART. An implausible jump
+// upwards is treated like a fall. The phases of a count are:
 //
 //	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared meter ──▶ Counting ── the run's result ──▶ Final
 //
-// A count is Uncertain if the real amount may be higher, and Exceeded if the batch has overrun its limit. Both raise an alarm. A gap is a
-// time without readings. isa88.Holdable are the states in which the equipment starts or runs, and isa88.Holds those in which it stops or
-// has stopped.
+// A count is Uncertain if the real amount may be higher, and Exceeded if the batch has overrun its limit. Both raise an alarm.
 type counter struct {
 	tag   string
 	kind  v1alpha1.CounterKind
@@ -59,7 +56,7 @@ type counter struct {
 	pace pace
 	// readingsSinceGap is the number of readings since the last gap.
 	readingsSinceGap int
-	// resting is true if the Unit was Held and the meter stood still at the last plausible reading. A fall then loses no flow.
+	// resting is true if the Unit was Held and the meter was steady at the last plausible reading. A fall then loses no flow.
 	resting bool
 
 	// count has no phase without a run, and in a manual run that counts nothing.
@@ -74,7 +71,7 @@ type counter struct {
 	// A start or restart sequence can clear the meter, and then wait in a step until it shows 0. clearsLeft is the number of such steps
 	// that are still to come. The count stays Paused until then, and that pause does not hold the Unit.
 	clearsLeft int
-	// mayStillFlow is true if the count became Final while material may still have been flowing. It ends when the meter stands still.
+	// mayStillFlow is true if the count became Final while material may still have been flowing. It ends when the meter is steady.
 	mayStillFlow bool
 }
 
@@ -159,7 +156,7 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 		mayEnd := c.kind == v1alpha1.CounterBatch && c.last.value >= c.limit
 		return mayEnd && !c.reached()
 	case keepsAmount && !jumps:
-		// This is the normal case: the meter has risen plausibly, or stands still.
+		// This is the normal case: the meter has risen plausibly, or is steady.
 		c.recordPace(period, run.State)
 		c.resting = run.State == isa88.Held && c.isSteady()
 		c.recordRise(amount, run.StopLate)
@@ -281,7 +278,7 @@ func (c *counter) overruns(value float64) bool {
 	return amount >= c.limit && amount <= c.unconfirmed+maxOverrun*c.limit
 }
 
-// recordFall pauses the count at its present amount. It does not count on from the new value, because a restarting device may show 0
+// recordFall pauses the count at its present amount. It does not continue from the new value, because a restarting device may show 0
 // before it loads its total.
 func (c *counter) recordFall(jumps bool) {
 	verb := "fell"

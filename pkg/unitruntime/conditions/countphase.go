@@ -9,10 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// The count is a run's record of its metered amount: the meter's value minus count.Base. counter.go raises it with each reading. This file
-// has the changes with other causes: a new run, a newer count from the server, an edit, and a step that waits for a cleared (reset) meter.
-//
-// A count is Counting, Paused while the meter does not show the amount, or Final. It is Uncertain if the real amount may be higher.
+// counter.go raises the count with each reading. This file has the changes with other causes: a new run, a newer count from the server, an
+// edit, and a step that waits for a cleared (reset) meter.
 
 // set replaces the count.
 func (c *counter) set(count runtimeapi.Count) {
@@ -57,7 +55,7 @@ func (c *counter) follow(run Run) {
 func (c *counter) mayMissFlow(run Run) bool {
 	switch c.count.Phase {
 	case v1alpha1.CountCounting:
-		// Unwatched means that nothing has observed the run for a time, as in a power cut. A meter that was reset in that time normally
+		// Unwatched means that nothing has observed the run for a time, as in a power failure. A meter that was reset in that time normally
 		// shows a fall. But if its last known value (base plus amount) was near 0, it can have risen and been reset without a visible fall.
 		return run.Unwatched && c.nearZero(c.count.Base+c.count.Amount)
 	case v1alpha1.CountPaused:

@@ -10,10 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// This file adapts the conditions to a new state or new parameters of the Unit. isa88.Holdable are the states in which the equipment
-// starts or runs, and isa88.Holds those in which it stops or has stopped. An interlock is armed in the states in which it can trip.
+// This file adapts the conditions to a new state or new parameters of the Unit.
 
-// Enter applies a new state or new parameters of the Unit, without making a verdict. It restarts the conditions whose earlier readings no
+// Enter applies a new state or new parameters of the Unit, without an evaluation. It restarts the conditions whose earlier readings no
 // longer count. Evaluate does that too.
 func (m *Monitor) Enter(run Run) {
 	m.mu.Lock()
@@ -68,7 +67,7 @@ func (m *Monitor) followState(previous Run, now time.Time) {
 }
 
 // moveLimits sets the thresholds that come from parameters, without restarting the delays. Writing a Setpoint can change a parameter during
-// a run. If each change restarted the delays, a program that keeps writing the Setpoint would keep an interlock from tripping.
+// a run. If each change restarted the delays, a client that keeps writing the Setpoint would keep an interlock from tripping.
 func (m *Monitor) moveLimits() {
 	logic := m.set.Config.Logic.With(m.run.Parameters)
 	for n, i := range m.interlocks {

@@ -9,12 +9,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// recordedTrip is the last event of an interlock in the journal. An interlock is a protective condition that holds (stops) the Unit when it
-// trips. The journal must show each trip and its end once, even if the interlock is edited or the runtime pod is replaced in between.
+// recordedTrip is the last event of an interlock in the journal. The journal must show each trip and its end once, even if the interlock is
+// edited or the runtime pod is replaced in between.
 type recordedTrip struct {
 	// tripped is true for the event Tripped, and false for Cleared.
 	tripped bool
-	// badQuality is true if the trip was for a missing value, and not for a value that met the condition. It matters only if tripped is true.
+	// badQuality is true if the trip was for a missing value, and not for a value that met the condition. It matters only if tripped is
+	// true.
 	badQuality bool
 	// by is the version of the interlock that caused the event. An edit creates a new version. by is nil if a previous runtime has recorded
 	// the event.

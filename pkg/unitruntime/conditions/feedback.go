@@ -71,7 +71,7 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 		_, problem := m.problem(w)
 		return problem
 	}
-	// A value expires after two periods and the time of one read. A slow line extends the period, but only while the device answers.
+	// A value expires after two periods and the time of one read. A slow line extends the period, but only while the device responds.
 	period := FeedbackPeriod
 	if !d.State().Failing {
 		period = max(period, d.Pace().Period)

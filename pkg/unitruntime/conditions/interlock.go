@@ -15,28 +15,28 @@ import (
 // and begin the condition many times.
 const OffDelay = 5 * time.Second
 
-// interlock is a protective condition, such as "tank/level is above 90 for 2 s". When it trips, the runtime holds the Unit, which brings
-// the equipment into its safe state. The embedded watch shows whether the condition is true, and whether it is met: true for its delay.
+// interlock is a protective condition, such as "tank/level is above 90 for 2 s". When it trips, the runtime holds the Unit. The embedded
+// watch shows whether the condition is true, and whether it is met: true for its delay.
 //
 // An interlock can trip only while it is armed. A trip has this lifecycle:
-//   - setTripped sets trip, because the condition is met, or because a tag is blind (without a usable value) for too long.
+//   - setTripped sets trip, because the condition is met, or because a tag has bad quality for too long.
 //   - Monitor.Evaluate includes the trip in its result, and sets reported.
 //   - Only then can the Monitor remove the trip, when the tags have values and the condition is not met. So a short trip is not lost.
 //
-// completeWhen, the condition that ends a run, also uses this type, but trips only if it is blind.
+// completeWhen, the condition that ends a run, also uses this type, but trips only on bad quality.
 type interlock struct {
 	watch
 	name string
 	// whileRunning is true if the interlock is armed only in the state Running.
 	whileRunning bool
-	// ignoredInManual is true if the interlock does not apply in a manual run, in which an operator switches the equipment.
+	// ignoredInManual is true if the interlock does not apply in a manual run.
 	ignoredInManual bool
 	// tolerated is true if a manual run began with a true condition, for example to drain a full tank. The interlock then does not hold the
 	// Unit, until its condition has once been false for OffDelay.
 	tolerated bool
 	// clearsAt is OffDelay after the last time at which the condition was true.
 	clearsAt time.Time
-	// badSince has the time at which each blind tag lost its usable value.
+	// badSince has the time at which each tag lost its usable value.
 	badSince map[runtimeapi.TagKey]time.Time
 	// known is true once the tags were observed for long enough to show whether the interlock is tripped.
 	known bool
@@ -109,7 +109,7 @@ func (i *interlock) recentlyTrue(now time.Time) bool { return i.isTrue() || now.
 func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.BlindTag == "" }
 
 // setTripped trips the interlock. badTag is the tag without a value, or "" if a value has met the condition. An existing trip stays, so
-// that its message keeps the first value. The exception is a trip for a blind tag, which a trip by a value replaces.
+// that its message keeps the first value. The exception is a trip on bad quality, which a trip by a value replaces.
 func (i *interlock) setTripped(now time.Time, at onset, message, badTag string) {
 	isFirstTripByValue := badTag == "" && !i.trippedByValue()
 	if i.trip == nil || isFirstTripByValue {

@@ -1,8 +1,8 @@
 // Package conditions compares readings with a Unit's interlocks, completeWhen and safeWhen, and with the condition of the current step
 // (requirements E-01, E-03, E-05, E-06, E-09 to E-11). It writes nothing: package outputs acts on its verdicts.
 //
-// An interlock holds the Unit, completeWhen ends its run, and safeWhen proves that its equipment has stopped. A condition is blind while
-// one of its tags has no usable value.
+// An interlock holds the Unit, completeWhen ends its run, and safeWhen proves that its equipment has stopped. A condition has bad quality
+// while one of its tags has no usable value.
 package conditions
 
 import (
@@ -22,11 +22,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// noBadTag tells setTripped that a value has tripped the interlock, and not the lack of one.
+// noBadTag means that a value has tripped the interlock, and not the lack of one.
 const noBadTag = ""
 
-// Run is what conditions need to know about the Unit. A run is one use of the equipment, such as a batch, and begins with START. In an
-// automatic run, sequences switch the equipment. In a manual run, an operator does.
+// Run is what conditions need to know about the Unit.
 type Run struct {
 	State isa88.State
 	// ID identifies the run. It is empty without a run.
@@ -34,7 +33,7 @@ type Run struct {
 	// Count is the metered amount of the run that the server has stored, or nil.
 	Count *v1alpha1.RunCount
 	// Active is true if this runtime is in charge of the Unit, and false in a standby. Unwatched is true if for some time neither the
-	// server nor a runtime has watched the run, as after a power cut.
+	// server nor a runtime has watched the run, as after a power failure.
 	Active, Unwatched bool
 	Parameters        []v1alpha1.ParameterValue
 	// Manual is nil unless the Unit is Running in a manual run.
@@ -76,10 +75,10 @@ type Verdict struct {
 }
 
 // Monitor follows the conditions of a Unit. It is driven from two sides. The store passes each reading to observe, which trips the
-// interlocks that are met: true for their delay. Package outputs calls Evaluate, which applies the Unit's state, trips the conditions that are
-// blind for too long, clears trips, and returns the Verdict.
+// interlocks that are met: true for their delay. Package outputs calls Evaluate, which applies the Unit's state, trips the conditions that
+// have had bad quality for too long, clears trips, and returns the Verdict.
 //
-// To hold a Unit is to interrupt its run, and bring the equipment into its safe state. Two groups of states have similar names:
+// Two groups of states have similar names:
 //   - isa88.Holdable: Starting, Restarting and Running. The equipment works, so a fault must hold it.
 //   - isa88.Holds: Held, Stopped, Aborted, Complete, and the states that lead to them. The equipment must be safe, or become so.
 type Monitor struct {
@@ -105,8 +104,8 @@ type Monitor struct {
 	// startedAt is when the Unit last began to start or restart.
 	startedAt  time.Time
 	interlocks []*interlock
-	// completion follows completeWhen, or is nil. It is an interlock because a blind completeWhen must hold the Unit: the run would
-	// otherwise miss its end. If the condition is met, it does not trip, but sets completed.
+	// completion follows completeWhen, or is nil. It is an interlock because a completeWhen with bad quality must hold the Unit: the run
+	// would otherwise miss its end. If the condition is met, it does not trip, but sets completed.
 	completion *interlock
 	safeWhen   []*watch
 	// completed describes completeWhen once it has ended the run, and is otherwise empty.
@@ -114,7 +113,8 @@ type Monitor struct {
 	// steps are the steps of sequences that wait for a condition now. There can be several: if a device has missed its stop, the runtime
 	// repeats that device's stop steps later, while the Unit may be in another sequence.
 	steps []*Step
-	// nextQualityTripAt is the next time at which a condition will have been blind for too long, or zero. Evaluate must run again then.
+	// nextQualityTripAt is the next time at which a condition will have had bad quality for too long, or zero. Evaluate must run again
+	// then.
 	nextQualityTripAt time.Time
 	// missingSince has the time since which each tag in Verdict.MissingValues lacks its value.
 	missingSince map[string]time.Time
@@ -215,8 +215,8 @@ func (m *Monitor) record(readings []values.Reading) {
 	}
 }
 
-// Evaluate brings all conditions up to date with the Unit's state and the present time, records trips in the journal, and returns the verdict.
-// The caller must act on each verdict, because a short trip appears in only one.
+// Evaluate brings all conditions up to date with the Unit's state and the present time, records trips in the journal, and returns the
+// verdict. The caller must act on each verdict, because a short trip appears in only one.
 func (m *Monitor) Evaluate(run Run) Verdict {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -269,16 +269,16 @@ func (m *Monitor) reportTrips(verdict *Verdict, now time.Time) {
 	}
 }
 
-// updateTrip trips an interlock that has been blind for too long, and removes a trip that is over. Trips by a value happen in record. An
-// interlock that is not armed does not apply in the Unit's present state, and has no trip.
+// updateTrip trips an interlock that has had bad quality for too long, and removes a trip that is over. Trips by a value happen in record.
+// An interlock that is not armed does not apply in the Unit's present state, and has no trip.
 func (m *Monitor) updateTrip(i *interlock, armed bool, now time.Time) {
-	badQuality := m.updateQualityTimers(i, now)
-	isBad := badQuality.path != ""
-	badTooLong := isBad && !now.Before(badQuality.tripsAt)
-	// A trip clears only if the tags have values. "Not blind now" would be too strict a test: on a slow link, each value is already
-	// outdated when it arrives, so the tag is always blind. But each Good reading resets blind.since. So if blind.since is after the trip,
-	// a value has arrived since the trip.
-	readSinceTrip := badQuality.since.After(i.tripAt) && !badTooLong
+	bad := m.updateQualityTimers(i, now)
+	isBad := bad.path != ""
+	badTooLong := isBad && !now.Before(bad.tripsAt)
+	// A trip clears only if the tags have values. "Good quality now" would be too strict a test: on a slow link, each value is already
+	// outdated when it arrives, so the tag always has bad quality. But each Good reading resets bad.since. So if bad.since is after the
+	// trip, a value has arrived since the trip.
+	readSinceTrip := bad.since.After(i.tripAt) && !badTooLong
 	hasValues := !isBad || readSinceTrip
 	cleared := hasValues && !i.met()
 	switch {
@@ -294,10 +294,10 @@ func (m *Monitor) updateTrip(i *interlock, armed bool, now time.Time) {
 			// Remove the tolerated trip, because setTripped would keep it instead of reporting the missing value.
 			i.trip = nil
 		}
-		i.setTripped(now, onset{since: now, earliest: now, latest: now}, badQuality.message, badQuality.path)
+		i.setTripped(now, onset{since: now, earliest: now, latest: now}, bad.message, bad.path)
 	}
 	if isBad && !badTooLong {
-		m.nextQualityTripAt = earliest(m.nextQualityTripAt, badQuality.tripsAt)
+		m.nextQualityTripAt = earliest(m.nextQualityTripAt, bad.tripsAt)
 	}
 	// Setting known takes the interlock out of Verdict.Undecided.
 	hasResult := badTooLong || i.decided(now)

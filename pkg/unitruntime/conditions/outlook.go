@@ -45,13 +45,13 @@ func readingFailed(status driver.StatusCode) bool {
 
 // tagsWithoutValue returns the tags of conditions and steps whose status is rejected, or whose last reading was unusable.
 func (m *Monitor) tagsWithoutValue(rejected func(driver.StatusCode) bool) []string {
-	badQuality := sets.New[string]()
+	bad := sets.New[string]()
 	for _, r := range m.set.Config.References {
 		if r.Condition == nil {
 			continue
 		}
 		if rejected(m.store.Current(r.Tag).Status) {
-			badQuality.Insert(r.Tag.Path())
+			bad.Insert(r.Tag.Path())
 		}
 	}
 	watches := slices.Clone(m.safeWhen)
@@ -61,9 +61,9 @@ func (m *Monitor) tagsWithoutValue(rejected func(driver.StatusCode) bool) []stri
 	for _, w := range watches {
 		for _, in := range w.inputs {
 			if in.unusable {
-				badQuality.Insert(in.key.Path())
+				bad.Insert(in.key.Path())
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(badQuality))
+	return slices.Sorted(maps.Keys(bad))
 }

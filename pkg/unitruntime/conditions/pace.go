@@ -5,7 +5,7 @@ import (
 )
 
 const (
-	// minRestTime is how long a counter must at least stand still to be at rest. Many meters update once a second.
+	// minRestTime is how long a counter must at least be steady to be at rest. Many meters update once a second.
 	minRestTime = 1500 * time.Millisecond
 	// maxJump is the number of whole batches by which a counter may rise at once.
 	maxJump = 3
@@ -40,12 +40,12 @@ func (p *pace) record(before, after sample) {
 	p.roseAt = after.at
 }
 
-// restTime returns how long the counter must stand still to be at rest.
+// restTime returns how long the counter must be steady to be at rest.
 func (p *pace) restTime() time.Duration { return max(minRestTime, p.updateTime*3/2) }
 
 // stoppedCounting reports whether the meter has missed a flow between two readings that are far apart. A meter without power keeps its
-// total, but counts nothing. For example, a meter rises by 1 l each second, and is then silent while the Unit runs for another 10 s. If it
-// returns with at most 2 l more, its last two rises, it cannot have counted in that time.
+// total, but counts nothing. For example, a meter rises by 1 l each second, and is then unresponsive while the Unit runs for another 10 s.
+// If it returns with at most 2 l more, its last two rises, it cannot have counted in that time.
 func (p *pace) stoppedCounting(before, after sample, period time.Duration) bool {
 	wasRising := before.at.Sub(p.roseAt) < p.restTime()
 	ranOn := isGap(p.ranAt.Sub(before.at), max(period, p.updateTime))

@@ -9,8 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// Start is a START or RESTART whose permissive is checked. The permissive is the check of fresh readings before equipment may start: no
-// interlock is true, and the tags of completeWhen and safeWhen can be read.
+// Start is a START or RESTART whose permissive is checked. Fresh readings must show that no interlock is true, and the tags of completeWhen
+// and safeWhen can be read.
 type Start struct {
 	runtimeapi.Check
 	// Since is the time from which readings count.

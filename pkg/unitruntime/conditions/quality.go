@@ -9,36 +9,34 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// A tag of a condition is "blind" while it has no value on which the condition can rely (see problemOf). There are two kinds of cause:
-//   - Its last reading was "unusable": the quality was not Good, or the value had the wrong type or was out of range.
+// A tag of a condition has bad quality while it has no value on which the condition can rely (see problemOf). There are two kinds of cause:
+//   - Its last reading was unusable: the quality was not Good, or the value had the wrong type or was out of range.
 //   - It has no current value, for example because it was never read, or because its value has expired.
 //
-// A condition with a blind tag cannot protect the equipment. So it trips, which holds the Unit, if the tag stays blind for too long:
+// A condition with such a tag cannot protect the equipment. So it trips, which holds the Unit, if the quality stays bad for too long:
 //
 //	since                                 tripsAt
 //	|--- fault time ---|--- gracePeriod ---|
 //
-// The fault time is the setting of an IOModule for how long its failures are tolerated.
-//
 // interlock.badSince has the start of this timer for each tag. Two events reset timers:
-//   - No tag of the condition is blind any longer. updateQualityTimers then resets all timers.
-//   - A Good reading arrives. resetQualityTimers then resets the timer of that tag. This is needed on a slow link, where each value may have
-//     expired by the time it arrives. The tag then always looks blind to updateQualityTimers, although every read succeeds.
+//   - No tag of the condition has bad quality any longer. updateQualityTimers then resets all timers.
+//   - A Good reading arrives. resetQualityTimers then resets the timer of that tag. This is needed on a slow link, where each value may
+//     have expired by the time it arrives. The tag then always looks bad to updateQualityTimers, although every read succeeds.
 
 // firstOutDelay delays the trip of a condition whose device has failed. The server can then name the device as the first cause of the
 // hold, instead of the conditions that lack its values.
 const firstOutDelay = time.Second
 
-// badTag describes a blind tag and its timer. The zero value means that no tag is blind.
+// badTag describes a tag with bad quality, and its timer. The zero value means that no tag has bad quality.
 type badTag struct {
 	// path is the name of the tag, such as tank/level. message is the text for the trip.
 	path, message string
-	// The tag is blind from since on, and trips the condition at tripsAt.
+	// The tag has bad quality from since on, and trips the condition at tripsAt.
 	since, tripsAt time.Time
 }
 
-// updateQualityTimers notes in i.badSince when each tag became blind, and clears these times when no tag is blind. It returns the blind tag
-// that trips the condition first.
+// updateQualityTimers notes in i.badSince when the quality of each tag became bad, and clears these times when no tag has bad quality. It
+// returns the bad tag that trips the condition first.
 func (m *Monitor) updateQualityTimers(i *interlock, now time.Time) (first badTag) {
 	for _, in := range i.inputs {
 		problem := m.problemOf(in)

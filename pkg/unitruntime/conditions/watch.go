@@ -314,7 +314,7 @@ func (w *watch) due(retry time.Duration) time.Time {
 	needsRetry := w.unusable() || requested
 	switch {
 	case retry > 0 && needsRetry:
-		// Retry now and then, because the next scheduled reading may come only after the missing value has tripped the condition.
+		// Retry periodically, because the next scheduled reading may come only after the missing value has tripped the condition.
 		return w.requestedAt.Add(retry)
 	case requested:
 		return time.Time{}

@@ -147,7 +147,7 @@ func (c *Config) specOf(module string) *v1alpha1.IOModuleSpec {
 	return nil
 }
 
-// addTags adds the explicit tags. It returns those that belong to the hold plan, the definition of the Unit's safe state.
+// addTags adds the explicit tags. It returns those that belong to the hold plan.
 func (c *Config) addTags(entries []json.RawMessage, channels map[string]plantconfig.Channels) (planned []plantconfig.Tag) {
 	referenced := map[runtimeapi.TagKey]bool{}
 	for _, r := range c.References {

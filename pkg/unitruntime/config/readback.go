@@ -40,7 +40,7 @@ func (t *Tag) Shows(raw any, written string) bool {
 	if dataType == driver.String || isCodeOrCount {
 		return false
 	}
-	// Never take 0 or the safe value (the safe value) for a rounded value, because the device may have dropped the written one.
+	// Never take 0 or the safe value for a rounded value, because the device may have dropped the written one.
 	if shown == 0 || t.IsSafeValue(raw) {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// tick is how often Run shows that the program is not frozen.
+	// tick is how often Run shows that the process is not frozen.
 	tick = maxPause / 4
 	// The file is written every savePeriod while new events arrive. Otherwise its time is renewed every idleSavePeriod.
 	savePeriod     = time.Second
@@ -31,7 +31,7 @@ type savedEvents struct {
 // RestoredAlarms returns the alarms that were saved with the events before a restart.
 func (l *Log) RestoredAlarms() []runtimeapi.Alarm { return l.restoredAlarms }
 
-// Run does the periodic work until ctx ends. It records a gap if the program was frozen, and appends merged events when their time is
+// Run does the periodic work until ctx ends. It records a gap if the process was frozen, and appends merged events when their time is
 // over. It also saves the unconfirmed events and the current alarms in a file, so that they survive a restart.
 func (l *Log) Run(ctx context.Context, alarms func() []runtimeapi.Alarm) {
 	var saving sync.WaitGroup
@@ -45,7 +45,7 @@ func (l *Log) Run(ctx context.Context, alarms func() []runtimeapi.Alarm) {
 	}
 }
 
-// load reads the events that the program has saved before its restart. Without a usable file, the journal only shows a longer gap.
+// load reads the events that the process has saved before its restart. Without a usable file, the journal only shows a longer gap.
 func (l *Log) load() {
 	var saved savedEvents
 	data, err := os.ReadFile(l.path)

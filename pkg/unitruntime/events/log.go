@@ -18,7 +18,7 @@ import (
 
 const (
 	// maxBytes limits the memory of the unconfirmed events. Alarms are dropped earlier, at maxAlarmBytes, so that a flood of alarms leaves
-	// room for the events of interlocks and sequences.
+	// capacity for the events of interlocks and sequences.
 	maxBytes      = 2 << 20
 	maxAlarmBytes = maxBytes / 4 * 3
 	// listBytes limits the events in one response. Escaped as JSON, they can need six times as much.
@@ -26,7 +26,7 @@ const (
 	// After maxRepeats equal events in repeatWindow, further ones are only counted.
 	maxRepeats   = 10
 	repeatWindow = time.Minute
-	// A hold writes a safe value, the safe value, to each output. The writes within gatherWindow become one event with up to maxChanges
+	// A hold writes a safe value to each output. The writes within gatherWindow become one event with up to maxChanges
 	// values.
 	gatherWindow = time.Second
 	maxChanges   = 100
@@ -63,7 +63,8 @@ type Log struct {
 	// confirmed counts the events that the journal has stored. So waiting[0] has the number confirmed+1.
 	confirmed int64
 	series    map[seriesKey]*series
-	// overflow is the gap that covers the events which were dropped because the buffer was full, or nil. It is appended when there is room.
+	// overflow is the gap that covers the events which were dropped because the buffer was full, or nil. It is appended when the buffer has
+	// capacity.
 	overflow *runtimeapi.Event
 }
 
@@ -79,7 +80,7 @@ type series struct {
 	merged *runtimeapi.Event
 }
 
-// New returns a Log with the events that the previous program has left in a file.
+// New returns a Log with the events that the previous process has left in a file.
 func New(c clock.Clock, bootID, path string) *Log {
 	l := &Log{clock: c, bootID: bootID, path: path, series: map[seriesKey]*series{}}
 	l.load()
@@ -223,14 +224,14 @@ func (l *Log) append(e runtimeapi.Event) {
 		limit = maxAlarmBytes
 	}
 	e.ID = cmp.Or(e.ID, fmt.Sprintf("%s/%d", l.bootID, l.last()+1))
-	// The events for the begin and the end of this runtime's observation are kept even without room.
+	// The events for the begin and the end of this runtime's observation are kept even if the buffer is full.
 	beginsOrEnds := e.Type == v1alpha1.RecordGap && e.Action != v1alpha1.ActionUnobserved
 	if l.bytes+e.Size() <= limit || beginsOrEnds {
 		l.waiting = append(l.waiting, e)
 		l.bytes += e.Size()
 		return
 	}
-	l.overflow = cmp.Or(l.overflow, new(gap(e.At, e.At, "The runtime had no room for more events.")))
+	l.overflow = cmp.Or(l.overflow, new(gap(e.At, e.At, "The runtime's event buffer was full.")))
 	l.overflow.At = times.Earlier(l.overflow.At, e.At)
 	l.overflow.Until = l.clock.Now()
 }
@@ -249,7 +250,7 @@ func (l *Log) noteAlive() time.Time {
 	now := l.clock.Now()
 	if l.observing {
 		if now.Sub(l.observedAt) > maxPause {
-			l.append(gap(l.observedAt, now, "The runtime stood still."))
+			l.append(gap(l.observedAt, now, "The runtime was frozen."))
 		}
 		l.observedAt = now
 	}

@@ -87,7 +87,7 @@ func (l *link) run(ctx context.Context) {
 		}
 		// Double the pause up to takeoverPause. mayRetry cuts it to maxPause unless another runtime may have taken over.
 		pause = min(max(2*pause, firstPause), takeoverPause)
-		// Ask mayRetry every second (firstPause), because its answer changes when the contact with the API server returns.
+		// Ask mayRetry every second (firstPause), because its response changes when the contact with the API server returns.
 		for failedAt := clock.Now(); notify.Wait(ctx, clock, firstPause, nil); {
 			if mayRetry(failure.Reason, accepted, l.options.Unit().InContact, pause, clock.Since(failedAt)) {
 				break

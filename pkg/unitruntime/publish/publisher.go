@@ -33,11 +33,11 @@ const (
 	maxFencing = 30 * time.Second
 )
 
-// Unit is what the runtime knows about its Unit. To hold a Unit means to bring its equipment into a safe state, by writing safe values.
+// Unit is what the runtime knows about its Unit.
 type Unit struct {
 	// State is empty until the server has sent the first desired state.
 	State isa88.State
-	// HeldLocally is true if the runtime has begun a hold by itself, and the server has not stored that hold yet.
+	// HeldLocally is true if the runtime has begun a hold, and the server has not stored that hold yet.
 	HeldLocally bool
 	// InContact is true while the desired state from the server is recent.
 	InContact bool
@@ -220,7 +220,7 @@ type supervisor struct {
 	link *link
 	// stopping is true while the link has been asked to stop, but has not ended yet.
 	stopping bool
-	// unfencedAt follows the clock, and stands still while this runtime is active and Fencing. So its age is the duration of the fencing.
+	// unfencedAt follows the clock, and stops while this runtime is active and Fencing. So its age is the duration of the fencing.
 	unfencedAt time.Time
 
 	// target is the target at the last call of updateStatus, which uses it to detect an edit.

@@ -30,7 +30,7 @@ var errHostOffline = &mqtt.Error{Reason: v1alpha1.ReasonPrimaryHostOffline, Mess
 //
 //	NBIRTH, each DBIRTH   at the start, and whenever consumers need all values again (a rebirth)
 //	NDATA, DDATA          for changes
-//	DDEATH                when a device no longer answers; its next change causes a new DBIRTH
+//	DDEATH                when a device no longer responds; its next change causes a new DBIRTH
 //	NDEATH                at the end; if the connection breaks, the broker sends it as the MQTT will
 //
 // The primary host application is the main consumer, such as a SCADA system. If the Unit names one, data is sent only while it is online.
@@ -233,7 +233,7 @@ func (f *sparkplug) needsBirth(group int, changes []change) bool {
 	return f.dead[group]
 }
 
-// caughtUp sends DDEATH for each device that no longer answers. The session calls it only when all historical changes are sent, because no
+// caughtUp sends DDEATH for each device that no longer responds. The session calls it only when all historical changes are sent, because no
 // data may follow a device's death.
 func (f *sparkplug) caughtUp() error {
 	for group := range f.mayBeLost {
@@ -249,7 +249,7 @@ func (f *sparkplug) caughtUp() error {
 	return nil
 }
 
-// isLost reports whether all samples of a device are Bad, and at least one of them because the device does not answer.
+// isLost reports whether all samples of a device are Bad, and at least one of them because the device does not respond.
 func isLost(samples []queue.Sample) bool {
 	anyUsable := slices.ContainsFunc(samples, func(s queue.Sample) bool { return !s.Status.Bad() })
 	return !anyUsable && slices.ContainsFunc(samples, func(s queue.Sample) bool { return s.Status == driver.StatusBadNoCommunication })

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
-// However a broker refuses the version of MQTT, the status names spec.publish.protocolVersion.
+// However a broker refuses the MQTT version, the status names spec.publish.protocolVersion.
 //
 // Req: R-02 (eclipse-vertx/vertx-mqtt#132, wialon/gmqtt#45: brokers close the connection without a CONNACK)
 func TestRefusedVersionNamesTheSetting(t *testing.T) {

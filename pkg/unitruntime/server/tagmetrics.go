@@ -17,7 +17,7 @@ type tagMetrics struct {
 
 func newTagMetrics(unit Unit, store *values.Store) *tagMetrics {
 	return &tagMetrics{unit: unit, store: store, value: prometheus.NewDesc("fieldplane_tag_value",
-		"Value of a tag in its engineering unit. True is 1. A tag has no sample while its quality is Bad, or if its value is a text.",
+		"Value of a tag in its engineering unit. True is 1. A tag has no sample while its quality is Bad, or if its value is a string.",
 		[]string{"unit", "control_module", "tag", "engineering_unit"}, nil)}
 }
 

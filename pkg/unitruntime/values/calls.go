@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// This file calls a device outside the schedule of its reads, for example during a hold, which brings the equipment into its safe state.
-// The caller chooses the path: the runtime's own connection, or the probe pod that monitors the device. Device.Driver is the usual path.
+// This file calls a device outside the schedule of its reads, for example during a hold. The caller chooses the path: the runtime's own
+// connection, or the probe pod that monitors the device. Device.Driver is the usual path.
 
 // callGrace is how long after its deadline a driver may return. After that the result is unknown.
 const callGrace = 500 * time.Millisecond
@@ -79,7 +79,7 @@ func (d *Device) forSupervision(ctx context.Context) context.Context {
 	return ctx
 }
 
-// CheckNow returns an error if the device does not answer on a path. It also updates Halted and AliveAt.
+// CheckNow returns an error if the device does not respond on a path. It also updates Halted and AliveAt.
 func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
 	err := d.Try(d.forSupervision(ctx), noChannels, func(ctx context.Context) error { return d.checkState(ctx, path) })
 	// On the fallback path, also read the heartbeat, because followHeartbeat reads it only on the usual path.

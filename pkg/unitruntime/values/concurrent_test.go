@@ -32,7 +32,7 @@ type slowDevice struct {
 	blackhole  func(on bool)
 }
 
-// slowDevices start a device that takes delay for each request. It ignores requests for the value silent, unless that is 0.
+// slowDevices start a device that takes delay for each request. It ignores requests for the value unresponsive, unless that is 0.
 var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, unresponsive int) slowDevice{
 	"modbus": func(p *plant, requests int, delay time.Duration, unresponsive int) slowDevice {
 		const gap = 200

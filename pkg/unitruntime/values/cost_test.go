@@ -28,7 +28,7 @@ import (
 
 const meterTags = 1000
 
-// meters are the drivers and the store for Modbus devices with one profile. Each also has an output. One simulator answers for all.
+// meters are the drivers and the store for Modbus devices with one profile. Each also has an output. One simulator serves all.
 type meters struct {
 	simulator *modbustest.Device
 	config    *config.Config

@@ -33,8 +33,7 @@ const (
 // Device is the open device of an IOModule, with all that the runtime knows about its health and identity.
 //
 // There are two paths to a device: the runtime's own connection, and through the probe pod that monitors the device. The usual path is the
-// own connection, unless the device has too few connections and is shared. A hold, which brings the equipment into its safe
-// state, falls back on the other path.
+// direct connection, unless the device has too few connections and is shared. A hold falls back on the other path.
 type Device struct {
 	*device.Monitor
 	// Driver is the usual path to the device.
@@ -42,7 +41,7 @@ type Device struct {
 
 	// shared is nil unless the device is used through its probe.
 	shared *sharedPath
-	// probeBusyUntil is until when the probe may still execute a write that it has not answered. It outlives edits.
+	// probeBusyUntil is until when the probe may still execute a write that it has not responded to. It outlives edits.
 	probeBusyUntil *atomic.Pointer[time.Time]
 
 	options  *Options
@@ -171,7 +170,7 @@ func (d *Device) OutOfService() bool {
 	return d.options.Clock.Now().Before(d.Module().OutOfServiceUntil)
 }
 
-// ProbeAway reports whether the device is used through a probe that is not known or does not answer.
+// ProbeAway reports whether the device is used through a probe that is not known or does not respond.
 func (d *Device) ProbeAway() bool { return d.shared != nil && d.shared.probeAway() }
 
 // moduleConnection returns the device's part of the reported state.

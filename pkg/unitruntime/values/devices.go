@@ -55,8 +55,8 @@ type Set struct {
 	Errors  map[string]error
 }
 
-// Devices keeps one open Device for each IOModule of the Unit's config. An IOModule is the API object that describes a device. Users can
-// edit it while the plant runs, so each new config keeps the connections, values and known failures that are still valid.
+// Devices keeps one open Device for each IOModule of the Unit's config. Users can edit an IOModule while the plant runs, so each new config
+// keeps the connections, values and known failures that are still valid.
 //
 // Apply and Close must not run at the same time.
 type Devices struct {
@@ -121,8 +121,8 @@ func (s *Set) assignSources(tags map[string][]*config.Tag) map[string]*source {
 
 // handOver copies the state of each replaced Device to its successor.
 func (all *Devices) handOver(replacements map[*Device]*Device) {
-	// Let the requests of the replaced devices finish before their state is copied. If frequent edits canceled each request before its
-	// timeout, a silent device would never count as lost. Safe values are still written during this wait.
+	// Let the requests of the previous Devices finish before their state is copied. If frequent edits canceled each request before its
+	// timeout, an unresponsive device would never count as lost. Safe values are still written during this wait.
 	var edited []*device.Monitor
 	for old := range replacements {
 		edited = append(edited, old.Monitor)
@@ -239,7 +239,7 @@ func (all *Devices) FailedRequired() []string {
 	})
 }
 
-// Failed returns the devices that are lost, unreadable, halted or exchanged, sorted. It skips those without a tag or out of service.
+// Failed returns the devices that are lost, unreadable, halted or replaced, sorted. It skips those without a tag or out of service.
 func (all *Devices) Failed() []string {
 	var failed []string
 	for name, d := range all.current.Load().Devices {

@@ -15,10 +15,10 @@ import (
 // haltedAfterResume is how long a device that runs again is still reported as halted. Otherwise a short stop might hold no Unit.
 const haltedAfterResume = 5 * time.Second
 
-// halt follows whether a device is halted: it answers, but its program does not run, like a PLC in STOP. The device reports that itself,
-// or its heartbeat channel stands still. A halt ends only when the device shows that it runs again, and not when it falls silent.
+// halt follows whether a device is halted: it responds, but its program does not run, like a PLC in STOP. The device reports that itself,
+// or its heartbeat channel is frozen. A halt ends only when the device shows that it runs again, and not when it stops responding.
 type halt struct {
-	// last is what the device has reported about itself. A field that an answer leaves empty keeps its previous value.
+	// last is what the device has reported about itself. A field that a check result leaves empty keeps its previous value.
 	last driver.CheckResult
 	// requestedAt is the start of the newest check that was recorded.
 	requestedAt time.Time
@@ -30,8 +30,8 @@ type halt struct {
 	resumedAt time.Time
 }
 
-// record records the answer to a check. Checks can overlap, so an older answer can arrive after a newer answer. To be safe, such a late
-// answer counts only if it reports a halt.
+// record records the result of a check. Checks can overlap, so an older result can arrive after a newer result. To be safe, such a late
+// response counts only if it reports a halt.
 func (h *halt) record(result driver.CheckResult, started time.Time) {
 	if started.Before(h.requestedAt) && !result.Halted() {
 		return
@@ -64,8 +64,7 @@ func (d *Device) updateHalt() (changed bool) {
 	return *h != before
 }
 
-// followHeartbeat reads the heartbeat until ctx ends. The heartbeat is a value that the device's program keeps changing while it runs. The
-// reads have the priority of an interlock's reads.
+// followHeartbeat reads the heartbeat until ctx ends. The reads have the priority of an interlock's reads.
 func (d *Device) followHeartbeat(ctx context.Context) {
 	ctx = driver.With(ctx, driver.Options{Condition: true})
 	d.FollowHeartbeat(ctx, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
@@ -114,7 +113,7 @@ func (d *Device) currentHalt() halt {
 	return d.halt
 }
 
-// Halted returns an error while the device reports a failure or a stopped program, or its heartbeat stands still.
+// Halted returns an error while the device reports a failure or a stopped program, or its heartbeat is frozen.
 // Its values then prove nothing about the equipment.
 func (d *Device) Halted() error {
 	h := d.currentHalt()
@@ -124,7 +123,7 @@ func (d *Device) Halted() error {
 	return &driver.Error{Reason: driver.Reason(runtimeapi.DeviceHalted), Err: errors.New(h.cause)}
 }
 
-// ShowsHalt reports whether there is evidence of a halt: the device's report, or a heartbeat that stands still. Unlike Halted, it ignores a
+// ShowsHalt reports whether there is evidence of a halt: the device's report, or a frozen heartbeat. Unlike Halted, it ignores a
 // heartbeat that only cannot be read.
 func (d *Device) ShowsHalt() bool { return d.currentHalt().last.Halted() || d.Program().StoodStill }
 

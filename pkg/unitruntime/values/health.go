@@ -53,7 +53,7 @@ func pendingError(samples []driver.Sample) error {
 	return nil
 }
 
-// health follows whether a device delivers values. A device can answer and still deliver none, for example if it refuses every read. For a
+// health follows whether a device delivers values. A device can respond and still deliver none, for example if it refuses every read. For a
 // device without readable tags, checks count as reads.
 //
 // The health gets worse in three stages, and one read with a value ends them all:
@@ -87,21 +87,21 @@ func (h *health) recordFailure(f device.Failure, t device.Tolerance, allTagsFail
 	}
 	h.gap.Record(f, t)
 	h.failure = cmp.Or(h.failure, f.Err)
-	// Count an interruption only for silence or repeated refusals. A device that is briefly busy, such as after a write, has not
+	// Count an interruption only for missing responses or repeated refusals. A device that is briefly busy, such as after a write, has not
 	// restarted.
 	if !Responded(f.Err) || h.failures > briefFailures {
 		h.interruptedAt = f.Ended
 	}
 }
 
-// Failed reports whether the device does not answer (lost), delivers no values (unreadable), does not run its program (halted), or has the
-// wrong identity (exchanged).
+// Failed reports whether the device does not respond (lost), delivers no values (unreadable), does not run its program (halted), or has the
+// wrong identity (replaced).
 func (d *Device) Failed() bool {
 	problem, _ := d.problem()
 	return d.State().Lost() || problem.Holds()
 }
 
-// problem returns why a Unit must not rely on the device although it may answer, or "".
+// problem returns why a Unit must not rely on the device although it may respond, or "".
 func (d *Device) problem() (runtimeapi.DeviceProblem, string) {
 	if err := d.Replaced(); err != nil {
 		return runtimeapi.DeviceReplaced, driver.CauseOf(err)

@@ -22,14 +22,14 @@ const (
 	recentIdentity = 500 * time.Millisecond
 )
 
-// identity is what the runtime knows about a device's vendor, product and serial number. A device is exchanged if another one answers at
-// its address. Its registers may then mean something else, so the runtime must not use it.
+// identity is what the runtime knows about a device's vendor, product and serial number. A device counts as replaced if another one
+// responds at its address. Its registers may then mean something else, so the runtime must not use it.
 type identity struct {
 	// reported is the last identity that could be read.
 	reported driver.Identity
 	// requestedAt is the end of the last request for the identity.
 	requestedAt time.Time
-	// unresponsive is true if that request got no response. Some devices ignore such requests, but answer all others.
+	// unresponsive is true if that request got no response. Some devices ignore such requests, but respond to all others.
 	unresponsive bool
 }
 
@@ -53,7 +53,7 @@ func (d *Device) Replaced() error {
 	}
 	name := strings.Join(strings.Fields(reported.Vendor+" "+reported.Product+" "+reported.Serial), " ")
 	return &driver.Error{
-		Reason: driver.Reason(runtimeapi.DeviceReplaced), Err: fmt.Errorf("another device answers: %q", physicalrules.Cut(name)),
+		Reason: driver.Reason(runtimeapi.DeviceReplaced), Err: fmt.Errorf("another device responds: %q", physicalrules.Cut(name)),
 	}
 }
 
@@ -82,11 +82,11 @@ func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 	return !d.identity.unresponsive
 }
 
-// Verify reads the identity before a write, and returns an error if the write might reach an exchanged device. If the device answers checks
-// but does not give its identity, the last known identity applies.
+// Verify reads the identity before a write, and returns an error if the write might reach a replaced device. If the device responds to
+// checks but does not give its identity, the last known identity applies.
 func (d *Device) Verify(ctx context.Context, path driver.Device) error {
 	if !d.identify(ctx, path) {
-		// The device may be silent because it is just being exchanged. If it answers a check, ask for its identity once more.
+		// The device may be unresponsive because it is just being replaced. If it responds to a check, ask for its identity once more.
 		if err := d.CheckNow(ctx, path); err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (d *Device) VerifyRecent(ctx context.Context) error {
 	return d.Verify(ctx, d.Driver)
 }
 
-// Responded reports whether the result of a call leaves no doubt about the connection: the call has succeeded, the device has refused it, or
+// Responded reports whether the result of a call shows no connection problem: the call has succeeded, the device has refused it, or
 // the request itself was invalid. It is false for a timeout, for example.
 func Responded(err error) bool {
 	e, typed := errors.AsType[*driver.Error](err)

@@ -20,7 +20,7 @@ var errNoTurn = &driver.Error{
 // inTurn makes a call on the runtime's own connection. waitCtx limits the wait for the turn, and ctx limits the call.
 // refused is true if the device seems to have no free connection, so that another attempt may succeed.
 func (p *sharedPath) inTurn(ctx, waitCtx context.Context, kind callKind, call sharedCall) (refused bool, err error) {
-	// A hold brings the equipment into its safe state, so its calls get more time and more attempts than others.
+	// The calls of a hold get more time and more attempts than others.
 	forHold := driver.OptionsOf(ctx).Hold
 	t := p.turns.join(waitCtx, p, forHold)
 	if t == nil {
@@ -59,7 +59,7 @@ func (p *sharedPath) firstCall(ctx context.Context, t *turn, own driver.Device, 
 		return false, call(own, onOwnConnection)
 	case kind == writeCall:
 		// Replace the error of the check, because the caller would take a timeout to mean that the write may have arrived.
-		cause := fmt.Errorf("not sent: the probe cannot be used, and the own connection fails: %s", driver.CauseOf(err))
+		cause := fmt.Errorf("not sent: the probe cannot be used, and the direct connection fails: %s", driver.CauseOf(err))
 		return refused, &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: cause}
 	default:
 		// A read fails with the error of the check.
@@ -94,8 +94,8 @@ func (p *sharedPath) keepLogin(own driver.Device) {
 // awaitRedial pauses after the device has refused the connection. It returns false if the call should give up instead of trying again.
 //
 // All calls try again until the device counts as lost, which means that it has failed for its fault time. After that, only two kinds do:
-// the calls of a hold, and checks, which notice that the device is back. Even a check gives up if the device was silent in its last turn,
-// because each further timeout would occupy the connection that the other runtimes need.
+// the calls of a hold, and checks, which notice that the device is back. Even a check gives up if the device was unresponsive in its last
+// turn, because each further timeout would occupy the connection that the other runtimes need.
 func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	forHold := driver.OptionsOf(ctx).Hold
 	mayRecover := kind == checkCall && !p.unresponsive.Load()
@@ -112,7 +112,7 @@ func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	return notify.Wait(ctx, p.device.options.Clock, pause, nil)
 }
 
-// openOwn returns the driver for the own connection.
+// openOwn returns the driver for the direct connection.
 func (p *sharedPath) openOwn() (driver.Device, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,7 +130,7 @@ func (p *sharedPath) openOwn() (driver.Device, error) {
 	return p.own, nil
 }
 
-// disconnect closes the own connection. A driver that can connect again is kept for the next turn, and any other is closed.
+// disconnect closes the direct connection. A driver that can connect again is kept for the next turn, and any other is closed.
 func (p *sharedPath) disconnect() {
 	// Once the connection is closed, an unanswered write can no longer arrive.
 	defer p.ownWriteUnanswered.Store(false)

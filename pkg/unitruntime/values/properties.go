@@ -100,7 +100,7 @@ func (d *Device) readUnits(ctx context.Context, tags []*config.Tag) []*config.Ta
 	return tags
 }
 
-// readRanges reads the ranges of tags from the device. It returns nil if the device does not answer.
+// readRanges reads the ranges of tags from the device. It returns nil if the device does not respond.
 func (d *Device) readRanges(ctx context.Context, tags []*config.Tag) ranges {
 	samples, err := d.readProperties(ctx, tags)
 	if err != nil {

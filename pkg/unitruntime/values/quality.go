@@ -28,8 +28,8 @@ type qualityInput struct {
 	sampled bool
 	status  driver.StatusCode
 	message string
-	// responseAge is the age of that response. valueAge is the age of the value, which may be older. Both count from the time of the request,
-	// by a monotonic clock.
+	// responseAge is the age of that response. valueAge is the age of the value, which may be older. Both count from the time of the
+	// request, by a monotonic clock.
 	responseAge, valueAge time.Duration
 	hasValue              bool
 	period                time.Duration
@@ -72,7 +72,7 @@ func qualityOf(s *qualityInput) quality {
 	case s.valueAge > badAfter*s.period:
 		return quality{driver.StatusBadNoCommunication, "the value is older than", badAfter}
 	case s.halt != "":
-		// The device answers, but its stopped program no longer updates the value.
+		// The device responds, but its stopped program no longer updates the value.
 		return quality{status: driver.StatusUncertainLastUsableValue, reason: s.halt}
 	case s.valueAge > uncertainAfter*s.period:
 		return quality{driver.StatusUncertainLastUsableValue, "the value is older than", uncertainAfter}

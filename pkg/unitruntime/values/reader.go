@@ -21,11 +21,9 @@ const pendingRetry = 100 * time.Millisecond
 // reader polls the tags of one device, and notices when the device fails. It uses these terms:
 //   - A group is a set of tags with the same period, which are read together (schedule.go).
 //   - Urgent groups have the tags that must not wait, such as those of interlocks.
-//   - A check is a short request that shows whether the device answers. With some protocols it also shows whether the device's program
+//   - A check is a short request that shows whether the device responds. With some protocols it also shows whether the device's program
 //     runs (reportsState). State(), in contrast, is the state of the connection.
 //   - A device is failing if its last read or check has failed, and lost if that has gone on for its fault time.
-//   - A device is exchanged if a device with another identity answers at its address.
-//   - The line is the connection, which several devices can share.
 //
 // The goroutine of run owns the fields, and makes the checks and the urgent reads. These must not wait for a long read. So if a device has
 // urgent groups or reports whether its program runs, a second goroutine, readConcurrently, reads the other groups.
@@ -37,7 +35,7 @@ type reader struct {
 	// followed are the settings that followSettings has last applied. The pointer changes with every new config.
 	followed *settings
 	// programCheckDue is when the device is next asked whether its program runs. A successful read postpones the ordinary check
-	// (Device.Due), but not this check, because a PLC with a stopped program still answers reads.
+	// (Device.Due), but not this check, because a PLC with a stopped program still responds to reads.
 	programCheckDue time.Time
 	// wasSuspended is the result of readsSuspended at the last handleTagProblems.
 	wasSuspended bool
@@ -98,7 +96,7 @@ func (r *reader) splitByGoroutine() (own, others []*group) {
 func (r *reader) nextRound() time.Time {
 	next := r.Due()
 	if r.State().Failing {
-		// A failing device gets only checks, until it answers again.
+		// A failing device gets only checks, until it responds again.
 		return next
 	}
 	if r.concurrent.failed {
@@ -137,7 +135,7 @@ func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 	}
 }
 
-// readsSuspended reports whether ordinary reads wait, because the device must pass a check first, or was exchanged for another one.
+// readsSuspended reports whether ordinary reads wait, because the device must pass a check first, or was replaced.
 func (r *reader) readsSuspended() bool {
 	needsCheck := r.State().Failing || r.concurrent.failed
 	return needsCheck || r.Replaced() != nil
@@ -161,7 +159,7 @@ func (r *reader) now() time.Time { return r.options.Clock.Now() }
 // round makes the requests that are due, in this order:
 //   - A check, if the last request has failed or programCheckDue has come.
 //   - The reads of the due groups. After a failure of the device, all groups are due.
-//   - A check, if no recent read has shown that the device answers.
+//   - A check, if no recent read has shown that the device responds.
 //   - A request for the identity, every few seconds.
 func (r *reader) round(ctx context.Context) {
 	wasFailing := r.State().Failing
@@ -173,7 +171,7 @@ func (r *reader) round(ctx context.Context) {
 			return
 		}
 	}
-	// The device is back. It may have been exchanged meanwhile, and all its values are old.
+	// The device is back. It may have been replaced meanwhile, and all its values are old.
 	if wasFailing {
 		r.identify(ctx, r.Driver)
 		r.schedule.retry(r.schedule.groups, r.now())
@@ -198,7 +196,7 @@ func (r *reader) readDueGroups(ctx context.Context) {
 	own, _ := r.splitByGoroutine()
 	due := takeDue(own, r.now())
 	for i, g := range due {
-		// Do not read an exchanged device, because its addresses may mean something else.
+		// Do not read a replaced device, because its addresses may mean something else.
 		if r.Replaced() != nil || !r.readGroup(ctx, g) {
 			// Read the remaining groups at the next attempt, even if their period is long.
 			r.schedule.retry(due[i:], r.now().Add(r.Interval()))

@@ -12,7 +12,7 @@ import (
 //
 //	recordRead       Does this group deliver values, and is the connection (the line) fast enough for it?
 //	recordHealth     Does the device deliver any values?
-//	recordExchange   Does the device answer at all? If it does not, it is failing.
+//	recordExchange   Does the device respond at all? If it does not, it is failing.
 
 // recordRead records the result of a read in its group, and in the health of the device.
 func (r *reader) recordRead(read *groupRead) {
@@ -80,11 +80,11 @@ func (r *reader) repeatFailed(g *group, started time.Time) {
 	r.schedule.retry(groups, started.Add(r.Interval()))
 }
 
-// deviceResponded reports whether samples prove that the device itself answered.
+// deviceResponded reports whether samples prove that the device itself responded.
 func deviceResponded(samples []driver.Sample) bool {
 	for _, s := range samples {
 		refused := s.Err != nil && s.Err.Responded
-		// A sample with an age comes from a subscription's memory, and so does not prove that the device answers now.
+		// A sample with an age comes from a subscription's memory, and so does not prove that the device responds now.
 		fromDevice := !s.Status.Bad() && s.Age == 0
 		if fromDevice || refused {
 			return true
@@ -93,7 +93,7 @@ func deviceResponded(samples []driver.Sample) bool {
 	return false
 }
 
-// recordHealth updates whether the device delivers values. A device can answer, and yet refuse every read. allTagsFail is true if err
+// recordHealth updates whether the device delivers values. A device can respond, and yet refuse every read. allTagsFail is true if err
 // concerns all tags. An error with ReasonNotMeasured is ignored, because it shows nothing about the device.
 func (r *reader) recordHealth(started time.Time, err error, allTagsFail bool) {
 	r.mu.Lock()
@@ -104,7 +104,7 @@ func (r *reader) recordHealth(started time.Time, err error, allTagsFail bool) {
 	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		h := &r.health
 		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), allTagsFail)
-		// The device is unreadable if it has delivered no value for its fault time (gap.Exceeded). If it still answers, each group must
+		// The device is unreadable if it has delivered no value for its fault time (gap.Exceeded). If it still responds, each group must
 		// also have failed after that time, because a single group may have only tags that are always Bad.
 		allTried := r.State().Failing || r.schedule.allFailedSince(h.gap.Since.Add(r.Tolerance().FaultTime))
 		if h.gap.Exceeded && allTried {
@@ -113,7 +113,7 @@ func (r *reader) recordHealth(started time.Time, err error, allTagsFail bool) {
 	}
 }
 
-// recordExchange updates whether the device answers, and postpones the next check, because this exchange has served as one. It makes all
+// recordExchange updates whether the device responds, and postpones the next check, because this exchange has served as one. It makes all
 // tags Bad while the device is failing or has the wrong identity.
 func (r *reader) recordExchange(started time.Time, err error) {
 	change := r.Record(started, err)
@@ -130,7 +130,7 @@ func (r *reader) recordExchange(started time.Time, err error) {
 	}
 	r.options.Store.setDown(r.source, down)
 	if change.Returned {
-		// The device answers again. Wake the goroutines that read its values and its ranges.
+		// The device responds again. Wake the goroutines that read its values and its ranges.
 		r.wake.Notify()
 	}
 }

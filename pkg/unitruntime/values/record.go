@@ -118,7 +118,7 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 		c.editExtras().message = message
 	}
 	c.sampled = true
-	// A gateway can itself answer with BadNoCommunication, so the status is not enough to show that the read got no response.
+	// A gateway can itself respond with BadNoCommunication, so the status is not enough to show that the read got no response.
 	linkFailed := sample.Err != nil && !sample.Err.Responded
 	c.unanswered = status == driver.StatusBadNoCommunication && linkFailed
 	c.status = status

@@ -23,7 +23,7 @@ type groupKey struct {
 	// inCondition is true for the tags of interlocks and other conditions. They get their own requests, because a device may ignore a whole
 	// request if the address of another tag in it is wrong.
 	inCondition bool
-	// subscribed is true if the driver may answer from its subscription, without asking the device.
+	// subscribed is true if the driver may serve values from its subscription, without asking the device.
 	subscribed bool
 }
 

@@ -28,14 +28,14 @@ var errProbeMayWrite = &driver.Error{
 //
 // Writes must keep their order when the connection changes. If "open the valve" got no response, it may still be on its way, and must not
 // arrive after a later "close the valve". So there are two rules:
-//   - After an unanswered write through the probe, the own connection sends no write until Device.probeBusyUntil.
-//   - After an unanswered write on the own connection, the probe gets no write until that connection is closed.
+//   - After an unanswered write through the probe, the direct connection sends no write until Device.probeBusyUntil.
+//   - After an unanswered write on the direct connection, the probe gets no write until that connection is closed.
 type sharedPath struct {
 	device *Device
 	turns  *turns
 	// probeUnavailable is true if the last call could not reach the probe.
 	probeUnavailable atomic.Bool
-	// ownWriteUnanswered is true after a write on the own connection got no response, until that connection is closed.
+	// ownWriteUnanswered is true after a write on the direct connection got no response, until that connection is closed.
 	ownWriteUnanswered atomic.Bool
 	// unresponsive is true if the device did not respond to the check with which the last turn began.
 	unresponsive atomic.Bool
@@ -46,9 +46,9 @@ type sharedPath struct {
 	address string
 	// probe is the driver that sends calls through the probe.
 	probe driver.Device
-	// own is the driver for the own connection. It is nil until a call needs it.
+	// own is the driver for the direct connection. It is nil until a call needs it.
 	own driver.Device
-	// subscribedAt limits how often each scheduled read creates an OPC UA subscription on the own connection (sharedread.go).
+	// subscribedAt limits how often each scheduled read creates an OPC UA subscription on the direct connection (sharedread.go).
 	subscribedAt map[string]time.Time
 	// jitter returns a random time around a mean.
 	jitter func(mean time.Duration) time.Duration
@@ -101,7 +101,7 @@ func (p *sharedPath) replaceProbe(address string) (previous driver.Device) {
 	return previous
 }
 
-// probeAway reports whether the probe is not known or does not answer.
+// probeAway reports whether the probe is not known or does not respond.
 func (p *sharedPath) probeAway() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,12 +122,12 @@ func (p *sharedPath) onProbe(call sharedCall) (available bool, err error) {
 // sharedDriver is a sharedPath as a driver.Device.
 type sharedDriver struct {
 	*sharedPath
-	// withoutProbe is true if all calls use the own connection. The writes that stop equipment (a hold) use this mode if they have failed
-	// through the probe.
+	// withoutProbe is true if all calls use the direct connection. The writes that stop equipment (a hold) use this mode if they have
+	// failed through the probe.
 	withoutProbe bool
 }
 
-// do makes a call through the probe, or else on the own connection. While the device refuses that connection, probably because another
+// do makes a call through the probe, or else on the direct connection. While the device refuses that connection, probably because another
 // runtime has its turn, do pauses and tries both again.
 func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) error {
 	// waitCtx limits the wait for a turn, including the pauses between attempts.
@@ -139,7 +139,7 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 	waitCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		// The second rule of sharedPath: a write through the probe could overtake an unanswered write on the own connection.
+		// The second rule of sharedPath: a write through the probe could overtake an unanswered write on the direct connection.
 		mayOvertake := kind == writeCall && s.ownWriteUnanswered.Load()
 		if !s.withoutProbe && !mayOvertake {
 			if available, err := s.onProbe(call); available {
@@ -175,7 +175,7 @@ func (s sharedDriver) Identify(ctx context.Context) (identity driver.Identity, e
 func (s sharedDriver) Write(ctx context.Context, channel driver.Channel, value any) error {
 	d := s.device
 	return s.do(ctx, writeCall, func(path driver.Device, own bool) error {
-		// The first rule of sharedPath: this write could overtake one that the probe has not answered.
+		// The first rule of sharedPath: this write could overtake one that the probe has not responded to.
 		if own && d.probeWriteLeft(ctx) > 0 {
 			return errProbeMayWrite
 		}
@@ -185,7 +185,7 @@ func (s sharedDriver) Write(ctx context.Context, channel driver.Channel, value a
 		case !driver.MaybeDone(err) || feedsWatchdog(ctx):
 			// The write cannot arrive later, or its order does not matter.
 		case own:
-			// The write may still arrive until the own connection is closed.
+			// The write may still arrive until the direct connection is closed.
 			s.ownWriteUnanswered.Store(true)
 		default:
 			// The probe may still execute the write until its time for the call is over.
@@ -218,7 +218,7 @@ func (s sharedDriver) Close() error {
 // from the two rules of sharedPath, because their order does not matter, and a delay could let the watchdog expire.
 func feedsWatchdog(ctx context.Context) bool { return driver.OptionsOf(ctx).Condition }
 
-// probeWriteLeft returns how long a write on the own connection must still wait, because the probe may yet execute an earlier write. The
+// probeWriteLeft returns how long a write on the direct connection must still wait, because the probe may yet execute an earlier write. The
 // result is zero or negative if there is no need to wait.
 func (d *Device) probeWriteLeft(ctx context.Context) time.Duration {
 	until := d.probeBusyUntil.Load()
@@ -228,7 +228,8 @@ func (d *Device) probeWriteLeft(ctx context.Context) time.Duration {
 	return until.Sub(d.options.Clock.Now())
 }
 
-// AwaitProbeWrite waits until a write on a path cannot overtake one that the probe has not answered. It returns false if ctx ends first.
+// AwaitProbeWrite waits until a write on a path cannot overtake one that the probe has not responded to. It returns false if ctx ends
+// first.
 func (d *Device) AwaitProbeWrite(ctx context.Context, path driver.Device) bool {
 	shared, isShared := path.(sharedDriver)
 	asksProbe := isShared && !shared.withoutProbe

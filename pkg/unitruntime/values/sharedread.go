@@ -11,13 +11,13 @@ import (
 // While the probe is unavailable, the runtimes take turns with their own connections (turns.go), so each read must be short.
 
 const (
-	// firstPortion is the number of channels with which a read on the own connection begins. Each may need its own request.
+	// firstPortion is the number of channels with which a read on the direct connection begins. Each may need its own request.
 	firstPortion = 16
-	// subscribePeriod is how often a scheduled read of conditions, such as interlocks, may create a subscription on the own connection.
+	// subscribePeriod is how often a scheduled read of conditions, such as interlocks, may create a subscription on the direct connection.
 	subscribePeriod = 20 * time.Second
 )
 
-// Read implements driver.Device. On the own connection it reads in portions, so that other runtimes get their turns in between.
+// Read implements driver.Device. On the direct connection it reads in portions, so that other runtimes get their turns in between.
 func (s sharedDriver) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 	var samples []driver.Sample
 	portion := firstPortion
@@ -67,8 +67,8 @@ func appendPortion(samples, next []driver.Sample, delay time.Duration) []driver.
 	return append(samples, next...)
 }
 
-// readPortion reads at most portion channels on the own connection. In two cases it reads all channels: for a hold, which brings the
-// equipment into its safe state and must not wait for further turns, and if the read creates a subscription, which is slow to set up.
+// readPortion reads at most portion channels on the direct connection. In two cases it reads all channels: for a hold, which must not wait
+// for further turns, and if the read creates a subscription, which is slow to set up.
 func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channels []driver.Channel, portion int) ([]driver.Sample, error) {
 	options := driver.OptionsOf(ctx)
 	schedule := driver.ReadOptionsOf(ctx).Schedule
@@ -90,7 +90,7 @@ func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channel
 	return samples, err
 }
 
-// claimSubscription decides whether a read on the own connection creates an OPC UA subscription, which takes about a second of the turn.
+// claimSubscription decides whether a read on the direct connection creates an OPC UA subscription, which takes about a second of the turn.
 // Some servers refresh only subscribed values, and checks do not always detect that. So a read of conditions may claim one subscription
 // in each subscribePeriod.
 func (p *sharedPath) claimSubscription(read driver.Options, schedule driver.Schedule) bool {
@@ -98,7 +98,7 @@ func (p *sharedPath) claimSubscription(read driver.Options, schedule driver.Sche
 	case !d.Subscribes():
 		return false
 	case d.needsSubscription.Load(), d.HeartbeatUncertain():
-		// The server is known to refresh only subscribed values, or that may be why its heartbeat seems to stand still.
+		// The server is known to refresh only subscribed values, or that may be why its heartbeat seems frozen.
 		return true
 	case !read.Condition, schedule == driver.Schedule{}:
 		// Only the scheduled reads of conditions, such as interlocks, are worth the time.

@@ -1,7 +1,7 @@
-// Package values reads the tags of a Unit from their devices. It has the last value and the quality of each tag, and judges whether each
-// device is lost, unreadable, halted or exchanged (requirements P-15, S-15, S-19).
+// Package values reads the tags of a Unit from their devices. It has the last value and the quality of each tag, and decides whether each
+// device is lost, unreadable, halted or replaced (requirements P-15, S-15, S-19).
 //
-// A lost device does not answer. An unreadable one answers without values. A halted one does not run its program. An exchanged one has
+// A lost device does not respond. An unreadable one responds without values. A halted one does not run its program. A replaced one has
 // another identity than the expected one.
 package values
 
@@ -19,8 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// Store has the last value of every tag. A tag is one named value of the plant, such as tank/level. The goroutines that read the devices
-// put their results here, and the rest of the runtime gets them in three ways:
+// Store has the last value of every tag. The goroutines that read the devices put their results here, and the rest of the runtime gets them
+// in three ways:
 //   - Current returns the state of one tag on request.
 //   - Observers, such as interlocks and alarms, get the result of each read, even if the value is the same as before.
 //   - Subscribers, such as MQTT, get a message only when a value or its quality changes. To announce a tag is to queue that message.
@@ -102,8 +102,8 @@ func (c *cell) editExtras() *extras {
 	return c.optional
 }
 
-// requestedAt returns when the last result was requested, whether or not it had a value. valueAt is the later time if the tag was requested in
-// the middle of a long read.
+// requestedAt returns when the last result was requested, whether or not it had a value. valueAt is the later time if the tag was requested
+// in the middle of a long read.
 func (c *cell) requestedAt() moment { return max(c.resultAt, c.valueAt) }
 
 // unit returns the engineering unit: the declared one, or else the one that the device reports.
@@ -151,7 +151,7 @@ type Current struct {
 	Status driver.StatusCode
 	// Waiting is true before the first attempt to read the tag has ended.
 	Waiting bool
-	// Unresponsive is true if the status is Bad because the device does not answer. A status that the device reports does not count.
+	// Unresponsive is true if the status is Bad because the device does not respond. A status that the device reports does not count.
 	Unresponsive bool
 	// UncertainReason explains a status that is Uncertain because of the device. It is empty for a value that is only old.
 	UncertainReason string
@@ -213,7 +213,7 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	return current
 }
 
-// isUnresponsive reports whether the device cannot be used, or has not answered the recent reads of this tag.
+// isUnresponsive reports whether the device cannot be used, or has not responded to the recent reads of this tag.
 func (c *cell) isUnresponsive(now instant) bool {
 	if c.source.problem != "" || c.source.down != (outage{}) {
 		return true

@@ -291,7 +291,7 @@ func (a Address) BoolOfArray() Address {
 	return Address{Path: Logical(slices.Clip(a.Array), SegmentElement, a.Element/BoolsPerWord), Bit: int(a.Element % BoolsPerWord)}
 }
 
-// IsName reports whether a text can be the name of a tag, member or program. Names of modules and programs have colons.
+// IsName reports whether a string can be the name of a tag, member or program. Names of modules and programs have colons.
 func IsName(name string) bool {
 	for i, c := range name {
 		if c == '_' || isLetter(c) {

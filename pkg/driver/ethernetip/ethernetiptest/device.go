@@ -240,10 +240,10 @@ func (d *Device) NoSymbols(on bool) *Device { return d.set(func() { d.noSymbols 
 // EndlessList always returns the first page of the tag list.
 func (d *Device) EndlessList(on bool) *Device { return d.set(func() { d.endless = on }) }
 
-// Blackhole makes the device silent on all connections. Requests during this time are lost.
+// Blackhole makes the device unresponsive on all connections. Requests during this time are lost.
 func (d *Device) Blackhole(on bool) *Device { return d.set(func() { d.blackhole = on }) }
 
-// Deaf makes the device silent to connected messages only.
+// Deaf makes the device ignore only connected messages.
 func (d *Device) Deaf(on bool) *Device { return d.set(func() { d.deaf = on }) }
 
 // Delay delays every reply.

@@ -9,7 +9,7 @@ import (
 type Family int
 
 const (
-	// Logix has its arrays of BOOLs in DWORDs, and its texts in structures.
+	// Logix has its arrays of BOOLs in DWORDs, and its strings in structures.
 	Logix Family = iota
 	// Micro800 has real arrays of BOOLs, which it does not list, and SHORT_STRINGs. It serves one tag per request, and no single bits.
 	Micro800
@@ -18,7 +18,7 @@ const (
 	Omron
 )
 
-// Codes of the texts of CIP.
+// Codes of the string types of CIP.
 const (
 	cipString      Type = 0xD0
 	cipShortString Type = 0xDA
@@ -113,7 +113,7 @@ func (d *Device) familyForm(p place) (value []byte, store func([]byte) bool) {
 	}
 }
 
-// textForm is the form of a text whose length has prefix bytes.
+// textForm is the form of a string whose length has prefix bytes.
 func textForm(memory []byte, prefix int) ([]byte, func([]byte) bool) {
 	const capacity = 82
 	value := append(bytes.Clone(memory[:prefix]), memory[4:4+memory[0]]...)

@@ -65,17 +65,17 @@ func (d *Device) handle(conn net.Conn, header, data []byte) (reply []byte, delay
 	command := binary.LittleEndian.Uint16(header)
 	session := binary.LittleEndian.Uint32(header[4:])
 	status := uint32(0)
-	var respond []byte
+	var response []byte
 	switch command {
 	case nop:
 		return nil, 0, false
 	case listServices:
 		service := append(u16(u16(nil, 1), 0x0120), "Communications\x00\x00"...)
-		respond = append(u16(nil, 1), item(itemServices, service)...)
+		response = append(u16(nil, 1), item(itemServices, service)...)
 	case listIdentity:
-		respond = append(u16(nil, 1), item(itemIdentity, d.identityItem())...)
+		response = append(u16(nil, 1), item(itemIdentity, d.identityItem())...)
 	case listInterfaces:
-		respond = u16(nil, 0)
+		response = u16(nil, 0)
 	case registerSession:
 		switch {
 		case len(data) != 4:
@@ -88,7 +88,7 @@ func (d *Device) handle(conn net.Conn, header, data []byte) (reply []byte, delay
 			d.nextSession++
 			session = d.nextSession
 			d.sessions[session] = conn
-			respond = data
+			response = data
 		}
 	case unregisterSession:
 		return nil, 0, true
@@ -98,7 +98,7 @@ func (d *Device) handle(conn net.Conn, header, data []byte) (reply []byte, delay
 			break
 		}
 		var unresponsive bool
-		respond, status, unresponsive = d.packet(conn, command, data)
+		response, status, unresponsive = d.packet(conn, command, data)
 		if unresponsive {
 			return nil, 0, false
 		}
@@ -106,9 +106,9 @@ func (d *Device) handle(conn net.Conn, header, data []byte) (reply []byte, delay
 		status = statusUnsupported
 	}
 
-	reply = u16(u16(nil, command), uint16(len(respond)))
+	reply = u16(u16(nil, command), uint16(len(response)))
 	reply = u32(u32(reply, session), status)
-	reply = append(append(reply, header[12:]...), respond...)
+	reply = append(append(reply, header[12:]...), response...)
 	if d.mutate != nil {
 		return d.mutate(reply), delay, false
 	}
@@ -136,20 +136,20 @@ func (d *Device) packet(conn net.Conn, command uint16, data []byte) (reply []byt
 	reply = u16(make([]byte, 6), 2)
 	switch {
 	case command == sendRRData && ids[0] == itemNull && ids[1] == itemUnconnected:
-		respond := d.unconnected(conn, items[1])
-		return append(append(reply, item(itemNull, nil)...), item(itemUnconnected, respond)...), 0, respond == nil
+		response := d.unconnected(conn, items[1])
+		return append(append(reply, item(itemNull, nil)...), item(itemUnconnected, response)...), 0, response == nil
 	case command == sendUnitData && ids[0] == itemConnection && ids[1] == itemConnected && len(items[0]) == 4 && len(items[1]) > 2:
 		c := d.cip[binary.LittleEndian.Uint32(items[0])]
 		if c == nil || c.conn != conn || d.deaf || len(items[1]) > c.size {
 			return nil, 0, true
 		}
 		d.messages = append(d.messages, items[1][2])
-		respond := d.respond(items[1][2:], c.size-2)
-		if respond == nil {
+		response := d.respond(items[1][2:], c.size-2)
+		if response == nil {
 			return nil, 0, true
 		}
-		respond = append(bytes.Clone(items[1][:2]), respond...)
-		return append(append(reply, item(itemConnection, u32(nil, c.originatorID))...), item(itemConnected, respond)...), 0, false
+		response = append(bytes.Clone(items[1][:2]), response...)
+		return append(append(reply, item(itemConnection, u32(nil, c.originatorID))...), item(itemConnected, response)...), 0, false
 	default:
 		return nil, statusIncorrectData, false
 	}

@@ -46,7 +46,7 @@ type Tracker struct {
 
 	mu       sync.Mutex
 	failures map[key]requestHistory
-	// working is the check that was answered last. misses is the number of unanswered checks since then.
+	// working is the last check that got a response. misses is the number of unanswered checks since then.
 	working, misses int
 	recheckedAt     time.Time
 }
@@ -83,7 +83,7 @@ type requestHistory struct {
 
 // Read sends the requests. Those that failed last time go last, and pause between their trials.
 func (t *Tracker) Read(ctx context.Context, r Requests) error {
-	// An examination ("device doctor") looks for faulty requests. So it sends each one with the full timeout, and records nothing.
+	// A diagnosis ("device doctor") looks for faulty requests. So it sends each one with the full timeout, and records nothing.
 	if driver.ReadOptionsOf(ctx).Purpose == driver.ForDiagnosis {
 		for i := range r.Count {
 			if err := r.Send(ctx, i, t.Timeout); err != nil {
@@ -127,7 +127,7 @@ type readProgress struct {
 	timeout time.Duration
 	// hasSuspects is true if a request had failed exactly once before this read.
 	hasSuspects bool
-	// responds is true once the device has answered during this read.
+	// responds is true once the device has responded during this read.
 	responds bool
 	// slowest is the longest response time in this read. It begins with that of the check, if there was one.
 	slowest time.Duration

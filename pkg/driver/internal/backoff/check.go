@@ -8,7 +8,7 @@ import (
 )
 
 // A check is a small read that shows whether a device is alive. A working device may ignore just the address of that read, and would then
-// look dead for ever. So each driver offers several numbered checks, and the Tracker tries them in turn until the device answers one.
+// look dead forever. So each driver offers several numbered checks, and the Tracker tries them in turn until the device responds to one.
 
 // usualCheck is the number of the check that Tracker.Ask sends unless the device ignores it.
 const usualCheck = 0
@@ -60,8 +60,8 @@ func (t *Tracker) recordCheck(ctx context.Context, n int, err error) (recheck bo
 	return recheck
 }
 
-// WritesUnread reports whether a write is sent although the read that prepares it has failed with err. That applies to a hold, which writes
-// safe values, if the device has answered its last check. Such a device may ignore only the read.
+// WritesUnread reports whether a write is sent although the read that prepares it has failed with err. That applies to a hold if the device
+// has responded to its last check. Such a device may ignore only the read.
 func (t *Tracker) WritesUnread(ctx context.Context, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -23,7 +23,7 @@ type Dialer struct {
 // the peer is the cause of the error.
 func (d *Dialer) Connect(ctx context.Context, timeout time.Duration, onFailure func(*driver.Error)) (net.Conn, time.Time, error) {
 	timeout = driver.RequestTimeout(ctx, timeout)
-	// Unreachable peers wait longer for a slot to connect, except for a hold, which brings equipment into its safe state.
+	// Unreachable peers wait longer for a slot to connect, except for a hold.
 	suspect := d.Unreachable && !driver.OptionsOf(ctx).Hold
 
 	deadline := time.Now().Add(timeout)

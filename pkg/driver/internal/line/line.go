@@ -115,13 +115,13 @@ func (l *Line) poll(w *waiter) bool {
 	return false
 }
 
-// waitLimit returns how long the current request may have the line before a waiting hold interrupts it. This is at least MinHoldTimeout, and
-// at least one and a half times the usual response time, so that a device that is only slow can finish.
+// waitLimit returns how long the current request may have the line before a waiting hold interrupts it. This is at least MinHoldTimeout,
+// and at least one and a half times the usual response time, so that a device that is only slow can finish.
 func waitLimit(hold, current Request) time.Duration {
 	limit := driver.MinHoldTimeout
 	if current.Class <= HoldRead || current.Class == hold.Class {
 		// The current request belongs to a hold that is no less important, so allow it the timeout of the waiting hold. Otherwise the holds
-		// of two slow devices would interrupt each other for ever.
+		// of two slow devices would interrupt each other forever.
 		limit = max(limit, hold.Timeout)
 	}
 	// Add PollPeriod, so that a request with exactly this timeout ends by itself and is not interrupted.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Req: P-13 (a silent unit costs its neighbours only its timeout)
+// Req: P-13 (an unresponsive unit costs its neighbours only its timeout)
 func TestLineServesHealthyUnitsFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Line

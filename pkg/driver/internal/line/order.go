@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// This file chooses the waiting request that gets a free line (a connection for one request at a time). A hold writes the values that bring
-// equipment into its safe state. A suspect device has not responded to its last request. The smallest Class goes first, except that:
+// This file chooses the waiting request that gets a free line. A suspect device has not responded to its last request. The smallest Class
+// goes first, except that:
 //   - Just after a hold, risky requests wait (reservedFor).
 //   - Just after a long request, slow requests wait for quick ones (quickPeriod).
 //   - A request that was overtaken too often goes first (maxOvertakes).

@@ -7,8 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// A line is a connection that carries one request at a time. This file defines the priorities of the requests that wait for it. A hold
-// writes the values that bring equipment into its safe state. A suspect device has not responded to its last request.
+// This file defines the priorities of the requests that wait for a line. A suspect device has not responded to its last request.
 
 // Class is the priority of a request.
 type Class int
@@ -60,7 +59,7 @@ type Request struct {
 	Risky bool
 	// Slow is true if the request is expected to take long. See quickPeriod. Slow has no effect on the wait of a hold or a condition.
 	Slow bool
-	// Misses is the number of requests in a row that the device did not answer.
+	// Misses is the number of requests in a row that got no response.
 	Misses int
 	// RequestedAt is the time of the last request to the device, or zero.
 	RequestedAt time.Time

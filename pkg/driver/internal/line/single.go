@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Single is a line (a connection for one request at a time) that leads to only one device, such as a PLC.
+// Single is a line that leads to only one device, such as a PLC.
 //
 // Several IOModules can describe that device. If the device fails, ten IOModules would need ten timeouts in a row to notice that. So Single
 // remembers the failure of one IOModule, and gives the same error to the waiting IOModules without sending their requests.
@@ -74,7 +74,7 @@ func (s *Single) Run(ctx context.Context, m *Module, q Exchange) error {
 	return s.send(ctx, m, q)
 }
 
-// acquire waits for the line. A hold, which writes safe values, may later call interrupt to take the line over.
+// acquire waits for the line. A hold may later call interrupt to take the line over.
 func (s *Single) acquire(ctx context.Context, m *Module, q Exchange, interrupt context.CancelCauseFunc) error {
 	timeout := driver.RequestTimeout(ctx, m.Timeout)
 	// Wait for one and a half timeouts, which is long enough for the current request to time out.

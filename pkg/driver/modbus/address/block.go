@@ -64,7 +64,7 @@ func (b Block) Overlaps(other Block) bool {
 
 func (b Block) end() int { return b.Offset + b.Count }
 
-// String returns a text such as "holding:100 to 102".
+// String returns a string such as "holding:100 to 102".
 func (b Block) String() string {
 	if b.Count == 1 {
 		return b.addressAt(b.Offset)

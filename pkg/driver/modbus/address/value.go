@@ -158,13 +158,13 @@ func (p parsed) wholeRegisters(v Value, channel driver.Channel) (Value, error) {
 	case driver.String:
 		switch {
 		case channel.Count == 0:
-			return invalidValue("count", nil, "a text needs its number of registers, 1 to %d. Each has two characters", maxRead)
+			return invalidValue("count", nil, "a string needs its number of registers, 1 to %d. Each has two characters", maxRead)
 		case channel.Count > maxRead:
 			return invalidValue("count", channel.Count,
-				"must be at most %d: it is the number of registers of the text, which one request reads", maxRead)
+				"must be at most %d: it is the string's register count, which one request reads", maxRead)
 		case p.element >= 0:
 			return invalidValue("address", channel.Address,
-				"must not have an element: a text is one value. Write the address of its first register")
+				"must not have an element: a string is one value. Write the address of its first register")
 		}
 		v.Size = channel.Count
 		v.Count = 1
@@ -251,13 +251,13 @@ func Check(channel driver.Channel, addressing Addressing) error {
 		return &Error{"access", string(channel.Access), fmt.Sprintf("must be Read: the %s table cannot be written", v.Table)}
 	case v.DataType == driver.String && v.Size > maxWrite:
 		return &Error{
-			"count", channel.Count, fmt.Sprintf("must be at most %d for a writable text, which must fit into one request", maxWrite),
+			"count", channel.Count, fmt.Sprintf("must be at most %d for a writable string, which must fit into one request", maxWrite),
 		}
 	}
 	return nil
 }
 
-// CheckText returns the rule that a text breaks if it is written to a number of registers, or "".
+// CheckText returns the rule that a string breaks if it is written to a number of registers, or "".
 func CheckText(text string, registers int) string {
 	switch {
 	case strings.ContainsRune(text, 0):

@@ -81,9 +81,9 @@ type Device struct {
 	pause       time.Duration
 	busyInPause bool
 	lastReply   time.Time
-	// bus is full while a gateway's serial bus is busy: for answer with each request, and for missing with a request to a missing unit.
-	bus              chan struct{}
-	respond, missing time.Duration
+	// bus is full while a gateway's serial bus is busy: for responseTime per request, or for missing if the unit is missing.
+	bus                   chan struct{}
+	responseTime, missing time.Duration
 }
 
 // New returns a device for host:port that is not started. With port 0, the first Start chooses a port and keeps it.
@@ -147,12 +147,12 @@ func (d *Device) NeedPause(pause time.Duration, busy bool) {
 	d.busyInPause = busy
 }
 
-// Bus makes the device a gateway with one serial bus for all connections. Each response takes the time answer. Each request to a missing or
-// silent unit blocks the bus for missing.
-func (d *Device) Bus(respond, missing time.Duration) {
+// Bus makes the device a gateway with one serial bus for all connections. Each response takes responseTime. Each request to a missing or
+// unresponsive unit blocks the bus for missing.
+func (d *Device) Bus(responseTime, missing time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.respond = respond
+	d.responseTime = responseTime
 	d.missing = missing
 }
 
@@ -250,7 +250,7 @@ func (d *Device) handle(header, pdu []byte) []byte {
 	if delay > 0 {
 		time.Sleep(delay)
 	}
-	var respond []byte
+	var response []byte
 	if responds, missing := d.busTime(); responds > 0 || missing > 0 {
 		d.bus <- struct{}{}
 		defer func() { <-d.bus }()
@@ -261,28 +261,28 @@ func (d *Device) handle(header, pdu []byte) []byte {
 	}
 	switch {
 	case unit != nil && !(absent == RespondTargetFailed && unit.isUnresponsive()):
-		respond = unit.respond(pdu)
+		response = unit.respond(pdu)
 	case absent == RespondTargetFailed:
-		respond = exception(pdu[0], 0x0B)
+		response = exception(pdu[0], 0x0B)
 	}
-	if respond == nil {
+	if response == nil {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lastReply = time.Now()
 	previous := d.previous
-	d.previous = respond
+	d.previous = response
 	if malformed == PreviousReply && previous != nil {
-		respond = previous
+		response = previous
 	}
-	return frame(header, respond, malformed)
+	return frame(header, response, malformed)
 }
 
-func (d *Device) busTime() (respond, missing time.Duration) {
+func (d *Device) busTime() (responseTime, missing time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.respond, d.missing
+	return d.responseTime, d.missing
 }
 
 // frame adds the header to a PDU and applies the malformation.

@@ -24,8 +24,8 @@ type Unit struct {
 	unresponsive bool
 	failure      byte
 	failures     map[byte]byte
-	// most is the maximum number of elements in a read, or 0 for the limit of the standard. For longer reads, the unit stays silent if mute
-	// is set.
+	// most is the maximum number of elements in a read, or 0 for the limit of the standard. For longer reads, the unit does not respond if
+	// mute is set.
 	most int
 	mute bool
 	// busy is the number of requests that the unit still rejects as busy.

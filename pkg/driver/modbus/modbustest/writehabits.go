@@ -17,7 +17,7 @@ func (u *Unit) RequireBlock(b Block) *Unit {
 	return u
 }
 
-// IgnoreFunction makes the unit neither execute nor answer a function code.
+// IgnoreFunction makes the unit neither execute nor respond to a function code.
 func (u *Unit) IgnoreFunction(function byte) *Unit {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -124,7 +124,7 @@ func Parse(text string) (Address, error) {
 	return a, nil
 }
 
-// parseNamespace sets the namespace from a text such as ns=2 or nsu=urn:plant.
+// parseNamespace sets the namespace from a string such as ns=2 or nsu=urn:plant.
 func (a *Address) parseNamespace(text string) error {
 	if index, ok := strings.CutPrefix(text, "ns="); ok {
 		n, err := strconv.ParseUint(index, 10, 16)
@@ -177,7 +177,7 @@ func syntaxError(rule string) error {
 	return errors.New(rule + ": write, for example, nsu=urn:plant:boiler;s=Pressure or ns=2;i=5")
 }
 
-// parseParts parses parts such as [3].Speed.5. Each part has only one valid form, so that equal parts have equal texts.
+// parseParts parses parts such as [3].Speed.5. Each part has only one valid form, so that equal parts have equal strings.
 func parseParts(text string) ([]Part, bool) {
 	var parts []Part
 	for text != "" {
@@ -203,7 +203,7 @@ func parseParts(text string) ([]Part, bool) {
 	return parts, true
 }
 
-// cutElement parses the index, such as [3] or [1,2], with which a text begins.
+// cutElement parses the index, such as [3] or [1,2], with which a string begins.
 func cutElement(text string) (part Part, rest string, ok bool) {
 	inside, rest, closed := strings.Cut(text[1:], "]")
 	numbers := strings.Split(inside, ",")
@@ -220,7 +220,7 @@ func cutElement(text string) (part Part, rest string, ok bool) {
 	return part, rest, true
 }
 
-// cutMemberOrBit parses the member or bit, such as .Speed or .5, with which a text begins.
+// cutMemberOrBit parses the member or bit, such as .Speed or .5, with which a string begins.
 func cutMemberOrBit(text string) (part Part, rest string, ok bool) {
 	name, hasDot := strings.CutPrefix(text, ".")
 	if end := strings.IndexAny(name, ".["); end >= 0 {
@@ -328,7 +328,7 @@ func (a Address) checkNode() error {
 	case a.URI != "" || a.Node.Namespace != 0:
 		return nil
 	case a.Node.neverHasValue():
-		return fmt.Errorf("is no variable in namespace 0: add the namespace, for example ns=2;%s", a.Node.identifier())
+		return fmt.Errorf("is not a variable in namespace 0: add the namespace, for example ns=2;%s", a.Node.identifier())
 	}
 	return nil
 }

@@ -183,7 +183,7 @@ func (s *Server) Close() error {
 // Endpoint returns the endpoint for an IOModule.
 func (s *Server) Endpoint() string { return "opc.tcp://" + s.Addr() }
 
-// Blackhole makes the server silent on all connections. Requests during this time are lost.
+// Blackhole makes the server unresponsive on all connections. Requests during this time are lost.
 func (s *Server) Blackhole(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -238,7 +238,7 @@ func (s *Server) delayReply(ctx context.Context) bool {
 	return !blackhole && ctx.Err() == nil
 }
 
-// responder answers the requests of one connection in order. Only Publish requests and those of workers do not delay later ones.
+// responder responds to the requests of one connection in order. Only Publish requests and those of workers do not delay later ones.
 type responder struct {
 	server     *Server
 	sending    sync.Mutex

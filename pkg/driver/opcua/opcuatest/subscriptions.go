@@ -38,7 +38,7 @@ func (s *Server) SetLimits(l Limits) {
 	s.limits = l
 }
 
-// SilenceItems stops the monitored items of the variables for whose path silent is true. Keep-alives go on. Nil ends that.
+// SilenceItems stops the monitored items of the variables for whose path the function returns true. Keep-alives go on. Nil ends that.
 func (s *Server) SilenceItems(unresponsive func(path string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +113,7 @@ func (sub *subscription) revise(l Limits, interval float64, keepAlive, lifetime 
 	return float64(sub.interval.Milliseconds())
 }
 
-// respondSubscription answers the requests for subscriptions and items, except Publish. The caller holds the lock.
+// respondSubscription responds to the requests for subscriptions and items, except Publish. The caller holds the lock.
 func (s *Server) respondSubscription(session *session, token *ua.NodeID, request ua.Request) ua.Response {
 	header := responseHeader(request, ua.StatusOK)
 	switch r := request.(type) {

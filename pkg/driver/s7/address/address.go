@@ -83,7 +83,7 @@ var (
 	timerForm      = regexp.MustCompile(`^%?[TCZ] *\d+$`)
 )
 
-// explain returns the error for a text in upper case that is not an address.
+// explain returns the error for a string in upper case that is not an address.
 func explain(text string) error {
 	switch {
 	case peripheralForm.MatchString(text):

@@ -217,7 +217,7 @@ func mirrorOf(offset int) (Position, bool) {
 	return Position{}, false
 }
 
-// EncodeText returns a text in Windows-1252 for a STRING with a declared length. The error is the rule that the text breaks.
+// EncodeText returns a string in Windows-1252 for a STRING with a declared length. The error is the rule that the text breaks.
 func EncodeText(text string, length int) ([]byte, error) {
 	var raw []byte
 	for _, character := range text {

@@ -177,7 +177,7 @@ func (d *Device) EmptyFrames(on bool) *Device { return d.locked(func() { d.empty
 // Mutate changes all bytes of each response, from the TPKT header on, with f; nil ends this.
 func (d *Device) Mutate(f func([]byte) []byte) *Device { return d.locked(func() { d.mutate = f }) }
 
-// Interceptor returns the S7 PDU that answers a request, or nil for no response. execute does what the CPU would do. An Interceptor may
+// Interceptor returns the S7 PDU that responds to a request, or nil for no response. execute does what the CPU would do. An Interceptor may
 // sleep and call the device's methods, except Stop and Close. Those of several connections run concurrently.
 type Interceptor func(request Request, execute func() []byte) []byte
 

@@ -25,21 +25,21 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// In an examination, the probe tries different reads to find the quirks of a device, such as wrong values in large reads.
+// In a diagnosis, the probe tries different reads to find the quirks of a device, such as wrong values in large reads.
 //
 // That can disturb production. All devices behind one gateway share a connection, called the line. A request that the device ignores
 // blocks the line until its timeout. Meanwhile the tags of a running Unit get no new values, and a stale value can trip an interlock,
-// which holds the Unit. So this file chooses the addresses that are safe to examine, and cancels the examination if an affected Unit
+// which holds the Unit. So this file chooses the addresses that are safe to test, and cancels the diagnosis if an affected Unit
 // starts.
 
 const (
 	// maxQuirks limits the number of quirks of a device.
 	maxQuirks = 32
-	// startPollInterval is how often an examination looks whether a Unit has started.
+	// startPollInterval is how often a diagnosis checks whether a Unit has started.
 	startPollInterval = 250 * time.Millisecond
 )
 
-// scope collects the addresses to examine. They come only from stored objects, never from the request of the user.
+// scope collects the addresses to test. They come only from stored objects, never from the request of the user.
 type scope struct {
 	channels plantconfig.Channels
 	// points has the addresses of each group; a Point is an address with its data type. keys lists the groups in the order of their
@@ -49,7 +49,7 @@ type scope struct {
 	count  int
 	// omissionReason explains why addresses are left out, or is nil.
 	omissionReason *quirk.Finding
-	// unitsToWatch are the Units that depend on the line, but are held or at rest now. The examination ends if one of them starts.
+	// unitsToWatch are the Units that depend on the line, but are held or at rest now. The diagnosis ends if one of them starts.
 	unitsToWatch sets.Set[types.NamespacedName]
 }
 
@@ -60,7 +60,7 @@ type groupKey struct {
 	inCondition bool
 }
 
-// diagnose lets the probe at an address examine a device. It ends the examination if a Unit starts that depends on the line.
+// diagnose lets the probe at an address diagnose a device. It ends the diagnosis if a Unit starts that depends on the line.
 func (r *Reader) diagnose(ctx context.Context, module *physical.IOModule, address string) (*physical.IOModuleChannels, error) {
 	s, err := r.scopeOf(ctx, module)
 	if err != nil {
@@ -103,7 +103,7 @@ func (r *Reader) awaitStart(ctx context.Context, units sets.Set[types.Namespaced
 	return ""
 }
 
-// scopeOf chooses the addresses to examine. A Unit depends on the line if it has a tag there that is a watchdog or is used in a condition.
+// scopeOf chooses the addresses to test. A Unit depends on the line if it has a tag there that is a watchdog or is used in a condition.
 // These Units decide the scope:
 //
 //	none of them can be held now              all tags of the IOModule, and its other channels
@@ -143,7 +143,7 @@ func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope
 			case !dependsOnLine:
 			// A delay on this line cannot hold the Unit through this tag.
 			case !canBeHeld(unit):
-				// A delay does no harm now, but the examination must end if the Unit starts.
+				// A delay does no harm now, but the diagnosis must end if the Unit starts.
 				s.unitsToWatch.Insert(key)
 			case !toleratesDelay(period, plantconfig.BlockingTime(spec)):
 				// Diagnose nothing, because one ignored request could make this tag stale.

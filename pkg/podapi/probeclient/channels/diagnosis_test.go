@@ -86,7 +86,7 @@ func TestDiagnosisCoversWhatUnitsAllow(t *testing.T) {
 				return
 			}
 
-			// The Unit starts during the examination.
+			// The Unit starts during the diagnosis.
 			synctest.Test(t, func(t *testing.T) {
 				reader.ask = func(ctx context.Context, _, _, _ string, _ probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 					time.Sleep(5 * time.Second)

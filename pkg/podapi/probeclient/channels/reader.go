@@ -47,7 +47,7 @@ func AskProbes(controllers *authority.ControllerClient, dial wire.Dial, c clock.
 	}
 }
 
-// Objects reads DeviceProfiles for descriptions and simulations, and Units for examinations.
+// Objects reads DeviceProfiles for descriptions and simulations, and Units for diagnoses.
 type Objects interface {
 	physicalclient.DeviceProfilesGetter
 	physicalclient.UnitsGetter
@@ -67,7 +67,7 @@ func NewReader(pods corev1client.PodsGetter, objects Objects, index *plantconfig
 	return &Reader{pods: pods, objects: objects, index: index, ask: ask, limiter: newLimiter()}
 }
 
-// Page returns a page of the channels of an IOModule. With query.Quirks, it returns the result of an examination of the device instead.
+// Page returns a page of the channels of an IOModule. With query.Quirks, it returns the result of a diagnosis of the device instead.
 func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery) (*physical.IOModuleChannels, error) {
 	if module.Spec.Protocol == physical.ProtocolSimulation {
 		if query.Quirks {

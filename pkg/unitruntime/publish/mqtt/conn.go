@@ -27,7 +27,7 @@ const (
 	pingPeriod = 5 * time.Second
 	// connectPause is the time between two connections. Some brokers accept only one in a second.
 	connectPause = time.Second
-	// keepAlive is in seconds. The broker publishes the will after 1.5 times this silence.
+	// keepAlive is in seconds. The broker publishes the will after 1.5 times this idle time.
 	keepAlive = 15
 	// chunk is the number of bytes that are written at once, and after which a response is requested.
 	chunk = 32 << 10
@@ -328,7 +328,7 @@ func (c *Conn) handle(packet *packets.ControlPacket) error {
 	}
 }
 
-// handleResponse ends the pending request that a packet answers. It returns an error if the broker has refused the request.
+// handleResponse ends the pending request that a packet responds. It returns an error if the broker has refused the request.
 func (c *Conn) handleResponse(packet *packets.ControlPacket) error {
 	i := slices.Index(c.pending, response{packet.Type, packet.PacketID()})
 	if i < 0 {

@@ -33,10 +33,10 @@ func Errorf(reason, format string, args ...any) error {
 }
 
 var (
-	errNoResponse = &Error{v1alpha1.ReasonBrokerUnreachable, "the broker does not answer"}
+	errNoResponse = &Error{v1alpha1.ReasonBrokerUnreachable, "the broker does not respond"}
 	errGarbage    = &Error{v1alpha1.ReasonBrokerRefused, "the broker sends packets that are not valid in MQTT"}
-	errVersion    = &Error{v1alpha1.ReasonBrokerRefused, "the broker refuses the version of MQTT"}
-	errClosed     = &Error{v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the log of the broker"}
+	errVersion    = &Error{v1alpha1.ReasonBrokerRefused, "the broker refuses the MQTT version"}
+	errClosed     = &Error{v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the broker's log"}
 
 	errClosed311 = &Error{v1alpha1.ReasonBrokerUnreachable,
 		"the connection was closed. See the broker's log for a forbidden topic, a packet size limit, or another client with this ID"}
@@ -60,7 +60,7 @@ func suggestVersion(err error, tried v1alpha1.MQTTVersion) error {
 		return Errorf(failure.Reason, "the broker does not speak MQTT %s. Set spec.publish.protocolVersion to %s", tried, other)
 	case errClosed, errNoResponse, errGarbage:
 		return Errorf(failure.Reason,
-			"the broker does not answer in MQTT %s. Check its port and its log, or set spec.publish.protocolVersion to %s", tried, other)
+			"the broker does not respond in MQTT %s. Check its port and its log, or set spec.publish.protocolVersion to %s", tried, other)
 	default:
 		return err
 	}
@@ -84,11 +84,11 @@ func linkError(err error) error {
 	case is[tls.RecordHeaderError](err):
 		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the broker does not use TLS at this port")
 	case is[*net.DNSError](err):
-		return Errorf(v1alpha1.ReasonBrokerUnreachable, "the name of the broker cannot be resolved")
+		return Errorf(v1alpha1.ReasonBrokerUnreachable, "the broker's host name cannot be resolved")
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
 		return errNoResponse
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return Errorf(v1alpha1.ReasonBrokerUnreachable, "no program listens at the port of the broker")
+		return Errorf(v1alpha1.ReasonBrokerUnreachable, "nothing listens on the broker's port")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return Errorf(v1alpha1.ReasonBrokerUnreachable, "there is no route to the broker")
 	default:

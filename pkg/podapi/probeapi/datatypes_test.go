@@ -1,4 +1,4 @@
-package wire_test
+package probeapi_test
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package wire_test
+package runtimeapi_test
 
 import (
 	"bytes"

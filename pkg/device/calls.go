@@ -15,8 +15,8 @@ import (
 // This file wraps the calls of a driver. It handles three problems that are not ordinary errors of the device:
 //
 //   - The driver panics. The panic becomes an error, so that the other devices keep working.
-//   - The driver is "stalled": it ignores its deadline and does not return. The device then counts as lost.
-//   - This whole process is "paused", for example for lack of CPU time. A timeout then shows nothing about the device.
+//   - The driver is stalled: it ignores its deadline and does not return. The device then counts as lost.
+//   - This whole process is paused, for example for lack of CPU time. A timeout then shows nothing about the device.
 
 const (
 	// stalledAfter is how long after its deadline a call of the driver may still run before the device counts as lost.

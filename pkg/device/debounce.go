@@ -14,7 +14,7 @@ const (
 	disconnected
 )
 
-// debounce decides whether a device is connected, so that one failed or successful exchange (a check or a read) does not flip its state.
+// debounce decides whether a device is connected, so that one failed or successful exchange does not flip its state.
 // Exchanges that measured nothing are not reported to it.
 type debounce struct {
 	connectivity connectivity

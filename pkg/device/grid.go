@@ -8,7 +8,7 @@ import (
 // gridSpacing is the distance between the moments of a Grid.
 const gridSpacing = 500 * time.Millisecond
 
-// Grid has the two moments of each second at which a program sends its periodic requests. Waking the process costs more CPU time than a
+// Grid has the two moments of each second at which a process sends its periodic requests. Waking the process costs more CPU time than a
 // request, so all devices share these moments. The first device sets them, so they differ between processes. The zero value is ready to
 // use.
 //

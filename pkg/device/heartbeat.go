@@ -76,7 +76,7 @@ type heartbeatSource struct {
 //	           ^ last change     ^ timeout/2      ^ halted: the timeout has passed, and enough readings agree
 //
 // Long pauses: between two readings that are far apart, the value can change and change back. So after a long pause of 2 s, the value must
-// be observed for 2 s more. On a slow connection (line), every pause is long, and the observation would never end. So it also ends once the
+// be observed for 2 s more. On a slow line, every pause is long, and the observation would never end. So it also ends once the
 // number of long pauses reaches requiredReadings.
 //
 // A caller can also ask for a proof of life, which is a change of the value after the time of the request.

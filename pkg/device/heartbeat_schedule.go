@@ -6,11 +6,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// This file decides when to read the heartbeat, a value that the program of a device changes all the time. Readings are usually rare,
-// because they take time on the connection (the line). They become frequent in two situations:
+// This file decides when to read the heartbeat. Readings are usually rare, because they take time on the line. They become frequent in two
+// situations:
 //
-//   - A caller wants a "proof of life", which is a change of the value after its request.
-//   - The value has stopped changing. Many equal readings are needed before the device is "halted", so that its program counts as stopped.
+//   - A caller wants a proof of life.
+//   - The value has stopped changing. Many equal readings are needed before the device counts as halted.
 //
 // The pauses vary randomly, because a bit that toggles exactly as fast as it is read would look constant.
 

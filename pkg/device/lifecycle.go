@@ -7,8 +7,8 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// This file starts and stops the goroutines of a Monitor. The polling goroutine makes one exchange (a check or a read of the device) after
-// the other. Finish lets the current exchange end normally, whereas Stop interrupts it.
+// This file starts and stops the goroutines of a Monitor. The polling goroutine makes one exchange after the other. Finish lets the current
+// exchange end normally, whereas Stop interrupts it.
 
 // EndWait is how long a device may take to close. After that the monitor abandons it.
 const EndWait = 2 * time.Second

@@ -57,7 +57,7 @@ type Options struct {
 //	disconnected ─▶ connected      after SuccessThreshold successes in a row that also span stableTime
 //
 // The owner of the Monitor, a probe or a Unit's runtime, runs the loop: wait until Due, ask the device through Call, pass the result to
-// Record, and call CheckAfter. A panic or a hanging call in the driver does not stop the program. This file uses these terms:
+// Record, and call CheckAfter. A panic or a hanging call in the driver does not stop the process. This file uses these terms:
 //
 //	exchange     a check or a read whose result the owner passes to Record
 //	failing      the last exchange has failed; the device can still count as connected

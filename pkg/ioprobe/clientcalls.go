@@ -15,9 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// This file makes the reads and writes of clients on the probe's connection to a device. The connection belongs to the device's supervisor,
-// the goroutine that checks the device. An edit of the IOModule can replace the supervisor at any time, so each call first joins the
-// current one. The calls of a hold have fewer restrictions than other calls.
+// This file makes the reads and writes of clients on the probe's connection to a device. The connection belongs to the device's supervisor.
+// An edit of the IOModule can replace the supervisor at any time, so each call first joins the current one. The calls of a hold have fewer
+// restrictions than other calls.
 
 // unitReadWindow is how long a device counts as used by Units after the last read of a runtime.
 const unitReadWindow = time.Minute
@@ -124,7 +124,7 @@ func (p *Probe) readForClient(ctx context.Context, to probeapi.Target, channels 
 	return results, nil
 }
 
-// readValues reads the present values for a user who lists the channels of a device.
+// readValues reads the current values for a user who lists the channels of a device.
 func (p *Probe) readValues(ctx context.Context, page *probeapi.ChannelPage) []reading.Result {
 	var spec v1alpha1.IOModuleSpec
 	channelsPerRead := reading.Portion

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// Many devices accept only one connection, which the probe needs for its checks. This file lets clients, mainly the runtimes of Units, use
+// Many devices accept only one connection, which the probe needs for its checks. This file lets clients, mainly Unit runtimes, use
 // that connection over HTTP. The connection belongs to the device's supervisor, which is replaced when an edit changes the IOModule's
 // settings. A request has one of three priorities:
 //

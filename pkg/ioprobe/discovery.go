@@ -22,8 +22,8 @@ const (
 	maxRetry   = 5 * time.Minute
 )
 
-// discovery asks one device for the list of its channels, the values that the device offers. That can take a minute, so it runs in its own
-// goroutine, and never delays the checks of the device. Only the supervisor's goroutine changes the fields:
+// discovery asks one device for its channel list. That can take a minute, so it runs in its own goroutine, and never delays the checks of
+// the device. Only the supervisor's goroutine changes the fields:
 //
 //	request           sets due, for example when the device has become Online
 //	discoverIfDue     clears due, sets cancel, and starts the goroutine

@@ -18,7 +18,8 @@ import (
 //   - the readers of a queue run one at a time, and none starts while a check waits or runs;
 //   - readers of conditions, such as interlocks, have their own queue. A check blocks that queue last (see beginCheck);
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
-//   - if that check gets no response either, the waiting readers fail. New readers wait for the next check, as the device may be back;
+//   - if that check gets no response either, the waiting readers fail. New readers wait for the next check, as the device may have
+//     recovered;
 //   - once the device is lost, readers fail at once.
 //
 // A device is lost once its checks have failed for its whole fault time. For a new reader:

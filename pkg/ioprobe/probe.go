@@ -32,8 +32,8 @@ type Options struct {
 	Stalls device.Stalls
 }
 
-// Probe finds out whether field devices respond. Its config has an entry for each IOModule, and each IOModule gets a supervisor: a
-// goroutine that checks the device. Many devices accept only one connection, so clients, such as the runtimes of Units, can also read and
+// Probe checks whether field devices respond. Its config has an entry for each IOModule, and each IOModule gets a supervisor: a
+// goroutine that checks the device. Many devices accept only one connection, so clients, such as Unit runtimes, can also read and
 // write through the supervisor's connection.
 //
 // An IOModule is in one of three situations:
@@ -43,7 +43,7 @@ type Options struct {
 //	has become invalid                             with the previous entry   yes
 //	was never valid, or is refused by the driver   no                        yes
 //
-// The second case exists so that a bad edit cannot keep a Unit from writing its safe values, which make its equipment safe.
+// The second case exists so that a bad edit cannot keep a Unit from writing its safe values.
 type Probe struct {
 	options Options
 	// states has the results of the checks, and catalogue has the discovered channels. Clients read both.

@@ -17,7 +17,7 @@ import (
 
 // supervisor checks the device of one IOModule periodically, and publishes the state: Unknown at first, then Online (connected) or Fault
 // (lost). The embedded Monitor counts the results and decides on the state. While the device is Online, the supervisor also reads its
-// identity and discovers its channels. Clients, such as the runtimes of Units, can use the same connection meanwhile.
+// identity and discovers its channels. Clients, such as Unit runtimes, can use the same connection meanwhile.
 //
 // With the defaults (period 1 s, timeout 1 s, fault time 5 s, success threshold 2), the state changes after at most:
 //
@@ -25,7 +25,7 @@ import (
 //	Fault to Online     9 s = 2 s until the next check + 1 s for the running check + 5 s of responses + 1 s for the last check
 //	Unknown to Online   2 s = 1 s of jitter + 1 s until the second check
 //
-// A new device that ignores the request for its identity needs one timeout more.
+// A new device that ignores the identity request needs one timeout more.
 type supervisor struct {
 	*device.Monitor
 	module        device.Module

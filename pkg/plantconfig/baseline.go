@@ -34,7 +34,7 @@ func NextBaseline(
 			Serial:  cmp.Or(first.Serial, identity.Serial),
 		}
 	}
-	// Extend the table of namespaces only from a device that is allowed for this IOModule.
+	// Extend the namespace table only from a device that is allowed for this IOModule.
 	if spec.Protocol == v1alpha1.ProtocolOPCUA && IdentitiesOf(spec, &next).Allow(identity) {
 		// Bind keeps the URI of each known index, and adds those of new indexes: [A] and the report [B, C] give [A, C].
 		extended := address.Bind(next.Namespaces, StorableNamespaces(namespaces))

@@ -9,11 +9,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// This file finds out whether an edit changes where or how tags write. Admission needs to know that, because the runtime writes some tags
-// without a command: safe values, which make outputs safe, and watchdogs, which show a device that the runtime is alive.
+// This file determines whether an edit changes where or how tags write. Admission needs to know that, because the runtime writes some tags
+// without a command: safe values and watchdogs.
 //
-// Each write gets a text key, made of its device, address and encoding. The keys before and after the edit are then compared. For example,
-// if a valve moves from coil 1 to coil 2, the key of coil 1 disappears, which shows that this coil no longer gets a safe value.
+// Each write gets a string key, made of its device, address and encoding. The keys before and after the edit are then compared. For
+// example, if a valve moves from coil 1 to coil 2, the key of coil 1 disappears, which shows that this coil no longer gets a safe value.
 
 // resolver finds where tags write. It parses the channels of each IOModule once.
 type resolver struct {

@@ -16,8 +16,7 @@ import (
 // an edit of all IOModules that refer to it.
 //
 // The edit reaches a Unit in one of two ways. Either the Unit uses an edited IOModule directly, or it uses another IOModule on the same
-// "line", which means the same host and port. For example, a longer timeout for one device behind a gateway can delay the requests to all
-// other devices behind that gateway.
+// line. For example, a longer timeout for one device behind a gateway can delay the requests to all other devices behind that gateway.
 
 // deviceEdit is an edit, expressed as the IOModules that it concerns. The keys of all maps are names of IOModules.
 type deviceEdit struct {

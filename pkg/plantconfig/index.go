@@ -21,7 +21,7 @@ import (
 //
 //	Unit <-- ControlModule --> IOModule --> DeviceProfile
 //
-// The Index also knows which IOModules share a line (a host and port), and which tags write each output of a device. Informers pass their
+// The Index also knows which IOModules share a line, and which tags write each output of a device. Informers pass their
 // events to Update, whose result tells controllers what to reconcile.
 //
 // Do not change the objects that the Index returns. Their status may be old.

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
-// Several IOModules can have the same host and port, such as the meters behind one Modbus gateway. They are then on one "line". Two kinds
+// Several IOModules can have the same host and port, such as the meters behind one Modbus gateway. They are then on one line. Two kinds
 // of pods connect to a line: probes, which check the devices, and the runtimes of the Units that use the devices. Many devices accept only
 // a few connections. This file finds the IOModules of a line, and decides whether these pods must share a connection.
 

@@ -15,11 +15,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// An IOModule declares channels, which are the named values of its device. A tag refers to a channel by its name or address, and need not
-// repeat the channel's settings. This file merges the two.
+// A tag refers to a channel by its name or address, and need not repeat the channel's settings. This file merges the two.
 //
-// A tag can also select a "part" of a channel. In "temperatures[3]" the part is "[3]", an element of an array. In "status.5" the part is
-// ".5", a bit. In "motor.Speed" the part is ".Speed", a member of a structure.
+// A tag can also select a "part" of a channel. In "temperatures[3]" the part is "[3]", an array element. In "status.5" the part is
+// ".5", a bit. In "motor.Speed" the part is ".Speed", a structure member.
 
 // Resolved is how a tag is read and written. It combines the tag's settings with those of its channel.
 type Resolved struct {
@@ -49,8 +48,8 @@ func (l Limit) In(s driver.Scaling) driver.Range { return l.Convert(l.Scaling, s
 
 // Resolve returns how a tag is read and written. The tag inherits the settings that it omits from its channel:
 //
-//   - A tag for a channel or for an element of an array inherits the word order, and the settings that suit its type (see inherit).
-//   - A tag for a bit, a byte or a member of a structure inherits only the word order.
+//   - A tag for a channel or for an array element inherits the word order, and the settings that suit its type (see inherit).
+//   - A tag for a bit, a byte or a structure member inherits only the word order.
 //   - No tag inherits the access.
 //
 // The error names the first invalid field of the tag. Even with an error, the result has the settings that could be resolved.

@@ -12,8 +12,8 @@ import (
 
 // TakenOutputs returns the tags of a Unit that would write a safe value or a command to an output that belongs to another tag.
 //
-// An output is a location in a device, such as a coil. If another tag writes the same output, that tag owns it in two cases: its
-// ControlModule is older (or it comes earlier in the same one), or it is in another Unit for which inUse returns true.
+// If another tag writes the same output, that tag owns it in two cases: its ControlModule is older (or it comes earlier in the same one),
+// or it is in another Unit for which inUse returns true.
 func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) bool) []runtimeapi.TagKey {
 	x.outputsMu.Lock()
 	defer x.outputsMu.Unlock()

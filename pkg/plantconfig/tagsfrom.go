@@ -89,7 +89,7 @@ func (s Source) matches(channel *v1alpha1.Channel) bool {
 	return channel.Access != v1alpha1.AccessWrite && wildcard.Patterns(s.Channels).Match(channel.Name)
 }
 
-// tagOf returns the tag for a channel or an element of an array.
+// tagOf returns the tag for a channel or an array element.
 func (s Source) tagOf(name string) Tag {
 	return Tag{
 		TagKey:   runtimeapi.TagKey{ControlModule: s.ControlModule, Name: s.Prefix + name},

@@ -172,8 +172,7 @@ func (r *Runtime) Stop() {
 }
 
 // AwaitEnd is called when the pod is asked to terminate, and returns when the process may exit. See outputs.Outputs.AwaitEnd. An active
-// runtime also steps down. Otherwise the next runtime would have to wait until this one's lease, its permission to start equipment,
-// expires.
+// runtime also steps down. Otherwise the next runtime would have to wait until this one's lease expires.
 func (r *Runtime) AwaitEnd(ctx context.Context) {
 	r.outputs.AwaitEnd(ctx)
 	if r.outputs.IsActiveRuntime() && ctx.Err() == nil {

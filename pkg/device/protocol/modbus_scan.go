@@ -112,7 +112,7 @@ func (s *unitSearch) describe(ctx context.Context, id uint8) v1alpha1.FoundDevic
 	device := v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolModbus, Endpoint: s.endpoint, UnitID: ptr.To(int32(id))}
 	device.Identity = s.identify(ctx)
 	if s.current == nil {
-		// The unit has ignored the request for its identity, and adaptToTimeouts has released it. A new check opens it again.
+		// The unit has ignored the identity request, and adaptToTimeouts has released it. A new check opens it again.
 		if err := s.check(ctx, id); err != nil {
 			return device
 		}

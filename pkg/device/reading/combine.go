@@ -33,8 +33,7 @@ const (
 	maxAttempts = 5
 )
 
-// Read returns a sample for each of Channels. The first samples are those of the points, combined with their related channels: the
-// Exponent, which has the value's power of ten, and the Whole, which contains the value's bits.
+// Read returns a sample for each of Channels. The first samples are those of the points, combined with their related channels.
 //
 // A value and its related channels must be from the same time, or the value could be wrong by a factor of ten. If they came in different
 // responses, Read reads the value again, and checks that the related channels are the same before and after.

@@ -15,7 +15,7 @@ import (
 )
 
 // A Logix controller has a list of symbols: its tags, its programs, and internal objects. Each program has its own list. This file reads
-// these lists for the discovery of channels.
+// these lists for channel discovery.
 
 // Attributes of symbols (1756-PM020, "Symbol object").
 const (

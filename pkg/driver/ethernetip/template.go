@@ -12,7 +12,7 @@ import (
 )
 
 // For a tag that is a structure, a Logix controller lists only the ID of a template. The template has the names and types of the members.
-// This file reads templates for the discovery of channels.
+// This file reads templates for channel discovery.
 
 // Attributes of templates.
 const (

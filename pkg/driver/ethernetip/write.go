@@ -160,12 +160,12 @@ func (d *device) writeWhole(ctx context.Context, channel driver.Channel, at addr
 // writesDespiteFailedRead reports whether a write is sent although the read before it failed with err. A device that refuses or ignores
 // reads may still take a safe value.
 func (d *device) writesDespiteFailedRead(ctx context.Context, err error) bool {
-	// A hold goes on after a refusal such as "busy". A configuration error is excluded, because it shows that the address or the type is
+	// A hold continues after a refusal such as "busy". A configuration error is excluded, because it shows that the address or the type is
 	// wrong.
 	if deviceRefused(err) && driver.ReasonOf(err) != driver.ReasonConfigurationError {
 		return driver.OptionsOf(ctx).Hold
 	}
-	// If the read got no response, a hold goes on only if the device has responded to its last check.
+	// If the read got no response, a hold continues only if the device has responded to its last check.
 	return d.tracker.WritesUnread(ctx, err)
 }
 

@@ -61,7 +61,7 @@ func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, 
 	spentOnReads := outOfTime && w.reads > 1
 	if spentOnReads && driver.OptionsOf(ctx).Hold {
 		// The device responds, but the reads take so long that each retry may run out of time too. Report a configuration error, so that
-		// the hold goes on with its next output.
+		// the hold continues with its next output.
 		return driver.ConfigurationError("not written: the reads of %s took all the time. Raise probe.timeout", plan.Block)
 	}
 	return err

@@ -29,8 +29,8 @@ const (
 	// An attempt to open a session may take openTimeouts times the request timeout, plus the computing time for the slowSteps. A call that
 	// waits for the attempt still ends after its own timeout.
 	openTimeouts = 10
-	// slowSteps is the number of steps in which a server may compute for long: opening two channels (the first is for the list of
-	// endpoints), CreateSession and ActivateSession.
+	// slowSteps is the number of steps in which a server may compute for long: opening two channels (the first is for the endpoint list),
+	// CreateSession and ActivateSession.
 	slowSteps = 4
 )
 

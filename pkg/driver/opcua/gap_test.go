@@ -34,7 +34,7 @@ func TestConcurrentReadsResumeOneTimeoutAfterAGap(t *testing.T) {
 	}
 }
 
-// becomesGood reads a channel again and again, and reports whether it is Good before a deadline.
+// becomesGood reads a channel repeatedly, and reports whether it is Good before a deadline.
 func (p *plant) becomesGood(channel driver.Channel, deadline time.Time) bool {
 	for time.Now().Before(deadline) {
 		samples, err := p.device.Read(p.t.Context(), []driver.Channel{channel})

@@ -14,7 +14,7 @@ import (
 // timeout, connects without a backoff, and writes nodes that it cannot read.
 
 // holdLasts is how long the open session keeps using the timeout of a hold after the hold's last call. An IOModule may have a much shorter
-// timeout than the hold. Without this rule, its ordinary calls would time out and close the session again and again.
+// timeout than the hold. Without this rule, its ordinary calls would time out and close the session repeatedly.
 const holdLasts = 15 * time.Second
 
 // holdTimeout returns the hold's timeout for use on the open session, or zero if there was no recent hold. The hold's call may itself take

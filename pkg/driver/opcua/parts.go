@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
-// An address can name a part of a node's value: an element of an array, a member of a structure, or a bit. A location records which node
+// An address can name a part of a node's value: an array element, a structure member, or a bit. A location records which node
 // has that part. This file caches the locations that locate.go has found, and extracts a part from the value of its node.
 
 // retryAfter is when a session searches again for an address that it did not find.
@@ -25,7 +25,7 @@ type location struct {
 	parts []address.Part
 	// wholeArray is true if the server ignores index ranges, and so returns and overwrites the whole array.
 	wholeArray bool
-	// layout describes how the node's structure is encoded. It is nil unless the address names a member of a structure.
+	// layout describes how the node's structure is encoded. It is nil unless the address names a structure member.
 	layout *layout
 	// refused is the reason why the address has no value, or nil. A refusal expires at until, and the session then searches again.
 	refused *driver.Error
@@ -146,7 +146,7 @@ func (p *location) part(v variant) (_ variant, err error) {
 	return v, err
 }
 
-// elementAt returns an element of an array. selectedByServer is true if the server should have returned only that element.
+// elementAt returns an array element. selectedByServer is true if the server should have returned only that element.
 func elementAt(v variant, part address.Part, selectedByServer bool) (variant, error) {
 	elements, isArray := v.value.([]any)
 	// Some servers return arrays of Byte as a ByteString, because both have the same structure (OPC 10000-4, 5.11.4).

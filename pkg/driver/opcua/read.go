@@ -14,7 +14,7 @@ import (
 )
 
 // This file turns the channels of a read into OPC UA attributes, and their values into samples. Two things complicate that:
-//   - An address can name a part of a node: an array element, a member of a structure, or a bit. The driver must first ask the server which
+//   - An address can name a part of a node: an array element, a structure member, or a bit. The driver must first ask the server which
 //     node has that part. The result is called a location, and the session caches it. A whole node usually has a nil location.
 //   - A download of a new PLC program can renumber the namespaces or change the layout of a structure while the session stays open. The
 //     driver would then return wrong values. So each read also checks that these are unchanged (readChecked).

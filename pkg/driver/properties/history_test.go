@@ -59,7 +59,7 @@ func (h *history) newValue() uint16 {
 	return h.last
 }
 
-// measure returns the present value of a point.
+// measure returns the current value of a point.
 func (h *history) measure(p point) uint16 {
 	value := h.newValue()
 	h.mu.Lock()

@@ -91,7 +91,7 @@ func (r reading) storeOrSplit(ctx context.Context, blocks []block, items []item,
 			r.refuse(refused, b)
 		case time.Since(b.refusedAt) < splitEvery && driver.ReadOptionsOf(ctx).Purpose == driver.ForUnit:
 			// This block has only values that the CPU has recently refused one by one, so splitting it would only cost requests. Only the
-			// periodic reads of a Unit take this shortcut. Other reads always find out the present state. An ordinary block
+			// periodic reads of a Unit take this shortcut. Other reads always find out the current state. An ordinary block
 			// never gets here, because its refusedAt is zero.
 			r.refuse(refused, b)
 		default:

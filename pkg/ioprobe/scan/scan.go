@@ -1,5 +1,5 @@
 // Package scan looks once for field devices at declared addresses and ports (requirement F-08). It reads only identities and lists of
-// SunSpec models. From a Modbus unit it first reads one register, because many units do not know the request for the identity, and some
+// SunSpec models. From a Modbus unit it first reads one register, because many units do not know the identity request, and some
 // never respond to it.
 package scan
 

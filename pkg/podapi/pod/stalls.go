@@ -22,7 +22,7 @@ const (
 )
 
 // StallDetector detects when this process was paused, for example by CPU throttling. A response may have arrived meanwhile, so a timeout
-// is then no fault of the device. The detector runs a short timer again and again, and a late beat of that timer shows a pause.
+// is then not a device fault. The detector runs a short timer repeatedly, and a late beat of that timer shows a pause.
 // It beats only during calls to devices, and only as often as they need: a call to an unresponsive device is almost always pending.
 type StallDetector struct {
 	clock clock.PassiveClock

@@ -22,7 +22,7 @@ const OutcomeSwitchover = "Switchover"
 // Event is something that has happened at the equipment. Its fields are those of a v1alpha1.JournalRecord.
 //
 // Two events of the type Gap only help the server to find times without records:
-//   - The action Began means that the runtime observes the Unit from Until on. At is the time up to which the previous program in the pod
+//   - The action Began means that the runtime observes the Unit from Until on. At is the time up to which the previous process in the pod
 //     has recorded, or zero.
 //   - The action Ended means that the runtime has recorded its last event.
 type Event struct {

@@ -92,10 +92,10 @@ func (a *alarm) reset(at time.Time) {
 	*a = alarm{delay: a.delay, ended: a.ended}
 }
 
-// resume merges the last occurrence of the previous runtime, the pod that this runtime replaces, with this runtime's own measurements. The
-// occurrence goes on unless this runtime has measured its end, so operators do not get the same alarm twice.
+// resume merges the last occurrence of the previous runtime with this runtime's own measurements. The occurrence continues unless this
+// runtime has measured its end, so operators do not get the same alarm twice.
 //
-// A new runtime often begins as a standby, which already measures while the previous runtime is in charge. restarted is true if there was
+// A new runtime often begins as a standby, which already measures while the previous runtime is active. restarted is true if there was
 // no such overlap.
 func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	continued := occurrence{since: previous.Since, cause: previous.Cause}

@@ -19,14 +19,14 @@ import (
 // values.
 const firstComparisonWindow = 15 * time.Second
 
-// entry is the last occurrence of an alarm. An occurrence is one period in which the alarm is active, and has its own ID.
+// entry is the last occurrence of an alarm. Each occurrence has its own ID.
 //
 // This file keeps the entries in step with the measurements. An occurrence goes to two places: the runtime records its beginning and end as
 // events for the journal, and the server stores it as an Alarm object for operators. When the server has stored the end, it dismisses the
 // occurrence, and the entry is deleted. All methods need List.updateMu.
 //
-// The previous runtime is the pod that this one replaces. This runtime is a standby until List.standbyAt, and continues that pod's
-// occurrences from List.resumedAt, when the server first sends its Alarms (takeover.go).
+// This runtime is a standby until List.standbyAt, and continues the previous runtime's occurrences from List.resumedAt, when the server
+// first sends its Alarms (takeover.go).
 type entry struct {
 	runtimeapi.Alarm
 	// listedAt is when this runtime has found the occurrence. It is zero for an occurrence of the previous runtime.
@@ -62,7 +62,7 @@ func (l *List) collect() {
 }
 
 // mayStillBeLost reports whether an entry is a ValueLost that this runtime cannot evaluate now. ValueLost means that a device no longer has
-// a written value, and only the runtime in charge compares these values. So the absence of the alarm proves nothing just after this runtime
+// a written value, and only the active runtime compares these values. So the absence of the alarm proves nothing just after this runtime
 // has taken over, or after it has stepped down in favour of the next runtime.
 func (l *List) mayStillBeLost(e *entry, steppedDown bool, now time.Time) bool {
 	if e.Reason != v1alpha1.ReasonValueLost {

@@ -25,7 +25,7 @@ const provisionalDelay = runtimeapi.Lease
 // runtime publishes them by MQTT in its place, so that operators still learn of holds and failed devices.
 //
 // For example, the server stops responding at 0 s, and the runtime holds the Unit at 60 s. The runtime publishes the alarm Held a few
-// seconds later. The server is back at 300 s. The runtime keeps the alarm until 320 s, so that the server has time to raise its own.
+// seconds later. The server recovers at 300 s. The runtime keeps the alarm until 320 s, so that the server has time to raise its own.
 type provisional struct {
 	// since is when the runtime first saw the problem.
 	since time.Time

@@ -9,13 +9,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// An occurrence is one period in which an alarm is active, and an entry is the last occurrence of an alarm. To record an occurrence means
-// to add its beginning and end to the journal. All methods in this file need List.updateMu.
+// All methods in this file need List.updateMu.
 //
 // When this runtime replaces another runtime pod, it continues that pod's occurrences, so that operators do not get the same alarm twice.
 // It often begins as a standby, which measures but records nothing:
 //
-//	standby ........ | in charge, waiting for the server's Alarms | in charge
+//	standby ........ | active, waiting for the server's Alarms    | active
 //	                 ^ List.standbyAt                             ^ List.resumedAt
 //
 // Each of the two times is zero until it has happened. An occurrence that begins before standbyAt, and ends between the two, is called

@@ -38,7 +38,8 @@ func (m *Monitor) applyCounter() {
 	m.counter.tag = when.Tag
 	m.counter.kind = when.Counter
 	m.counter.limit = *when.Above
-	// If another device switches the equipment, the flow can go on while the meter has no power. The counter then checks for missed flow.
+	// If another device switches the equipment, the flow can continue while the meter has no power. The counter then checks for missed
+	// flow.
 	m.counter.onSeparateDevice = !m.switchesEquipment(when.Tag)
 	m.counter.follow(m.run)
 }
@@ -52,7 +53,7 @@ func (m *Monitor) switchesEquipment(tag string) bool {
 	})
 }
 
-// followCounter passes the present run to the counter.
+// followCounter passes the current run to the counter.
 func (m *Monitor) followCounter(previous isa88.State) {
 	c := m.counter
 	if c == nil {
@@ -119,7 +120,7 @@ func (m *Monitor) countReadings(readings []values.Reading) []values.Reading {
 	return readings
 }
 
-// mayComplete reports whether completeWhen can end the run in the present state.
+// mayComplete reports whether completeWhen can end the run in the current state.
 func (m *Monitor) mayComplete() bool {
 	switch {
 	case m.completion.tolerated:
@@ -197,7 +198,7 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 		// The sequence will clear the meter. Pause until then, so that the reset is not mistaken for a faulty meter.
 		count = inPhase(count, v1alpha1.CountPaused)
 	case count.Phase != v1alpha1.CountCounting:
-		// The count is new or paused. Continue from the meter's present value.
+		// The count is new or paused. Continue from the meter's current value.
 		count = c.resumed(count)
 	}
 	return &count.RunCount

@@ -12,7 +12,7 @@ import (
 )
 
 // describe returns the message for a condition that is met, such as "tank/level was 93 %, above 90 for 2s". It has the past tense,
-// because it is stored, and users read it beside the present value.
+// because it is stored, and users read it beside the current value.
 func (m *Monitor) describe(w *watch) string {
 	if delay := w.condition.Delay(); delay > 0 {
 		return m.describeValues(w) + " for " + delay.String()

@@ -79,7 +79,7 @@ func (m *Monitor) needsEvent(i *interlock) bool {
 	return true
 }
 
-// eventOf returns the event for the present state of an interlock.
+// eventOf returns the event for the current state of an interlock.
 func (m *Monitor) eventOf(i *interlock, now time.Time) runtimeapi.Event {
 	event := runtimeapi.Event{Type: v1alpha1.RecordInterlock, Action: v1alpha1.ActionCleared, Subject: i.name}
 	switch {

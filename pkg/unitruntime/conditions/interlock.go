@@ -66,7 +66,7 @@ func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) 
 	return i
 }
 
-// armed reports whether the interlock can trip in the present state of the Unit.
+// armed reports whether the interlock can trip in the current state of the Unit.
 func (i *interlock) armed(run Run) bool {
 	if !i.whileRunning {
 		return true

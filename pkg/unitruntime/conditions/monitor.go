@@ -32,7 +32,7 @@ type Run struct {
 	ID string
 	// Count is the metered amount of the run that the server has stored, or nil.
 	Count *v1alpha1.RunCount
-	// Active is true if this runtime is in charge of the Unit, and false in a standby. Unwatched is true if for some time neither the
+	// Active is true if this is the Unit's active runtime, and false in a standby. Unwatched is true if for some time neither the
 	// server nor a runtime has watched the run, as after a power failure.
 	Active, Unwatched bool
 	Parameters        []v1alpha1.ParameterValue
@@ -92,7 +92,7 @@ type Monitor struct {
 	reads sync.WaitGroup
 
 	mu sync.Mutex
-	// set has the present config and its devices. Config.Hash is empty while the runtime has no config.
+	// set has the current config and its devices. Config.Hash is empty while the runtime has no config.
 	set *values.Set
 	run Run
 	// logic has the conditions and sequences of the config, with the parameters of the run filled in.
@@ -215,7 +215,7 @@ func (m *Monitor) record(readings []values.Reading) {
 	}
 }
 
-// Evaluate brings all conditions up to date with the Unit's state and the present time, records trips in the journal, and returns the
+// Evaluate brings all conditions up to date with the Unit's state and the current time, records trips in the journal, and returns the
 // verdict. The caller must act on each verdict, because a short trip appears in only one.
 func (m *Monitor) Evaluate(run Run) Verdict {
 	m.mu.Lock()
@@ -270,7 +270,7 @@ func (m *Monitor) reportTrips(verdict *Verdict, now time.Time) {
 }
 
 // updateTrip trips an interlock that has had bad quality for too long, and removes a trip that is over. Trips by a value happen in record.
-// An interlock that is not armed does not apply in the Unit's present state, and has no trip.
+// An interlock that is not armed does not apply in the Unit's current state, and has no trip.
 func (m *Monitor) updateTrip(i *interlock, armed bool, now time.Time) {
 	bad := m.updateQualityTimers(i, now)
 	isBad := bad.path != ""

@@ -11,7 +11,7 @@ const (
 	maxJump = 3
 )
 
-// pace is how fast a counter, such as a flow meter, has risen in the present run. It shows when the flow has ended, and whether the meter
+// pace is how fast a counter, such as a flow meter, has risen in the current run. It shows when the flow has ended, and whether the meter
 // has missed a part of the flow.
 type pace struct {
 	// step and previousStep are the last two rises. Both are kept, because an extra reading can split the rise of one period in two.

@@ -88,7 +88,7 @@ func (m *Monitor) continueProgress() {
 		for _, count := range m.previousCounts {
 			m.counter.merge(count)
 		}
-		// Check the inherited count against the present run and config. For example, it may be from another meter.
+		// Check the inherited count against the current run and config. For example, it may be from another meter.
 		m.counter.follow(m.run)
 	}
 	m.previousDelays = nil

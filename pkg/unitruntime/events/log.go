@@ -243,7 +243,7 @@ func gap(from, until time.Time, message string) runtimeapi.Event {
 	return runtimeapi.Event{Type: v1alpha1.RecordGap, Action: v1alpha1.ActionUnobserved, At: from, Until: until, Message: message}
 }
 
-// noteAlive notes that the process runs, and returns the present time. Run calls it several times a second, so a pause of more than
+// noteAlive notes that the process runs, and returns the current time. Run calls it several times a second, so a pause of more than
 // maxPause means that the process was frozen, and is recorded as a gap. The other methods call it too, because any of them may be the first
 // to run after the freeze.
 func (l *Log) noteAlive() time.Time {

@@ -78,8 +78,8 @@ func (r *recorder) recordAlarmEvent(event queue.Sample) {
 	}
 }
 
-// allAlarms returns an event with the present state of each alarm, for new subscribers. These events bypass the queue, where a flood
-// would displace the history. Older events from the queue may follow them, but the last event of an alarm is always its present state.
+// allAlarms returns an event with the current state of each alarm, for new subscribers. These events bypass the queue, where a flood
+// would displace the history. Older events from the queue may follow them, but the last event of an alarm is always its current state.
 func (r *recorder) allAlarms() []change {
 	r.mu.Lock()
 	all := r.alarms

@@ -20,7 +20,7 @@ const (
 // plainJSON implements format for JSON on the topics state, values, history and alarms. All messages have QoS 1.
 // It builds its payloads by appending, because a Unit can publish 100,000 values a second.
 //
-// A connection begins with a birth, which sends the present values of all tags. Changes follow, in one message for each group: the tags of
+// A connection begins with a birth, which sends the current values of all tags. Changes follow, in one message for each group: the tags of
 // a ControlModule, or the Unit's own values (unitGroup). The broker retains only the topic state. So values and alarms are repeated
 // regularly for subscribers that join later.
 type plainJSON struct {
@@ -83,7 +83,7 @@ func (f *plainJSON) data(group int, changes []change, historical bool) error {
 	if group != unitGroup {
 		return f.publishChanges(group, changes, historical)
 	}
-	// The Unit's own changes go to up to three topics: its alarms, its other values, and its present state.
+	// The Unit's own changes go to up to three topics: its alarms, its other values, and its current state.
 	if err := f.publishAlarms(changes, historical); err != nil {
 		return err
 	}

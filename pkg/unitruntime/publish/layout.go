@@ -22,7 +22,7 @@ const (
 	parametersIndex
 	stopFailedIndex
 	alarmCountIndex
-	// alarmIndex is the metric Alarm. It carries one event for each change of an alarm, and has no present value.
+	// alarmIndex is the metric Alarm. It carries one event for each change of an alarm, and has no current value.
 	alarmIndex
 	firstTagIndex
 )

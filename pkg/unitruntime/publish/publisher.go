@@ -4,7 +4,7 @@
 //
 // The runtime waits only for the recorder, which never waits for the network.
 //
-// The terms are those of Sparkplug: a metric is a published value, and a birth is the set of messages with all present values.
+// The terms are those of Sparkplug: a metric is a published value, and a birth is the set of messages with all current values.
 package publish
 
 import (

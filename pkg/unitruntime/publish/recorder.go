@@ -46,10 +46,10 @@ type recorder struct {
 	sourceTimes sourceTimes
 	queue       queue.Queue
 	target      target
-	// queueing is true while the Unit has a target, and this runtime is in charge of the Unit (isActiveRuntime). Otherwise changes only
+	// queueing is true while the Unit has a target, and this is the Unit's active runtime (isActiveRuntime). Otherwise changes only
 	// update latest.
 	isActiveRuntime, queueing bool
-	// sampledAt is when snapshot or repeat last stamped samples with the present time. Later changes should not carry an earlier time.
+	// sampledAt is when snapshot or repeat last stamped samples with the current time. Later changes should not carry an earlier time.
 	sampledAt int64
 	// alarms are the Unit's current alarms. The slice is replaced but never modified, so it can be used after the lock is released.
 	alarms []runtimeapi.StoredAlarm
@@ -253,7 +253,7 @@ func (r *recorder) enqueue(index int, newUnit bool) {
 	}
 }
 
-// markPublished centres the deadband on the present value.
+// markPublished centres the deadband on the current value.
 func (t *tracked) markPublished() {
 	if t.deadband > 0 {
 		t.published, _ = numberOf(&t.Sample)
@@ -286,7 +286,7 @@ func numberOf(s *queue.Sample) (number float64, ok bool) {
 	}
 }
 
-// snapshot fills a view with the latest samples, stamped with the present time. The changes in the queue are older than the snapshot, so
+// snapshot fills a view with the latest samples, stamped with the current time. The changes in the queue are older than the snapshot, so
 // they become the backlog, which is sent as history. snapshot returns false if the view's target is no longer the current target.
 func (r *recorder) snapshot(v *view) (ok bool) {
 	r.mu.Lock()
@@ -327,7 +327,7 @@ func (r *recorder) repeatFrom(first int, age time.Duration) (more bool) {
 		t := &r.latest[index]
 		clockWentBack := t.Time > now
 		due := now-t.Time >= age.Milliseconds() || clockWentBack
-		// Skip the metric Alarm, because it carries events, and has no present value to repeat.
+		// Skip the metric Alarm, because it carries events, and has no current value to repeat.
 		if due && index != alarmIndex {
 			r.sampledAt = now
 			t.Time = now

@@ -13,15 +13,15 @@ import (
 )
 
 // This file sends a Unit's queued changes over one MQTT connection. After an outage, a consumer (a subscriber, such as a historian) first
-// gets the present values, and then the changes that it has missed. The terms are:
+// gets the current values, and then the changes that it has missed. The terms are:
 //
 //	metric    a published tag, or a part of the Unit's state
 //	group     the metrics of one ControlModule, or of the Unit itself
-//	birth     the messages with the present values of all metrics
+//	birth     the messages with the current values of all metrics
 //	live      a change from after the last birth
 //	backlog   the queued changes from before the last birth, which are replayed as historical
 //	block     a piece of the queue with many changes
-//	view      the session's copy of the present values, as the consumer knows them
+//	view      the session's copy of the current values, as the consumer knows them
 
 const (
 	// batchPeriod is the longest time for which changes are collected for one message.
@@ -52,7 +52,7 @@ type format interface {
 	start(*sender) error
 	// poll returns whether the consumer takes messages now, and whether it has asked for a birth since the last one.
 	poll() (ready, rebirth bool)
-	// birth sends the present values of all metrics. A consumer needs them before it can use changes.
+	// birth sends the current values of all metrics. A consumer needs them before it can use changes.
 	birth() error
 	// data sends changes of one group. The list may be empty. Live changes are already applied to the view; historical changes never are.
 	data(group int, changes []change, historical bool) error
@@ -245,7 +245,7 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 	return batch, s.format.caughtUp()
 }
 
-// birthDue reports whether the consumer must get all present values now. requested is true if it has asked for them.
+// birthDue reports whether the consumer must get all current values now. requested is true if it has asked for them.
 func (s *session) birthDue(requested bool, now time.Time) bool {
 	otherLayout, droppedChanges := s.recorder.outdated(s.view)
 	if otherLayout {

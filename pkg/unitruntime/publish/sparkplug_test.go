@@ -54,7 +54,7 @@ func TestRefusedDialsDoNotAdvanceBdSeq(t *testing.T) {
 	})
 }
 
-// A requested birth has the present time also for values that have not changed.
+// A requested birth has the current time also for values that have not changed.
 //
 // Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#89: constant tags stayed stale after Rebirth)
 func TestRebirthHasAllValuesWithFreshTimes(t *testing.T) {

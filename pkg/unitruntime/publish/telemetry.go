@@ -8,7 +8,7 @@ import (
 )
 
 // telemetry implements format for brokers that allow only one topic, and disconnect a client that uses any other. So it has no MQTT will
-// and no retained state, and the names of ControlModules are in the payload. The JSON has the form that ThingsBoard expects:
+// and no retained state, and ControlModule names are in the payload. The JSON has the form that ThingsBoard expects:
 //
 //	[{"ts":1767225600000,"values":{"pump/speed":1480,"pump/current/quality":"Bad"}}]
 type telemetry struct {
@@ -18,7 +18,7 @@ type telemetry struct {
 
 func (f *telemetry) will() mqtt.Message { return mqtt.Message{} }
 
-// birth sends the present values as changes, with newStatus so that each includes its quality. It skips the metric Alarm, which has only
+// birth sends the current values as changes, with newStatus so that each includes its quality. It skips the metric Alarm, which has only
 // events. The session sends all alarms directly afterwards, so their period of repetition (listedAt) restarts.
 func (f *telemetry) birth() error {
 	f.listedAt = f.clock.Now()

@@ -8,8 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// With an OPC UA subscription, one read returns the present value of a tag, and also the changes since the previous read. The store keeps
-// only the present value. This file passes the changes on, so that a short spike still reaches interlocks, alarms and MQTT.
+// With an OPC UA subscription, one read returns the current value of a tag, and also the changes since the previous read. The store keeps
+// only the current value. This file passes the changes on, so that a short spike still reaches interlocks, alarms and MQTT.
 
 // AddChangeObserver adds a function that gets the Good values that a subscription has reported between two reads, for tags that have an
 // alarm or are in a condition. They may be older than the last reading. Call it before the first read. The function must not block.
@@ -34,7 +34,7 @@ func (c *cell) convertChanges(sample *driver.Sample, requestedAt time.Time) (cha
 }
 
 // announceTransients sends transients to the store's subscribers, without storing them. Transients are the changes that transientsOf has
-// selected. If the result is valueChanged, the caller must announce the present value again, even if that value is unchanged. Otherwise the
+// selected. If the result is valueChanged, the caller must announce the current value again, even if that value is unchanged. Otherwise the
 // subscribers would keep the last transient.
 func (s *Store) announceTransients(c *cell, transients []Reading, now instant) changeKind {
 	if len(transients) == 0 || !c.announced.Good() {
@@ -54,7 +54,7 @@ func (s *Store) announceTransients(c *cell, transients []Reading, now instant) c
 }
 
 // transientsOf returns the changes that a subscriber would miss if it got only the result of each read. For a bool or a string, these are
-// all changes before the present value. For a number, they are only the peaks, so that noise does not multiply the messages.
+// all changes before the current value. For a number, they are only the peaks, so that noise does not multiply the messages.
 func (c *cell) transientsOf(changes []Reading, sample *driver.Sample) []Reading {
 	if len(changes) == 0 {
 		return nil
@@ -66,7 +66,7 @@ func (c *cell) transientsOf(changes []Reading, sample *driver.Sample) []Reading 
 		}
 		return changes
 	}
-	// A peak must lie outside three values: the subscription's value before the changes, the stored value, and the present value. The first
+	// A peak must lie outside three values: the subscription's value before the changes, the stored value, and the current value. The first
 	// two differ if a read outside the schedule has updated the store in between.
 	before, _, _ := c.tag.Convert(sample.Changes.Before)
 	return peaksOutside(changes, before, c.value, present)

@@ -66,8 +66,8 @@ func (r *reader) endConcurrent(read *groupRead) {
 	defer driver.Recycle(r.Driver, read.samples)
 	r.concurrent.busy = false
 	if r.State().Failing {
-		// Discard the result: it is older than the device's failure, or has the same cause. All groups are read again when the device is
-		// back.
+		// Discard the result: it is older than the device's failure, or has the same cause. All groups are read again when the device has
+		// recovered.
 		return
 	}
 	// Make the tags of a failed read Bad, and ask for a check. ReasonNotMeasured, as for a canceled read, is no fault of the device.

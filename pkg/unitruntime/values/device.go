@@ -47,7 +47,7 @@ type Device struct {
 	options  *Options
 	source   *source
 	settings atomic.Pointer[settings]
-	// wake notifies of new tags, and that the device is back.
+	// wake notifies of new tags, and that the device has recovered.
 	wake notify.Broadcaster
 	// These are texts for the reported state, or nil before the first read or check.
 	unreadableTags, oldTags, subscriptionProblem atomic.Pointer[string]

@@ -58,7 +58,7 @@ func pendingError(samples []driver.Sample) error {
 //
 // The health gets worse in three stages, and one read with a value ends them all:
 //   - Some reads fail. Only failures grows.
-//   - No tag delivers a value. gap begins and failure is set. The Unit cannot start, but a run goes on.
+//   - No tag delivers a value. gap begins and failure is set. The Unit cannot start, but a run continues.
 //   - That lasts for the IOModule's fault time. unreadable is set, which holds a running Unit.
 type health struct {
 	// failures counts the failed reads since the last successful read.

@@ -96,7 +96,7 @@ func (d *Device) Verify(ctx context.Context, path driver.Device) error {
 }
 
 // VerifyRecent is a cheaper Verify for frequent writes. While the device works, it trusts a recent identity, and does not ask a device
-// again that has ignored the request for its identity.
+// again that has ignored the identity request.
 func (d *Device) VerifyRecent(ctx context.Context) error {
 	known := d.currentIdentity()
 	worthAsking := !known.unresponsive && d.options.Clock.Since(known.requestedAt) >= recentIdentity

@@ -44,7 +44,7 @@ func oldTags(groups []*group) string {
 	var first string
 	var count int
 	for _, g := range groups {
-		// Report a group that has been too old again and again for oldAfter, or whose read runs out of time (unfinished). A group in which
+		// Report a group that has been too old repeatedly for oldAfter, or whose read runs out of time (unfinished). A group in which
 		// all tags fail does not count as old, because its tags are reported as unreadable.
 		old := g.ageing.until.Sub(g.ageing.since) >= oldAfter && g.failedTags.count < len(g.tags)
 		if !old && !g.unfinished {

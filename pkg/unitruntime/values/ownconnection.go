@@ -93,9 +93,9 @@ func (p *sharedPath) keepLogin(own driver.Device) {
 
 // awaitRedial pauses after the device has refused the connection. It returns false if the call should give up instead of trying again.
 //
-// All calls try again until the device counts as lost, which means that it has failed for its fault time. After that, only two kinds do:
-// the calls of a hold, and checks, which notice that the device is back. Even a check gives up if the device was unresponsive in its last
-// turn, because each further timeout would occupy the connection that the other runtimes need.
+// All calls try again until the device counts as lost. After that, only two kinds do: the calls of a hold, and checks, which notice that
+// the device has recovered. Even a check gives up if the device was unresponsive in its last turn, because each further timeout would
+// occupy the connection that the other runtimes need.
 func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	forHold := driver.OptionsOf(ctx).Hold
 	mayRecover := kind == checkCall && !p.unresponsive.Load()

@@ -45,8 +45,8 @@ func (d *Device) Range(ctx context.Context, t *config.Tag) []plantconfig.Limit {
 	return d.readRanges(ctx, []*config.Tag{t})[t.TagKey]
 }
 
-// followProperties reads the ranges of the writable tags when the tags change, when the device is back, and every rangesPeriod. It reads
-// the units of tags that declare none once.
+// followProperties reads the ranges of the writable tags when the tags change, when the device has recovered, and every rangesPeriod. It
+// reads the units of tags that declare none once.
 func (d *Device) followProperties(ctx context.Context) {
 	if !d.hasProperties() {
 		return

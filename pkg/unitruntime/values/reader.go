@@ -23,7 +23,7 @@ const pendingRetry = 100 * time.Millisecond
 //   - Urgent groups have the tags that must not wait, such as those of interlocks.
 //   - A check is a short request that shows whether the device responds. With some protocols it also shows whether the device's program
 //     runs (reportsState). State(), in contrast, is the state of the connection.
-//   - A device is failing if its last read or check has failed, and lost if that has gone on for its fault time.
+//   - A device is failing if its last read or check has failed, and lost if that has lasted for its fault time.
 //
 // The goroutine of run owns the fields, and makes the checks and the urgent reads. These must not wait for a long read. So if a device has
 // urgent groups or reports whether its program runs, a second goroutine, readConcurrently, reads the other groups.
@@ -171,7 +171,7 @@ func (r *reader) round(ctx context.Context) {
 			return
 		}
 	}
-	// The device is back. It may have been replaced meanwhile, and all its values are old.
+	// The device has recovered. It may have been replaced meanwhile, and all its values are old.
 	if wasFailing {
 		r.identify(ctx, r.Driver)
 		r.schedule.retry(r.schedule.groups, r.now())

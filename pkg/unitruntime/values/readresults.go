@@ -7,10 +7,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// This file draws conclusions from the result of an exchange with a device. An exchange is either the read of a group of tags, or a check:
-// a short request that tests the connection. There are three separate questions:
+// This file draws conclusions from the result of an exchange with a device. There are three separate questions:
 //
-//	recordRead       Does this group deliver values, and is the connection (the line) fast enough for it?
+//	recordRead       Does this group deliver values, and is the line fast enough for it?
 //	recordHealth     Does the device deliver any values?
 //	recordExchange   Does the device respond at all? If it does not, it is failing.
 

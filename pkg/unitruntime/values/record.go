@@ -11,9 +11,6 @@ import (
 // This file puts the result of a read into the Store, which has one cell for each tag. The result goes on to two kinds of receivers:
 //   - Observers, such as interlocks and alarms, get the result of each read.
 //   - Subscribers, such as MQTT, get only changes. announce queues a change for them, and deliver sends the queue.
-//
-// A driver can have its own subscription at an OPC UA server, which is unrelated to these subscribers. A read then returns the value from
-// the driver's memory, together with the intermediate values that the tag had since the previous read.
 
 // record stores the result of a read, which has one sample for each tag. It calls the observers after the lock is released, because they
 // use the store. The intermediate values go first, because they precede the result.
@@ -54,7 +51,7 @@ func (s *Store) update(
 		// First pass on the intermediate values, unless the device's program is halted. Interlocks and alarms get all of them. Subscribers
 		// get only a selection, such as the peaks, called transients.
 		//
-		// minChange becomes valueChanged after a transient. That announces the present value even if it is the same as before, because the
+		// minChange becomes valueChanged after a transient. That announces the current value even if it is the same as before, because the
 		// subscribers would otherwise keep the transient.
 		minChange := unchanged
 		if sample.Changes != nil && from.halt == "" {
@@ -64,7 +61,7 @@ func (s *Store) update(
 				intermediates = append(intermediates, ofThisTag...)
 			}
 		}
-		// Then store the present value. It was last known to be current at currentAt.
+		// Then store the current value. It was last known to be current at currentAt.
 		currentAt := instant{started.time, started.moment - sample.Age}
 		if currentAt.moment < c.resultAt || sample.Pending() {
 			// Keep the cell as it is: an overlapping read has stored a newer result, or the driver's subscription has no value yet.

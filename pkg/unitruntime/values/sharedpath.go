@@ -22,9 +22,9 @@ var errProbeMayWrite = &driver.Error{
 	Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the probe may still execute an earlier write"),
 }
 
-// sharedPath leads to a device that has more clients than connections. Normally the probe, the pod that monitors the device, has the
-// connection and makes the calls for all runtimes. While the probe is unavailable, each runtime opens its own connection for a short turn
-// (ownconnection.go). Each call tries the probe first, so a probe that returns gets its connection back at once.
+// sharedPath leads to a device that has more clients than connections. Normally the probe has the connection and makes the calls for all
+// runtimes. While the probe is unavailable, each runtime opens its own connection for a short turn (ownconnection.go). Each call tries the
+// probe first, so a probe that returns gets its connection back at once.
 //
 // Writes must keep their order when the connection changes. If "open the valve" got no response, it may still be on its way, and must not
 // arrive after a later "close the valve". So there are two rules:

@@ -42,8 +42,8 @@ type Change struct {
 
 // Subscription passes the changes of some tags to a function, for example to publish them by MQTT.
 //
-// Changes travel in two steps, both under the store's lock. announce queues the change of one cell, which is the store's entry for a tag.
-// deliver then passes the queue to the function, so that a read of many tags needs few calls.
+// Changes travel in two steps, both under the store's lock. announce queues the change of one cell. deliver then passes the queue to the
+// function, so that a read of many tags needs few calls.
 type Subscription struct {
 	store  *Store
 	tags   []*config.Tag
@@ -161,7 +161,7 @@ func (s *Store) announce(c *cell, now instant, kind changeKind) {
 	}
 }
 
-// add queues the present state of a cell. It leaves out the device's timestamp if the runtime has lowered the quality, for example by age,
+// add queues the current state of a cell. It leaves out the device's timestamp if the runtime has lowered the quality, for example by age,
 // because the timestamp does not show when that happened.
 func (sub *Subscription) add(c *cell, now instant, kind changeKind) {
 	var sourceTime time.Time

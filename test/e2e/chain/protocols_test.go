@@ -201,7 +201,7 @@ func TestChannelsOfEachProtocolAreListedInPages(t *testing.T) {
 			text, err = kubectlPlugin(t, "device", "doctor", name, "-n", s.name)
 			require.NoError(t, err)
 			assert.NotContains(t, text, "FAILED")
-			assert.NotContains(t, text, "examined")
+			assert.NotRegexp(t, "not all addresses were|no address was", text)
 		})
 	}
 }

@@ -46,7 +46,7 @@ const boolsPerWord = 32
 // words returns the number of DWORDs for n BOOLs.
 func words(n int) int { return (n + boolsPerWord - 1) / boolsPerWord }
 
-// Member is a member of a structure. Count is 0 for a single value.
+// Member is a structure member. Count is 0 for a single value.
 type Member struct {
 	Name  string
 	Type  Type

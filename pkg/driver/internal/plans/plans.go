@@ -1,5 +1,5 @@
 // Package plans caches what a driver has computed for a list of channels, such as their parsed and sorted addresses. A runtime reads the
-// same lists again and again, and equal devices have the same list.
+// same lists repeatedly, and equal devices have the same list.
 package plans
 
 import (

@@ -31,7 +31,7 @@ type Address struct {
 	Parts []Part
 }
 
-// Part is an element of an array, a member of a structure or a bit of an integer.
+// Part is an array element, a structure member or a bit of an integer.
 type Part struct {
 	// Index of an element, with one number for each dimension of the array.
 	Index []uint32

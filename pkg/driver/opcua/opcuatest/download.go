@@ -70,7 +70,7 @@ func (s *Server) addType(number uint32, supertype *ua.NodeID, definition *ua.Str
 	return id
 }
 
-// MoveNamespace gives Namespace the index 2, like a download. Index 1 then has other variables with the same names and the present values.
+// MoveNamespace gives Namespace the index 2, like a download. Index 1 then has other variables with the same names and the current values.
 // Sessions and subscriptions stay.
 func (s *Server) MoveNamespace() {
 	s.mu.Lock()

@@ -68,7 +68,7 @@ type notation struct {
 	part
 }
 
-// part is an element of an array, a bit of an integer, or both.
+// part is an array element, a bit of an integer, or both.
 type part struct{ element, bit int }
 
 const partPattern = `(?:\[(\d{1,7})\])?(?:\.(\d{1,2}))?`

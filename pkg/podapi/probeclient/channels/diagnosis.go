@@ -27,10 +27,9 @@ import (
 
 // In a diagnosis, the probe tries different reads to find the quirks of a device, such as wrong values in large reads.
 //
-// That can disturb production. All devices behind one gateway share a connection, called the line. A request that the device ignores
-// blocks the line until its timeout. Meanwhile the tags of a running Unit get no new values, and a stale value can trip an interlock,
-// which holds the Unit. So this file chooses the addresses that are safe to test, and cancels the diagnosis if an affected Unit
-// starts.
+// That can disturb production. All devices behind one gateway share one line. A request that the device ignores blocks the line until its
+// timeout. Meanwhile the tags of a running Unit get no new values, and a stale value can trip an interlock, which holds the Unit. So this
+// file chooses the addresses that are safe to test, and cancels the diagnosis if an affected Unit starts.
 
 const (
 	// maxQuirks limits the number of quirks of a device.

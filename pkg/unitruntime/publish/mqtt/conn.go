@@ -73,7 +73,7 @@ type Options struct {
 // The caller publishes a batch of messages, and then calls Confirm to learn that the broker has all of them. A goroutine reads packets into
 // a channel, but the packets are handled only during calls of the Conn's methods.
 //
-// Some brokers limit the size of packets without announcing the limit, and just close the connection after a larger packet. Conn tracks
+// Some brokers limit the packet size without announcing the limit, and just close the connection after a larger packet. Conn tracks
 // such packets, so that the caller can connect again with Options.SmallPackets.
 type Conn struct {
 	version v1alpha1.MQTTVersion

@@ -1,6 +1,6 @@
 // Package queue keeps changes of values in memory until a broker has confirmed them (requirement R-02).
 //
-// Live entries are sent as present values. When a consumer gets all present values again, such as after a reconnection, the waiting
+// Live entries are sent as current values. When a consumer gets all current values again, such as after a reconnection, the waiting
 // entries become the backlog. They are replayed as history.
 //
 //	Add ─▶ live blocks ─▶ Next ─▶ Confirm

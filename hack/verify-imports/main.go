@@ -111,7 +111,7 @@ func refuse(rules []rule, dir, imported string) string {
 	if !ok {
 		return "imports " + local + ", which has no rule: add one to hack/verify-imports/rules.go"
 	}
-	if target.program != "" && target.path != own.path && target.program != own.path {
+	if target.program != "" && target.program != own.program && target.program != own.path {
 		return "imports " + local + ": " + target.path + " is only for " + target.program
 	}
 	if target.path == own.path || slices.ContainsFunc(own.imports, func(allowed string) bool { return under(local, allowed) }) {

@@ -20,6 +20,7 @@ type rule struct {
 // rules returns the import layers of docs/architecture/README.md. Each entry may import the entries above it.
 func rules() []rule {
 	const plugin = "pkg/cli"
+	const outputs = "pkg/unitruntime/outputs"
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/stationname", "pkg/util"}
 		validation = []string{"pkg/validation/physicalrules", "pkg/validation/talosrules"}
@@ -84,6 +85,7 @@ func rules() []rule {
 		{path: "pkg/podapi/runtimeclient", imports: plantFloor, kubernetes: true},
 		{path: "pkg/ioprobe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
 		{path: "pkg/unitruntime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
+		{path: outputs + "/statefile", imports: append([]string{"pkg/podapi"}, types...), program: "cmd/unit-runtime", kubernetes: true},
 		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
 		// The Talos node clients do not depend on Kubernetes.
 		{

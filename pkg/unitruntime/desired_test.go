@@ -16,13 +16,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 )
 
 // Req: P-16b
@@ -277,7 +277,7 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 		after(5 * time.Second)
 		stored := func(step, want string) {
 			t.Helper()
-			state, err := outputs.NewStateFile(s.state, s.options.Clock).Load()
+			state, err := statefile.New(s.state, s.options.Clock).Load()
 			require.NoError(t, err)
 			have := "nothing"
 			if state.Desired != nil {
@@ -306,43 +306,6 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 		require.NoError(t, os.MkdirAll(filepath.Dir(s.state), 0o700))
 		s.putState(7, isa88.Holding, "f")
 		stored("disk is back", "Holding 7")
-	})
-}
-
-// Req: P-16b
-func TestStateFile(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		path := filepath.Join(t.TempDir(), "state.json")
-		f := outputs.NewStateFile(path, s.options.Clock)
-		state, err := f.Load()
-		require.NoError(t, err, "before the first save")
-		assert.Nil(t, state.Desired, "before the first save")
-		want := outputs.State{
-			Desired:       &runtimeapi.DesiredState{UID: "u", Revision: 1 << 60, State: isa88.Running},
-			LocalDecision: &runtimeapi.LocalDecision{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "a"}}},
-			FailedStop:    &v1alpha1.FailedStop{ID: "f", Tag: "m/flow"},
-		}
-		require.NoError(t, f.Save(want))
-		got, err := f.Load()
-		require.NoError(t, err)
-		assert.Equal(t, inJSON(want), inJSON(got))
-		for name, text := range map[string]string{
-			"truncated file":                     `{"desired":{"uid":"u","revision":1,"state":"Runn`,
-			"an unknown state":                   `{"desired":{"uid":"u","revision":1,"state":"Flying"}}`,
-			"a decision without a desired state": `{"latch":{"id":"l"}}`,
-			"JSON number":                        `7`,
-			"empty file":                         ``,
-		} {
-			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
-			state, err := f.Load()
-			assert.Error(t, err, name)
-			require.Nil(t, state.Desired, name)
-			assert.Nil(t, state.LocalDecision, name)
-		}
-		s.stop()
-		s.state = path
-		s.boot()
-		assert.Nil(t, s.ReportedState().Desired)
 	})
 }
 
@@ -380,5 +343,15 @@ func TestWritesFromBeforeHoldAreRefusedAfterRestart(t *testing.T) {
 			})
 			assert.Nil(t, write(began+1), "current write")
 		}
+	})
+}
+
+// Req: P-16b
+func TestRuntimeStartsDespiteInvalidStateFile(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.stop()
+		require.NoError(t, os.WriteFile(s.state, []byte(`{"desired":{"uid":"u","revision":1,"state":"Flying"}}`), 0o600))
+		s.boot()
+		assert.Nil(t, s.ReportedState().Desired)
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 )
 
 // Req: P-16b
@@ -150,7 +150,7 @@ func TestLocalDecisionStaysUntilAcknowledged(t *testing.T) {
 func TestLocalDecisionWritesSafeValuesAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.stop()
-		require.NoError(t, outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
+		require.NoError(t, statefile.New(s.state, s.options.Clock).Save(statefile.State{
 			Desired:       &runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running},
 			LocalDecision: &runtimeapi.LocalDecision{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "drive"}}},
 		}))

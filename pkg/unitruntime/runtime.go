@@ -32,6 +32,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/events"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/server"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/trends"
@@ -130,7 +131,7 @@ func New(o Options) *Runtime {
 	})
 	r.trends = trends.New(r.store, o.Clock)
 	r.outputs = outputs.New(outputs.Options{
-		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
+		Store: r.store, State: statefile.New(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
 		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
 		Conditions: conditions.New(r.store, o.Clock, r.events), Failed: r.devices.FailedRequired, Events: r.events,
 		Metrics: outputs.Metrics{Writes: r.metrics.writes, LocalDecisions: r.metrics.localDecisions, StateErrors: r.metrics.stateErrors},

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 )
 
 // plant returns the devices of a Unit. Three of its tags have safe values, one of them with scaling.
@@ -260,7 +260,7 @@ func TestSafeValuesAreWrittenAgainAfterRestart(t *testing.T) {
 		after(5 * time.Second)
 		s.putState(1, isa88.Running, "")
 		// The program is killed after it has stored the desired state and before it writes.
-		err := outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
+		err := statefile.New(s.state, s.options.Clock).Save(statefile.State{
 			Desired: &runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Holding, Episode: "e"},
 		})
 		require.NoError(t, err)

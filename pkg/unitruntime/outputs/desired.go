@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -160,7 +162,7 @@ func (o *Outputs) checkUnit(uid string) *wire.Error {
 // checkDesiredState returns why a desired state may not follow the current one, or nil.
 func checkDesiredState(desired runtimeapi.DesiredState, current *runtimeapi.DesiredState) *wire.Error {
 	switch {
-	case !known(desired.State):
+	case !slices.Contains(isa88.States(), desired.State):
 		return wire.Invalid(fmt.Sprintf("unknown state %q", desired.State))
 	case current == nil || desired.Revision > current.Revision:
 		return nil
@@ -196,8 +198,8 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, decision *runtimeapi.
 	}
 	// Every path ends with this activation, also if the save is skipped or fails.
 	defer activate(true /* stored */)
-	s := State{Desired: desired, LocalDecision: decision, FailedStop: o.failedStop()}
-	sameTask := s.sameTask(o.saved)
+	s := statefile.State{Desired: desired, LocalDecision: decision, FailedStop: o.failedStop()}
+	sameTask := s.SameTask(o.saved)
 	// sameTask implies that both desired states exist. It ignores Stop, the progress of a stop, which must be saved too because the runtime
 	// continues from it.
 	if sameTask && desired.Stop == o.saved.Desired.Stop {
@@ -214,12 +216,12 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, decision *runtimeapi.
 }
 
 // saveState writes the state file, and only logs a failure. The caller holds commitMu.
-func (o *Outputs) saveState(s State) {
+func (o *Outputs) saveState(s statefile.State) {
 	o.saved = s
 	if err := o.options.State.Save(s); err != nil {
 		// Forget the desired state, so that the next commit saves again. Keep the failed stop, because decideIfDue would otherwise retry
 		// the save at every tick.
-		o.saved = State{FailedStop: s.FailedStop}
+		o.saved = statefile.State{FailedStop: s.FailedStop}
 		o.options.Metrics.StateErrors.Inc()
 		o.options.Log.Error(err, "Could not store the desired state; it will be lost if the program restarts")
 	}

@@ -44,6 +44,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/events"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -61,7 +62,7 @@ const (
 // Options are the dependencies of Outputs.
 type Options struct {
 	Store *values.Store
-	State *StateFile
+	State *statefile.File
 	Clock clock.Clock
 	// Events records what happens at the equipment.
 	Events *events.Log
@@ -101,7 +102,7 @@ type Outputs struct {
 	// commitMu is held while a new desired state or local decision is saved and put in effect. Take it before mu.
 	commitMu sync.Mutex
 	// saved is what this process has last saved to the state file. commitMu guards it.
-	saved State
+	saved statefile.State
 
 	// mu guards the other fields, and those of the writers. It is never held while a device or the disk works.
 	mu      sync.Mutex

@@ -1,4 +1,4 @@
-package outputs
+package statefile
 
 import (
 	"os"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	testingclock "k8s.io/utils/clock/testing"
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -42,4 +43,33 @@ func TestOverwriteLeavesNoOldContent(t *testing.T) {
 	content, err := os.ReadFile(path)
 	require.NoError(t, err)
 	assert.JSONEq(t, "2", string(content))
+}
+
+func TestNextProcessLoadsProgressWithItsAge(t *testing.T) {
+	fakeClock := testingclock.NewFakeClock(time.Unix(1e9, 0))
+	state := New(filepath.Join(t.TempDir(), "state.json"), fakeClock)
+	file := state.Progress()
+	tripped := runtimeapi.Progress{Tripped: []string{"door"}}
+	soaking := runtimeapi.Progress{Delays: []runtimeapi.Delay{{Name: "soak", Elapsed: time.Minute}}}
+	for _, step := range []struct {
+		name     string
+		progress runtimeapi.Progress
+		age      time.Duration
+	}{
+		{"a trip", tripped, time.Second},
+		{"an unchanged trip is not saved again", tripped, 2 * time.Second},
+		{"a delay", soaking, time.Second},
+		{"an unchanged delay is saved again", soaking, time.Second},
+	} {
+		file.Save(step.progress)
+		fakeClock.Step(time.Second)
+		loaded, ok := state.Progress().Load()
+		require.True(t, ok, step.name)
+		assert.Equal(t, runtimeapi.PreviousProgress{Age: step.age, Progress: step.progress}, loaded, step.name)
+	}
+	fakeClock.Step(-time.Hour)
+	_, ok := file.Load()
+	assert.False(t, ok, "a file from the future")
+	state.Progress().Save(runtimeapi.Progress{})
+	assert.NoFileExists(t, file.path)
 }

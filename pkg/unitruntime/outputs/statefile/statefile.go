@@ -1,4 +1,5 @@
-package outputs
+// Package statefile stores what a runtime needs to continue after a restart without the server.
+package statefile
 
 import (
 	"encoding/json"
@@ -34,9 +35,9 @@ type State struct {
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 }
 
-// sameTask reports whether both states ask for the same writes to the devices, so that the caller can skip a slow save. It returns false
+// SameTask reports whether both states ask for the same writes to the devices, so that the caller can skip a slow save. It returns false
 // if either has no desired state.
-func (s State) sameTask(other State) bool {
+func (s State) SameTask(other State) bool {
 	if s.Desired == nil || other.Desired == nil {
 		return false
 	}
@@ -58,21 +59,21 @@ func (s State) sameTask(other State) bool {
 	return reflect.DeepEqual(&desired, other.Desired)
 }
 
-// StateFile stores a State on disk.
-type StateFile struct {
+// File stores a State on disk.
+type File struct {
 	path  string
 	clock clock.Clock
 	// busy has one element while the file is being written. It keeps a second save from starting after Save has given up on a slow disk.
 	busy chan struct{}
 }
 
-// NewStateFile returns a state file. Its directory must exist.
-func NewStateFile(path string, c clock.Clock) *StateFile {
-	return &StateFile{path: path, clock: c, busy: make(chan struct{}, 1)}
+// New returns a state file. Its directory must exist.
+func New(path string, c clock.Clock) *File {
+	return &File{path: path, clock: c, busy: make(chan struct{}, 1)}
 }
 
 // Load returns the saved state. It is empty if there is no file or the file is invalid.
-func (f *StateFile) Load() (State, error) {
+func (f *File) Load() (State, error) {
 	var s State
 	info, err := os.Stat(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -99,7 +100,7 @@ func (f *StateFile) Load() (State, error) {
 
 func (s State) valid() bool {
 	switch {
-	case s.Desired == nil || !known(s.Desired.State):
+	case s.Desired == nil || !slices.Contains(isa88.States(), s.Desired.State):
 		return false
 	case s.LocalDecision == nil:
 		return true
@@ -110,10 +111,8 @@ func (s State) valid() bool {
 	}
 }
 
-func known(state isa88.State) bool { return slices.Contains(isa88.States(), state) }
-
 // Save saves s to the disk. It returns an error if that takes too long.
-func (f *StateFile) Save(s State) error {
+func (f *File) Save(s State) error {
 	select {
 	case f.busy <- struct{}{}:
 	default:
@@ -136,7 +135,7 @@ func (f *StateFile) Save(s State) error {
 }
 
 // write replaces the file atomically and syncs it to the disk.
-func (f *StateFile) write(s State) error {
+func (f *File) write(s State) error {
 	data, err := json.Marshal(s)
 	if err != nil {
 		return err

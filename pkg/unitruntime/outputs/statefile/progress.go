@@ -1,20 +1,17 @@
-package outputs
+package statefile
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"os"
 	"reflect"
 	"slices"
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
-)
+	"k8s.io/utils/clock"
 
-// progressPeriod is how often the progress of the conditions is saved.
-const progressPeriod = time.Second
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
 
 // pageBytes is the size of a write that the end of the process cannot interrupt.
 const pageBytes = 4096
@@ -27,44 +24,46 @@ type savedProgress struct {
 	runtimeapi.Progress
 }
 
-func (f *StateFile) progressPath() string { return f.path + ".progress" }
-
-// loadProgress continues the progress of the previous process in this pod, if there is any.
-func (o *Outputs) loadProgress() {
-	var saved savedProgress
-	data, err := os.ReadFile(o.options.State.progressPath())
-	if err != nil || json.Unmarshal(data, &saved) != nil {
-		return
-	}
-	if age := o.options.Clock.Since(saved.At); age >= 0 {
-		o.options.Conditions.Continue(runtimeapi.PreviousProgress{Age: age, Progress: saved.Progress})
-	}
+// ProgressFile stores the progress of the conditions. Only one goroutine may use it.
+type ProgressFile struct {
+	path     string
+	clock    clock.Clock
+	last     runtimeapi.Progress
+	mayExist bool
 }
 
-// saveProgress keeps the file up to date until ctx ends. Errors only lose the progress.
-func (o *Outputs) saveProgress(ctx context.Context) {
-	path := o.options.State.progressPath()
-	var last runtimeapi.Progress
-	fileMayExist := true
-	for notify.Tick(ctx, o.options.Clock, progressPeriod, nil) {
-		progress := o.options.Conditions.Progress()
-		// Save the count of the last verdict, because the exact amount would change the file every second.
-		progress.Count = o.mode().verdict.Count
-		switch empty := len(progress.Delays)+len(progress.Tripped) == 0 && progress.Count.Phase == ""; {
-		case empty && fileMayExist:
-			_ = os.Remove(path)
-			fileMayExist = false
-		case empty:
-		case len(progress.Delays) > 0, !reflect.DeepEqual(progress, last):
-			// While a delay runs, save even unchanged progress, because the next process continues the delay from the time in the file.
-			data, _ := json.Marshal(savedProgress{At: o.options.Clock.Now(), Progress: progress})
-			if !onlyTimePassed(last, progress) || !overwritePage(path, data) {
-				replaceFile(path, data)
-			}
-			fileMayExist = true
-		}
-		last = progress
+// Progress returns the progress file beside the state file.
+func (f *File) Progress() *ProgressFile {
+	return &ProgressFile{path: f.path + ".progress", clock: f.clock, mayExist: true}
+}
+
+// Load returns the saved progress with its age. It returns false if the file is missing, invalid or from the future.
+func (f *ProgressFile) Load() (runtimeapi.PreviousProgress, bool) {
+	var saved savedProgress
+	data, err := os.ReadFile(f.path)
+	if err != nil || json.Unmarshal(data, &saved) != nil {
+		return runtimeapi.PreviousProgress{}, false
 	}
+	age := f.clock.Since(saved.At)
+	return runtimeapi.PreviousProgress{Age: age, Progress: saved.Progress}, age >= 0
+}
+
+// Save updates the file, or removes it if there is no progress. It ignores errors.
+func (f *ProgressFile) Save(progress runtimeapi.Progress) {
+	switch empty := len(progress.Delays)+len(progress.Tripped) == 0 && progress.Count.Phase == ""; {
+	case empty && f.mayExist:
+		_ = os.Remove(f.path)
+		f.mayExist = false
+	case empty:
+	case len(progress.Delays) > 0, !reflect.DeepEqual(progress, f.last):
+		// While a delay runs, save even unchanged progress, because the next process continues the delay from the time in the file.
+		data, _ := json.Marshal(savedProgress{At: f.clock.Now(), Progress: progress})
+		if !onlyTimePassed(f.last, progress) || !overwritePage(f.path, data) {
+			replaceFile(f.path, data)
+		}
+		f.mayExist = true
+	}
+	f.last = progress
 }
 
 // onlyTimePassed reports whether the progress is the same, except for delays that have advanced.

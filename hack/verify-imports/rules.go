@@ -39,6 +39,15 @@ func rules() []rule {
 	// The console is a network server. It links no plugin command, terminal code or Talos client.
 	console := append([]string{"pkg/plantconfig", "pkg/device/explain", "pkg/podapi/runtimeapi"}, clients...)
 	notInConsole := []string{"github.com/siderolabs", "github.com/spf13", "github.com/xuri", "golang.org/x/term", "k8s.io/cli-runtime"}
+	// pure is the rule for a package with decisions of outputs. It knows no lock, clock, device or file.
+	pure := func(name string, siblings ...string) rule {
+		imports := append([]string{"pkg/plantconfig", "pkg/podapi/runtimeapi", "pkg/podapi/wire", "pkg/unitruntime/config"}, types...)
+		for _, sibling := range siblings {
+			imports = append(imports, outputs+"/"+sibling)
+		}
+		without := []string{"context", "os", "sync", "k8s.io/utils/clock"}
+		return rule{path: outputs + "/" + name, imports: imports, program: "cmd/unit-runtime", kubernetes: true, without: without}
+	}
 	return []rule{
 		{path: "pkg/backup", imports: []string{"pkg/util/panics"}},
 		{path: "pkg/driver"},
@@ -86,6 +95,7 @@ func rules() []rule {
 		{path: "pkg/ioprobe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
 		{path: "pkg/unitruntime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
 		{path: outputs + "/statefile", imports: append([]string{"pkg/podapi"}, types...), program: "cmd/unit-runtime", kubernetes: true},
+		pure("delivery"),
 		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
 		// The Talos node clients do not depend on Kubernetes.
 		{

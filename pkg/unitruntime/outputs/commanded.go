@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // To notice that a device has dropped a value, or that someone has switched equipment on at its panel, the runtime must know which value to
@@ -108,8 +109,8 @@ func (m *mode) inheritWrites(now time.Time) {
 func (m *mode) inheritWrite(w *writer, p *point, last runtimeapi.WrittenValue, now time.Time) {
 	p.expect(last.Value, now)
 	p.commanded.uncertain = last.Uncertain
-	// The write may be very recent, so give the device settleDelay to show the value.
-	p.commanded.changes = changes{{last.Value, now.Add(settleDelay)}}
+	// The write may be very recent, so give the device delivery.SettleDelay to show the value.
+	p.commanded.changes = changes{{last.Value, now.Add(delivery.SettleDelay)}}
 	// If a refreshed tag is not read back, the device may have fallen back unnoticed while no runtime refreshed it. Mark
 	// the commanded value as lost, which ends the refreshes, because the next one could restart the equipment.
 	if p.openLoop() && !m.continuesRefresh(w, p) {

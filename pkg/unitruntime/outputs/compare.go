@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // While a Unit holds, each output must have its safe value, such as "valve closed". The runtime writes that value, reads it back
@@ -15,31 +15,13 @@ import (
 // Refreshes do not count as rewrites.
 
 const (
-	// settleDelay is how long after a write a device may still show the previous value. A PLC shows a new one after its next scan.
-	settleDelay = time.Second
 	// lapsePeriods is the number of refresh periods without an accepted write after which a device may have fallen back.
 	lapsePeriods = 3
-	// retryDelay is the time until a write that got no response is repeated. It grows to maxRetryDelay.
-	retryDelay    = time.Second
-	maxRetryDelay = 3 * time.Second
-	// quietPeriod is the time without a rewrite after which an output that shows its safe value gets a new budget of maxRewrites.
-	quietPeriod = 30 * time.Second
 	// showDifferenceFor is how long a corrected difference is still reported, so that it reaches the status and its alarm.
 	showDifferenceFor = 5 * time.Second
-	// failureThreshold is the number of failed reads in a row after which an output counts as unreadable, and the number of unanswered
-	// writes in a row after which its write counts as failed.
-	failureThreshold = 2
 	// unreadableBackoff multiplies the time between reads of an output that cannot be read.
 	unreadableBackoff = 5
-	// maxRewrites limits the writes after the first one. Late writes surprise people at the equipment, and some registers are EEPROM.
-	maxRewrites = 3
 )
-
-// rewriteDelay returns the pause before the next rewrite. writes is the number of writes that the device has responded to, 1 to
-// maxRewrites.
-func rewriteDelay(writes int) time.Duration {
-	return [maxRewrites]time.Duration{time.Second, 4 * time.Second, 10 * time.Second}[writes-1]
-}
 
 // state is what is known of an output while its Unit holds.
 type state uint8
@@ -59,13 +41,6 @@ const (
 
 func (s state) hasSafeValue() bool { return s == confirmed || s == sent }
 
-// outputProblem explains why an output is not known to have its safe value. The zero value is none.
-type outputProblem struct{ reason, message string }
-
-func problemOf(err error) outputProblem {
-	return outputProblem{string(driver.ReasonOf(err)), driver.CauseOf(err)}
-}
-
 func lapseCause(period time.Duration) string {
 	return fmt.Sprintf("the device has accepted no write for %s", lapsePeriods*period)
 }
@@ -84,9 +59,9 @@ type holdInputs struct {
 	// refreshes is true if this runtime is allowed to send them. A standby, for example, is not.
 	refreshes bool
 	// lost is set if no connection reaches the expected device.
-	lost outputProblem
+	lost delivery.Problem
 	// halted is set if the program of the device does not run. A stopped PLC still responds, but its readings confirm nothing.
-	halted outputProblem
+	halted delivery.Problem
 	// aliveAt is the latest time at which the program of the device is known to have run.
 	aliveAt time.Time
 }
@@ -94,7 +69,7 @@ type holdInputs struct {
 // comparison is the result of compare.
 type comparison struct {
 	state state
-	outputProblem
+	delivery.Problem
 	// safe is true if the output has its safe value now, as far as the device can show it.
 	safe bool
 	// write and read are true if they are due. An urgent read goes first on the connection to the device (the line), because the state
@@ -117,14 +92,14 @@ func compare(h history, c holdInputs) comparison {
 	// Give the read priority from half of maxAge on, so that a busy line does not let the confirmation expire.
 	expiresSoon := readback == noReading || age > c.maxAge/2
 	// An output whose reads keep failing gets no priority, because it has no confirmation to preserve.
-	result.urgent = expiresSoon && h.readFailures < failureThreshold
+	result.urgent = expiresSoon && h.readFailures < delivery.FailureThreshold
 	// Refreshes begin after the first write. The next one counts from the last attempt, but a lapse counts from the last success.
-	if c.refreshPeriod > 0 && h.response != notSent {
+	if c.refreshPeriod > 0 && h.response != delivery.NotSent {
 		sinceLastSent := min(c.now.Sub(h.wroteAt), c.now.Sub(h.refreshedAt))
 		result.refresh = c.refreshes && sinceLastSent >= c.refreshPeriod
 		result.lapsed = c.now.Sub(h.renewedAt) > lapsePeriods*c.refreshPeriod
 	}
-	result.state, result.outputProblem = h.state(readback, result.lapsed, c)
+	result.state, result.Problem = h.state(readback, result.lapsed, c)
 	if result.state.hasSafeValue() && c.aliveAt.Before(h.firstWriteAt) {
 		// Wait for a sign that the device's program has run since the write. A stopped PLC stores the value, but does not act on it.
 		result.state = pending
@@ -137,13 +112,13 @@ func compare(h history, c holdInputs) comparison {
 
 // state returns the state of an output. The first case that applies decides. h.readback is the last reading at any age, whereas the
 // parameter readback has the value noReading if that reading has expired. lapsed is true if the refreshes have failed for too long.
-func (h history) state(readback observation, lapsed bool, c holdInputs) (state, outputProblem) {
-	var none outputProblem
-	writeFails := h.response == refused || h.missedResponses >= failureThreshold
+func (h history) state(readback observation, lapsed bool, c holdInputs) (state, delivery.Problem) {
+	var none delivery.Problem
+	writeFails := h.response == delivery.Refused || h.missedResponses >= delivery.FailureThreshold
 	switch {
 	case c.lost != none:
 		return unreachable, c.lost
-	case c.halted != none && h.response != notSent:
+	case c.halted != none && h.response != delivery.NotSent:
 		// A halted device still gets the safe value, so the output stays pending until that write was sent.
 		return unreachable, c.halted
 	case readback == safeValue && h.difference == "":
@@ -152,31 +127,31 @@ func (h history) state(readback observation, lapsed bool, c holdInputs) (state, 
 		return differs, h.failure
 	case h.difference != "":
 		// The device shows another value, or did so less than showDifferenceFor ago.
-		return differs, outputProblem{runtimeapi.ReasonNotKept, h.difference}
+		return differs, delivery.Problem{Reason: runtimeapi.ReasonNotKept, Message: h.difference}
 	default:
 		return h.stateWithoutReading(lapsed, c)
 	}
 }
 
 // stateWithoutReading returns the state of an output that no recent reading confirms, and that has no known fault.
-func (h history) stateWithoutReading(lapsed bool, c holdInputs) (state, outputProblem) {
-	unreadable := !c.readable || h.readFailures >= failureThreshold
-	wasReadBack := h.response == accepted && h.wasRead
+func (h history) stateWithoutReading(lapsed bool, c holdInputs) (state, delivery.Problem) {
+	unreadable := !c.readable || h.readFailures >= delivery.FailureThreshold
+	wasReadBack := h.response == delivery.Accepted && h.wasRead
 	// There is no valid reading here. So if h.readback has one, it has expired.
 	unreadableOrExpired := unreadable || h.readback != noReading
 	switch {
 	case wasReadBack && unreadableOrExpired:
 		// The output was readable before. Now its reads fail, or its last reading (h.readback) has become too old.
-		return unreachable, outputProblem{string(runtimeapi.DeviceUnreadable), "the output can no longer be read"}
+		return unreachable, delivery.Problem{Reason: string(runtimeapi.DeviceUnreadable), Message: "the output can no longer be read"}
 	case h.interrupted:
-		return unreachable, outputProblem{"Interrupted", "the device may have restarted since the write"}
-	case h.response != accepted || !unreadable:
+		return unreachable, delivery.Problem{Reason: "Interrupted", Message: "the device may have restarted since the write"}
+	case h.response != delivery.Accepted || !unreadable:
 		// The response or the first reading is still to come. The cases below are for an accepted write that cannot be read back.
-		return pending, outputProblem{}
+		return pending, delivery.Problem{}
 	case lapsed:
-		return differs, outputProblem{reasonNotRefreshed, lapseCause(c.refreshPeriod)}
+		return differs, delivery.Problem{Reason: delivery.ReasonNotRefreshed, Message: lapseCause(c.refreshPeriod)}
 	default:
-		return sent, outputProblem{}
+		return sent, delivery.Problem{}
 	}
 }
 
@@ -185,7 +160,7 @@ func withoutSupervision(c comparison) comparison {
 	c.lapsed = false
 	if !c.state.hasSafeValue() {
 		c.state = unreachable
-		c.outputProblem = outputProblem{runtimeapi.ReasonOutOfService, "the device is out of service"}
+		c.Problem = delivery.Problem{Reason: runtimeapi.ReasonOutOfService, Message: "the device is out of service"}
 	}
 	return c
 }
@@ -207,20 +182,20 @@ func withoutWrites(c comparison, l link) comparison {
 // writeDue reports whether to write the safe value now, for the first time or again.
 func (h history) writeDue(readback observation, c holdInputs) bool {
 	waited := c.now.Sub(h.wroteAt)
-	stillRefused := h.response == refused && h.readback != safeValue
+	stillRefused := h.response == delivery.Refused && h.readback != safeValue
 	switch {
-	case h.response == notSent:
+	case h.response == delivery.NotSent:
 		return true
 	case h.interrupted && !c.writeOnce:
 		// The device may have restarted, and no reading can show whether it has kept the value.
 		return true
-	case h.response == noResponse:
+	case h.response == delivery.NoResponse:
 		// Retry after 1 s, after 2 s, and then every 3 s without a limit, because the value may never have arrived.
-		return waited >= min(time.Duration(h.missedResponses)*retryDelay, maxRetryDelay)
-	case c.writeOnce || h.writes > maxRewrites:
+		return waited >= min(time.Duration(h.missedResponses)*delivery.RetryDelay, delivery.MaxRetryDelay)
+	case c.writeOnce || h.writes > delivery.MaxRewrites:
 		return false
 	case readback == otherValue || stillRefused:
-		return waited >= rewriteDelay(h.writes)
+		return waited >= delivery.RewriteDelay(h.writes)
 	default:
 		return false
 	}
@@ -230,13 +205,13 @@ func (h history) writeDue(readback observation, c holdInputs) bool {
 func (h history) readDue(c holdInputs) bool {
 	waited := c.now.Sub(h.askedAt)
 	switch {
-	case !c.readable || h.response == notSent:
+	case !c.readable || h.response == delivery.NotSent:
 		return false
-	case h.readFailures >= failureThreshold:
+	case h.readFailures >= delivery.FailureThreshold:
 		return waited > unreadableBackoff*c.readPeriod
-	case h.readback == noReading && h.response == refused:
+	case h.readback == noReading && h.response == delivery.Refused:
 		// Read less often than after an accepted write: no new value is expected, and other devices need the line.
-		return waited >= settleDelay
+		return waited >= delivery.SettleDelay
 	case h.readback == noReading:
 		// No reading has counted since the write. Read often, so that the hold is confirmed soon.
 		return waited >= tick

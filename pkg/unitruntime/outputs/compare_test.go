@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // A device responds to each write and read at random, with other odds for each seed.
@@ -30,7 +32,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 		var responded []time.Time
 		var lastRead observation
 		var lastReadAt time.Time
-		var lastResponse response
+		var lastResponse delivery.Response
 		for step := range 400 {
 			c.aliveAt = c.now
 			result := compare(h, c)
@@ -40,18 +42,18 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 				t.Fatalf("seed %d: the hold does not begin with a write", seed)
 			case result.state == confirmed && (lastRead != safeValue || c.now.Sub(lastReadAt) > c.maxAge):
 				t.Fatalf("seed %d: confirmed without a recent reading: %+v", seed, h)
-			case result.state == sent && (lastResponse != accepted || lastRead != noReading):
+			case result.state == sent && (lastResponse != delivery.Accepted || lastRead != noReading):
 				t.Fatalf("seed %d: sent, but the output was read or the write failed: %+v", seed, h)
 			case result.state == pending && step > 200:
 				t.Fatalf("seed %d: still pending: %+v", seed, h)
 			case result.write && c.writeOnce && len(responded) > 0:
 				t.Fatalf("seed %d: a second write: %+v", seed, h)
-			case result.write && len(responded) > maxRewrites && c.now.Sub(responded[len(responded)-maxRewrites]) < quietPeriod:
+			case result.write && len(responded) > delivery.MaxRewrites && c.now.Sub(responded[len(responded)-delivery.MaxRewrites]) < delivery.QuietPeriod:
 				t.Fatalf("seed %d: too many writes: %+v", seed, h)
 			case result.write:
-				lastResponse = pick(ignores(), noResponse, pick(refuses(), refused, accepted))
-				h.recordWrite(c.now, lastResponse, outputProblem{reason: "Failed"})
-				if lastResponse != noResponse {
+				lastResponse = pick(ignores(), delivery.NoResponse, pick(refuses(), delivery.Refused, delivery.Accepted))
+				h.recordWrite(c.now, lastResponse, delivery.Problem{Reason: "Failed"})
+				if lastResponse != delivery.NoResponse {
 					responded = append(responded, c.now)
 				}
 			case result.read && hides():

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -119,7 +120,7 @@ func dueAt(p *point, c writeInputs) task {
 	case mayRefresh(p, c):
 		// Delay the refresh after a Command. The Command may have switched the Output off, which a PLC shows only after its next scan. An
 		// earlier refresh would switch it on again.
-		at := times.Later(p.commanded.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(settleDelay))
+		at := times.Later(p.commanded.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(delivery.SettleDelay))
 		return task{action: refreshCommanded, point: p, at: times.Later(at, p.commanded.retryAt)}
 	default:
 		return task{}
@@ -132,10 +133,10 @@ func endOfPulse(p *point, c writeInputs) task {
 	epochEnded := p.pulse.startedIn != nil && p.pulse.startedIn != c.epoch
 	interrupted := epochEnded || c.authority == standby
 	switch {
-	case p.pulse.pending && !interrupted:
+	case p.pulse.Pending && !interrupted:
 		// This is the first attempt, at the regular end of the pulse.
 		return task{action: endPulse, point: p, at: p.pulse.endAt}
-	case p.pulse.due(retryInputs{now: c.now, lost: c.link == linkDown}):
+	case p.pulse.Due(delivery.Inputs{Now: c.now, Lost: c.link == linkDown}):
 		// The pulse is cut short, or a failed attempt is due for a retry.
 		return task{action: endPulse, point: p, at: c.now}
 	default:
@@ -189,7 +190,7 @@ func dueHoldWork(points []*point, c writeInputs) holdWork {
 			work.lastWrites = append(work.lastWrites, p)
 		} else if result.write {
 			work.writes = append(work.writes, p)
-			work.first = work.first || p.hold.response == notSent
+			work.first = work.first || p.hold.response == delivery.NotSent
 		}
 		if result.refresh {
 			refreshes = append(refreshes, p)
@@ -237,7 +238,7 @@ func compareOutput(p *point, c writeInputs) comparison {
 	inputs.readable = p.tag.Readable()
 	// A user's CLEAR resumes paused watchdogs. Then retry a refused safe value even for an Output that is normally written only once,
 	// because the device may have refused all writes while its watchdog was expired.
-	retry := c.grace == graceAfterClear && p.hold.response == refused
+	retry := c.grace == graceAfterClear && p.hold.response == delivery.Refused
 	inputs.writeOnce = p.writeOnce() && !retry
 	inputs.refreshPeriod = p.tag.RefreshPeriod
 	inputs.refreshes = c.authority != standby && goalOfTag(p, c) == reachSafeValue
@@ -245,10 +246,10 @@ func compareOutput(p *point, c writeInputs) comparison {
 	case c.skipped[p.tag.TagKey]:
 		// This tag is not written. It counts as safe, so that it does not pause the watchdogs of the device.
 		return comparison{
-			state: unreachable, safe: true, outputProblem: outputProblem{runtimeapi.ReasonSkipped, "another tag writes the same output"},
+			state: unreachable, safe: true, Problem: delivery.Problem{Reason: runtimeapi.ReasonSkipped, Message: "another tag writes the same output"},
 		}
 	case p.tag.Problem != "":
-		return comparison{state: unreachable, outputProblem: outputProblem{reasonNotWritable, p.tag.Problem}}
+		return comparison{state: unreachable, Problem: delivery.Problem{Reason: delivery.ReasonNotWritable, Message: p.tag.Problem}}
 	case c.service == awaitingStop:
 		// The device was taken out of service before it had stopped. It still gets its safe values, but the Unit does not wait for it.
 		return withoutSupervision(result)

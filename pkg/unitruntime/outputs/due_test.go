@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // pointOf returns a point with the given JSON members. value is its last written value, or "".
@@ -20,7 +21,7 @@ func pointOf(t *testing.T, members, value string, now time.Time) *point {
 	p := &point{tag: c.Tags[0]}
 	require.True(t, p.tag.Writable(), p.tag.Problem)
 	if value != "" {
-		p.recordWrite(&request{value: value}, writeResult{response: accepted}, now, now, time.Second)
+		p.recordWrite(&request{value: value}, delivery.Result{Response: delivery.Accepted}, now, now, time.Second)
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // While a Unit holds, each Output must get and keep its safe value. due.go decides which writes, refreshes and reads that takes. This file
@@ -171,28 +172,28 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
 	responding := !a.device.State().Failing
 	result := a.send(ctx, a.path, &request{kind: kind, tag: t, value: *t.SafeValue, epoch: a.mode.epoch})
 	// The state of the Unit or the tag has changed meanwhile. That is no failure of the path, so go on unless ctx has ended.
-	if result.superseded() {
+	if result.Superseded() {
 		return ctx.Err()
 	}
 	ended := a.now()
-	if result.response == notSent {
-		return result.err
+	if result.Response == delivery.NotSent {
+		return result.Err
 	}
-	if result.response == noResponse {
-		if err := a.diagnoseNoResponse(ctx, t, responding, result.err); err != nil {
+	if result.Response == delivery.NoResponse {
+		if err := a.diagnoseNoResponse(ctx, t, responding, result.Err); err != nil {
 			return err
 		}
 	}
 	a.record(t, func(o *heldOutput) {
 		if kind == kindRefresh {
-			o.recordRefresh(ended, result.response)
+			o.recordRefresh(ended, result.Response)
 			return
 		}
 		// Log only the first of several unanswered writes in a row.
-		if o.missedResponses == 0 || result.response != noResponse {
-			a.options.Log.Info("Safe value written", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.outcome())
+		if o.missedResponses == 0 || result.Response != delivery.NoResponse {
+			a.options.Log.Info("Safe value written", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.Outcome())
 		}
-		o.recordWrite(ended, result.response, result.problem())
+		o.recordWrite(ended, result.Response, result.Problem())
 	})
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -34,7 +35,7 @@ func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bo
 		return false
 	case r.failed && isLost(d):
 		// The device is disconnected. Retry rarely, because each attempt blocks the line until it times out.
-		return now.Sub(r.ended) >= lostRetry
+		return now.Sub(r.ended) >= delivery.LostRetry
 	case readAt.Before(readAfter) && r.began.Before(readAfter):
 		// The values are too old to show the effect of the stop. Read as soon as a reading counts.
 		return !now.Before(readAfter)

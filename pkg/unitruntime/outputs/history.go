@@ -3,16 +3,8 @@ package outputs
 import (
 	"cmp"
 	"time"
-)
 
-// response is how a device responded to a write.
-type response uint8
-
-const (
-	notSent response = iota
-	noResponse
-	refused
-	accepted
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // observation is what a reading shows of an output. noReading means that there is no reading, or that the read has failed.
@@ -26,16 +18,16 @@ const (
 
 // history has the writes and readings of one output while the Unit holds.
 // The function compare derives from it the state of the output, and when to write or read again. The lifecycle is:
-//  1. In the zero value, response is notSent, which makes the first write due.
+//  1. In the zero value, response is delivery.NotSent, which makes the first write due.
 //  2. recordWrite stores the response, and discards the last reading, because only a later reading can show the effect.
 //  3. recordReading stores the readings. The safe value confirms the output. Another value is a difference.
-//  4. A difference makes a rewrite due, which leads back to stage 2. There is a budget of maxRewrites rewrites.
+//  4. A difference makes a rewrite due, which leads back to stage 2. There is a budget of delivery.MaxRewrites rewrites.
 //
 // Refreshes do not use up the budget.
 type history struct {
 	// response and failure belong to the last write, which ended at wroteAt.
-	response response
-	failure  outputProblem
+	response delivery.Response
+	failure  delivery.Problem
 	wroteAt  time.Time
 	// writes counts the writes that the device has accepted or refused.
 	// missedResponses counts the writes in a row that got no response.
@@ -73,17 +65,19 @@ func (h *history) dependsOnRequest() bool {
 	if h.readback == safeValue {
 		return false
 	}
-	return h.response == refused || !h.wasRead
+	return h.response == delivery.Refused || !h.wasRead
 }
 
 // restoreBudget allows all rewrites again, by counting only the first write.
 func (h *history) restoreBudget() { h.writes = 1 }
 
 // responded reports whether the device has accepted or refused the last write.
-func (h *history) responded() bool { return h.response == accepted || h.response == refused }
+func (h *history) responded() bool {
+	return h.response == delivery.Accepted || h.response == delivery.Refused
+}
 
 // recordWrite records the first write or a rewrite. at is its end.
-func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
+func (h *history) recordWrite(at time.Time, r delivery.Response, failure delivery.Problem) {
 	h.response = r
 	h.failure = failure
 	h.wroteAt = at
@@ -91,10 +85,10 @@ func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.interrupted = false
 	h.readback = noReading
 	h.askedAt = time.Time{}
-	if r == accepted || h.renewedAt.IsZero() {
+	if r == delivery.Accepted || h.renewedAt.IsZero() {
 		h.renewedAt = at
 	}
-	if r == noResponse {
+	if r == delivery.NoResponse {
 		h.missedResponses++
 		return
 	}
@@ -104,14 +98,14 @@ func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 
 // recordRefresh records a refresh. at is its end. Unlike recordWrite it keeps the last reading, because a confirmed output would otherwise
 // become unconfirmed in each refresh period.
-func (h *history) recordRefresh(at time.Time, r response) {
+func (h *history) recordRefresh(at time.Time, r delivery.Response) {
 	h.refreshedAt = at
-	// A refresh does not replace the first write, which is due again (notSent) after a user has repeated a command.
-	if r != accepted || h.response == notSent {
+	// A refresh does not replace the first write, which is due again (delivery.NotSent) after a user has repeated a command.
+	if r != delivery.Accepted || h.response == delivery.NotSent {
 		return
 	}
 	h.renewedAt = at
-	h.response = accepted
+	h.response = delivery.Accepted
 	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has responded to no other.
 	h.writes = max(h.writes, 1)
 	h.missedResponses = 0
@@ -121,7 +115,7 @@ func (h *history) recordRefresh(at time.Time, r response) {
 // recordReading records the result of a read. at is when the read was requested. difference is the message for the result otherValue.
 func (h *history) recordReading(at time.Time, readback observation, difference string) {
 	outdated := at.Before(h.wroteAt) || at.Before(h.askedAt)
-	if h.response == notSent || outdated {
+	if h.response == delivery.NotSent || outdated {
 		return
 	}
 	h.askedAt = at
@@ -132,7 +126,7 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 	h.readFailures = 0
 	h.wasRead = true
 	// Ignore another value just after the write, because a PLC shows the new one only after its next scan.
-	settling := h.readback == noReading && at.Sub(h.wroteAt) < settleDelay
+	settling := h.readback == noReading && at.Sub(h.wroteAt) < delivery.SettleDelay
 	if readback == otherValue && settling {
 		return
 	}
@@ -143,7 +137,7 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 		return
 	}
 	// Blame the device for the difference only if the write is known to have reached it.
-	if h.response != noResponse {
+	if h.response != delivery.NoResponse {
 		h.difference = cmp.Or(h.difference, difference)
 		h.differedAt = at
 	}
@@ -151,9 +145,9 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 
 // confirm records that the output shows its safe value.
 func (h *history) confirm(at time.Time) {
-	if h.response == noResponse {
+	if h.response == delivery.NoResponse {
 		// The write has arrived, and only its response was lost.
-		h.response = accepted
+		h.response = delivery.Accepted
 		h.missedResponses = 0
 		h.writes++
 	}
@@ -163,10 +157,10 @@ func (h *history) confirm(at time.Time) {
 		h.difference = ""
 	}
 	h.wasConfirmed = true
-	// Restore the budget if no rewrite was necessary for quietPeriod. The exception is an output that differed even after the last rewrite
-	// of its budget: rewrites have not helped there, so the runtime does not begin them again.
-	exhausted := h.writes > maxRewrites && h.differedAt.After(h.wroteAt)
-	if !exhausted && at.Sub(h.wroteAt) >= quietPeriod {
+	// Restore the budget if no rewrite was necessary for delivery.QuietPeriod. The exception is an output that differed even after the last
+	// rewrite of its budget: rewrites have not helped there, so the runtime does not begin them again.
+	exhausted := h.writes > delivery.MaxRewrites && h.differedAt.After(h.wroteAt)
+	if !exhausted && at.Sub(h.wroteAt) >= delivery.QuietPeriod {
 		h.restoreBudget()
 	}
 }
@@ -177,10 +171,10 @@ func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 	switch {
 	case h.wroteAt.After(failedAt):
 		// The last write came after the failure, so it still counts.
-	case writeOnce && h.response == accepted:
+	case writeOnce && h.response == delivery.Accepted:
 		// The output must not be written again. If it cannot be read either, its value is now unknown.
 		h.interrupted = !h.wasRead
-	case h.response == accepted && h.wasRead:
+	case h.response == delivery.Accepted && h.wasRead:
 		// Allow all rewrites again. The next reading shows whether one is needed.
 		h.restoreBudget()
 		h.readFailures = 0

@@ -222,7 +222,7 @@ func (w *writer) hasPendingPulseEnd() bool {
 	if w.sending != nil && w.sending.tag.Pulse > 0 {
 		return true
 	}
-	return slices.ContainsFunc(w.points, func(p *point) bool { return p.pulse != nil && p.pulse.pending })
+	return slices.ContainsFunc(w.points, func(p *point) bool { return p.pulse != nil && p.pulse.Pending })
 }
 
 // AwaitEnd is called when the pod is asked to terminate. It returns when the process may exit, at the latest after runtimeapi.EndLimit.

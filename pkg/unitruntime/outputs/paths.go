@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -28,9 +29,6 @@ const (
 	// maxAttempts is the number of failed attempts in a row after which a device is unreachable. One is not enough: after a crash of the
 	// probe, a device with a single connection may refuse the runtime until it notices that the probe's connection is dead.
 	maxAttempts = 3
-	// lostRetry is the time between attempts for a lost device. It is long, because each attempt blocks the line (such as a serial bus) for
-	// other devices until it times out.
-	lostRetry = 10 * time.Second
 )
 
 // paths has the results of the attempts to reach one device during a hold. An attempt tries the routes in turn until one works. Failed
@@ -45,7 +43,7 @@ type paths struct {
 	// otherRouteWorked is true if the last attempt succeeded on otherRoute.
 	otherRouteWorked bool
 	// unreachable is the error that the Unit's status shows for an unreachable device. It is the zero value until then.
-	unreachable outputProblem
+	unreachable delivery.Problem
 }
 
 // route selects one of the two paths to a device. See the table above.
@@ -134,17 +132,17 @@ func (p *paths) due(d *values.Device, now time.Time, work holdWork) bool {
 // retryPause returns the time between a failed attempt and the next one.
 func (p *paths) retryPause(d *values.Device) time.Duration {
 	switch {
-	case p.unreachable == outputProblem{}:
+	case p.unreachable == delivery.Problem{}:
 		// The device does not count as unreachable yet. Retry soon, because the hold is waiting for the result.
-		return retryDelay
+		return delivery.RetryDelay
 	case isLost(d):
-		return lostRetry
+		return delivery.LostRetry
 	case d.ProbeAway():
 		// Without the probe, the runtimes that share the device take turns at its connection. Leave the connection to the others for twice
 		// as long as this runtime has used it: an attempt of 2 s is followed by a pause of 1 s + 4 s.
-		return min(retryDelay+2*p.duration, lostRetry)
+		return min(delivery.RetryDelay+2*p.duration, delivery.LostRetry)
 	default:
-		return retryDelay
+		return delivery.RetryDelay
 	}
 }
 
@@ -153,7 +151,7 @@ func (p *paths) recordFailure(d *values.Device, started, now time.Time, errs map
 	p.triedAt = now
 	p.duration = now.Sub(started)
 	p.failures++
-	if p.unreachable != (outputProblem{}) {
+	if p.unreachable != (delivery.Problem{}) {
 		// The device is already unreachable, and keeps its first error.
 		return
 	}
@@ -161,8 +159,8 @@ func (p *paths) recordFailure(d *values.Device, started, now time.Time, errs map
 	if p.failures < maxAttempts && !knownLost(d) {
 		return
 	}
-	p.unreachable = problemOf(errs[usualRoute])
-	if err := errs[otherRoute]; err != nil && problemOf(err) != p.unreachable {
-		p.unreachable.message += "; other path: " + driver.CauseOf(err)
+	p.unreachable = delivery.ProblemOf(errs[usualRoute])
+	if err := errs[otherRoute]; err != nil && delivery.ProblemOf(err) != p.unreachable {
+		p.unreachable.Message += "; other path: " + driver.CauseOf(err)
 	}
 }

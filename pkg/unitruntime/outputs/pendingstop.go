@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // A user can take a device out of service before its equipment has stopped, for example a drive that lost its connection while it ran. The
@@ -18,7 +19,7 @@ import (
 //  2. When all of these have had their effect, a device with a watchdog must also pass a probation.
 //  3. The device has now "taken" its stop, and service.go drops the pendingStop.
 
-// assumeConnected is the argument "lost" of delivery.undeliverable that asks only whether the device refuses or repeatedly ignores a write.
+// assumeConnected is the argument "lost" of Tracker.Undeliverable that asks only whether the device refuses or repeatedly ignores a write.
 const assumeConnected = false
 
 // pendingStop is the progress of one device's pending stop.
@@ -27,7 +28,7 @@ type pendingStop struct {
 	// cancel them.
 	epoch *epoch
 	// commands has the attempts to send the stop commands.
-	commands delivery
+	commands delivery.Tracker
 	// due is set by evaluatePendingCommands to request an attempt. sendPendingStops clears it, and sets sending until the attempt has
 	// ended.
 	due, sending bool
@@ -137,34 +138,34 @@ func (w *writer) evaluatePendingCommands(check safeWhenCheck, now time.Time) (ta
 		return true, false
 	}
 	d := &s.commands
-	d.recordRecovery(w.device)
+	recordRecovery(d, w.device)
 	// stopped and moves are both false if the sensors are missing, unreadable or not yet read again.
-	stopped := w.showsEffectOfCommands(check, d.triedAt)
+	stopped := w.showsEffectOfCommands(check, d.TriedAt)
 	moves := w.contradictionOfCommands(check) != nil
 	// Only the failures of a reachable device matter here.
-	failing = moves || d.undeliverable(assumeConnected)
+	failing = moves || d.Undeliverable(assumeConnected)
 	if s.sending {
 		return false, failing
 	}
-	s.due = d.due(retryInputs{
-		now: now, safe: stopped, unsafe: !stopped, timeToStop: w.current.config.Logic.TimeToStop(), lost: isLost(w.device),
+	s.due = d.Due(delivery.Inputs{
+		Now: now, Safe: stopped, Unsafe: !stopped, TimeToStop: w.current.config.Logic.TimeToStop(), Lost: isLost(w.device),
 	})
 	switch {
-	case d.pending:
-		// In a delivery, pending means that the first attempt to send the commands has not ended yet.
+	case d.Pending:
+		// The first attempt to send the commands has not ended yet.
 		return false, failing
-	case d.needed:
+	case d.Needed:
 		// The device has not accepted the commands. A refusal is good enough if the equipment is at standstill, because some PLCs refuse to
 		// stop what has already stopped. That does not apply with a watchdog: the expired watchdog may be all that keeps the equipment
 		// stopped.
 		harmless := stopped && !w.hasWatchdog()
-		return d.refused() && harmless, failing
+		return d.Refused() && harmless, failing
 	case stopped:
 		return true, false
 	default:
 		// The commands were accepted, but no sensor confirms the stop. It counts as taken after all repetitions, unless a sensor shows a
 		// movement.
-		return d.exhausted() && !moves, failing
+		return d.Exhausted() && !moves, failing
 	}
 }
 
@@ -179,7 +180,7 @@ func (w *writer) ownFeedback(check safeWhenCheck) []conditions.Feedback {
 func (w *writer) showsEffectOfCommands(check safeWhenCheck, sentAt time.Time) bool {
 	all := slices.Concat(w.ownFeedback(check), check.supervised)
 	for _, f := range all {
-		if !f.Met || predates(f, sentAt, sentAt.Add(settleDelay)) {
+		if !f.Met || predates(f, sentAt, sentAt.Add(delivery.SettleDelay)) {
 			return false
 		}
 	}
@@ -201,9 +202,9 @@ func (w *writer) contradictionOfCommands(check safeWhenCheck) *conditions.Feedba
 // pulse.
 func (p *point) resistsStop() bool {
 	if p.pulse != nil {
-		return p.pulse.undeliverable(assumeConnected)
+		return p.pulse.Undeliverable(assumeConnected)
 	}
-	rejected := p.hold.response == refused || p.hold.missedResponses >= failureThreshold
+	rejected := p.hold.response == delivery.Refused || p.hold.missedResponses >= delivery.FailureThreshold
 	return rejected || p.hold.difference != ""
 }
 
@@ -211,7 +212,7 @@ func (p *point) resistsStop() bool {
 func (w *writer) hasSafeValues() bool {
 	for p, result := range compareAll(w.points, w.catchUp()) {
 		// An Output that is configured to be written only once needs nothing more after that write, whatever it shows.
-		hasOnlyWrite := p.writeOnce() && p.hold.response == accepted
+		hasOnlyWrite := p.writeOnce() && p.hold.response == delivery.Accepted
 		if !result.state.hasSafeValue() && !hasOnlyWrite {
 			return false
 		}
@@ -258,7 +259,7 @@ func (w *writer) sendPendingCommands(ctx context.Context, s *pendingStop) {
 	m.epoch = s.epoch
 	w.sendStopCommands(ctx, m, repetition{
 		steps: m.pendingStopSteps(w.module), modules: map[string]bool{w.module: true},
-		record: func(_ string, result writeResult, now time.Time) { s.commands.record(now, result) },
+		record: func(_ string, result delivery.Result, now time.Time) { s.commands.Record(now, result) },
 	})
 	w.locked(func() { s.sending = false })
 }

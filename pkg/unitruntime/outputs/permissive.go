@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // Before the server executes START or RESTART, it asks the runtime whether the equipment may start, by adding a Check to the desired state.
@@ -77,7 +78,7 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 	m.readAll(ctx, keys)
 	// Read again for a while if a device does not yet show a value that was written a moment ago.
 	for o.now().Sub(start.Since) < maxReadbackWait && len(o.readbackBlockers(check)) > 0 {
-		if !notify.Wait(ctx, o.options.Clock, settleDelay, nil) {
+		if !notify.Wait(ctx, o.options.Clock, delivery.SettleDelay, nil) {
 			break
 		}
 		m.readAll(ctx, keys)

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
@@ -117,8 +118,8 @@ type pulse struct {
 	// startedIn is set for a pulse that can start equipment. It is the activity (epoch), such as a start sequence, that pressed the button.
 	// If a hold interrupts that activity, the button is released at once. It is nil for a stop button, which gets its full time.
 	startedIn *epoch
-	// delivery has the attempts to write the 0.
-	delivery
+	// Tracker has the attempts to write the 0.
+	delivery.Tracker
 }
 
 func (p *point) isOutput() bool { return p.tag.Role == v1alpha1.TagRoleOutput }
@@ -133,7 +134,7 @@ func (p *point) writeOnce() bool { return p.tag.OnDifference != v1alpha1.Differe
 
 // goesLast reports whether the writes of an Output have repeatedly disconnected the device. Its safe value is then written last, so that it
 // does not keep the other Outputs from getting theirs.
-func (p *point) goesLast() bool { return p.hold.disconnects > failureThreshold }
+func (p *point) goesLast() bool { return p.hold.disconnects > delivery.FailureThreshold }
 
 // compared reports whether the runtime compares the readings of the tag with its commanded value.
 func (p *point) compared() bool {
@@ -170,13 +171,13 @@ func (p *point) lose(cause string, now time.Time) {
 
 // recordWrite creates a new commanded value or begins a pulse after a write that has, or may have, reached the device. The write began at
 // sentAt and ended at now. faultTime is how long the device may take to show the value.
-func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Time, faultTime time.Duration) {
-	if result.response != accepted && !result.uncertain() {
+func (p *point) recordWrite(r *request, result delivery.Result, sentAt, now time.Time, faultTime time.Duration) {
+	if result.Response != delivery.Accepted && !result.Uncertain() {
 		return
 	}
 	switch {
 	case p.tag.RetainsValue():
-		next := &commandedValue{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
+		next := &commandedValue{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.Uncertain()}
 		// Keep counting the differences of the previous commanded value. Otherwise each write would reset the count, and a tag that is
 		// written often would never be found lost.
 		if p.compared() && p.commanded.reliable() {
@@ -192,7 +193,7 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 		p.written = true
 	case p.tag.Pulse > 0 && !plantconfig.SameValue(r.value, "0"):
 		// The button is now pressed. The flags of the delivery mean that the write of 0 has been neither tried nor accepted yet.
-		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), delivery: delivery{pending: true, needed: true}}
+		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), Tracker: delivery.Tracker{Pending: true, Needed: true}}
 		// needsLease marks the writes that can start equipment, because only those need the lease.
 		if r.needsLease {
 			p.pulse.startedIn = r.epoch

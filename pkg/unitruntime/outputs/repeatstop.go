@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -59,7 +60,7 @@ type repetition struct {
 	// firstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
 	firstRun bool
 	// record gets the result of each device, with the lock held.
-	record func(module string, result writeResult, now time.Time)
+	record func(module string, result delivery.Result, now time.Time)
 }
 
 // sendStopCommands runs the waits of r.steps, and the Commands for the devices in r.modules. It skips the steps that write Outputs,
@@ -86,9 +87,9 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 		}
 		event := runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand}
 		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event)
-		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.outcome())
+		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.Outcome())
 		// The attempt for a device ends with its first failure or its last command.
-		if result.response != accepted || m.lastCommand(steps, t.IOModule) == i {
+		if result.Response != delivery.Accepted || m.lastCommand(steps, t.IOModule) == i {
 			o.locked(func() { r.record(t.IOModule, result, o.now()) })
 			delete(due, t.IOModule)
 		}

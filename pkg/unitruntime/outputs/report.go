@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // This file describes the state of the outputs to others: ReportedState to the server, and LostValues to the runtime's alarms.
@@ -139,7 +140,7 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 				reported.Sent = append(reported.Sent, p.tag.TagKey)
 			default:
 				entry := o.outstandingEntry(p, c)
-				if len(reported.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
+				if len(reported.Outstanding) >= maxExplained && c.Reason != runtimeapi.ReasonNotKept {
 					entry.Message = ""
 				}
 				reported.Outstanding = append(reported.Outstanding, entry)
@@ -151,7 +152,7 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 
 // outstandingEntry describes an Output that is not known to have its safe value.
 func (o *Outputs) outstandingEntry(p *point, c comparison) runtimeapi.HoldWrite {
-	entry := entryOf(p.tag, c.outputProblem)
+	entry := entryOf(p.tag, c.Problem)
 	entry.Unreachable = c.state == unreachable
 	// If an Output becomes unreachable after the stop was confirmed, report it only as unobserved, because no reading
 	// contradicts the stop.
@@ -172,14 +173,14 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 	check := func(t *config.Tag, value, reason string) {
 		limits, _ := w.device.KnownRange(t)
 		if err := t.CheckRange(value, limits); err != nil {
-			reported.OutOfRange = append(reported.OutOfRange, entryOf(t, outputProblem{reason, err.Error()}))
+			reported.OutOfRange = append(reported.OutOfRange, entryOf(t, delivery.Problem{Reason: reason, Message: err.Error()}))
 		}
 	}
 	for _, p := range w.points {
 		if p.tag.SafeValue != nil {
-			check(p.tag, *p.tag.SafeValue, reasonOutOfRange)
+			check(p.tag, *p.tag.SafeValue, delivery.ReasonOutOfRange)
 		}
-		if p.watchdog.failure.reason != "" && feeds(w.points, w.writeInputs()) {
+		if p.watchdog.failure.Reason != "" && feeds(w.points, w.writeInputs()) {
 			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.tag, p.watchdog.failure))
 		}
 	}
@@ -196,8 +197,8 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 	}
 }
 
-func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
-	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
+func entryOf(t *config.Tag, p delivery.Problem) runtimeapi.HoldWrite {
+	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.Reason, Message: p.Message}
 }
 
 // LostValues returns an alarm for each tag whose device may no longer have the written value. It leaves out the Outputs that lack their

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // A Unit can declare a sequence of steps for states such as Starting and Holding: "open the valve, wait, start the pump". This file
@@ -67,7 +68,7 @@ type execution struct {
 	// goalNumber is the value of sequencing.goalNumber when the sequence began.
 	goalNumber int
 	// failedWrite is the result of the write that made the sequence fail, or nil.
-	failedWrite *writeResult
+	failedWrite *delivery.Result
 }
 
 // advanced returns a copy with the given progress. step counts from 1.

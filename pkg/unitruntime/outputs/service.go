@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // A user can take a device out of service, for example to repair a drive. The runtime must then leave the device alone, because people
@@ -277,7 +278,7 @@ func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 		w.beginHold()
 	}
 	if a := w.stop.attempt; a != nil && m.commandedModules(m.goal)[w.module] {
-		a.deliveries[w.module] = &delivery{pending: stopWasPending, needed: stopWasPending, recovered: now}
+		a.deliveries[w.module] = &delivery.Tracker{Pending: stopWasPending, Needed: stopWasPending, Recovered: now}
 	}
 }
 

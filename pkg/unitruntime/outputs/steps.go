@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // This file executes a Unit's sequences, such as "open the valve, wait until the flow is above 5, start the pump". A sequence runs once,
@@ -77,7 +78,7 @@ func (o *Outputs) execute(ctx context.Context, m *mode) {
 }
 
 // executeStep executes one step of m.execution, and records it as an event. written is nil for a step that only waits.
-func (o *Outputs) executeStep(ctx context.Context, m *mode, step *v1alpha1.Step) (written *writeResult, err error) {
+func (o *Outputs) executeStep(ctx context.Context, m *mode, step *v1alpha1.Step) (written *delivery.Result, err error) {
 	sequence := m.execution.Name
 	event := runtimeapi.Event{Type: v1alpha1.RecordStep, Action: string(sequence), At: o.now()}
 	if step.Write == nil {
@@ -90,7 +91,7 @@ func (o *Outputs) executeStep(ctx context.Context, m *mode, step *v1alpha1.Step)
 		sequence = v1alpha1.SequenceStop
 	}
 	result := o.writeStep(ctx, m.epoch, sequence, step, event)
-	return &result, result.stepError()
+	return &result, result.StepError()
 }
 
 // recheckPermissive repeats the check whether the equipment may start, because the plant may have changed since the server accepted START
@@ -116,7 +117,7 @@ func (o *Outputs) recheckPermissive(ctx context.Context, m *mode) string {
 
 // advance records the progress of the sequence that runs in epoch e. If e has ended, it records nothing and returns false. step counts
 // from 1, and is 0 for a failure before the first step. failedWrite is nil unless a write has failed.
-func (o *Outputs) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *writeResult) (current bool) {
+func (o *Outputs) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *delivery.Result) (current bool) {
 	var name v1alpha1.SequenceName
 	o.update(func(m *mode) {
 		current = m.epoch == e

@@ -176,7 +176,7 @@ func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 	// An earlier confirmation is invalid if a sensor's device is halted or replaced, if a device refuses the end of a pulse, or if the stop
 	// now covers more than it did at the confirmation.
 	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrReplaced(f.Device) })
-	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*pulse).refused)
+	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*pulse).Refused)
 	in.invalidated = o.scopeGrew(check.bypassed) || faulty
 	// If no case applies, in.motion stays motionPending: the stop is still in progress.
 	switch f := check.contradiction; {
@@ -213,8 +213,8 @@ func (o *Outputs) openPulses() (open []*pulse, stuck []string) {
 				continue
 			}
 			open = append(open, p.pulse)
-			if p.pulse.undeliverable(isLost(w.device)) {
-				stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", p.tag.Path(), p.pulse.failure.reason))
+			if p.pulse.Undeliverable(isLost(w.device)) {
+				stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", p.tag.Path(), p.pulse.Failure.Reason))
 			}
 		}
 	}

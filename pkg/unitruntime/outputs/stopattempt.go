@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // When a run ends, for example by HOLD, a sequence of steps sends stop commands to the devices. A device may miss its command, or the
@@ -27,7 +28,7 @@ type stopAttempt struct {
 	// command is the ID of the user's last command when the stop attempt began. Another ID in the desired state begins a new stop attempt.
 	command string
 	// deliveries has the attempts for each device that gets stop commands, by the name of its IOModule.
-	deliveries map[string]*delivery
+	deliveries map[string]*delivery.Tracker
 	// resumeAt is the index of the step at which the first repetition resumes a failed sequence.
 	resumeAt int
 	// clockStart is the beginning of the time to stop. It is zero while that time waits for the first run of the stop sequence.
@@ -41,9 +42,9 @@ type stopAttempt struct {
 	// wroteAt is the time of the last stop command, or at first the beginning of the stop attempt. Earlier readings cannot confirm the
 	// stop.
 	wroteAt time.Time
-	// effectVisible is true if a safe reading counts directly after the last stop command. Normally it counts only settleDelay later,
-	// because the PLC may still show its previous state. That wait is unnecessary if the previous state was not safe, or if the sequence
-	// has already waited as long.
+	// effectVisible is true if a safe reading counts directly after the last stop command. Normally it counts only delivery.SettleDelay
+	// later, because the PLC may still show its previous state. That wait is unnecessary if the previous state was not safe, or if the
+	// sequence has already waited as long.
 	effectVisible bool
 	// moving is true if a Good value has contradicted safeWhen at the last check.
 	moving bool
@@ -88,10 +89,10 @@ func (m *mode) skipsCommands(module string) bool {
 
 // pendingStopAttempt returns a stop attempt in which all stop commands are due.
 func pendingStopAttempt(m *mode, now time.Time) *stopAttempt {
-	a := &stopAttempt{command: m.desired.Command, deliveries: map[string]*delivery{}, wroteAt: now}
+	a := &stopAttempt{command: m.desired.Command, deliveries: map[string]*delivery.Tracker{}, wroteAt: now}
 	for module := range m.commandedModules(m.goal) {
 		// A device that reconnects gets further repetitions. Set recovered, so that only reconnects from now on have that effect.
-		a.deliveries[module] = &delivery{pending: true, needed: true, recovered: now}
+		a.deliveries[module] = &delivery.Tracker{Pending: true, Needed: true, Recovered: now}
 	}
 	return a
 }
@@ -105,9 +106,9 @@ func newStopAttempt(m *mode, now time.Time) *stopAttempt {
 		// No sequence has run for this goal. An empty execution has done no steps.
 		e = &execution{}
 	}
-	// The effect is visible if the sequence is done and its last command is at least settleDelay old. Being done is not enough, because an
-	// "until" step ends at once if the PLC's state from before the command satisfies it.
-	recent := func(w *writer) bool { return now.Sub(w.commandedAt) < settleDelay }
+	// The effect is visible if the sequence is done and its last command is at least delivery.SettleDelay old. Being done is not enough,
+	// because an "until" step ends at once if the PLC's state from before the command satisfies it.
+	recent := func(w *writer) bool { return now.Sub(w.commandedAt) < delivery.SettleDelay }
 	a.effectVisible = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
 	// completing is true if the Unit declares its own complete sequence, and this runtime was the one to execute it.
 	completing := !m.stopping() && !m.inherited()
@@ -119,7 +120,7 @@ func newStopAttempt(m *mode, now time.Time) *stopAttempt {
 		// The complete sequence has run to its end, so the stop commands are neither pending nor needed. They are sent only if safeWhen
 		// fails.
 		for _, d := range a.deliveries {
-			*d = delivery{recovered: now}
+			*d = delivery.Tracker{Recovered: now}
 		}
 	case m.stopping() && e.Step > 0:
 		// This runtime has executed some or all steps of a hold, stop or abort sequence.
@@ -145,10 +146,10 @@ func (a *stopAttempt) recordSentCommands(m *mode, e *execution, now time.Time) {
 		allCommandsDone := m.lastCommand(e.steps, module) < done
 		switch {
 		case allCommandsDone:
-			d.record(now, writeResult{response: accepted})
+			d.Record(now, delivery.Result{Response: delivery.Accepted})
 		case e.failedWrite != nil && m.lastCommand(e.steps[:done+1], module) == done:
 			// The failed step, e.steps[done], was a command of this device, so it counts as the device's first attempt.
-			d.record(now, *e.failedWrite)
+			d.Record(now, *e.failedWrite)
 		}
 	}
 	// If the sequence has failed before some device's turn, the first repetition counts as its first run.
@@ -184,13 +185,13 @@ func (a *stopAttempt) repeated(m *mode, atStandstill bool, now time.Time) *stopA
 // an added device has no pending stop commands, and gets them only if safeWhen is not true.
 func (a *stopAttempt) follow(m *mode, now time.Time) {
 	modules := m.commandedModules(m.goal)
-	maps.DeleteFunc(a.deliveries, func(module string, _ *delivery) bool { return !modules[module] })
+	maps.DeleteFunc(a.deliveries, func(module string, _ *delivery.Tracker) bool { return !modules[module] })
 	for module := range modules {
 		if a.deliveries[module] == nil {
-			a.deliveries[module] = &delivery{recovered: now}
+			a.deliveries[module] = &delivery.Tracker{Recovered: now}
 		}
 		// Allow all repetitions again, because the edit may have corrected the commands.
-		a.deliveries[module].resetRepetitions()
+		a.deliveries[module].ResetRepetitions()
 	}
 	// If the edit has removed all stop commands, the time to stop has nothing left to wait for.
 	if a.clockStart.IsZero() && len(modules) == 0 {
@@ -212,13 +213,13 @@ func (a *stopAttempt) hasStopped(module string) bool {
 	if d == nil {
 		return true
 	}
-	return !d.needed && !a.safeSince.IsZero()
+	return !d.Needed && !a.safeSince.IsZero()
 }
 
 // markPending makes the stop commands of a device due again. It ignores a device that has no stop commands.
 func (a *stopAttempt) markPending(module string) {
 	if d := a.deliveries[module]; d != nil {
-		d.pending = true
+		d.Pending = true
 	}
 }
 
@@ -227,18 +228,18 @@ func (a *stopAttempt) noResponse(module string) bool {
 	if a == nil || a.deliveries[module] == nil {
 		return false
 	}
-	return a.deliveries[module].needed && a.deliveries[module].missedResponses > 0
+	return a.deliveries[module].Needed && a.deliveries[module].MissedResponses > 0
 }
 
 // hasPendingCommands reports whether any device still waits for the end of the first attempt to send its stop commands.
 func (a *stopAttempt) hasPendingCommands() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(a.deliveries)), func(d *delivery) bool { return d.pending })
+	return slices.ContainsFunc(slices.Collect(maps.Values(a.deliveries)), func(d *delivery.Tracker) bool { return d.Pending })
 }
 
 // delivered reports whether each device has accepted or refused the stop commands that it needs.
 func (a *stopAttempt) delivered() bool {
 	for _, d := range a.deliveries {
-		if d.needed && !d.refused() {
+		if d.Needed && !d.Refused() {
 			return false
 		}
 	}
@@ -252,7 +253,7 @@ func (a *stopAttempt) showsStandstill() bool { return !a.safeSince.IsZero() && !
 // retry may reach the device, and so make safeWhen false again.
 func (a *stopAttempt) awaitsRetry() bool {
 	for module, d := range a.deliveries {
-		if a.noResponse(module) && !d.triedAt.After(a.safeSince) {
+		if a.noResponse(module) && !d.TriedAt.After(a.safeSince) {
 			return true
 		}
 	}
@@ -264,26 +265,26 @@ func (a *stopAttempt) readAfter() time.Time {
 	if a.effectVisible || len(a.deliveries) == 0 {
 		return a.wroteAt
 	}
-	return a.wroteAt.Add(settleDelay)
+	return a.wroteAt.Add(delivery.SettleDelay)
 }
 
 // record records the result of an attempt to send the stop commands of one device.
-func (a *stopAttempt) record(module string, result writeResult, now time.Time) {
+func (a *stopAttempt) record(module string, result delivery.Result, now time.Time) {
 	d := a.deliveries[module]
 	if d == nil {
 		return
 	}
 	// Require new readings after the first attempt and after accepted commands. A failed retry leaves the readings valid.
-	if d.pending || result.response == accepted {
+	if d.Pending || result.Response == delivery.Accepted {
 		a.wroteAt = now
 		// If this only repeats accepted commands for equipment that is known to move, the next safe reading is a real change.
-		a.effectVisible = a.moving && !d.needed
+		a.effectVisible = a.moving && !d.Needed
 	}
 	// An accepted command can change the state of the equipment, so new readings must prove the safe state again. The exception is a
 	// command that is repeated only as a precaution, because a sensor is missing.
-	precaution := a.lacksSensor && d.responses > 0
-	if result.response == accepted && !precaution {
+	precaution := a.lacksSensor && d.Responses > 0
+	if result.Response == delivery.Accepted && !precaution {
 		a.safeSince = time.Time{}
 	}
-	d.record(now, result)
+	d.Record(now, result)
 }

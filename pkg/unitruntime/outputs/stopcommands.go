@@ -7,40 +7,42 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
 // This file decides which devices get their stop commands again, and which count as not taking them. All callers hold the lock.
 
 // retryInputs returns what safeWhen means for the repetition of stop commands.
 // safe and unsafe are not opposites: both are false while the runtime waits for a reading, and safe wins if both are true.
-func (s *stop) retryInputs(check stopCheck, now time.Time) retryInputs {
+func (s *stop) retryInputs(check stopCheck, now time.Time) delivery.Inputs {
 	// A false condition that was read before the last command could take effect is no reason to repeat that command.
 	stale := check.contradiction != nil && check.contradiction.ReadAt.Before(s.attempt.readAfter())
 	uncertain := check.uncertain && !stale
 	// A confirmed stop still counts as safe while values are missing.
 	safe := check.met || s.state.phase == stopConfirmed
-	return retryInputs{now: now, safe: safe, unsafe: uncertain || check.attemptExpired}
+	return delivery.Inputs{Now: now, Safe: safe, Unsafe: uncertain || check.attemptExpired}
 }
 
 // dueCommands returns the devices whose stop commands must be sent now. s describes the whole Unit, and is adapted to each device.
 // dueCommands first records reconnects and safe periods in each delivery, because both allow further repetitions.
-func (a *stopAttempt) dueCommands(p *plan, s retryInputs) map[string]bool {
+func (a *stopAttempt) dueCommands(p *plan, s delivery.Inputs) map[string]bool {
 	due := map[string]bool{}
-	s.timeToStop = p.config.Logic.TimeToStop()
+	s.TimeToStop = p.config.Logic.TimeToStop()
 	for module, d := range a.deliveries {
 		device := p.devices[module]
-		d.recordRecovery(device)
+		recordRecovery(d, device)
 		if !a.safeSince.IsZero() && !a.lacksSensor {
-			d.recordSafe(s.now.Sub(a.safeSince))
+			d.RecordSafe(s.Now.Sub(a.safeSince))
 		}
 		ofDevice := s
-		ofDevice.lost = isLost(device)
-		if a.lacksSensor && !d.wasSafe {
+		ofDevice.Lost = isLost(device)
+		if a.lacksSensor && !d.WasSafe {
 			// Repeat the commands as for unsafe equipment, because no sensor has shown their effect.
-			ofDevice.safe = false
-			ofDevice.unsafe = true
+			ofDevice.Safe = false
+			ofDevice.Unsafe = true
 		}
-		if d.due(ofDevice) {
+		if d.Due(ofDevice) {
 			due[module] = true
 		}
 	}
@@ -54,20 +56,28 @@ func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []c
 	var failures []string
 	for _, module := range slices.Sorted(maps.Keys(a.deliveries)) {
 		d := a.deliveries[module]
-		if !d.undeliverable(isLost(p.devices[module])) {
+		if !d.Undeliverable(isLost(p.devices[module])) {
 			continue
 		}
 		// Only a sensor of the device itself can prove that it has stopped without its command.
 		hasOwnSensor := slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return moduleOf(f) == module })
 		proven := hasOwnSensor && !a.lacksSensor
-		mayStillRun := d.needed && !proven
+		mayStillRun := d.Needed && !proven
 		switch {
 		case !safeWhenMet, mayStillRun:
-			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.failure.reason))
-		case d.refused():
+			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.Failure.Reason))
+		case d.Refused():
 			// Accept the refusal, because the equipment is safe. Some PLCs refuse to stop equipment that has already stopped.
-			d.needed = false
+			d.Needed = false
 		}
 	}
 	return failures
+}
+
+// recordRecovery records that a device has reconnected, or that its program runs again after a halt. The device may be nil.
+func recordRecovery(d *delivery.Tracker, device *values.Device) {
+	if device != nil {
+		d.RecordRecovery(device.RecoveredFrom())
+		d.RecordRecovery(device.ResumedAt())
+	}
 }

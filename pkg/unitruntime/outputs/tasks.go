@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // This file has the writes that a device's writer makes by itself when they are due: watchdog values, the ends of pulses, and refreshes.
@@ -53,16 +54,16 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 		r.value = "false"
 	}
 	result := w.write(driver.With(ctx, driver.Options{Hold: true}), r)
-	interrupted := ctx.Err() != nil || result.superseded()
-	if interrupted && result.response != accepted {
+	interrupted := ctx.Err() != nil || result.Superseded()
+	if interrupted && result.Response != delivery.Accepted {
 		// The device is not at fault, so count no failed attempt. The end of the pulse stays due.
 		return
 	}
 	defer w.options.Changes.Notify()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if result.response != accepted {
-		p.pulse.record(w.now(), result)
+	if result.Response != delivery.Accepted {
+		p.pulse.Record(w.now(), result)
 		return
 	}
 	// Make the stop commands due again if the pulse could start equipment: a start button that was still pressed may have undone them.
@@ -71,7 +72,7 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 		// The pulse could not start equipment.
 	case w.service.state == awaitingStop:
 		// The device is out of service, and has a stop that is separate from the Unit's.
-		w.service.stop.commands.pending = true
+		w.service.stop.commands.Pending = true
 	case w.stop.attempt != nil:
 		w.stop.attempt.markPending(w.module)
 	}
@@ -100,7 +101,7 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	sentAt := w.now()
 	renewed := false
 	if allowed {
-		renewed = w.write(ctx, r).response == accepted
+		renewed = w.write(ctx, r).Response == delivery.Accepted
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +109,7 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 		expected.renewedAt = sentAt
 	} else if ctx.Err() == nil {
 		// Retry within half a period, so that there is another attempt before the device falls back.
-		expected.retryAt = w.now().Add(min(retryDelay, r.tag.RefreshPeriod/2))
+		expected.retryAt = w.now().Add(min(delivery.RetryDelay, r.tag.RefreshPeriod/2))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // This file applies a change of the mode. After HOLD, for example, it cancels the writes of the run. When the hold sequence has ended, it
@@ -189,7 +190,7 @@ func (m *mode) inheritPulses(now time.Time) {
 		default:
 			// Assume the worst case, a start button. The empty epoch is never the current one, so the pulse ends at once. If the Unit
 			// holds, the stop commands are then sent again.
-			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{pending: true, needed: true}}
+			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, Tracker: delivery.Tracker{Pending: true, Needed: true}}
 		}
 	}
 }

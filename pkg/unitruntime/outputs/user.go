@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // This file handles the values that users write, such as a new speed from the console. Users may write while the Unit is Running. They may
@@ -49,8 +50,8 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 				previous := o.options.Store.Last(request.Writes[i].TagKey)
 				result := m.writeUserValue(ctx, request.Writes[i])
 				results[i] = runtimeapi.WriteResult{
-					TagKey: request.Writes[i].TagKey, Done: result.response == accepted, Uncertain: result.uncertain(),
-					Reason: result.problem().reason, Message: result.problem().message, Previous: previous,
+					TagKey: request.Writes[i].TagKey, Done: result.Response == delivery.Accepted, Uncertain: result.Uncertain(),
+					Reason: result.Problem().Reason, Message: result.Problem().Message, Previous: previous,
 				}
 			}
 		})
@@ -166,21 +167,21 @@ func (m *mode) checkToleratedInterlocks(t *config.Tag, now time.Time) *wire.Erro
 }
 
 // writeUserValue writes one value if the tag, its ranges and the identity of its device allow it.
-func (m *mode) writeUserValue(ctx context.Context, write runtimeapi.TagWrite) writeResult {
+func (m *mode) writeUserValue(ctx context.Context, write runtimeapi.TagWrite) delivery.Result {
 	if m.config.Tag(write.TagKey) == nil {
-		return invalid(reasonNotFound, "the Unit does not have this tag")
+		return delivery.Invalid(delivery.ReasonNotFound, "the Unit does not have this tag")
 	}
 	t, d, err := m.target(write.TagKey)
 	if err != nil {
-		return invalid(reasonNotWritable, "%w", err)
+		return delivery.Invalid(delivery.ReasonNotWritable, "%w", err)
 	}
 	if err := t.CheckRange(write.Value, slices.Concat(t.Limits, d.Range(ctx, t))); err != nil {
-		return invalid(reasonOutOfRange, "%w", err)
+		return delivery.Invalid(delivery.ReasonOutOfRange, "%w", err)
 	}
 	// If the epoch has ended (m.ctx), that may have canceled the verification. Go on to submit, which refuses the write with the real
 	// cause.
 	if err := d.Verify(ctx, d.Driver); err != nil && m.ctx.Err() == nil {
-		return writeResult{notSent, err}
+		return delivery.Result{Response: delivery.NotSent, Err: err}
 	}
 	return m.writers[t.IOModule].submit(ctx, d, &request{kind: kindUser, tag: t, value: write.Value, epoch: m.epoch, needsLease: true})
 }

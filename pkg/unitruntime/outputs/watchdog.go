@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // A device can expect a tag, its watchdog, to change periodically. If the changes end, the device assumes that the runtime has failed, and
@@ -20,7 +21,7 @@ type watchdog struct {
 	// due is when to write the next value. Zero means at once.
 	due time.Time
 	// failure is the problem that the Unit's status shows. The next accepted value clears it.
-	failure outputProblem
+	failure delivery.Problem
 	// failingSince is the start of the first failed write since the last accepted value, or zero.
 	failingSince time.Time
 }
@@ -40,20 +41,20 @@ func nextValue(dataType driver.DataType, count uint64) string {
 
 // record records the result of a write, and schedules the next write. faultTime is how long the device may be unresponsive until it is
 // lost.
-func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, result writeResult) {
+func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, result delivery.Result) {
 	switch {
-	case result.superseded():
+	case result.Superseded():
 		// A change of the mode has cancelled the write. Record nothing, so that the value stays due.
-	case result.response == accepted:
+	case result.Response == delivery.Accepted:
 		*dog = watchdog{count: dog.count + 1, due: started.Add(period)}
 	default:
-		dog.due = started.Add(min(period, retryDelay))
+		dog.due = started.Add(min(period, delivery.RetryDelay))
 		dog.failingSince = cmp.Or(dog.failingSince, started)
 		// Report a refusal at once, but missing responses only after faultTime and one more retry. A device that is completely unresponsive
 		// has its own alarm by then. So this report is for a device that responds to other requests, and ignores only the watchdog.
-		ignored := started.Sub(dog.failingSince) > faultTime+retryDelay
-		if result.response == refused || ignored {
-			dog.failure = outputProblem{result.outcome(), result.problem().message}
+		ignored := started.Sub(dog.failingSince) > faultTime+delivery.RetryDelay
+		if result.Response == delivery.Refused || ignored {
+			dog.failure = delivery.Problem{Reason: result.Outcome(), Message: result.Problem().Message}
 		}
 	}
 }
@@ -91,7 +92,7 @@ func feeds(points []*point, c writeInputs) bool {
 
 // tolerates reports whether the watchdogs go on although an Output is not known to have its safe value.
 func tolerates(p *point, result comparison, c writeInputs) bool {
-	wasAccepted := p.hold.response == accepted
+	wasAccepted := p.hold.response == delivery.Accepted
 	if p.writeOnce() && wasAccepted {
 		// The tag's onDifference setting allows another value after the one accepted write.
 		return true
@@ -100,7 +101,7 @@ func tolerates(p *point, result comparison, c writeInputs) bool {
 		// A write of the safe value is due, and goes before the watchdog.
 		return false
 	}
-	unreadable := result.reason == string(runtimeapi.DeviceUnreadable) && p.hold.readFailures > 0
+	unreadable := result.Reason == string(runtimeapi.DeviceUnreadable) && p.hold.readFailures > 0
 	if unreadable && c.stop == stopConfirmed {
 		// Failed reads do not undo a stop that was already confirmed.
 		return true

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // If the runtime pauses the values of a watchdog, its device goes to its own safe state. Equipment that has stopped only for that reason
@@ -71,9 +72,9 @@ func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
 	if !now.Before(probationEnd) || !slices.ContainsFunc(m.sortedWriters, (*writer).hasWatchdog) {
 		return false
 	}
-	// The watchdog resumed at the beginning of the probation. A device needs up to settleDelay to show its reaction.
+	// The watchdog resumed at the beginning of the probation. A device needs up to delivery.SettleDelay to show its reaction.
 	fedAt := probationEnd.Add(-m.config.Logic.TimeToStop())
-	visibleAt := fedAt.Add(settleDelay)
+	visibleAt := fedAt.Add(delivery.SettleDelay)
 	for w, p := range m.points() {
 		showsStop := p.hold.readback == safeValue && !w.outOfService()
 		if showsStop && p.hold.readAt.Before(visibleAt) {

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -48,25 +49,25 @@ type request struct {
 	// enqueue sets these fields: ctx is the requester's context, at is when the request was queued, and done receives the result.
 	ctx  context.Context
 	at   time.Time
-	done chan writeResult
+	done chan delivery.Result
 	// sentAt is when the write was given to a driver, or zero.
 	sentAt time.Time
 }
 
 // write sends a request. It tries another path only if the value has certainly not been sent.
-func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
+func (w *writer) write(ctx context.Context, r *request) (result delivery.Result) {
 	for _, route := range routesOf(w.device, r.forHold) {
-		// The response stays notSent if the path cannot be opened, or the device's identity cannot be verified.
-		result = writeResult{response: notSent}
-		result.err = w.onRoute(route, func(path driver.Device) error {
+		// The response stays delivery.NotSent if the path cannot be opened, or the device's identity cannot be verified.
+		result = delivery.Result{Response: delivery.NotSent}
+		result.Err = w.onRoute(route, func(path driver.Device) error {
 			// If the epoch has ended, that may have canceled the verification. Go on to send, which refuses the write as superseded.
 			if err := verify(ctx, w.device, route, path); err != nil && !r.epoch.ended() {
 				return err
 			}
 			result = w.send(ctx, path, r)
-			return result.err
+			return result.Err
 		})
-		if result.response != notSent || ctx.Err() != nil {
+		if result.Response != delivery.NotSent || ctx.Err() != nil {
 			break
 		}
 	}
@@ -87,26 +88,26 @@ func (w *writer) onRoute(r route, use func(path driver.Device) error) error {
 }
 
 // send converts a value and gives it to the driver of one path, if admit allows the write at that moment.
-func (w *writer) send(ctx context.Context, path driver.Device, r *request) (result writeResult) {
-	defer func() { w.options.Metrics.Writes.WithLabelValues(r.kind, result.outcome()).Inc() }()
+func (w *writer) send(ctx context.Context, path driver.Device, r *request) (result delivery.Result) {
+	defer func() { w.options.Metrics.Writes.WithLabelValues(r.kind, result.Outcome()).Inc() }()
 	t := r.tag
 	if t.Problem != "" {
-		return invalid(reasonNotWritable, "%s", t.Problem)
+		return delivery.Invalid(delivery.ReasonNotWritable, "%s", t.Problem)
 	}
 	channel := t.Channel
 	// A tag without a declared type is written with the type of its last reading.
 	channel.DataType = cmp.Or(channel.DataType, driver.TypeOf(w.options.Store.Current(t.TagKey).Raw))
 	raw, err := t.Scaling.Raw(r.value, channel.DataType)
 	if err != nil {
-		return invalid(reasonInvalid, "%q %s", r.value, err)
+		return delivery.Invalid(delivery.ReasonInvalid, "%q %s", r.value, err)
 	}
 	// Wait until this write cannot overtake an earlier write that the probe has not responded to.
 	if !w.device.AwaitProbeWrite(ctx, path) {
-		return writeResult{notSent, errSuperseded}
+		return delivery.Result{Response: delivery.NotSent, Err: errSuperseded}
 	}
 	p, err := w.admit(r)
 	if err != nil {
-		return writeResult{notSent, err}
+		return delivery.Result{Response: delivery.NotSent, Err: err}
 	}
 	if r.needsLease {
 		var cancel context.CancelFunc
@@ -158,7 +159,7 @@ func (w *writer) admit(r *request) (*point, error) {
 }
 
 // recordSent records the result of an admitted write, and allows the next write. d is the device as it was when the write began.
-func (w *writer) recordSent(d *values.Device, p *point, r *request, result writeResult, sentAt time.Time) {
+func (w *writer) recordSent(d *values.Device, p *point, r *request, result delivery.Result, sentAt time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sending = nil
@@ -166,9 +167,9 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 		p.recordWrite(r, result, sentAt, w.now(), d.Tolerance().FaultTime)
 	}
 	// Remember what the run may have started, in case a user takes the device out of service.
-	mayHaveArrived := result.response == accepted || result.uncertain()
+	mayHaveArrived := result.Response == delivery.Accepted || result.Uncertain()
 	if r.needsLease && mayHaveArrived {
-		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.uncertain())
+		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.Uncertain())
 	}
 	// After an edit during the write, the value went to the tag's previous address. If the tag is refreshed but never read back,
 	// give up the value, because a refresh at the new address could start equipment.

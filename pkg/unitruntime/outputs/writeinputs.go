@@ -5,6 +5,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // What the runtime may write to a device depends on the runtime's role, the state of the Unit, and the health of the device. This file
@@ -164,7 +165,7 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 	d := w.device
 	if d == nil {
 		// The IOModule cannot be used, and w.unusable is the cause.
-		in.lost = problemOf(w.unusable)
+		in.lost = delivery.ProblemOf(w.unusable)
 		return in
 	}
 	if enforcing {
@@ -172,10 +173,10 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 	}
 	// If other hardware responds at the address, the expected device counts as lost.
 	if err := d.Replaced(); err != nil {
-		in.lost = problemOf(err)
+		in.lost = delivery.ProblemOf(err)
 	}
 	if err := d.Halted(); err != nil {
-		in.halted = problemOf(err)
+		in.halted = delivery.ProblemOf(err)
 	}
 	in.aliveAt = d.AliveAt()
 	in.readPeriod = readPeriod

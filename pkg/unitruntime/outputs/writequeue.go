@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
@@ -14,11 +15,11 @@ import (
 // Steps and users' values come from other goroutines than the one that writes to the device. This file queues them for that goroutine.
 
 // submit lets the writer of a device send a step or a user's value, and waits for the result.
-func (w *writer) submit(ctx context.Context, d *values.Device, r *request) writeResult {
+func (w *writer) submit(ctx context.Context, d *values.Device, r *request) delivery.Result {
 	var forbidden bool
 	w.locked(func() { forbidden = w.serviceForbids(r) })
 	if forbidden {
-		return writeResult{notSent, errOutOfService}
+		return delivery.Result{Response: delivery.NotSent, Err: errOutOfService}
 	}
 	deadline := w.now().Add(runtimeapi.RenewalWait)
 	hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
@@ -26,10 +27,10 @@ func (w *writer) submit(ctx context.Context, d *values.Device, r *request) write
 		leased := w.await(ctx, deadline.Sub(w.now()), hasLease)
 		// If ctx has ended, go on to enqueue, so that the result names the real cause instead of a missing lease.
 		if !leased && ctx.Err() == nil {
-			return writeResult{notSent, errNoLease}
+			return delivery.Result{Response: delivery.NotSent, Err: errNoLease}
 		}
 		result := w.enqueue(ctx, 2*d.HoldCallTime(noChannels), r)
-		if !errors.Is(result.err, errNoLease) {
+		if !errors.Is(result.Err, errNoLease) {
 			return result
 		}
 		// The lease has expired while the request was queued. Wait for its renewal.
@@ -38,10 +39,10 @@ func (w *writer) submit(ctx context.Context, d *values.Device, r *request) write
 
 // enqueue queues a request for the writer's goroutine, and waits for the result. It withdraws the request if the goroutine has not taken
 // it when the timeout or ctx ends.
-func (w *writer) enqueue(ctx context.Context, timeout time.Duration, r *request) writeResult {
+func (w *writer) enqueue(ctx context.Context, timeout time.Duration, r *request) delivery.Result {
 	r.ctx = ctx
 	r.at = w.now()
-	r.done = make(chan writeResult, 1)
+	r.done = make(chan delivery.Result, 1)
 	w.locked(func() { w.requests = append(w.requests, r) })
 	wakeup.Send(w.woken)
 	timer := w.options.Clock.NewTimer(timeout)
@@ -58,9 +59,9 @@ func (w *writer) enqueue(ctx context.Context, timeout time.Duration, r *request)
 		// The writer has already taken the request, so only its result shows whether the value was sent.
 		return <-r.done
 	case r.epoch.ended():
-		return writeResult{notSent, errSuperseded}
+		return delivery.Result{Response: delivery.NotSent, Err: errSuperseded}
 	default:
-		return writeResult{notSent, errLocked}
+		return delivery.Result{Response: delivery.NotSent, Err: errLocked}
 	}
 }
 

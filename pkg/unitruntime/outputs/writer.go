@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
@@ -228,12 +229,12 @@ func (w *writer) catchUp() writeInputs {
 	c := w.writeInputs()
 	for _, p := range w.points {
 		if p.pulse != nil {
-			p.pulse.recordRecovery(w.device)
+			recordRecovery(&p.pulse.Tracker, w.device)
 		}
-		if c.service == released && p.hold.response == notSent {
+		if c.service == released && p.hold.response == delivery.NotSent {
 			// The device is out of service, and gets no safe values, but the readings of its Outputs must still be recorded. p.hold ignores
 			// all readings before the first write, so record the safe value as written.
-			p.hold.recordWrite(c.now, accepted, outputProblem{})
+			p.hold.recordWrite(c.now, delivery.Accepted, delivery.Problem{})
 		}
 		if p.openLoop() && goalOfTag(p, c) == keepCommanded {
 			p.loseIfInterrupted(&c)
@@ -245,8 +246,8 @@ func (w *writer) catchUp() writeInputs {
 // loseIfInterrupted gives up the value of a tag that is refreshed but not read back, if the device may have fallen back to its own value.
 // That ends the refreshes, which could otherwise restart equipment that has stopped unnoticed.
 func (p *point) loseIfInterrupted(c *writeInputs) {
-	if interruption := cmp.Or(c.lost, c.halted); c.link == linkDown || interruption != (outputProblem{}) {
-		p.lose(cmp.Or(interruption.message, "the device was lost"), c.now)
+	if interruption := cmp.Or(c.lost, c.halted); c.link == linkDown || interruption != (delivery.Problem{}) {
+		p.lose(cmp.Or(interruption.Message, "the device was lost"), c.now)
 	} else if c.now.Sub(p.commanded.renewedAt) > lapsePeriods*p.tag.RefreshPeriod {
 		p.lose(lapseCause(p.tag.RefreshPeriod), c.now)
 	}
@@ -270,7 +271,7 @@ func (w *writer) beginHold() {
 		return
 	case awaitingStop:
 		// The device has left service before it had stopped. Its separate stop begins again too.
-		w.service.stop.commands = delivery{pending: true, needed: true}
+		w.service.stop.commands = delivery.Tracker{Pending: true, Needed: true}
 		w.service.stop.probation = probation{}
 	case inService:
 		// If the device leaves service from now on, it must first be stopped.
@@ -284,8 +285,8 @@ func (w *writer) beginHold() {
 			p.written = true
 		}
 		// If attempts to end a pulse have failed, try again at once and allow all retries.
-		if p.pulse != nil && !p.pulse.pending {
-			p.pulse.delivery = delivery{pending: true, needed: true}
+		if p.pulse != nil && !p.pulse.Pending {
+			p.pulse.Tracker = delivery.Tracker{Pending: true, Needed: true}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -20,37 +21,37 @@ import (
 // writeStep executes a write step, and records it as an event. If the step begins a pulse, writeStep also waits for the end of the pulse.
 func (o *Outputs) writeStep(
 	ctx context.Context, e *epoch, sequence v1alpha1.SequenceName, step *v1alpha1.Step, event runtimeapi.Event,
-) writeResult {
+) delivery.Result {
 	m := o.mode()
 	// Assume that the write can start equipment (needsLease). sendStep clears the flag if the write can only stop equipment.
 	r := &request{kind: kindStep, value: step.Write.Value, epoch: e, forHold: sequence.EndsWithSafeValues(), needsLease: true}
 	result := o.sendStep(ctx, m, sequence, step.Write, r)
-	if errors.Is(result.err, errOutOfService) && !r.needsLease {
+	if errors.Is(result.Err, errOutOfService) && !r.needsLease {
 		// Skip the step without an error, so that the other devices still stop in the declared order.
-		return writeResult{response: accepted}
+		return delivery.Result{Response: delivery.Accepted}
 	}
 	event.At = r.sentAt
 	// The event has the type RecordStep in a sequence, and is then always recorded. Record a repeated stop command only if it was sent.
-	if result.response != notSent || event.Type == v1alpha1.RecordStep {
-		o.recordStep(ctx, event, step, result.uncertain(), result.stepError())
+	if result.Response != delivery.NotSent || event.Type == v1alpha1.RecordStep {
+		o.recordStep(ctx, event, step, result.Uncertain(), result.StepError())
 	}
-	if result.response != accepted || r.tag.Pulse == 0 {
+	if result.Response != delivery.Accepted || r.tag.Pulse == 0 {
 		return result
 	}
 	return m.writers[r.tag.IOModule].awaitPulse(ctx, r.tag, r.tag.Pulse+stopStepTimeout(m.devices[r.tag.IOModule], m))
 }
 
 // sendStep checks the tag and the value of a step, and sends the request r. It sets r.tag, and may clear r.needsLease.
-func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep, r *request) writeResult {
+func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep, r *request) delivery.Result {
 	t, d, err := m.target(runtimeapi.ParseTagKey(step.Tag))
 	if err != nil {
-		return invalid(reasonNotWritable, "%w", err)
+		return delivery.Invalid(delivery.ReasonNotWritable, "%w", err)
 	}
 	r.tag = t
 	// A write that can only stop equipment needs no lease from the server, so that the Unit can also stop without the server.
 	if sequence.Stops() {
 		if t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value) {
-			return invalid(reasonNotWritable, "a stop sequence writes only Commands and safe values")
+			return delivery.Invalid(delivery.ReasonNotWritable, "a stop sequence writes only Commands and safe values")
 		}
 		r.needsLease = false
 	}
@@ -69,7 +70,7 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 		limits = d.Range(ctx, t)
 	}
 	if err := t.CheckRange(step.Value, slices.Concat(t.Limits, limits)); err != nil {
-		return invalid(reasonOutOfRange, "%w", err)
+		return delivery.Invalid(delivery.ReasonOutOfRange, "%w", err)
 	}
 	return m.writers[t.IOModule].submit(ctx, d, r)
 }
@@ -106,23 +107,23 @@ func (p *plan) source(key runtimeapi.TagKey) (*config.Tag, *values.Device, error
 
 // awaitPulse waits until the writer has set a pulsed Command back. It returns a failure if the device refuses that write, leaves it
 // unanswered twice, or if the limit passes.
-func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Duration) writeResult {
+func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Duration) delivery.Result {
 	var open bool
-	var failure outputProblem
+	var failure delivery.Problem
 	w.await(ctx, limit, func() bool {
 		p := w.byKey[t.TagKey]
 		open = p != nil && p.pulse != nil
 		if open {
-			failure = p.pulse.failure
+			failure = p.pulse.Failure
 		}
-		return !open || p.pulse.undeliverable(assumeConnected)
+		return !open || p.pulse.Undeliverable(assumeConnected)
 	})
 	if !open {
-		return writeResult{response: accepted}
+		return delivery.Result{Response: delivery.Accepted}
 	}
-	// notSent refers to the end of the pulse. The device has accepted its beginning.
-	return writeResult{notSent, &driver.Error{
-		Reason: driver.Reason(cmp.Or(failure.reason, string(driver.ReasonTimeout))), Err: errors.New("the pulse has not ended"),
+	// delivery.NotSent refers to the end of the pulse. The device has accepted its beginning.
+	return delivery.Result{Response: delivery.NotSent, Err: &driver.Error{
+		Reason: driver.Reason(cmp.Or(failure.Reason, string(driver.ReasonTimeout))), Err: errors.New("the pulse has not ended"),
 	}}
 }
 
@@ -133,16 +134,4 @@ func stopStepTimeout(d *values.Device, m *mode) time.Duration {
 		return 2 * driver.MinHoldTimeout
 	}
 	return 2 * d.HoldCallTime(noChannels)
-}
-
-// stepError returns why a step has failed, or nil.
-func (r writeResult) stepError() error {
-	switch {
-	case r.response == accepted:
-		return nil
-	case r.uncertain():
-		return fmt.Errorf("the device may or may not have the value (%s)", r.problem().reason)
-	default:
-		return errors.New(r.problem().message)
-	}
 }

@@ -24,8 +24,8 @@ func mutants() []mutant {
 	}, {
 		name:    "an unanswered write stops the next",
 		file:    "pkg/unitruntime/outputs/enforce.go",
-		correct: `if result.response == notSent {`,
-		faulty:  `if result.response == notSent || result.response == noResponse {`,
+		correct: `if result.Response == delivery.NotSent {`,
+		faulty:  `if result.Response == delivery.NotSent || result.Response == delivery.NoResponse {`,
 		rule:    `Complete/written`,
 	}, {
 		name:    "a device without values holds nothing",
@@ -59,8 +59,8 @@ func mutants() []mutant {
 		rule:    `Awake/quality`,
 	}, {
 		name:    "a stop command is sent only once",
-		file:    "pkg/unitruntime/outputs/delivery.go",
-		correct: `case s.safe && !d.needed:`,
+		file:    "pkg/unitruntime/outputs/delivery/tracker.go",
+		correct: `case s.Safe && !d.Needed:`,
 		faulty:  `case true:`,
 		rule:    `Complete/stopped`,
 	}, {

@@ -1,0 +1,61 @@
+package delivery
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+var start = time.Unix(1e9, 0)
+
+// attempts returns the seconds from 0 to 20 at which an attempt is due, if each has the given result. The time to stop is 5 s.
+func attempts(d *Tracker, in Inputs, result Result) (seconds []int) {
+	in.TimeToStop = 5 * time.Second
+	for second := range 21 {
+		in.Now = start.Add(time.Duration(second) * time.Second)
+		for d.Due(in) && len(seconds) < 100 {
+			seconds = append(seconds, second)
+			d.Record(in.Now, result)
+		}
+	}
+	return seconds
+}
+
+func TestRetriesFollowTheLastResult(t *testing.T) {
+	pending := Tracker{Pending: true, Needed: true}
+	for name, tc := range map[string]struct {
+		tracker Tracker
+		in      Inputs
+		result  Result
+		want    []int
+	}{
+		"the equipment stops":   {pending, Inputs{Safe: true}, acceptance, []int{0}},
+		"the equipment runs on": {pending, Inputs{Unsafe: true}, acceptance, []int{0, 5, 10, 15}},
+		"refused":               {pending, Inputs{Safe: true}, refusal, []int{0, 1, 5, 15}},
+		"no response":           {pending, Inputs{Safe: true}, timeout, []int{0, 0, 1, 3, 6, 9, 12, 15, 18}},
+		"disconnected":          {pending, Inputs{Lost: true}, timeout, []int{0, 10, 20}},
+		"fallback, no reading":  {Tracker{}, Inputs{}, acceptance, nil},
+		"fallback, not safe":    {Tracker{}, Inputs{Unsafe: true}, acceptance, []int{0, 5, 10, 15}},
+	} {
+		assert.Equal(t, tc.want, attempts(&tc.tracker, tc.in, tc.result), name)
+		assert.Equal(t, tc.result != acceptance, tc.tracker.Undeliverable(tc.in.Lost), name)
+	}
+}
+
+func TestOnlyNewIncidentsRenewRepetitions(t *testing.T) {
+	for name, tc := range map[string]struct {
+		event func(*Tracker)
+		due   bool
+	}{
+		"a short standstill": {func(d *Tracker) { d.RecordSafe(29 * time.Second) }, false},
+		"a long standstill":  {func(d *Tracker) { d.RecordSafe(30 * time.Second) }, true},
+		"a known recovery":   {func(d *Tracker) { d.RecordRecovery(start) }, false},
+		"a new recovery":     {func(d *Tracker) { d.RecordRecovery(start.Add(time.Minute)) }, true},
+	} {
+		d := &Tracker{Recovered: start}
+		attempts(d, Inputs{Unsafe: true}, acceptance)
+		tc.event(d)
+		assert.Equal(t, tc.due, d.Due(Inputs{Now: start.Add(time.Hour), Unsafe: true}), name)
+	}
+}

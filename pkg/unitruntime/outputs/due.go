@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -86,11 +87,11 @@ func due(points []*point, requests []*request, c writeInputs) task {
 	for _, p := range points {
 		next := dueAt(p, c)
 		switch {
-		case next.isDue(endPulse, c.now):
+		case next.isDue(endPulse, c.Now):
 			return next
 		case !next.precedes(first):
 			// Keep the earlier task.
-		case next.isDue(feedWatchdog, c.now) && !feeds(points, c):
+		case next.isDue(feedWatchdog, c.Now) && !feeds(points, c):
 			// Withhold the watchdog value, because the device must not rely on this runtime now. feeds lists the reasons.
 		default:
 			first = next
@@ -136,9 +137,9 @@ func endOfPulse(p *point, c writeInputs) task {
 	case p.pulse.Pending && !interrupted:
 		// This is the first attempt, at the regular end of the pulse.
 		return task{action: endPulse, point: p, at: p.pulse.endAt}
-	case p.pulse.Due(delivery.Inputs{Now: c.now, Lost: c.link == linkDown}):
+	case p.pulse.Due(delivery.Inputs{Now: c.Now, Lost: c.link == linkDown}):
 		// The pulse is cut short, or a failed attempt is due for a retry.
-		return task{action: endPulse, point: p, at: c.now}
+		return task{action: endPulse, point: p, at: c.Now}
 	default:
 		return task{}
 	}
@@ -186,27 +187,27 @@ func dueHoldWork(points []*point, c writeInputs) holdWork {
 	var work holdWork
 	var refreshes []*point
 	for p, result := range compareAll(points, c) {
-		if result.write && p.goesLast() {
+		if result.Write && p.goesLast() {
 			work.lastWrites = append(work.lastWrites, p)
-		} else if result.write {
+		} else if result.Write {
 			work.writes = append(work.writes, p)
-			work.first = work.first || p.hold.response == delivery.NotSent
+			work.first = work.first || p.hold.Response == delivery.NotSent
 		}
-		if result.refresh {
+		if result.Refresh {
 			refreshes = append(refreshes, p)
 		}
-		if p.hold.readback != noReading && p.hold.readFailures == 0 {
+		if p.hold.Readback != safevalue.NoReading && p.hold.ReadFailures == 0 {
 			work.observed = append(work.observed, p)
 		}
-		if result.read {
+		if result.Read {
 			work.reads = append(work.reads, p)
-			work.urgent = work.urgent || result.urgent
+			work.urgent = work.urgent || result.Urgent
 		}
 	}
 	// An attempt may end after any refresh. So begin with the Outputs whose writes have disconnected the device least often, and among
 	// them with the one that has waited longest.
 	slices.SortStableFunc(refreshes, func(a, b *point) int {
-		return cmp.Or(cmp.Compare(a.hold.disconnects, b.hold.disconnects), a.hold.refreshedAt.Compare(b.hold.refreshedAt))
+		return cmp.Or(cmp.Compare(a.hold.disconnects, b.hold.disconnects), a.hold.RefreshedAt.Compare(b.hold.RefreshedAt))
 	})
 	for _, p := range refreshes {
 		if p.goesLast() {
@@ -219,8 +220,8 @@ func dueHoldWork(points []*point, c writeInputs) holdWork {
 }
 
 // compareAll yields the comparison of each Output whose safe value is enforced, in the declared order.
-func compareAll(points []*point, c writeInputs) iter.Seq2[*point, comparison] {
-	return func(yield func(*point, comparison) bool) {
+func compareAll(points []*point, c writeInputs) iter.Seq2[*point, safevalue.Comparison] {
+	return func(yield func(*point, safevalue.Comparison) bool) {
 		if !c.enforcesAny() {
 			return
 		}
@@ -232,24 +233,25 @@ func compareAll(points []*point, c writeInputs) iter.Seq2[*point, comparison] {
 	}
 }
 
-// compareOutput calls compare for one Output, and applies the exceptions for unusable tags and for devices that are out of service.
-func compareOutput(p *point, c writeInputs) comparison {
-	inputs := c.holdInputs
-	inputs.readable = p.tag.Readable()
+// compareOutput calls safevalue.Compare for one Output, and applies the exceptions for unusable tags and for devices that are out of
+// service.
+func compareOutput(p *point, c writeInputs) safevalue.Comparison {
+	inputs := c.Inputs
+	inputs.Readable = p.tag.Readable()
 	// A user's CLEAR resumes paused watchdogs. Then retry a refused safe value even for an Output that is normally written only once,
 	// because the device may have refused all writes while its watchdog was expired.
-	retry := c.grace == graceAfterClear && p.hold.response == delivery.Refused
-	inputs.writeOnce = p.writeOnce() && !retry
-	inputs.refreshPeriod = p.tag.RefreshPeriod
-	inputs.refreshes = c.authority != standby && goalOfTag(p, c) == reachSafeValue
-	switch result := compare(p.hold.history, inputs); {
+	retry := c.grace == graceAfterClear && p.hold.Response == delivery.Refused
+	inputs.WriteOnce = p.writeOnce() && !retry
+	inputs.RefreshPeriod = p.tag.RefreshPeriod
+	inputs.Refreshes = c.authority != standby && goalOfTag(p, c) == reachSafeValue
+	switch result := safevalue.Compare(p.hold.History, inputs); {
 	case c.skipped[p.tag.TagKey]:
 		// This tag is not written. It counts as safe, so that it does not pause the watchdogs of the device.
-		return comparison{
-			state: unreachable, safe: true, Problem: delivery.Problem{Reason: runtimeapi.ReasonSkipped, Message: "another tag writes the same output"},
+		return safevalue.Comparison{
+			State: safevalue.Unreachable, Safe: true, Problem: delivery.Problem{Reason: runtimeapi.ReasonSkipped, Message: "another tag writes the same output"},
 		}
 	case p.tag.Problem != "":
-		return comparison{state: unreachable, Problem: delivery.Problem{Reason: delivery.ReasonNotWritable, Message: p.tag.Problem}}
+		return safevalue.Comparison{State: safevalue.Unreachable, Problem: delivery.Problem{Reason: delivery.ReasonNotWritable, Message: p.tag.Problem}}
 	case c.service == awaitingStop:
 		// The device was taken out of service before it had stopped. It still gets its safe values, but the Unit does not wait for it.
 		return withoutSupervision(result)
@@ -258,4 +260,28 @@ func compareOutput(p *point, c writeInputs) comparison {
 	default:
 		return result
 	}
+}
+
+// withoutSupervision changes a comparison for a device that is out of service. The Unit does not wait for it, and a difference is no fault.
+func withoutSupervision(c safevalue.Comparison) safevalue.Comparison {
+	c.Lapsed = false
+	if !c.State.HasSafeValue() {
+		c.State = safevalue.Unreachable
+		c.Problem = delivery.Problem{Reason: runtimeapi.ReasonOutOfService, Message: "the device is out of service"}
+	}
+	return c
+}
+
+// withoutWrites changes a comparison for a released device. Only a reading can then confirm a safe value.
+func withoutWrites(c safevalue.Comparison, l link) safevalue.Comparison {
+	c.Write = false
+	switch {
+	case c.State == safevalue.Pending && l == linkUp:
+		// The device responds, so wait for the first reading.
+		return c
+	case c.State == safevalue.Sent:
+		// Nothing was really sent. For a released device, the history has only a placeholder for the write (see writer.catchUp).
+		c.State = safevalue.Unreachable
+	}
+	return withoutSupervision(c)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 )
 
 // pointOf returns a point with the given JSON members. value is its last written value, or "".
@@ -63,7 +64,7 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		cells := strings.Fields(row.want)
 		require.Len(t, cells, len(columns), row.name)
 		for i, column := range columns {
-			c := writeInputs{holdInputs: holdInputs{now: now.Add(time.Hour)}, authority: leased}
+			c := writeInputs{Inputs: safevalue.Inputs{Now: now.Add(time.Hour)}, authority: leased}
 			column.change(&c)
 			points := []*point{pointOf(t, row.members, row.value, now)}
 			have := map[goal]string{noGoal: "-", keepCommanded: "K", reachSafeValue: "H"}[goalOfTag(points[0], c)]
@@ -81,10 +82,10 @@ func TestEndOfPulseGoesFirst(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	points := []*point{pointOf(t, `"role":"Watchdog"`, "", now), pointOf(t, `"role":"Command","pulse":"1s"`, "1", now)}
 	requests := []*request{{at: now}}
-	c := writeInputs{holdInputs: holdInputs{now: now}, authority: fenced}
+	c := writeInputs{Inputs: safevalue.Inputs{Now: now}, authority: fenced}
 	assert.Equal(t, feedWatchdog, due(points, requests, c).action, "the oldest")
 	points[0].watchdog.due = now.Add(time.Millisecond)
 	assert.Equal(t, serveRequest, due(points, requests, c).action, "the oldest")
-	c.now = now.Add(time.Second)
+	c.Now = now.Add(time.Second)
 	assert.Equal(t, endPulse, due(points, requests, c).action)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 )
 
 // While a Unit holds, each Output must get and keep its safe value. due.go decides which writes, refreshes and reads that takes. This file
@@ -186,14 +187,14 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
 	}
 	a.record(t, func(o *heldOutput) {
 		if kind == kindRefresh {
-			o.recordRefresh(ended, result.Response)
+			o.RecordRefresh(ended, result.Response)
 			return
 		}
 		// Log only the first of several unanswered writes in a row.
-		if o.missedResponses == 0 || result.Response != delivery.NoResponse {
+		if o.MissedResponses == 0 || result.Response != delivery.NoResponse {
 			a.options.Log.Info("Safe value written", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.Outcome())
 		}
-		o.recordWrite(ended, result.Response, result.Problem())
+		o.RecordWrite(ended, result.Response, result.Problem())
 	})
 	return nil
 }
@@ -249,15 +250,15 @@ func (a pathAttempt) read(ctx context.Context, points []*point) error {
 	for _, t := range tags {
 		a.record(t, func(o *heldOutput) {
 			switch {
-			case !o.askedAt.Before(started):
+			case !o.AskedAt.Before(started):
 				// The store has already delivered the result of this read.
 			case driver.OptionsOf(ctx).Hold && !postponed:
 				// Even a read with priority has brought no value. Count it as a failed read.
-				o.recordReading(started, noReading, "" /* difference */)
+				o.RecordReading(started, safevalue.NoReading, "" /* difference */)
 			default:
 				// Count no failure, because the line may only be busy. The read is repeated with priority before the last reading
 				// expires.
-				o.askedAt = started
+				o.AskedAt = started
 			}
 		})
 	}

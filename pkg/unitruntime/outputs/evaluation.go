@@ -3,6 +3,7 @@ package outputs
 import (
 	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -43,22 +44,22 @@ func (o *Outputs) evaluateOutputs() outputEvaluation {
 		}
 		for p, result := range compareAll(w.points, c) {
 			if !c.skipped[p.tag.TagKey] {
-				s.addState(p, result.state)
-				s.addEvidence(p, trusted, c.now.Add(-c.maxAge))
+				s.addState(p, result.State)
+				s.addEvidence(p, trusted, c.Now.Add(-c.MaxAge))
 			}
 		}
 	}
 	return s
 }
 
-func (s *outputEvaluation) addState(p *point, state state) {
-	if !state.hasSafeValue() {
+func (s *outputEvaluation) addState(p *point, state safevalue.State) {
+	if !state.HasSafeValue() {
 		s.missing++
 	}
-	if state == pending {
+	if state == safevalue.Pending {
 		s.pending++
 	}
-	if !p.hold.responded() {
+	if !p.hold.Responded() {
 		s.noResponse++
 	}
 }
@@ -70,7 +71,7 @@ func (s *outputEvaluation) addEvidence(p *point, trusted bool, since time.Time) 
 	case found == nil:
 	case !trusted || found.readAt.Before(since):
 		// The reading does not prove that the equipment moves now, but no later reading has shown the safe value either.
-		if p.hold.difference != "" {
+		if p.hold.Difference != "" {
 			s.unobserved++
 		}
 	case found.readAt.After(s.newest.readAt):

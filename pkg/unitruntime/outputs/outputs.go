@@ -44,13 +44,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/events"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
 const (
 	// tick is how often the work that depends on time is checked.
-	tick = 250 * time.Millisecond
+	tick = safevalue.Tick
 	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
 	idleWait = time.Hour
 	// setpointWait is how long a start waits for Setpoints that users are still writing. Equipment must not start long after its command.

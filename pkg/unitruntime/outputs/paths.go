@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -123,7 +124,7 @@ func (p *paths) due(d *values.Device, now time.Time, work holdWork) bool {
 	case d.State().Failing || d.ProbeAway():
 		// Nothing is to be written or read, but the usual route is in trouble. Make an attempt that only checks the device, because nothing
 		// else shows whether write-only outputs can still be reached.
-		return waited >= 2*readPeriod
+		return waited >= 2*safevalue.ReadPeriod
 	default:
 		return false
 	}

@@ -204,16 +204,16 @@ func (p *point) resistsStop() bool {
 	if p.pulse != nil {
 		return p.pulse.Undeliverable(assumeConnected)
 	}
-	rejected := p.hold.response == delivery.Refused || p.hold.missedResponses >= delivery.FailureThreshold
-	return rejected || p.hold.difference != ""
+	rejected := p.hold.Response == delivery.Refused || p.hold.MissedResponses >= delivery.FailureThreshold
+	return rejected || p.hold.Difference != ""
 }
 
 // hasSafeValues reports whether no Output needs a further write. The caller holds the lock.
 func (w *writer) hasSafeValues() bool {
 	for p, result := range compareAll(w.points, w.catchUp()) {
 		// An Output that is configured to be written only once needs nothing more after that write, whatever it shows.
-		hasOnlyWrite := p.writeOnce() && p.hold.response == delivery.Accepted
-		if !result.state.hasSafeValue() && !hasOnlyWrite {
+		hasOnlyWrite := p.writeOnce() && p.hold.Response == delivery.Accepted
+		if !result.State.HasSafeValue() && !hasOnlyWrite {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
@@ -45,7 +46,7 @@ type point struct {
 
 // heldOutput is an Output while its safe value is enforced.
 type heldOutput struct {
-	history
+	safevalue.History
 	// disconnects counts the writes of this Output after which the whole device stopped responding. See goesLast.
 	disconnects int
 }

@@ -1,6 +1,7 @@
 package outputs
 
 import (
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -45,13 +46,13 @@ func (w *writer) isWriting(p *point) bool {
 func (w *writer) observeSafeValue(p *point, r values.Reading) {
 	switch {
 	case r.Raw == nil:
-		p.hold.recordReading(r.At, noReading, "")
+		p.hold.RecordReading(r.At, safevalue.NoReading, "")
 	case p.tag.IsSafeValue(r.Raw):
-		p.hold.recordReading(r.At, safeValue, "")
+		p.hold.RecordReading(r.At, safevalue.SafeValue, "")
 		p.evidence = evidence{wasSafe: true}
 	default:
 		difference := describeDifference(p.tag, *p.tag.SafeValue, r.Raw)
-		p.hold.recordReading(r.At, otherValue, difference)
+		p.hold.RecordReading(r.At, safevalue.OtherValue, difference)
 		w.recordContradiction(p, r, difference)
 	}
 }
@@ -59,7 +60,7 @@ func (w *writer) observeSafeValue(p *point, r values.Reading) {
 // recordContradiction records a reading that differs from the safe value as evidence that the equipment has not stopped.
 func (w *writer) recordContradiction(p *point, r values.Reading, difference string) {
 	first := p.evidence.contradiction == nil
-	afterWrite := p.hold.responded() && !r.At.Before(p.hold.wroteAt)
+	afterWrite := p.hold.Responded() && !r.At.Before(p.hold.WroteAt)
 	switch {
 	case !r.Good || p.writeOnce():
 		// The reading is unreliable, or the tag's onDifference setting allows another value.
@@ -67,7 +68,7 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 	case w.device == nil:
 		// The device has been closed since the reading.
 		return
-	case r.At.Before(p.hold.readAt):
+	case r.At.Before(p.hold.ReadAt):
 		// A newer reading is already recorded.
 		return
 	case p.evidence == evidence{} && !afterWrite:

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 )
 
 // This file describes the state of the outputs to others: ReportedState to the server, and LostValues to the runtime's alarms.
@@ -132,10 +133,10 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	}
 	for _, w := range m.sortedWriters {
 		for p, c := range compareAll(w.points, w.catchUp()) {
-			switch c.state {
-			case confirmed:
+			switch c.State {
+			case safevalue.Confirmed:
 				reported.Confirmed++
-			case sent:
+			case safevalue.Sent:
 				// The device has accepted the safe value, but the Output cannot be read back.
 				reported.Sent = append(reported.Sent, p.tag.TagKey)
 			default:
@@ -151,12 +152,12 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 }
 
 // outstandingEntry describes an Output that is not known to have its safe value.
-func (o *Outputs) outstandingEntry(p *point, c comparison) runtimeapi.HoldWrite {
+func (o *Outputs) outstandingEntry(p *point, c safevalue.Comparison) runtimeapi.HoldWrite {
 	entry := entryOf(p.tag, c.Problem)
-	entry.Unreachable = c.state == unreachable
+	entry.Unreachable = c.State == safevalue.Unreachable
 	// If an Output becomes unreachable after the stop was confirmed, report it only as unobserved, because no reading
 	// contradicts the stop.
-	onlyMissing := entry.Unreachable && p.hold.difference == ""
+	onlyMissing := entry.Unreachable && p.hold.Difference == ""
 	wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised()
 	if wasConfirmed && onlyMissing {
 		entry.Reason = runtimeapi.ReasonUnobserved
@@ -217,8 +218,8 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 		supervised := o.current.supervisesOutputs() && !w.outOfService()
 		for p, result := range compareAll(w.points, c) {
 			// The Output still shows its safe value, but the device no longer accepts the periodic writes that keep it there.
-			if result.lapsed && result.state == confirmed {
-				add(p.tag, c.now, "the safe value is not refreshed: "+lapseCause(p.tag.RefreshPeriod),
+			if result.Lapsed && result.State == safevalue.Confirmed {
+				add(p.tag, c.Now, "the safe value is not refreshed: "+safevalue.LapseCause(p.tag.RefreshPeriod),
 					"The device may leave its safe state. Find out why it accepts no writes.")
 			}
 		}

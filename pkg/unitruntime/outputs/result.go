@@ -113,7 +113,7 @@ func (w *writer) missesStop() bool {
 		return false
 	}
 	unreachable := w.device.State().Failing || haltedOrReplaced(w.device)
-	lacksStop := func(p *point) bool { return p.hold.missedResponses > 0 || p.resistsStop() }
+	lacksStop := func(p *point) bool { return p.hold.MissedResponses > 0 || p.resistsStop() }
 	return unreachable || slices.ContainsFunc(w.points, lacksStop)
 }
 

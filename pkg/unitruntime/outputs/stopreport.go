@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -21,7 +22,7 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 		s.movedAt = s.inputs.contradiction.readAt
 	}
 	// The movement may have lasted until the next reading.
-	s.report.RecentlyMoved = s.attempt != nil && now.Sub(s.movedAt) < readPeriod+conditions.OffDelay
+	s.report.RecentlyMoved = s.attempt != nil && now.Sub(s.movedAt) < safevalue.ReadPeriod+conditions.OffDelay
 	switch {
 	case s.failed != nil:
 		// A failed stop is not safe until CLEAR, even if the equipment is at standstill by now.

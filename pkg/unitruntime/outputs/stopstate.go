@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 )
 
 // A pump that was told to stop may keep running, or its sensor may fail. The runtime's last resort is to pause the watchdogs: it no longer
@@ -303,11 +304,11 @@ func (t *movingTime) extend(readAt, now time.Time) {
 	t.readAt = readAt
 }
 
-// interrupt ends the current movement, and adds it to earlier. The movement counts until now, but at most for one readPeriod (1 s) after
-// its last reading. For example, a movement that began at 0 s, was last read at 3 s and is interrupted at 9 s counts as 4 s.
+// interrupt ends the current movement, and adds it to earlier. The movement counts until now, but at most for one safevalue.ReadPeriod (1
+// s) after its last reading. For example, a movement that began at 0 s, was last read at 3 s and is interrupted at 9 s counts as 4 s.
 func (t *movingTime) interrupt(now time.Time) {
 	if !t.since.IsZero() {
-		untilNextReading := t.total() + readPeriod
+		untilNextReading := t.total() + safevalue.ReadPeriod
 		untilNow := t.earlier + now.Sub(t.since)
 		*t = movingTime{earlier: min(untilNextReading, untilNow)}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 )
 
 // A device can expect a tag, its watchdog, to change periodically. If the changes end, the device assumes that the runtime has failed, and
@@ -83,7 +84,7 @@ func feeds(points []*point, c writeInputs) bool {
 	}
 	// Check the Outputs that must have their safe values now. During a run there are none.
 	for p, result := range compareAll(points, c) {
-		if !result.safe && !tolerates(p, result, c) {
+		if !result.Safe && !tolerates(p, result, c) {
 			return false
 		}
 	}
@@ -91,28 +92,28 @@ func feeds(points []*point, c writeInputs) bool {
 }
 
 // tolerates reports whether the watchdogs go on although an Output is not known to have its safe value.
-func tolerates(p *point, result comparison, c writeInputs) bool {
-	wasAccepted := p.hold.response == delivery.Accepted
+func tolerates(p *point, result safevalue.Comparison, c writeInputs) bool {
+	wasAccepted := p.hold.Response == delivery.Accepted
 	if p.writeOnce() && wasAccepted {
 		// The tag's onDifference setting allows another value after the one accepted write.
 		return true
 	}
-	if result.write {
+	if result.Write {
 		// A write of the safe value is due, and goes before the watchdog.
 		return false
 	}
-	unreadable := result.Reason == string(runtimeapi.DeviceUnreadable) && p.hold.readFailures > 0
+	unreadable := result.Reason == string(runtimeapi.DeviceUnreadable) && p.hold.ReadFailures > 0
 	if unreadable && c.stop == stopConfirmed {
 		// Failed reads do not undo a stop that was already confirmed.
 		return true
 	}
 	// Waiting is pointless if no reading can confirm the safe value.
-	if result.state == unreachable || !p.tag.Readable() {
+	if result.State == safevalue.Unreachable || !p.tag.Readable() {
 		return false
 	}
 	// Keep feeding if the safe value was sent, and the equipment still has time to stop (graceRunning). An early pause would hide whether
 	// the safe value works, because the watchdog would stop the equipment.
 	// A recorded difference also shows that the value was sent, because readings are compared only after a write.
-	sent := wasAccepted || p.hold.difference != ""
+	sent := wasAccepted || p.hold.Difference != ""
 	return sent && c.grace == graceRunning
 }

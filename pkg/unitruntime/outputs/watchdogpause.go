@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 )
 
 // If the runtime pauses the values of a watchdog, its device goes to its own safe state. Equipment that has stopped only for that reason
@@ -76,8 +77,8 @@ func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
 	fedAt := probationEnd.Add(-m.config.Logic.TimeToStop())
 	visibleAt := fedAt.Add(delivery.SettleDelay)
 	for w, p := range m.points() {
-		showsStop := p.hold.readback == safeValue && !w.outOfService()
-		if showsStop && p.hold.readAt.Before(visibleAt) {
+		showsStop := p.hold.Readback == safevalue.SafeValue && !w.outOfService()
+		if showsStop && p.hold.ReadAt.Before(visibleAt) {
 			return true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 )
 
 // What the runtime may write to a device depends on the runtime's role, the state of the Unit, and the health of the device. This file
@@ -69,8 +70,8 @@ const (
 // writeInputs is a snapshot of the runtime's mode and of the state of one device. It is the input of the pure functions that decide
 // what to write to the device, such as due and feeds.
 type writeInputs struct {
-	// holdInputs has the time and the health of the device. compareOutput fills in the remaining fields for each tag.
-	holdInputs
+	// Inputs has the time and the health of the device. compareOutput fills in the remaining fields for each tag.
+	safevalue.Inputs
 	// epoch identifies the runtime's present activity, such as one start sequence.
 	epoch     *epoch
 	authority authority
@@ -146,11 +147,11 @@ func (w *writer) goals() writeInputs {
 func (w *writer) writeInputs() writeInputs {
 	m := &w.current
 	c := w.goals()
-	c.holdInputs = w.holdInputs(c.enforcesAny())
+	c.Inputs = w.holdInputs(c.enforcesAny())
 	c.epoch = m.epoch
-	c.authority = m.authority(c.now)
+	c.authority = m.authority(c.Now)
 	c.stop = w.stop.state.phase
-	c.grace = w.grace(c.now, c.maxAge)
+	c.grace = w.grace(c.Now, c.MaxAge)
 	c.skipped = m.skipped
 	c.link = w.link()
 	c.service = w.service.state
@@ -160,33 +161,33 @@ func (w *writer) writeInputs() writeInputs {
 
 // holdInputs returns what the state of the device means for all its Outputs. enforcing is true if safe values are enforced now. Only then
 // are the results of the attempts to deliver them (w.hold.paths) up to date.
-func (w *writer) holdInputs(enforcing bool) holdInputs {
-	in := holdInputs{now: w.now()}
+func (w *writer) holdInputs(enforcing bool) safevalue.Inputs {
+	in := safevalue.Inputs{Now: w.now()}
 	d := w.device
 	if d == nil {
 		// The IOModule cannot be used, and w.unusable is the cause.
-		in.lost = delivery.ProblemOf(w.unusable)
+		in.Lost = delivery.ProblemOf(w.unusable)
 		return in
 	}
 	if enforcing {
-		in.lost = w.hold.paths.unreachable
+		in.Lost = w.hold.paths.unreachable
 	}
 	// If other hardware responds at the address, the expected device counts as lost.
 	if err := d.Replaced(); err != nil {
-		in.lost = delivery.ProblemOf(err)
+		in.Lost = delivery.ProblemOf(err)
 	}
 	if err := d.Halted(); err != nil {
-		in.halted = delivery.ProblemOf(err)
+		in.Halted = delivery.ProblemOf(err)
 	}
-	in.aliveAt = d.AliveAt()
-	in.readPeriod = readPeriod
+	in.AliveAt = d.AliveAt()
+	in.ReadPeriod = safevalue.ReadPeriod
 	// Follow the pace of a slow line only while the device responds. An unresponsive device is polled less often, and that must not keep
 	// its last reading valid for longer.
 	if !d.State().Failing {
-		in.readPeriod = max(readPeriod, d.Pace().Period)
+		in.ReadPeriod = max(safevalue.ReadPeriod, d.Pace().Period)
 	}
 	// A reading stays valid for two periods plus the time to read all Outputs, so that one missed reading does not end a confirmation.
-	in.maxAge = 2*in.readPeriod + d.HoldCallTime(w.outputs)
+	in.MaxAge = 2*in.ReadPeriod + d.HoldCallTime(w.outputs)
 	return in
 }
 

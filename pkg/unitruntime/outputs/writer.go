@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
@@ -18,9 +19,6 @@ import (
 // A write of a run, such as "pump on", must never arrive after the "pump off" that ends the run. And an unresponsive device must not delay
 // the others. So each device has one writer, which sends one write at a time. This file has the writer's loop, and keeps the writer's
 // knowledge up to date after reconnects.
-
-// readPeriod is the time between two reads of an output while the Unit holds, if its line has time for that.
-const readPeriod = time.Second
 
 // writer does all writes to one device, in its own goroutine. apply gives it a config, and start starts the goroutine. If an edit replaces
 // the connection, the sequence is finish, apply and start, so the writer keeps its history. At shutdown, it is finish and close.
@@ -164,13 +162,13 @@ func (w *writer) dueNow() (m *mode, next task, work *holdWork) {
 	if m.stored {
 		work = w.nextHoldWork(c)
 	}
-	if earliest := due(w.points, w.requests, c); !earliest.at.After(c.now) {
+	if earliest := due(w.points, w.requests, c); !earliest.at.After(c.Now) {
 		next = earliest
 	}
 	if next.action == feedWatchdog && !w.pausedSince.IsZero() {
 		// The watchdog is about to resume after a pause, which may restart the equipment. assessStop notices the end of the pause, and from
 		// then on treats a restart as a failed stop. So it must run before the write.
-		w.assessStop(c.now)
+		w.assessStop(c.Now)
 	}
 	return m, next, work
 }
@@ -181,7 +179,7 @@ func (w *writer) nextHoldWork(c writeInputs) *holdWork {
 		return nil
 	}
 	work := dueHoldWork(w.points, c)
-	if !w.hold.paths.due(w.device, c.now, work) {
+	if !w.hold.paths.due(w.device, c.Now, work) {
 		return nil
 	}
 	if w.hold.paths.failures != 0 {
@@ -231,10 +229,10 @@ func (w *writer) catchUp() writeInputs {
 		if p.pulse != nil {
 			recordRecovery(&p.pulse.Tracker, w.device)
 		}
-		if c.service == released && p.hold.response == delivery.NotSent {
+		if c.service == released && p.hold.Response == delivery.NotSent {
 			// The device is out of service, and gets no safe values, but the readings of its Outputs must still be recorded. p.hold ignores
 			// all readings before the first write, so record the safe value as written.
-			p.hold.recordWrite(c.now, delivery.Accepted, delivery.Problem{})
+			p.hold.RecordWrite(c.Now, delivery.Accepted, delivery.Problem{})
 		}
 		if p.openLoop() && goalOfTag(p, c) == keepCommanded {
 			p.loseIfInterrupted(&c)
@@ -246,10 +244,10 @@ func (w *writer) catchUp() writeInputs {
 // loseIfInterrupted gives up the value of a tag that is refreshed but not read back, if the device may have fallen back to its own value.
 // That ends the refreshes, which could otherwise restart equipment that has stopped unnoticed.
 func (p *point) loseIfInterrupted(c *writeInputs) {
-	if interruption := cmp.Or(c.lost, c.halted); c.link == linkDown || interruption != (delivery.Problem{}) {
-		p.lose(cmp.Or(interruption.Message, "the device was lost"), c.now)
-	} else if c.now.Sub(p.commanded.renewedAt) > lapsePeriods*p.tag.RefreshPeriod {
-		p.lose(lapseCause(p.tag.RefreshPeriod), c.now)
+	if interruption := cmp.Or(c.Lost, c.Halted); c.link == linkDown || interruption != (delivery.Problem{}) {
+		p.lose(cmp.Or(interruption.Message, "the device was lost"), c.Now)
+	} else if c.Now.Sub(p.commanded.renewedAt) > safevalue.LapsePeriods*p.tag.RefreshPeriod {
+		p.lose(safevalue.LapseCause(p.tag.RefreshPeriod), c.Now)
 	}
 }
 
@@ -304,7 +302,7 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 	if failedAt.After(w.hold.reconnected) {
 		w.hold.reconnected = failedAt
 		for _, p := range w.points[:w.outputs] {
-			p.hold.recordReconnect(failedAt, p.writeOnce())
+			p.hold.RecordReconnect(failedAt, p.writeOnce())
 		}
 	}
 }

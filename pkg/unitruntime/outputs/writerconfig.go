@@ -72,7 +72,7 @@ func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
 	// changed and no reading has confirmed the value, because the device may respond differently to the new request.
 	sameTag := p.tag.SameHold(t) && p.tag.Access == t.Access
 	moved := !sameTag || device == otherDevice
-	responseOutdated := device == otherWrites && p.hold.dependsOnRequest()
+	responseOutdated := device == otherWrites && p.hold.DependsOnRequest()
 	if moved || responseOutdated {
 		p.hold = heldOutput{}
 		p.evidence = evidence{}

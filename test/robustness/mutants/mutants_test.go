@@ -17,8 +17,8 @@ type mutant struct{ name, file, correct, faulty, rule string }
 func mutants() []mutant {
 	return []mutant{{
 		name:    "a confirmation never ends",
-		file:    "pkg/unitruntime/outputs/compare.go",
-		correct: `case readback == safeValue && h.difference == "":`,
+		file:    "pkg/unitruntime/outputs/safevalue/compare.go",
+		correct: `case readback == SafeValue && h.Difference == "":`,
 		faulty:  `case h.wasConfirmed:`,
 		rule:    "True/kept",
 	}, {
@@ -90,7 +90,7 @@ func mutants() []mutant {
 	}, {
 		name:    "a safe value is not refreshed",
 		file:    "pkg/unitruntime/outputs/due.go",
-		correct: `if result.refresh {`,
+		correct: `if result.Refresh {`,
 		faulty:  `if false {`,
 		rule:    `Complete/refreshed`,
 	}, {

@@ -1,4 +1,4 @@
-package outputs
+package safevalue
 
 import (
 	"math/rand/v2"
@@ -14,7 +14,7 @@ import (
 //
 // Req: S-13
 func TestCompareFollowsOnlyObservations(t *testing.T) {
-	seen := map[state]bool{}
+	seen := map[State]bool{}
 	for seed := range uint64(2000) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		odds := func() func() bool {
@@ -25,45 +25,45 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 		refuses := odds()
 		hides := odds()
 		changes := odds()
-		c := holdInputs{
-			now: time.Unix(1e9, 0), readable: seed%5 > 0, writeOnce: seed%7 == 0, readPeriod: time.Second, maxAge: 7 * time.Second,
+		c := Inputs{
+			Now: time.Unix(1e9, 0), Readable: seed%5 > 0, WriteOnce: seed%7 == 0, ReadPeriod: time.Second, MaxAge: 7 * time.Second,
 		}
-		var h history
+		var h History
 		var responded []time.Time
-		var lastRead observation
+		var lastRead Observation
 		var lastReadAt time.Time
 		var lastResponse delivery.Response
 		for step := range 400 {
-			c.aliveAt = c.now
-			result := compare(h, c)
-			seen[result.state] = true
+			c.AliveAt = c.Now
+			result := Compare(h, c)
+			seen[result.State] = true
 			switch {
-			case step == 0 && !result.write:
+			case step == 0 && !result.Write:
 				t.Fatalf("seed %d: the hold does not begin with a write", seed)
-			case result.state == confirmed && (lastRead != safeValue || c.now.Sub(lastReadAt) > c.maxAge):
+			case result.State == Confirmed && (lastRead != SafeValue || c.Now.Sub(lastReadAt) > c.MaxAge):
 				t.Fatalf("seed %d: confirmed without a recent reading: %+v", seed, h)
-			case result.state == sent && (lastResponse != delivery.Accepted || lastRead != noReading):
+			case result.State == Sent && (lastResponse != delivery.Accepted || lastRead != NoReading):
 				t.Fatalf("seed %d: sent, but the output was read or the write failed: %+v", seed, h)
-			case result.state == pending && step > 200:
+			case result.State == Pending && step > 200:
 				t.Fatalf("seed %d: still pending: %+v", seed, h)
-			case result.write && c.writeOnce && len(responded) > 0:
+			case result.Write && c.WriteOnce && len(responded) > 0:
 				t.Fatalf("seed %d: a second write: %+v", seed, h)
-			case result.write && len(responded) > delivery.MaxRewrites && c.now.Sub(responded[len(responded)-delivery.MaxRewrites]) < delivery.QuietPeriod:
+			case result.Write && len(responded) > delivery.MaxRewrites && c.Now.Sub(responded[len(responded)-delivery.MaxRewrites]) < delivery.QuietPeriod:
 				t.Fatalf("seed %d: too many writes: %+v", seed, h)
-			case result.write:
+			case result.Write:
 				lastResponse = pick(ignores(), delivery.NoResponse, pick(refuses(), delivery.Refused, delivery.Accepted))
-				h.recordWrite(c.now, lastResponse, delivery.Problem{Reason: "Failed"})
+				h.RecordWrite(c.Now, lastResponse, delivery.Problem{Reason: "Failed"})
 				if lastResponse != delivery.NoResponse {
-					responded = append(responded, c.now)
+					responded = append(responded, c.Now)
 				}
-			case result.read && hides():
-				h.recordReading(c.now, noReading, "")
-			case result.read:
-				lastRead = pick(changes(), otherValue, safeValue)
-				lastReadAt = c.now
-				h.recordReading(c.now, lastRead, "another value")
+			case result.Read && hides():
+				h.RecordReading(c.Now, NoReading, "")
+			case result.Read:
+				lastRead = pick(changes(), OtherValue, SafeValue)
+				lastReadAt = c.Now
+				h.RecordReading(c.Now, lastRead, "another value")
 			}
-			c.now = c.now.Add(tick)
+			c.Now = c.Now.Add(Tick)
 		}
 	}
 	assert.Len(t, seen, 5, "all states occur")

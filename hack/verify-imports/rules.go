@@ -97,6 +97,7 @@ func rules() []rule {
 		{path: outputs + "/statefile", imports: append([]string{"pkg/podapi"}, types...), program: "cmd/unit-runtime", kubernetes: true},
 		pure("delivery"),
 		pure("safevalue", "delivery"),
+		pure("stopstate", "safevalue"),
 		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
 		// The Talos node clients do not depend on Kubernetes.
 		{

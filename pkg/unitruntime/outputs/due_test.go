@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // pointOf returns a point with the given JSON members. value is its last written value, or "".
@@ -39,8 +40,8 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		{"stop sequence", func(c *writeInputs) { c.phase = phaseStopSteps }},
 		{"held", func(c *writeInputs) { c.phase = phaseSafeValues }},
 		{"held, out of service", func(c *writeInputs) { c.phase, c.service = phaseSafeValues, released }},
-		{"held, values missing", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopOverdue }},
-		{"held, stop failed", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopFailed }},
+		{"held, values missing", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopstate.Overdue }},
+		{"held, stop failed", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopstate.Failed }},
 		{"device lost", func(c *writeInputs) { c.link = linkDown }},
 		{"standby", func(c *writeInputs) { c.authority = standby }},
 		{"standby, held", func(c *writeInputs) { c.authority, c.phase = standby, phaseSafeValues }},

@@ -204,7 +204,7 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
 func (a pathAttempt) beforeWrite(ctx context.Context, p *point) {
 	var next task
 	a.locked(func() {
-		if !p.evidence.leftAt.IsZero() {
+		if !p.evidence.LeftAt.IsZero() {
 			// The Output had its safe value and has left it, which may mean that the stop has failed. Evaluate that now, because this write
 			// is about to correct the Output and so erase the evidence.
 			a.assessStop(a.now())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // Equipment may keep moving although the runtime has stopped it. The last resort is the watchdog of its device: if the runtime pauses the
@@ -16,13 +17,13 @@ import (
 //  4. Whenever a watchdog resumes, a probation of safeWithin begins. A new movement in this time fails the stop at once.
 //  5. When the equipment has been safe for safeWithin after CLEAR, the runtime reports the stop to the server as proven.
 //
-// The state machine is stopState. This file connects it with users' commands, the devices and the server. The callers of all functions
-// except failedStop hold the lock.
+// The state machine is stopstate.Machine. This file connects it with users' commands, the devices and the server. The callers of all
+// functions except failedStop hold the lock.
 //
 // stop.state is that machine, and stop.inputs are its last observations. stop.attempt measures safeWithin, and is nil until the last
 // sequence of the run has ended.
 
-// These are the values for the parameter of stopState.command. ABORT after HOLD is a new command, and a second HOLD is a repeated one.
+// These are the values for the parameter of Machine.Command. ABORT after HOLD is a new command, and a second HOLD is a repeated one.
 const (
 	newCommand      = false
 	repeatedCommand = true
@@ -40,7 +41,7 @@ func (s *stop) adopt(stored *v1alpha1.FailedStop) {
 		return
 	}
 	s.failed = &v1alpha1.FailedStop{ID: stored.ID, Tag: stored.Tag, Message: stored.Message}
-	s.state = stopState{phase: stopFailed}
+	s.state = stopstate.NewFailed()
 }
 
 func (s *stop) isLatched(id string) bool { return s.failed != nil && s.failed.ID == id }
@@ -48,7 +49,7 @@ func (s *stop) isLatched(id string) bool { return s.failed != nil && s.failed.ID
 // atStandstill reports whether the equipment is known to stand still. It also uses the last readings, because the phase of a failed stop
 // does not change when the movement ends.
 func (s *stop) atStandstill() bool {
-	return s.state.phase == stopConfirmed || s.inputs.motion == motionEnded
+	return s.state.Phase() == stopstate.Confirmed || s.inputs.Motion == stopstate.MotionEnded
 }
 
 // clearedStop returns the ID of a failed stop that a user has cleared, or "". The server keeps that record in the desired state, no longer
@@ -73,24 +74,24 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 		// Only CLEAR ends a failed stop.
 	case !m.goal.EndsWithSafeValues(), !m.isActive():
 		// The Unit is not being stopped, or another runtime is responsible. So there is no stop to follow.
-		s.state = stopState{}
+		s.state = stopstate.Machine{}
 	case !before.isActive():
 		// This runtime has just taken over, and continues from the state that the server has stored.
-		s.state = inheritedStop(m.desired.Stop)
+		s.state = stopstate.Inherit(m.desired.Stop)
 		// The previous runtime had paused the watchdogs, or had not yet proven the stop. So watchdog values may restart the equipment.
-		if s.state.pausesWatchdogs() || m.clearedStop() != "" {
-			s.state.beginProbation(now, m.config.Logic.TimeToStop())
+		if s.state.PausesWatchdogs() || m.clearedStop() != "" {
+			s.state.BeginProbation(now, m.config.Logic.TimeToStop())
 		}
 	case m.goalNumber != before.goalNumber:
 		// The Unit has a new goal, such as abort after hold.
-		s.state.command(newCommand)
+		s.state.Command(newCommand)
 	case m.desired.Command == "", m.desired.Command == before.desired.Command:
 		// There is no new command.
 	case m.desired.Clear:
 		// CLEAR without a failed stop resumes watchdogs that were paused because the stop was not confirmed.
 		o.clear(now)
 	default:
-		s.state.command(repeatedCommand)
+		s.state.Command(repeatedCommand)
 	}
 }
 
@@ -98,11 +99,11 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 func (o *Outputs) clear(now time.Time) {
 	s := &o.stop
 	s.failed = nil
-	s.inputs.now = now
-	s.state.clear(s.inputs)
+	s.inputs.Now = now
+	s.state.Clear(s.inputs)
 	s.attempt.restartTime(now)
-	if s.attempt != nil && !s.state.clearing {
-		// s.state.clear has left clearing false, which means that the equipment moved or could not be observed at CLEAR. Keep reporting it
+	if s.attempt != nil && !s.state.Clearing() {
+		// s.state.Clear has left Clearing false, which means that the equipment moved or could not be observed at CLEAR. Keep reporting it
 		// as not safe, although safeWithin has just begun again.
 		s.attempt.notSafe = true
 	}
@@ -110,27 +111,27 @@ func (o *Outputs) clear(now time.Time) {
 
 // advanceStop passes new observations to the state machine. It restarts safeWithin or latches a failed stop if the state machine asks for
 // it.
-func (o *Outputs) advanceStop(in stopInputs) {
+func (o *Outputs) advanceStop(in stopstate.Inputs) {
 	s := &o.stop
 	s.inputs = in
-	if restartsTime := s.state.observe(in); restartsTime {
-		s.attempt.restartTime(in.now)
+	if restartsTime := s.state.Observe(in); restartsTime {
+		s.attempt.restartTime(in.Now)
 	}
-	if s.state.phase == stopFailed {
-		o.failStop(in.contradiction)
+	if s.state.Phase() == stopstate.Failed {
+		o.failStop(in.Contradiction)
 	}
 }
 
 // failStop latches a failed stop and records an event, unless a failed stop is already latched. cause is the reading of the movement.
-func (o *Outputs) failStop(cause contradiction) {
+func (o *Outputs) failStop(cause stopstate.Contradiction) {
 	s := &o.stop
 	if s.failed != nil {
 		return
 	}
-	s.state = stopState{phase: stopFailed}
-	s.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: cause.tag.Path(), Message: cause.message}
+	s.state = stopstate.NewFailed()
+	s.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: cause.Tag.Path(), Message: cause.Message}
 	event := runtimeapi.Event{
-		Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: cause.readAt, Subject: s.failed.Tag, Message: cause.message,
+		Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: cause.ReadAt, Subject: s.failed.Tag, Message: cause.Message,
 		CorrelationID: s.failed.ID,
 	}
 	// Add the event to the record of the run, even if the run has finished. Leave out a failure that follows a CLEAR (the desired state
@@ -139,7 +140,7 @@ func (o *Outputs) failStop(cause contradiction) {
 		event.RunID = desired.Run.ID
 	}
 	o.options.Events.Add(event)
-	o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", s.failed.ID, "message", cause.message)
+	o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", s.failed.ID, "message", cause.Message)
 	o.options.Conditions.Changes.Notify()
 }
 
@@ -175,11 +176,11 @@ func (o *Outputs) proveStop(now time.Time) bool {
 		s.provingSince = time.Time{}
 	case s.proven == cleared:
 		// The stop is already proven.
-	case !s.inputs.safe():
+	case !s.inputs.Safe():
 		s.provingSince = time.Time{}
 	case s.provingSince.IsZero():
 		s.provingSince = now
-	case now.Sub(s.provingSince) >= s.inputs.safeWithin:
+	case now.Sub(s.provingSince) >= s.inputs.SafeWithin:
 		s.proven = cleared
 		return true
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // A user can take a device out of service before its equipment has stopped, for example a drive that lost its connection while it ran. The
@@ -117,13 +118,13 @@ func (w *writer) evaluateProbation(check safeWhenCheck, now time.Time) (passed b
 
 // movement returns a reading that shows that the equipment has not stopped, or nil. That is a false condition of safeWhen if the device has
 // stop commands, or an Output that does not keep its safe value.
-func (w *writer) movement(check safeWhenCheck) *contradiction {
+func (w *writer) movement(check safeWhenCheck) *stopstate.Contradiction {
 	if f := w.contradictionOfCommands(check); f != nil && len(w.current.pendingStopSteps(w.module)) > 0 {
-		return &contradiction{tag: f.Tag, message: f.PastMessage, readAt: f.ReadAt}
+		return &stopstate.Contradiction{Tag: f.Tag, Message: f.PastMessage, ReadAt: f.ReadAt}
 	}
 	for _, p := range w.points {
-		if p.evidence.contradiction != nil {
-			return p.evidence.contradiction
+		if p.evidence.Contradiction != nil {
+			return p.evidence.Contradiction
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
@@ -32,7 +33,7 @@ type point struct {
 	// hold has the attempts to give an Output its safe value. They begin again if a user repeats a command such as HOLD.
 	hold heldOutput
 	// evidence is what the readings of an Output have shown during the whole hold.
-	evidence evidence
+	evidence stopstate.Evidence
 	// commanded is the expected value of an Output or a Setpoint. It is nil if no particular value is expected.
 	commanded *commandedValue
 	// written is true once this runtime has written the tag, or has begun to enforce its safe value. From then on, the value that the
@@ -49,17 +50,6 @@ type heldOutput struct {
 	safevalue.History
 	// disconnects counts the writes of this Output after which the whole device stopped responding. See goesLast.
 	disconnects int
-}
-
-// evidence is what readings have shown of an Output since the Unit began to hold. It helps to decide whether the stop has failed, so a user
-// cannot erase it by repeating a command.
-type evidence struct {
-	// wasSafe is true once a reading has shown the safe value.
-	wasSafe bool
-	// leftAt is when the Output first showed another value after it had shown its safe value. It is zero again when the Output returns.
-	leftAt time.Time
-	// contradiction is the newest reading that shows that the Output does not obey the stop, or nil.
-	contradiction *contradiction
 }
 
 // commandedValue is the value that a device is expected to have at one tag. Its lifecycle is:

@@ -2,6 +2,7 @@ package outputs
 
 import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -49,7 +50,7 @@ func (w *writer) observeSafeValue(p *point, r values.Reading) {
 		p.hold.RecordReading(r.At, safevalue.NoReading, "")
 	case p.tag.IsSafeValue(r.Raw):
 		p.hold.RecordReading(r.At, safevalue.SafeValue, "")
-		p.evidence = evidence{wasSafe: true}
+		p.evidence = stopstate.Evidence{WasSafe: true}
 	default:
 		difference := describeDifference(p.tag, *p.tag.SafeValue, r.Raw)
 		p.hold.RecordReading(r.At, safevalue.OtherValue, difference)
@@ -59,7 +60,7 @@ func (w *writer) observeSafeValue(p *point, r values.Reading) {
 
 // recordContradiction records a reading that differs from the safe value as evidence that the equipment has not stopped.
 func (w *writer) recordContradiction(p *point, r values.Reading, difference string) {
-	first := p.evidence.contradiction == nil
+	first := p.evidence.Contradiction == nil
 	afterWrite := p.hold.Responded() && !r.At.Before(p.hold.WroteAt)
 	switch {
 	case !r.Good || p.writeOnce():
@@ -71,17 +72,17 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 	case r.At.Before(p.hold.ReadAt):
 		// A newer reading is already recorded.
 		return
-	case p.evidence == evidence{} && !afterWrite:
+	case p.evidence == stopstate.Evidence{} && !afterWrite:
 		// Ignore a reading from before the safe value was written, because it may still show the value of the run.
 		return
 	}
-	p.evidence.contradiction = &contradiction{
-		tag: p.tag.TagKey, message: p.tag.Path() + " did not keep its safe value: " + difference, readAt: r.At,
-		delivered: true, neverSafe: !p.evidence.wasSafe,
+	p.evidence.Contradiction = &stopstate.Contradiction{
+		Tag: p.tag.TagKey, Message: p.tag.Path() + " did not keep its safe value: " + difference, ReadAt: r.At,
+		Delivered: true, NeverSafe: !p.evidence.WasSafe,
 	}
 	// The Output had its safe value, and has just left it.
-	if first && p.evidence.wasSafe {
-		p.evidence.leftAt = r.At
+	if first && p.evidence.WasSafe {
+		p.evidence.LeftAt = r.At
 		// Wake the supervision now, because a write may correct the Output before the next tick.
 		w.options.Conditions.Changes.Notify()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // This file describes the state of the outputs to others: ReportedState to the server, and LostValues to the runtime's alarms.
@@ -158,7 +159,7 @@ func (o *Outputs) outstandingEntry(p *point, c safevalue.Comparison) runtimeapi.
 	// If an Output becomes unreachable after the stop was confirmed, report it only as unobserved, because no reading
 	// contradicts the stop.
 	onlyMissing := entry.Unreachable && p.hold.Difference == ""
-	wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised()
+	wasConfirmed := o.stop.state.Phase() == stopstate.Confirmed && entry.Supervised()
 	if wasConfirmed && onlyMissing {
 		entry.Reason = runtimeapi.ReasonUnobserved
 	}

@@ -102,7 +102,7 @@ func (o *Outputs) stopIsLate() bool {
 	}
 	notSafe := o.stop.attempt != nil && o.stop.attempt.notSafe
 	// The watchdogs pause if the stop is overdue or has failed.
-	stopFails := notSafe || o.stop.state.pausesWatchdogs()
+	stopFails := notSafe || o.stop.state.PausesWatchdogs()
 	return stopFails || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // Not every condition of safeWhen always counts: a user may bypass a broken sensor, or take a device out of service for a repair. This file
@@ -104,7 +105,7 @@ func moduleOf(f conditions.Feedback) string {
 func (o *Outputs) StopSensors() []runtimeapi.TagKey {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.stop.state.phase != stopConfirmed {
+	if o.stop.state.Phase() != stopstate.Confirmed {
 		return nil
 	}
 	var tags []runtimeapi.TagKey

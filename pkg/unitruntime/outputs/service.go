@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // A user can take a device out of service, for example to repair a drive. The runtime must then leave the device alone, because people
@@ -202,7 +203,7 @@ func (w *writer) nextServiceState(now time.Time) serviceState {
 // mayRestOnWatchdog reports whether the equipment may stand still only because its watchdog has paused.
 func (w *writer) mayRestOnWatchdog(now time.Time) bool {
 	paused := !w.pausedSince.IsZero()
-	onProbation := w.hasWatchdog() && now.Before(w.stop.state.probationEnd)
+	onProbation := w.hasWatchdog() && now.Before(w.stop.state.ProbationEnd())
 	return paused || onProbation
 }
 
@@ -272,7 +273,7 @@ func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 	w.setServiceState(inService)
 	w.forgetHold()
 	for _, p := range w.points {
-		p.evidence = evidence{}
+		p.evidence = stopstate.Evidence{}
 	}
 	if m.enforced {
 		w.beginHold()
@@ -295,7 +296,7 @@ func (o *Outputs) recordStopsTaken() {
 			w.service.unstopped = isLost(w.device)
 		case a == nil:
 			// The stop sequence has not ended yet.
-		case o.stop.state.phase == stopConfirmed:
+		case o.stop.state.Phase() == stopstate.Confirmed:
 			w.service.unstopped = false
 		default:
 			w.service.unstopped = !a.hasStopped(w.module) || !w.hasSafeValues()

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
@@ -31,9 +32,9 @@ type stop struct {
 	// due has the names of the IOModules whose stop commands must be sent now.
 	due map[string]bool
 	// state is the state machine that decides whether the stop is confirmed, overdue or failed.
-	state stopState
+	state stopstate.Machine
 	// inputs are the observations that state has received last.
-	inputs stopInputs
+	inputs stopstate.Inputs
 	// report is the summary of state and inputs for the server.
 	report runtimeapi.Stop
 	// movedAt is the time of the last reading that has shown a movement after a standstill, or zero.
@@ -45,7 +46,7 @@ type stop struct {
 	exempt []string
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
 	previousDeadline time.Time
-	// failed describes why the stop has failed. It is nil unless state is in the phase stopFailed.
+	// failed describes why the stop has failed. It is nil unless state is in the phase stopstate.Failed.
 	failed *v1alpha1.FailedStop
 	// proven is the ID of a cleared failure, once the equipment has been safe for a whole time to stop since CLEAR. Otherwise it is "".
 	proven string
@@ -90,8 +91,8 @@ func (o *Outputs) assessStop(now time.Time) {
 	if s.attempt != nil && canEvaluate {
 		o.assessStopAttempt(check, now)
 	} else {
-		// Inputs without observations mean motionPending, which neither confirms nor fails the stop.
-		o.advanceStop(stopInputs{now: now})
+		// Inputs without observations mean stopstate.MotionPending, which neither confirms nor fails the stop.
+		o.advanceStop(stopstate.Inputs{Now: now})
 	}
 	o.recordStopsTaken()
 	o.reportStop(check, now)
@@ -169,30 +170,30 @@ func (a *stopAttempt) recordCheck(check stopCheck, now time.Time) {
 }
 
 // stopInputs returns what safeWhen and the Outputs show during a stop attempt.
-func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
+func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopstate.Inputs {
 	m := &o.current
 	a := o.stop.attempt
-	in := stopInputs{now: now, safeWithin: m.config.Logic.TimeToStop(), timeOver: o.isOverdue(now)}
+	in := stopstate.Inputs{Now: now, SafeWithin: m.config.Logic.TimeToStop(), TimeOver: o.isOverdue(now)}
 	// An earlier confirmation is invalid if a sensor's device is halted or replaced, if a device refuses the end of a pulse, or if the stop
 	// now covers more than it did at the confirmation.
 	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrReplaced(f.Device) })
 	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*pulse).Refused)
-	in.invalidated = o.scopeGrew(check.bypassed) || faulty
-	// If no case applies, in.motion stays motionPending: the stop is still in progress.
+	in.Invalidated = o.scopeGrew(check.bypassed) || faulty
+	// If no case applies, in.motion stays stopstate.MotionPending: the stop is still in progress.
 	switch f := check.contradiction; {
 	case f != nil:
-		in.motion = motionSeen
-		in.contradiction = contradiction{tag: f.Tag, message: f.PastMessage, readAt: f.ReadAt, delivered: a.delivered()}
+		in.Motion = stopstate.MotionSeen
+		in.Contradiction = stopstate.Contradiction{Tag: f.Tag, Message: f.PastMessage, ReadAt: f.ReadAt, Delivered: a.delivered()}
 	case a.notSafe && check.fails():
 		// No reading shows a movement, but values are missing or a device does not take a write.
-		in.motion = motionUnknown
+		in.Motion = stopstate.MotionUnknown
 	case a.showsStandstill():
-		in.motion = motionEnded
+		in.Motion = stopstate.MotionEnded
 	}
-	in.addOutputs(o.evaluateOutputs())
+	in.AddOutputs(o.evaluateOutputs())
 	// delivered makes a movement count towards a failed stop. Clear it until the time to stop has begun, because the equipment may still
 	// move during the waits of the stop sequence.
-	in.contradiction.delivered = in.contradiction.delivered && a.timeHasBegun(now)
+	in.Contradiction.Delivered = in.Contradiction.Delivered && a.timeHasBegun(now)
 	return in
 }
 
@@ -219,4 +220,30 @@ func (o *Outputs) openPulses() (open []*pulse, stuck []string) {
 		}
 	}
 	return open, stuck
+}
+
+// evaluateOutputs compares each supervised Output with its safe value. The caller holds the lock.
+func (o *Outputs) evaluateOutputs() stopstate.OutputEvaluation {
+	var s stopstate.OutputEvaluation
+	if !o.drained() {
+		// A driver still has a write from before the stop. Count it as a missing safe value, because it may yet change an Output.
+		s.Missing++
+	}
+	for _, w := range o.current.sortedWriters {
+		c := w.catchUp()
+		if w.outOfService() || w.outputs == 0 {
+			continue
+		}
+		trusted := !haltedOrReplaced(w.device)
+		if !trusted {
+			s.UnreliableDevices++
+		}
+		for p, result := range compareAll(w.points, c) {
+			if !c.skipped[p.tag.TagKey] {
+				s.AddState(result.State, p.hold.Responded())
+				s.AddEvidence(p.evidence, p.hold.Difference != "", trusted, c.Now.Add(-c.MaxAge))
+			}
+		}
+	}
+	return s
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -20,7 +21,7 @@ func (s *stop) retryInputs(check stopCheck, now time.Time) delivery.Inputs {
 	stale := check.contradiction != nil && check.contradiction.ReadAt.Before(s.attempt.readAfter())
 	uncertain := check.uncertain && !stale
 	// A confirmed stop still counts as safe while values are missing.
-	safe := check.met || s.state.phase == stopConfirmed
+	safe := check.met || s.state.Phase() == stopstate.Confirmed
 	return delivery.Inputs{Now: now, Safe: safe, Unsafe: uncertain || check.attemptExpired}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -17,9 +18,9 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	m := &o.current
 	s := &o.stop
 	// Call followPauses before watchdogMayRestart, because followPauses records that a paused watchdog has resumed.
-	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
-	if s.inputs.motion == motionSeen && s.state.movedAgain {
-		s.movedAt = s.inputs.contradiction.readAt
+	s.report = runtimeapi.Stop{State: s.state.Stored(), Safe: s.inputs.Safe(), Paused: o.followPauses(now)}
+	if s.inputs.Motion == stopstate.MotionSeen && s.state.MovedAgain() {
+		s.movedAt = s.inputs.Contradiction.ReadAt
 	}
 	// The movement may have lasted until the next reading.
 	s.report.RecentlyMoved = s.attempt != nil && now.Sub(s.movedAt) < safevalue.ReadPeriod+conditions.OffDelay
@@ -27,7 +28,7 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	case s.failed != nil:
 		// A failed stop is not safe until CLEAR, even if the equipment is at standstill by now.
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
-	case s.inputs.safe() && o.watchdogMayRestart(check, now):
+	case s.inputs.Safe() && o.watchdogMayRestart(check, now):
 		// The watchdog has just resumed, which may start the equipment again. Wait for readings that would show such a start.
 		s.report.Safe = false
 		s.equipment = equipment(runtimeapi.EquipmentPending, []string{"the stop is not yet confirmed with a running watchdog"})
@@ -77,7 +78,7 @@ func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
 	mayStillStop := hasTime && len(o.current.skipped) == 0
 	awaited := mayStillStop && !all.met
 	switch {
-	case a.notSafe && o.stop.state.phase == stopConfirmed:
+	case a.notSafe && o.stop.state.Phase() == stopstate.Confirmed:
 		// A reading of a movement would have ended the confirmation. So values or responses are only missing.
 		return equipment(runtimeapi.EquipmentUnobserved, append(check.messages, check.failures...))
 	case a.notSafe && check.fails():

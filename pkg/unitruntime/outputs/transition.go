@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // This file applies a change of the mode. After HOLD, for example, it cancels the writes of the run. When the hold sequence has ended, it
@@ -145,7 +146,7 @@ func (o *Outputs) followStopAttempt(t transition) {
 	if t.safeValuesBegan() {
 		// Forget what the Outputs have shown in an earlier hold.
 		for _, p := range m.points() {
-			p.evidence = evidence{}
+			p.evidence = stopstate.Evidence{}
 		}
 	}
 	switch previous := o.stop.attempt; {

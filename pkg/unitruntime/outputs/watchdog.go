@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // A device can expect a tag, its watchdog, to change periodically. If the changes end, the device assumes that the runtime has failed, and
@@ -68,7 +69,7 @@ func feeds(points []*point, c writeInputs) bool {
 		// The authorities below fenced are standby and restored: the server has not confirmed this runtime as the active one. Watchdog
 		// values from this runtime could hide a failure of the runtime that is really active.
 		return false
-	case c.link == linkDown, c.stop == stopFailed:
+	case c.link == linkDown, c.stop == stopstate.Failed:
 		// The device is lost or replaced. Or the equipment has failed to stop, and a user must first send the command CLEAR.
 		return false
 	case c.service == awaitingStop:
@@ -78,7 +79,7 @@ func feeds(points []*point, c writeInputs) bool {
 		// A device that is out of service takes no part in the Unit's stop. After CLEAR, all devices are fed for a while, because some
 		// accept no other write until their watchdog runs.
 		return true
-	case c.stop == stopOverdue, c.link == linkIgnoresStop:
+	case c.stop == stopstate.Overdue, c.link == linkIgnoresStop:
 		// The equipment has not stopped in time, or the device does not respond to its stop commands. Let the watchdog stop the equipment.
 		return false
 	}
@@ -103,7 +104,7 @@ func tolerates(p *point, result safevalue.Comparison, c writeInputs) bool {
 		return false
 	}
 	unreadable := result.Reason == string(runtimeapi.DeviceUnreadable) && p.hold.ReadFailures > 0
-	if unreadable && c.stop == stopConfirmed {
+	if unreadable && c.stop == stopstate.Confirmed {
 		// Failed reads do not undo a stop that was already confirmed.
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // If the runtime pauses the values of a watchdog, its device goes to its own safe state. Equipment that has stopped only for that reason
@@ -33,7 +34,7 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		}
 	}
 	// Do not ask for CLEAR while a CLEAR is being carried out.
-	return paused && !o.stop.state.clearing
+	return paused && !o.stop.state.Clearing()
 }
 
 // followPause updates pausedSince for one device with a watchdog. It reports whether the device has a pause that CLEAR could end.
@@ -41,7 +42,7 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 	since := cmp.Or(w.pausedSince, now)
 	pausedLong := now.Sub(since) >= minPause
 	switch c := w.writeInputs(); {
-	case c.link == linkDown && c.stop == stopConfirmed:
+	case c.link == linkDown && c.stop == stopstate.Confirmed:
 		// The device was disconnected after a confirmed stop, for example switched off. Count no pause, so that no probation follows.
 		// Otherwise its first readings after power-on could fail the stop.
 		w.pausedSince = time.Time{}
@@ -53,13 +54,13 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 	case !feeds(w.points, c):
 		// The runtime withholds the values. Report that only for a device that responds, and not for a short, normal gap.
 		w.pausedSince = since
-		certain := pausedLong || c.stop == stopOverdue
+		certain := pausedLong || c.stop == stopstate.Overdue
 		return certain && !w.device.State().Failing
 	default:
 		// The watchdog gets its values.
 		w.pausedSince = time.Time{}
 		if pausedLong {
-			w.stop.state.beginProbation(now, w.current.config.Logic.TimeToStop())
+			w.stop.state.BeginProbation(now, w.current.config.Logic.TimeToStop())
 		}
 		return false
 	}
@@ -69,7 +70,7 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 // If only the expired watchdog has stopped the equipment, the next value starts it again.
 func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
 	m := &o.current
-	probationEnd := o.stop.state.probationEnd
+	probationEnd := o.stop.state.ProbationEnd()
 	if !now.Before(probationEnd) || !slices.ContainsFunc(m.sortedWriters, (*writer).hasWatchdog) {
 		return false
 	}

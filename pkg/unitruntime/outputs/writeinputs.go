@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // What the runtime may write to a device depends on the runtime's role, the state of the Unit, and the health of the device. This file
@@ -78,7 +79,7 @@ type writeInputs struct {
 	phase     phase
 	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their safe values early.
 	runOn runOn
-	stop  stopPhase
+	stop  stopstate.Phase
 	grace grace
 	// skipped has the tags that must not be written, because another tag writes the same output.
 	skipped map[runtimeapi.TagKey]bool
@@ -150,7 +151,7 @@ func (w *writer) writeInputs() writeInputs {
 	c.Inputs = w.holdInputs(c.enforcesAny())
 	c.epoch = m.epoch
 	c.authority = m.authority(c.Now)
-	c.stop = w.stop.state.phase
+	c.stop = w.stop.state.Phase()
 	c.grace = w.grace(c.Now, c.MaxAge)
 	c.skipped = m.skipped
 	c.link = w.link()
@@ -207,7 +208,7 @@ func (w *writer) grace(now time.Time, maxAge time.Duration) grace {
 	switch {
 	case w.service.state == awaitingStop && w.service.stop.probation.mayFeed:
 		return graceOnProbation
-	case now.Before(w.stop.state.trialEnd): // The trial is the time for which CLEAR resumes the watchdogs.
+	case now.Before(w.stop.state.TrialEnd()): // The trial is the time for which CLEAR resumes the watchdogs.
 		return graceAfterClear
 	case w.isOverdue(now.Add(-maxAge)):
 		// The deadline of the stop passed at least maxAge ago, so every valid reading is from after the deadline.

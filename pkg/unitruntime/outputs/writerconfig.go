@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -75,7 +76,7 @@ func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
 	responseOutdated := device == otherWrites && p.hold.DependsOnRequest()
 	if moved || responseOutdated {
 		p.hold = heldOutput{}
-		p.evidence = evidence{}
+		p.evidence = stopstate.Evidence{}
 	}
 	sameRequest := sameTag && device == sameWrites
 	refreshGoesOn := sameRequest && p.tag.RefreshPeriod > 0

@@ -108,7 +108,7 @@ func mutants() []mutant {
 	}, {
 		name:    "a failed stop feeds its watchdogs",
 		file:    "pkg/unitruntime/outputs/watchdog.go",
-		correct: `c.link == linkDown, c.stop == stopFailed:`,
+		correct: `c.link == linkDown, c.stop == stopstate.Failed:`,
 		faulty:  `c.link == linkDown:`,
 		rule:    `Complete/(latched|starved)|Quiet/revived`,
 	}, {

@@ -98,6 +98,7 @@ func rules() []rule {
 		pure("delivery"),
 		pure("safevalue", "delivery"),
 		pure("stopstate", "safevalue"),
+		pure("permit"),
 		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
 		// The Talos node clients do not depend on Kubernetes.
 		{

@@ -25,7 +25,7 @@ import (
 func (t transition) followCommandedValues() {
 	m := t.after
 	switch {
-	case !m.operates():
+	case !m.Operates():
 		return
 	case t.tookOver():
 		m.forgetOwnWrites()
@@ -83,7 +83,7 @@ func (m *mode) forgetOwnWrites() {
 // inheritWrites expects the values that previous runtimes have written, as far as the server knows them.
 func (m *mode) inheritWrites(now time.Time) {
 	written := map[runtimeapi.TagKey]runtimeapi.WrittenValue{}
-	for _, write := range m.desired.Written {
+	for _, write := range m.Desired.Written {
 		written[write.TagKey] = write
 	}
 	for w, p := range m.points() {
@@ -125,7 +125,7 @@ func (m *mode) inherits(p *point) bool {
 	case p.written || !p.tag.Writable():
 		return false
 	case p.isOutput():
-		return isa88.Holdable(m.desired.State)
+		return isa88.Holdable(m.Desired.State)
 	default:
 		return p.tag.RetainsValue()
 	}
@@ -171,10 +171,10 @@ func (t transition) superviseOutput(p *point) {
 // that shows its safe value.
 func (m *mode) mayDiffer(p *point) bool {
 	switch {
-	case m.desired.Manual() != nil:
+	case m.Desired.Manual() != nil:
 		// The operator takes the equipment over as it is.
 		return true
-	case m.desired.WrittenIncomplete:
+	case m.Desired.WrittenIncomplete:
 		// The server's list of writes has gaps, so a previous runtime may have written the Output.
 		return true
 	default:

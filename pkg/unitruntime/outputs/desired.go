@@ -3,16 +3,14 @@ package outputs
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"net/http"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
@@ -39,21 +37,21 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
 	previous := o.mode()
-	if refusal := cmp.Or(o.checkUnit(desired.UID), checkDesiredState(desired, previous.desired)); refusal != nil {
+	if refusal := cmp.Or(o.checkUnit(desired.UID), permit.CheckDesiredState(desired, previous.Desired)); refusal != nil {
 		return refusal
 	}
 	sentAt, sentAtKnown := o.sentAt(desired.LeaseStart)
-	o.locked(func() { o.current.lastContact = times.Later(o.current.lastContact, sentAt) })
-	if desired.ActiveRuntime == previous.pod && !previous.namedByServer() {
+	o.locked(func() { o.current.LastContact = times.Later(o.current.LastContact, sentAt) })
+	if desired.ActiveRuntime == previous.Pod && !previous.NamedByServer() {
 		o.takeOver(desired, previous)
 	}
-	if desired.StepsDown(previous.pod, previous.desired) {
+	if desired.StepsDown(previous.Pod, previous.Desired) {
 		o.StepDown()
 	}
-	desired = normalized(desired, previous)
-	decision := remainingDecision(previous.decision, &desired)
-	repeated := previous.fromServer && reflect.DeepEqual(previous.desired, &desired)
-	if !repeated || decision != previous.decision {
+	desired = permit.Normalized(desired, &previous.Role)
+	decision := permit.RemainingDecision(previous.Decision, &desired)
+	repeated := previous.FromServer && reflect.DeepEqual(previous.Desired, &desired)
+	if !repeated || decision != previous.Decision {
 		o.change(&desired, decision)
 	}
 	// Renew the lease last, so that it cannot allow a write that this desired state forbids.
@@ -61,33 +59,6 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 		o.renewLease(sentAt.Add(runtimeapi.Lease))
 	}
 	return nil
-}
-
-// remainingDecision returns the local decision that stays in effect under a desired state, or nil.
-func remainingDecision(decision *runtimeapi.LocalDecision, desired *runtimeapi.DesiredState) *runtimeapi.LocalDecision {
-	// Drop the local decision only when the server has acknowledged it and has ended the run too (a Holdable state means that a run goes
-	// on).
-	// Otherwise the desired state would let the equipment run again.
-	acknowledged := decision != nil && desired.AcknowledgedDecision == decision.ID
-	if acknowledged && !isa88.Holdable(desired.State) {
-		return nil
-	}
-	return decision
-}
-
-// normalized returns a desired state as the runtime stores and applies it.
-func normalized(desired runtimeapi.DesiredState, previous *mode) runtimeapi.DesiredState {
-	hasWatched := previous.fromServer && previous.desired.Phase != runtimeapi.PhaseUnwatched
-	if desired.Phase == runtimeapi.PhaseUnwatched && hasWatched {
-		// A restarted server sends PhaseUnwatched if it must assume that no runtime has supervised the Unit, as after a power failure. That
-		// would hold the Unit, but this runtime has supervised it. So use PhaseFencing, which only withholds the lease.
-		desired.Phase = runtimeapi.PhaseFencing
-	}
-	// Clear the fields that change often. Otherwise each request would count as a change and be written to the disk.
-	desired.LeaseStart = 0
-	desired.Previous = nil
-	desired.Probes = nil
-	return desired
 }
 
 // change puts a new desired state in effect. The caller holds commitMu.
@@ -98,15 +69,15 @@ func (o *Outputs) change(desired *runtimeapi.DesiredState, decision *runtimeapi.
 		o.recordResultIfFinished()
 	}
 	current := o.mode()
-	if current.desired == nil || current.desired.State != desired.State {
+	if current.Desired == nil || current.Desired.State != desired.State {
 		o.options.Log.Info("Desired state", "state", desired.State, "revision", desired.Revision, "episode", desired.Episode)
 	}
 	// Look for a new local decision on a trial copy of the mode, and commit it together with the desired state. So an interlock that is
 	// already tripped holds the Unit before the desired state allows any write.
 	next := *current
-	next.desired = desired
-	next.decision = decision
-	next.fromServer = true
+	next.Desired = desired
+	next.Decision = decision
+	next.FromServer = true
 	next.schedule(current, o.now())
 	o.commit(desired, o.nextDecision(&next), true /* fromServer */)
 }
@@ -126,10 +97,10 @@ func (o *Outputs) sentAt(leaseStart time.Duration) (time.Time, bool) {
 func (o *Outputs) renewLease(end time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.current.leaseLeft(o.now()) == 0 {
+	if o.current.LeaseLeft(o.now()) == 0 {
 		defer o.options.Changes.Notify()
 	}
-	o.current.leaseEnd = times.Later(o.current.leaseEnd, end)
+	o.current.LeaseEnd = times.Later(o.current.LeaseEnd, end)
 }
 
 // takeOver continues the work of the previous runtime, with the first desired state that names this pod.
@@ -146,7 +117,7 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 	}
 	// In a planned move (switchover), no sequence was running, so this runtime may execute the next one. Trust that only if this process
 	// has already had a desired state as the standby. Otherwise it may have restarted in the middle of a sequence after the move.
-	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fromServer })
+	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.FromServer })
 }
 
 // checkUnit refuses a request for another Unit.
@@ -154,30 +125,9 @@ func (o *Outputs) checkUnit(uid string) *wire.Error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if uid != o.unit.UID {
-		return conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q", uid, o.unit.Name, o.unit.UID)
+		return permit.Conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q", uid, o.unit.Name, o.unit.UID)
 	}
 	return nil
-}
-
-// checkDesiredState returns why a desired state may not follow the current one, or nil.
-func checkDesiredState(desired runtimeapi.DesiredState, current *runtimeapi.DesiredState) *wire.Error {
-	switch {
-	case !slices.Contains(isa88.States(), desired.State):
-		return wire.Invalid(fmt.Sprintf("unknown state %q", desired.State))
-	case current == nil || desired.Revision > current.Revision:
-		return nil
-	case desired.Revision < current.Revision:
-		return conflict("the desired state has revision %d, but the current one has revision %d", desired.Revision, current.Revision)
-	case desired.State != current.State || desired.Episode != current.Episode:
-		return conflict("the current desired state has the same revision %d but another state or episode: %s",
-			desired.Revision, current.State)
-	default:
-		return nil
-	}
-}
-
-func conflict(format string, args ...any) *wire.Error {
-	return &wire.Error{Code: http.StatusConflict, Message: fmt.Sprintf(format, args...)}
 }
 
 // commit saves a desired state, a local decision and the record of a failed stop, and puts them in effect. The order depends on the change:
@@ -190,9 +140,9 @@ func conflict(format string, args ...any) *wire.Error {
 func (o *Outputs) commit(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision, fromServer bool) {
 	activate := func(stored bool) {
 		o.update(func(m *mode) {
-			m.desired = desired
-			m.decision = decision
-			m.fromServer = fromServer
+			m.Desired = desired
+			m.Decision = decision
+			m.FromServer = fromServer
 			m.stored = stored
 		})
 	}
@@ -243,7 +193,7 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 	}
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
-	if desired := o.mode().desired; desired != nil && desired.UID != unit.UID {
+	if desired := o.mode().Desired; desired != nil && desired.UID != unit.UID {
 		o.options.Log.Info("Ignoring the stored desired state of another Unit", "uid", desired.UID)
 		o.locked(func() { o.stop = stop{} })
 		o.commit(nil /* desired */, nil /* decision */, false /* fromServer */)
@@ -253,5 +203,5 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 // StepDown ends the open pulses at once, and forbids all other writes until the process exits.
 func (o *Outputs) StepDown() {
 	o.options.Log.Info("This runtime steps down", "pod", o.options.PodUID)
-	o.update(func(m *mode) { m.steppedDown = true })
+	o.update(func(m *mode) { m.SteppedDown = true })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
@@ -36,7 +37,7 @@ func goalOfTag(p *point, c writeInputs) goal {
 	switch {
 	case c.enforces(p) && c.service != released:
 		return reachSafeValue
-	case p.commanded == nil || c.authority == standby:
+	case p.commanded == nil || c.authority == permit.Standby:
 		return noGoal
 	case !p.isOutput():
 		// A Setpoint keeps its value in every state of the Unit.
@@ -114,7 +115,7 @@ func dueAt(p *point, c writeInputs) task {
 	switch {
 	case p.pulse != nil:
 		return endOfPulse(p, c)
-	case c.authority == standby || !p.tag.Writable():
+	case c.authority == permit.Standby || !p.tag.Writable():
 		return task{}
 	case p.tag.Role == v1alpha1.TagRoleWatchdog:
 		return task{action: feedWatchdog, point: p, at: p.watchdog.due}
@@ -132,7 +133,7 @@ func dueAt(p *point, c writeInputs) task {
 // has ended, for example by a hold, or if another runtime has taken over.
 func endOfPulse(p *point, c writeInputs) task {
 	epochEnded := p.pulse.startedIn != nil && p.pulse.startedIn != c.epoch
-	interrupted := epochEnded || c.authority == standby
+	interrupted := epochEnded || c.authority == permit.Standby
 	switch {
 	case p.pulse.Pending && !interrupted:
 		// This is the first attempt, at the regular end of the pulse.
@@ -161,7 +162,7 @@ func mayRefresh(p *point, c writeInputs) bool {
 		return p.compared() && p.atSafeValue()
 	default:
 		// Any value but the safe value can keep equipment running, and so needs the server's lease.
-		return c.authority == leased || p.atSafeValue()
+		return c.authority == permit.Leased || p.atSafeValue()
 	}
 }
 
@@ -243,7 +244,7 @@ func compareOutput(p *point, c writeInputs) safevalue.Comparison {
 	retry := c.grace == graceAfterClear && p.hold.Response == delivery.Refused
 	inputs.WriteOnce = p.writeOnce() && !retry
 	inputs.RefreshPeriod = p.tag.RefreshPeriod
-	inputs.Refreshes = c.authority != standby && goalOfTag(p, c) == reachSafeValue
+	inputs.Refreshes = c.authority != permit.Standby && goalOfTag(p, c) == reachSafeValue
 	switch result := safevalue.Compare(p.hold.History, inputs); {
 	case c.skipped[p.tag.TagKey]:
 		// This tag is not written. It counts as safe, so that it does not pause the watchdogs of the device.

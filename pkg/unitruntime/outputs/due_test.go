@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
@@ -36,15 +37,15 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		change func(*writeInputs)
 	}{
 		{"running", func(*writeInputs) {}},
-		{"no lease", func(c *writeInputs) { c.authority = fenced }},
+		{"no lease", func(c *writeInputs) { c.authority = permit.Fenced }},
 		{"stop sequence", func(c *writeInputs) { c.phase = phaseStopSteps }},
 		{"held", func(c *writeInputs) { c.phase = phaseSafeValues }},
 		{"held, out of service", func(c *writeInputs) { c.phase, c.service = phaseSafeValues, released }},
 		{"held, values missing", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopstate.Overdue }},
 		{"held, stop failed", func(c *writeInputs) { c.phase, c.stop = phaseSafeValues, stopstate.Failed }},
 		{"device lost", func(c *writeInputs) { c.link = linkDown }},
-		{"standby", func(c *writeInputs) { c.authority = standby }},
-		{"standby, held", func(c *writeInputs) { c.authority, c.phase = standby, phaseSafeValues }},
+		{"standby", func(c *writeInputs) { c.authority = permit.Standby }},
+		{"standby, held", func(c *writeInputs) { c.authority, c.phase = permit.Standby, phaseSafeValues }},
 	}
 	// A cell has the goal (K: keep the commanded value, H: reach the safe value), and what is due an hour after the last write (r: refresh,
 	// p: end of a pulse, w: watchdog, h: safe value).
@@ -65,7 +66,7 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		cells := strings.Fields(row.want)
 		require.Len(t, cells, len(columns), row.name)
 		for i, column := range columns {
-			c := writeInputs{Inputs: safevalue.Inputs{Now: now.Add(time.Hour)}, authority: leased}
+			c := writeInputs{Inputs: safevalue.Inputs{Now: now.Add(time.Hour)}, authority: permit.Leased}
 			column.change(&c)
 			points := []*point{pointOf(t, row.members, row.value, now)}
 			have := map[goal]string{noGoal: "-", keepCommanded: "K", reachSafeValue: "H"}[goalOfTag(points[0], c)]
@@ -83,7 +84,7 @@ func TestEndOfPulseGoesFirst(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	points := []*point{pointOf(t, `"role":"Watchdog"`, "", now), pointOf(t, `"role":"Command","pulse":"1s"`, "1", now)}
 	requests := []*request{{at: now}}
-	c := writeInputs{Inputs: safevalue.Inputs{Now: now}, authority: fenced}
+	c := writeInputs{Inputs: safevalue.Inputs{Now: now}, authority: permit.Fenced}
 	assert.Equal(t, feedWatchdog, due(points, requests, c).action, "the oldest")
 	points[0].watchdog.due = now.Add(time.Millisecond)
 	assert.Equal(t, serveRequest, due(points, requests, c).action, "the oldest")

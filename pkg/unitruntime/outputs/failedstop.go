@@ -55,11 +55,11 @@ func (s *stop) atStandstill() bool {
 // clearedStop returns the ID of a failed stop that a user has cleared, or "". The server keeps that record in the desired state, no longer
 // latched, until the runtime reports the stop as proven (stages 3 to 5).
 func (m *mode) clearedStop() string {
-	hasFailed := m.desired != nil && m.desired.FailedStop != nil
-	if !hasFailed || m.desired.FailedStop.Latched() {
+	hasFailed := m.Desired != nil && m.Desired.FailedStop != nil
+	if !hasFailed || m.Desired.FailedStop.Latched() {
 		return ""
 	}
-	return m.desired.FailedStop.ID
+	return m.Desired.FailedStop.ID
 }
 
 // followCommands passes a change of the mode to the state of the stop.
@@ -72,12 +72,12 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 		o.clear(now)
 	case s.failed != nil:
 		// Only CLEAR ends a failed stop.
-	case !m.goal.EndsWithSafeValues(), !m.isActive():
+	case !m.goal.EndsWithSafeValues(), !m.IsActive():
 		// The Unit is not being stopped, or another runtime is responsible. So there is no stop to follow.
 		s.state = stopstate.Machine{}
-	case !before.isActive():
+	case !before.IsActive():
 		// This runtime has just taken over, and continues from the state that the server has stored.
-		s.state = stopstate.Inherit(m.desired.Stop)
+		s.state = stopstate.Inherit(m.Desired.Stop)
 		// The previous runtime had paused the watchdogs, or had not yet proven the stop. So watchdog values may restart the equipment.
 		if s.state.PausesWatchdogs() || m.clearedStop() != "" {
 			s.state.BeginProbation(now, m.config.Logic.TimeToStop())
@@ -85,9 +85,9 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 	case m.goalNumber != before.goalNumber:
 		// The Unit has a new goal, such as abort after hold.
 		s.state.Command(newCommand)
-	case m.desired.Command == "", m.desired.Command == before.desired.Command:
+	case m.Desired.Command == "", m.Desired.Command == before.Desired.Command:
 		// There is no new command.
-	case m.desired.Clear:
+	case m.Desired.Clear:
 		// CLEAR without a failed stop resumes watchdogs that were paused because the stop was not confirmed.
 		o.clear(now)
 	default:
@@ -136,7 +136,7 @@ func (o *Outputs) failStop(cause stopstate.Contradiction) {
 	}
 	// Add the event to the record of the run, even if the run has finished. Leave out a failure that follows a CLEAR (the desired state
 	// then has a FailedStop), because repeated CLEARs could add any number of lines to that record.
-	if desired := o.current.desired; desired.Run != nil && desired.FailedStop == nil {
+	if desired := o.current.Desired; desired.Run != nil && desired.FailedStop == nil {
 		event.RunID = desired.Run.ID
 	}
 	o.options.Events.Add(event)

@@ -19,11 +19,11 @@ type failoverCheck struct {
 
 // observe reports whether the equipment seems to have been stopped by another runtime.
 func (s *failoverCheck) observe(m *mode, feedback []conditions.Feedback) (stopped bool) {
-	failover := m.desired.Phase == runtimeapi.PhaseFailover
+	failover := m.Desired.Phase == runtimeapi.PhaseFailover
 	s.pending = s.pending || failover
 	shown := summarize(feedback)
 	switch {
-	case m.observedState() != isa88.Running || m.desired.Manual() != nil:
+	case m.observedState() != isa88.Running || m.Desired.Manual() != nil:
 		// A standstill is normal outside an automatic run.
 		s.expected = true
 	case shown.contradiction != nil:

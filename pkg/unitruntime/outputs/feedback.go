@@ -80,7 +80,7 @@ func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[
 	m := new(o.current)
 	var readAfter time.Time
 	switch {
-	case !m.isActive():
+	case !m.IsActive():
 		return m, nil
 	case o.stop.attempt != nil:
 		// The Unit has finished its stop sequence, and its standstill is being supervised.

@@ -2,7 +2,6 @@ package outputs
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"k8s.io/utils/ptr"
@@ -13,18 +12,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 )
 
 // The mode combines all that decides what the runtime may write: the desired state from the server, the runtime's own decisions, and the
 // config. This file defines the mode and the questions that other files ask about it. transition.go changes it.
-//
-// During a failover a Unit has two runtime pods, of which only one is active. These predicates describe the role of this pod:
-//
-//	isNamed        the desired state names this pod as active; that state may come from the state file
-//	namedByServer  isNamed, and the server has sent that state since the process started
-//	isActive       isNamed, and this pod has not stepped down for another
-//	inCharge       isActive, and a config is loaded
-//	operates       isActive and namedByServer
 
 // activity is what the runtime does with the equipment.
 type activity uint8
@@ -79,33 +71,19 @@ func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) 
 type mode struct {
 	*epoch
 	*plan
+	permit.Role
 	sequencing
 	// preparation is a second epoch, for the Setpoints that users write in Idle and Held. START and RESTART do not cancel these writes. The
 	// run waits for them, because it needs the values.
 	preparation *epoch
-	// pod is the UID of the runtime's own pod.
-	pod string
-	// desired is the current desired state, or nil.
-	desired *runtimeapi.DesiredState
-	// fromServer is true if desired came from the server. It is false if desired was only loaded from the state file after a restart.
-	fromServer bool
-	// decision is the local decision, or nil.
-	decision *runtimeapi.LocalDecision
 	// skipped has the tags that must not be written, because another tag writes the same output (DesiredState.Skipped).
 	skipped map[runtimeapi.TagKey]bool
 	// stored is false while the desired state and the local decision are in effect but are still being saved to the state file.
 	stored bool
-	// steppedDown is true once this pod has given way to another runtime. It then only ends its open pulses.
-	steppedDown bool
 	// enforced is true while Outputs must have their safe values: from the end of a stop sequence until the Unit no longer holds.
 	enforced bool
 	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their safe values early.
 	runOn runOn
-	// lastContact is when the server sent the last desired state.
-	// leaseEnd is when the lease expires, unless another desired state renews it.
-	lastContact, leaseEnd time.Time
-	// endRequested is when the process was asked to end, or zero.
-	endRequested time.Time
 	// evaluatedConfig is the config with which verdict was computed. After an edit, it briefly differs from the current config.
 	evaluatedConfig *config.Config
 	// verdict is the last evaluation of the interlocks and of the condition that completes the run.
@@ -117,53 +95,33 @@ type mode struct {
 
 func (m *mode) holds() bool { return m.activity == holding }
 
-// isNamed reports whether the desired state names this pod as the active runtime.
-func (m *mode) isNamed() bool { return m.desired != nil && m.desired.ActiveRuntime == m.pod }
-
-// namedByServer reports whether a desired state since the start of the process names this pod.
-func (m *mode) namedByServer() bool { return m.fromServer && m.isNamed() }
-
-// isActive reports whether this pod has the active runtime, as far as it knows.
-func (m *mode) isActive() bool { return m.isNamed() && !m.steppedDown }
-
 func (m *mode) configured() bool { return m.config.Hash != "" }
 
 // inCharge reports whether this pod is active and has a config.
-func (m *mode) inCharge() bool { return m.isActive() && m.configured() }
-
-// operates reports whether this pod is active, and the server has confirmed that since the start of the process.
-func (m *mode) operates() bool { return m.fromServer && m.isActive() }
-
-// leaseLeft returns how long the runtime may still send writes that can start something.
-func (m *mode) leaseLeft(now time.Time) time.Duration {
-	if !m.operates() || !m.desired.Phase.GrantsLease() {
-		return 0
-	}
-	return max(m.leaseEnd.Sub(now), 0)
-}
+func (m *mode) inCharge() bool { return m.IsActive() && m.configured() }
 
 // logic returns the conditions and sequences with the parameters of the run.
 func (m *mode) logic() plantconfig.Logic { return m.config.Logic.With(m.run().Parameters) }
 
 // run returns what the monitor of the conditions must know about the current run.
 func (m *mode) run() conditions.Run {
-	run := conditions.Run{State: m.observedState(), Active: m.isActive()}
-	if m.desired == nil {
+	run := conditions.Run{State: m.observedState(), Active: m.IsActive()}
+	if m.Desired == nil {
 		return run
 	}
-	run.Bypasses = m.desired.Bypasses
-	run.Unwatched = m.desired.Phase == runtimeapi.PhaseUnwatched
-	if stored := m.desired.Run; stored != nil {
+	run.Bypasses = m.Desired.Bypasses
+	run.Unwatched = m.Desired.Phase == runtimeapi.PhaseUnwatched
+	if stored := m.Desired.Run; stored != nil {
 		run.Parameters = stored.Parameters
 		run.ID = stored.ID
 		run.Count = stored.Count
 	}
 	// Before START or RESTART, the server asks for a check of the conditions. Use the parameters of the run that is about to begin.
-	if check := m.desired.Check; check != nil && !isa88.Holdable(m.desired.State) {
+	if check := m.Desired.Check; check != nil && !isa88.Holdable(m.Desired.State) {
 		run.Parameters = check.Parameters
 	}
 	if run.State == isa88.Running {
-		run.Manual = m.desired.Manual()
+		run.Manual = m.Desired.Manual()
 	}
 	return run
 }
@@ -171,20 +129,20 @@ func (m *mode) run() conditions.Run {
 // observedState returns the state as the runtime knows it, which can be ahead of the server.
 func (m *mode) observedState() isa88.State {
 	switch {
-	case m.desired == nil:
+	case m.Desired == nil:
 		return ""
-	case isa88.Holds(m.desired.State):
+	case isa88.Holds(m.Desired.State):
 		// The server has already ended or interrupted the run, so a local decision adds nothing.
-		return m.desired.State
-	case m.decision.Holds():
+		return m.Desired.State
+	case m.Decision.Holds():
 		return isa88.Holding
-	case m.decision != nil:
+	case m.Decision != nil:
 		return isa88.Completing
 	case m.beginsRun() && !m.unfinished():
 		// The start or restart sequence has finished, although the server may not know that yet.
 		return isa88.Running
 	default:
-		return m.desired.State
+		return m.Desired.State
 	}
 }
 
@@ -192,7 +150,7 @@ func (m *mode) observedState() isa88.State {
 // After a restart of the process, an old desired state still holds the Unit, but does not let it run.
 func (m *mode) nextActivity() (activity, int) {
 	switch {
-	case m.steppedDown:
+	case m.SteppedDown:
 		return waiting, 0
 	case m.executes():
 		return stepping, m.execution.goalNumber
@@ -201,7 +159,7 @@ func (m *mode) nextActivity() (activity, int) {
 		return waiting, 0
 	case m.goal.EndsWithSafeValues():
 		return holding, m.goalNumber
-	case m.operates() && m.desired.State == isa88.Running:
+	case m.Operates() && m.Desired.State == isa88.Running:
 		return running, 0
 	default:
 		return waiting, 0
@@ -232,20 +190,6 @@ func (m *mode) stopping() bool {
 	return m.goal.Stops() || usesStop
 }
 
-// stops reports whether a write is known to stop equipment: it writes the tag's safe value, or a Command that a step of the given stop
-// sequences also writes.
-func (m *mode) stops(t *config.Tag, value string, sequences ...v1alpha1.SequenceName) bool {
-	if t.SafeValue != nil {
-		return plantconfig.SameValue(value, *t.SafeValue)
-	}
-	same := func(step v1alpha1.Step) bool {
-		return m.command(step) == t && plantconfig.SameValue(step.Write.Value, value)
-	}
-	return slices.ContainsFunc(sequences, func(name v1alpha1.SequenceName) bool {
-		return slices.ContainsFunc(m.config.Logic.Sequences.Declared(name), same)
-	})
-}
-
 func (o *Outputs) mode() *mode {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -254,17 +198,17 @@ func (o *Outputs) mode() *mode {
 
 // State returns the current DesiredState.State, or "".
 func (o *Outputs) State() isa88.State {
-	return ptr.Deref(o.mode().desired, runtimeapi.DesiredState{}).State
+	return ptr.Deref(o.mode().Desired, runtimeapi.DesiredState{}).State
 }
 
 // IsActiveRuntime reports whether the current desired state names this pod as the active runtime.
-func (o *Outputs) IsActiveRuntime() bool { return o.mode().isNamed() }
+func (o *Outputs) IsActiveRuntime() bool { return o.mode().IsNamed() }
 
 // SteppedDown reports whether another runtime has taken over.
-func (o *Outputs) SteppedDown() bool { return o.mode().steppedDown }
+func (o *Outputs) SteppedDown() bool { return o.mode().SteppedDown }
 
 // Uptime returns the time since the process started.
 func (o *Outputs) Uptime() time.Duration { return o.now().Sub(o.started) }
 
 // SinceDesiredState returns the time since the last desired state, or since the process started.
-func (o *Outputs) SinceDesiredState() time.Duration { return o.now().Sub(o.mode().lastContact) }
+func (o *Outputs) SinceDesiredState() time.Duration { return o.now().Sub(o.mode().LastContact) }

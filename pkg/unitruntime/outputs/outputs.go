@@ -36,7 +36,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -44,6 +43,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/events"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
@@ -130,7 +130,7 @@ func New(options Options) *Outputs {
 	o := &Outputs{options: options, started: options.Clock.Now(), commandsDue: make(chan struct{}, 1)}
 	o.waits, o.endWaits = context.WithCancel(context.Background())
 	// Count the start as a contact, so that a new runtime does not hold the Unit before its first desired state.
-	o.current = mode{plan: &plan{config: &config.Config{}}, pod: options.PodUID, stored: true, lastContact: o.started}
+	o.current = mode{plan: &plan{config: &config.Config{}}, Role: permit.Role{Pod: options.PodUID, LastContact: o.started}, stored: true}
 	state, err := options.State.Load()
 	if err != nil {
 		options.Metrics.StateErrors.Inc()
@@ -142,8 +142,8 @@ func New(options Options) *Outputs {
 	}
 	o.stop.adopt(state.FailedStop)
 	o.update(func(m *mode) {
-		m.desired = state.Desired
-		m.decision = state.LocalDecision
+		m.Desired = state.Desired
+		m.Decision = state.LocalDecision
 	})
 	o.loadProgress()
 	options.Store.AddObserver(o.observe)
@@ -230,9 +230,9 @@ func (w *writer) hasPendingPulseEnd() bool {
 // Equipment must not keep running without a runtime, so it waits until another runtime has taken over, or the equipment has stopped.
 //
 // Normally the server arranges one of the two. If it has not within runtimeapi.SwitchoverLimit, or is not in contact, the runtime holds the
-// Unit itself (see decide).
+// Unit itself (see permit.Role.Decide).
 func (o *Outputs) AwaitEnd(ctx context.Context) {
-	o.locked(func() { o.current.endRequested = o.now() })
+	o.locked(func() { o.current.EndRequested = o.now() })
 	if done := o.await(ctx, stepsGrace, o.mayEnd); done || ctx.Err() != nil {
 		return
 	}
@@ -248,7 +248,7 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 func (o *Outputs) mayEnd() bool {
 	m := &o.current
 	o.assessStop(o.now())
-	if !m.isActive() || !isa88.Active(m.desired.State) {
+	if !m.IsActive() || !isa88.Active(m.Desired.State) {
 		return true
 	}
 	holdInEffect := m.holds() && m.stored
@@ -288,14 +288,3 @@ func (o *Outputs) locked(do func()) {
 }
 
 func (o *Outputs) now() time.Time { return o.options.Clock.Now() }
-
-// command returns the tag of a step that writes a Command, or nil.
-func (p *plan) command(step v1alpha1.Step) *config.Tag {
-	if step.Write == nil {
-		return nil
-	}
-	if t := p.config.Tag(runtimeapi.ParseTagKey(step.Write.Tag)); t != nil && t.Role == v1alpha1.TagRoleCommand {
-		return t
-	}
-	return nil
-}

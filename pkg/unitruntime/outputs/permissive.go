@@ -43,7 +43,7 @@ func (p *permissive) resultFor(m *mode) *runtimeapi.Permissive {
 	if p == nil || p.config != m.config {
 		return nil
 	}
-	if check := ptr.Deref(m.desired, runtimeapi.DesiredState{}).Check; check == nil || check.ID != p.Check {
+	if check := ptr.Deref(m.Desired, runtimeapi.DesiredState{}).Check; check == nil || check.ID != p.Check {
 		return nil
 	}
 	return &p.Permissive
@@ -56,8 +56,8 @@ func (o *Outputs) serveChecks(ctx context.Context) {
 	for ctx.Err() == nil {
 		wait := idleWait
 		var result *permissive
-		if m := o.mode(); m.operates() && m.desired.Check != nil {
-			result = &permissive{o.checkPermissive(ctx, m, *m.desired.Check), m.config}
+		if m := o.mode(); m.Operates() && m.Desired.Check != nil {
+			result = &permissive{o.checkPermissive(ctx, m, *m.Desired.Check), m.config}
 			// Evaluate the interlocks with the new readings too, so that the reported interlocks are not older than the permissive.
 			o.decideIfDue()
 			wait = recheckPeriod
@@ -73,7 +73,7 @@ func (o *Outputs) serveChecks(ctx context.Context) {
 // checkPermissive reads the tags of all conditions, the Setpoints and the Outputs, and returns why the Unit must not start.
 func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi.Check) runtimeapi.Permissive {
 	start := conditions.Start{Check: check, Since: o.now()}
-	start.Bypassed = func(interlock string) bool { return m.desired.Bypassed(interlock, start.Since) }
+	start.Bypassed = func(interlock string) bool { return m.Desired.Bypassed(interlock, start.Since) }
 	keys := o.tagsToCheck(m, start)
 	m.readAll(ctx, keys)
 	// Read again for a while if a device does not yet show a value that was written a moment ago.

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -81,7 +82,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 			_ = o.waitStep(waits, &steps[i], true /* forHold */)
 			continue
 		}
-		t := m.plan.command(steps[i])
+		t := permit.CommandOf(m.config, steps[i])
 		if t == nil || !due[t.IOModule] {
 			continue
 		}

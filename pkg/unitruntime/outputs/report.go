@@ -27,13 +27,13 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	m := &o.current
 	drained := o.drained()
 	reported := *o.reportSafeState()
-	reported.Desired = m.desired
-	reported.LocalDecision = m.decision
+	reported.Desired = m.Desired
+	reported.LocalDecision = m.Decision
 	reported.FailedStop = o.stop.failed
 	reported.HoldPlan = m.config.HoldPlan
 	// Report a handover only after the last write has ended, because the server then lets the next runtime start equipment.
-	reported.SteppedDown = m.steppedDown && drained
-	reported.IsActiveRuntime = m.namedByServer()
+	reported.SteppedDown = m.SteppedDown && drained
+	reported.IsActiveRuntime = m.NamedByServer()
 	reported.Interlocks = m.verdict.Tripped
 	reported.RecentlyTrue = m.verdict.RecentlyTrue
 	reported.MissingValues = m.missingValues()
@@ -106,10 +106,10 @@ func (m *mode) missingValues() runtimeapi.MissingValues {
 // Unit, for example from Holding to Held.
 func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 	switch {
-	case !m.fromServer || !m.stored:
+	case !m.FromServer || !m.stored:
 		// The desired state is only the one from before a restart of the process, or is still being saved.
 		return false
-	case m.steppedDown || m.unfinished():
+	case m.SteppedDown || m.unfinished():
 		// Another runtime has taken over, or the sequence has not finished.
 		return false
 	case slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable }):
@@ -120,7 +120,7 @@ func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 	default:
 		// The runtime must hold exactly if the server asks for that. The two differ after a local decision that the server has not stored
 		// yet.
-		return isa88.Holds(m.desired.State) == m.holds()
+		return isa88.Holds(m.Desired.State) == m.holds()
 	}
 }
 

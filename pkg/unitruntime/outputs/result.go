@@ -54,7 +54,7 @@ func (r *runResult) follow(m *mode, now time.Time) {
 	}
 	if !r.outcomeFinal {
 		r.setOutcome(m)
-		r.outcomeFinal = m.desired.RunFinished
+		r.outcomeFinal = m.Desired.RunFinished
 	}
 	sequenceEnded := r.outcome != "" && !m.unfinished()
 	if sequenceEnded && m.inCharge() {
@@ -74,8 +74,8 @@ func (r *runResult) setOutcome(m *mode) {
 		r.why = "ABORT command"
 	case v1alpha1.SequenceComplete:
 		r.outcome = isa88.Complete
-		if m.decision != nil {
-			r.why = "completeWhen: " + m.decision.Completion
+		if m.Decision != nil {
+			r.why = "completeWhen: " + m.Decision.Completion
 		}
 	default:
 		r.outcome = ""
@@ -169,7 +169,7 @@ func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
 func (o *Outputs) recordResultIfFinished() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.current.desired != nil && isa88.Holds(o.current.desired.State) {
+	if o.current.Desired != nil && isa88.Holds(o.current.Desired.State) {
 		o.recordResult()
 	}
 }
@@ -183,7 +183,7 @@ func (o *Outputs) recordResult() {
 	result.recorded = true
 	count := o.options.Conditions.FinishCount()
 	// A runtime that starts long after the run must not report the current values as the result.
-	if finishedAt := o.current.desired.RunFinishedAt; !finishedAt.IsZero() && o.now().Sub(finishedAt) > maxResultAge {
+	if finishedAt := o.current.Desired.RunFinishedAt; !finishedAt.IsZero() && o.now().Sub(finishedAt) > maxResultAge {
 		return
 	}
 	event := runtimeapi.Event{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -41,7 +42,7 @@ func (p *plan) duration(name v1alpha1.SequenceName) time.Duration {
 	sequences := p.config.Logic.Sequences
 	total := sequences.TotalWait(name)
 	for _, step := range sequences.Steps(name) {
-		if t := p.command(step); t != nil {
+		if t := permit.CommandOf(p.config, step); t != nil {
 			total += t.Pulse
 		}
 	}
@@ -60,7 +61,7 @@ func (m *mode) runsOn() bool {
 func (t transition) followRunOn() {
 	m := t.after
 	previous := t.before.runOn
-	if m.phase() != phaseStopSteps || m.steppedDown {
+	if m.phase() != phaseStopSteps || m.SteppedDown {
 		m.runOn = runOn{}
 		return
 	}
@@ -142,7 +143,7 @@ func (m *mode) holdEndsSooner(now time.Time) bool {
 
 // hasFault reports whether an interlock is tripped, or a device has failed since the end of the run.
 func (m *mode) hasFault(failed []string, now time.Time) bool {
-	inEffect := func(trip v1alpha1.TrippedInterlock) bool { return !m.desired.Bypassed(trip.Name, now) }
+	inEffect := func(trip v1alpha1.TrippedInterlock) bool { return !m.Desired.Bypassed(trip.Name, now) }
 	isNew := func(device string) bool { return !slices.Contains(m.failedInRun, device) }
 	return slices.ContainsFunc(m.verdict.Tripped, inEffect) || slices.ContainsFunc(failed, isNew)
 }

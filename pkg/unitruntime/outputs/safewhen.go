@@ -32,7 +32,7 @@ type safeWhenCheck struct {
 func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safeWhenCheck {
 	var check safeWhenCheck
 	for _, f := range feedback {
-		if m.desired.Bypassed(f.Tag.Path(), now) {
+		if m.Desired.Bypassed(f.Tag.Path(), now) {
 			check.bypassed = append(check.bypassed, f.Tag.Path())
 			check.lacksSensor = true
 			continue

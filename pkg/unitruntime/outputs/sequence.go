@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 )
 
 // A Unit can declare a sequence of steps for states such as Starting and Holding: "open the valve, wait, start the pump". This file
@@ -103,40 +104,13 @@ func (s sequencing) unfinished() bool {
 	return inProgress || s.startOrResetFailed()
 }
 
-// goalOf returns the required sequence. byDecision is true if it comes from the local decision, and not from the server. Both arguments may
-// be nil.
-// The order of priority is abort, stop, hold, complete, and then the rest.
-func goalOf(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision) (goal v1alpha1.SequenceName, byDecision bool) {
-	if desired == nil {
-		return "", false
-	}
-	// HoldOf maps both Holding and Held to Held, and so on.
-	switch final := isa88.HoldOf(desired.State); {
-	case final == isa88.Aborted:
-		return v1alpha1.SequenceAbort, false
-	case final == isa88.Stopped:
-		return v1alpha1.SequenceStop, false
-	case final == isa88.Held:
-		return v1alpha1.SequenceHold, false
-	case decision.Holds():
-		return v1alpha1.SequenceHold, true
-	case final == isa88.Complete:
-		return v1alpha1.SequenceComplete, false
-	case decision != nil:
-		// A local decision that does not hold the run completes it.
-		return v1alpha1.SequenceComplete, true
-	default:
-		return v1alpha1.UnitState(desired.State).Sequence(), false
-	}
-}
-
 // schedule ends and begins sequences after a change of the mode.
 func (m *mode) schedule(before *mode, now time.Time) {
-	goal, byDecision := goalOf(m.desired, m.decision)
+	goal, byDecision := permit.GoalOf(m.Desired, m.Decision)
 	if goal != m.goal {
 		m.setGoal(goal)
 		m.refusal = m.refusalAfter(before, byDecision, now)
-	} else if goal == v1alpha1.SequenceHold && isNewEpisode(before.desired, m.desired) {
+	} else if goal == v1alpha1.SequenceHold && isNewEpisode(before.Desired, m.Desired) {
 		// This is another hold, and the equipment may have run since the last one. A new number makes all its writes due again.
 		m.goalNumber++
 	}
@@ -166,7 +140,7 @@ func isNewEpisode(before, after *runtimeapi.DesiredState) bool {
 // beginIfReady begins the sequence that is due, lets it wait, or finds that it is not needed.
 func (m *mode) beginIfReady(byDecision bool, now time.Time) {
 	sequences := m.config.Logic.Sequences
-	byServer := isa88.Transient(m.desired.State) && m.desired.Steps != runtimeapi.StepsNone
+	byServer := isa88.Transient(m.Desired.State) && m.Desired.Steps != runtimeapi.StepsNone
 	hasSteps := len(sequences.Steps(m.goal)) > 0
 	// Even if STOP has no steps, the active runtime may still be finishing the steps of a hold.
 	finishesHold := m.goal == v1alpha1.SequenceStop && len(sequences.Steps(v1alpha1.SequenceHold)) > 0
@@ -174,7 +148,7 @@ func (m *mode) beginIfReady(byDecision bool, now time.Time) {
 	case !byDecision && !byServer:
 		// The Unit is already in a final state such as Held, or the server asks for no steps, as after STOP in Idle.
 		m.due = false
-	case !m.isNamed():
+	case !m.IsNamed():
 		// A standby runtime keeps the sequence due, and so waits. Its safe values must not overtake the steps of the active runtime.
 		m.due = hasSteps || finishesHold
 	case !hasSteps:
@@ -210,7 +184,7 @@ func (m *mode) refusalAfter(before *mode, byDecision bool, now time.Time) string
 	case m.goal.EndsWithSafeValues():
 		// A sequence that ends the run never expires. Only a late start would surprise people at the equipment.
 		return ""
-	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.ContactTimeout:
+	case m.Desired.Steps == runtimeapi.StepsExpired, now.Sub(m.LastContact) > runtimeapi.ContactTimeout:
 		// Either the server has found the command too old, or the desired state with the command has taken too long to arrive.
 		return refusalExpired
 	default:
@@ -223,14 +197,14 @@ func (m *mode) sawGoalBegin(before *mode, byDecision bool) bool {
 	if byDecision {
 		// PhaseUnwatched means that possibly no runtime has supervised the run, as after a power failure. The equipment may have stopped
 		// meanwhile, and a complete sequence could start it again.
-		return m.witness && m.desired.Phase != runtimeapi.PhaseUnwatched
+		return m.witness && m.Desired.Phase != runtimeapi.PhaseUnwatched
 	}
 	if m.goal == v1alpha1.SequenceComplete {
 		// Only a local decision completes a run. This goal comes from the server, so another runtime has begun the sequence.
 		return false
 	}
 	// This runtime must have been active before the goal changed, or have taken over in a planned move, which interrupts no sequence.
-	return m.switchedOver || before.namedByServer()
+	return m.switchedOver || before.NamedByServer()
 }
 
 // inherited reports whether the Unit's current state began before this runtime was in charge.
@@ -238,5 +212,5 @@ func (m *mode) inherited() bool { return m.refusal == refusalInherited }
 
 // lateTakeover reports whether this runtime has inherited a stop whose sequence is over: the Unit is Held, for example, not Holding.
 func (m *mode) lateTakeover() bool {
-	return m.inherited() && isa88.HoldOf(m.desired.State) == m.desired.State
+	return m.inherited() && isa88.HoldOf(m.Desired.State) == m.Desired.State
 }

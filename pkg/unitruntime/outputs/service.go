@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
@@ -105,7 +106,7 @@ func (s *service) recordValue(p *point, isSafeValue, uncertain bool) {
 func (w *writer) inheritService() {
 	m := &w.current
 	w.setServiceState(inService)
-	listed := m.desired.OutOfService
+	listed := m.Desired.OutOfService
 	i := slices.IndexFunc(listed, func(d v1alpha1.DeviceOutOfService) bool { return d.Name == w.module })
 	switch {
 	case i < 0:
@@ -124,15 +125,15 @@ func (w *writer) inheritUnlisted() {
 	m := &w.current
 	// The device may have an override that the previous runtime has not acted on. Release the device at once only if the Unit's equipment
 	// is known to have stopped. Otherwise followService decides.
-	if w.hasOverride() && m.desired.Stop == v1alpha1.StopConfirmed {
+	if w.hasOverride() && m.Desired.Stop == v1alpha1.StopConfirmed {
 		w.setServiceState(released)
 		return
 	}
 	// The previous runtime may not have finished a sequence, and the values that it has written may have started equipment.
-	w.service.unstopped = isa88.Transient(m.desired.State)
-	for _, write := range m.desired.Written {
+	w.service.unstopped = isa88.Transient(m.Desired.State)
+	for _, write := range m.Desired.Written {
 		if p := w.byKey[write.TagKey]; p != nil {
-			w.service.recordValue(p, m.stops(p.tag, write.Value), write.Uncertain)
+			w.service.recordValue(p, permit.Stops(m.config, p.tag, write.Value), write.Uncertain)
 		}
 	}
 }
@@ -318,9 +319,9 @@ func (m *mode) abandonedEquipment() []runtimeapi.HoldCause {
 
 // reportService lists the devices that are out of service. The server stores the list for the next runtime.
 func (m *mode) reportService() []v1alpha1.DeviceOutOfService {
-	if m.desired != nil && !m.inCharge() {
+	if m.Desired != nil && !m.inCharge() {
 		// A runtime without a config must not erase what the server has stored.
-		return m.desired.OutOfService
+		return m.Desired.OutOfService
 	}
 	var all []v1alpha1.DeviceOutOfService
 	for _, w := range m.sortedWriters {

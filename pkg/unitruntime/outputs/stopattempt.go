@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 )
 
 // When a run ends, for example by HOLD, a sequence of steps sends stop commands to the devices. A device may miss its command, or the
@@ -62,7 +63,7 @@ type stopAttempt struct {
 func (m *mode) commandedModules(goal v1alpha1.SequenceName) map[string]bool {
 	modules := map[string]bool{}
 	for _, step := range m.config.Logic.Sequences.StopSteps(goal) {
-		t := m.plan.command(step)
+		t := permit.CommandOf(m.config, step)
 		if t == nil {
 			// The step writes no Command. It is a wait, for example.
 			continue
@@ -89,7 +90,7 @@ func (m *mode) skipsCommands(module string) bool {
 
 // pendingStopAttempt returns a stop attempt in which all stop commands are due.
 func pendingStopAttempt(m *mode, now time.Time) *stopAttempt {
-	a := &stopAttempt{command: m.desired.Command, deliveries: map[string]*delivery.Tracker{}, wroteAt: now}
+	a := &stopAttempt{command: m.Desired.Command, deliveries: map[string]*delivery.Tracker{}, wroteAt: now}
 	for module := range m.commandedModules(m.goal) {
 		// A device that reconnects gets further repetitions. Set recovered, so that only reconnects from now on have that effect.
 		a.deliveries[module] = &delivery.Tracker{Pending: true, Needed: true, Recovered: now}
@@ -159,7 +160,7 @@ func (a *stopAttempt) recordSentCommands(m *mode, e *execution, now time.Time) {
 // lastCommand returns the index of the last step that writes a Command of a device, or -1.
 func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
 	for i, step := range slices.Backward(steps) {
-		if t := p.command(step); t != nil && t.IOModule == module {
+		if t := permit.CommandOf(p.config, step); t != nil && t.IOModule == module {
 			return i
 		}
 	}

@@ -28,7 +28,7 @@ func (t transition) becameActive() bool { return t.after.inCharge() && !t.before
 
 // tookOver is like becameActive, but the desired state must come from the server.
 func (t transition) tookOver() bool {
-	confirmed := func(m *mode) bool { return m.inCharge() && m.fromServer }
+	confirmed := func(m *mode) bool { return m.inCharge() && m.FromServer }
 	return confirmed(t.after) && !confirmed(t.before)
 }
 
@@ -41,7 +41,7 @@ func (t transition) holdPlanChanged() bool {
 
 // writesChanged reports whether the server's list of the last written values has changed.
 func (t transition) writesChanged() bool {
-	return t.before.desired == nil || !slices.Equal(t.after.desired.Written, t.before.desired.Written)
+	return t.before.Desired == nil || !slices.Equal(t.after.Desired.Written, t.before.Desired.Written)
 }
 
 func (t transition) leftIdle() bool {
@@ -63,7 +63,7 @@ func (t transition) holdStepsEnded() bool {
 // keepsSafeValues reports whether the safe values must be enforced even during a hold, stop or abort sequence. That is so if an earlier
 // such sequence has ended, as with ABORT in Held. The second sequence must not suspend or delay the safe values that follow the first.
 func (t transition) keepsSafeValues() bool {
-	if !t.after.goal.Stops() || t.after.steppedDown {
+	if !t.after.goal.Stops() || t.after.SteppedDown {
 		return false
 	}
 	return t.before.enforced || t.holdStepsEnded()
@@ -87,9 +87,9 @@ func (o *Outputs) update(change func(*mode)) {
 	change(m)
 	t := transition{before: &before, after: m, now: o.now()}
 	m.schedule(&before, t.now)
-	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
+	desired := ptr.Deref(m.Desired, runtimeapi.DesiredState{})
 	// A local decision ends Running at once, because the equipment stops even if the server has not changed the desired state.
-	o.options.SetRunning(desired.State == isa88.Running && m.decision == nil)
+	o.options.SetRunning(desired.State == isa88.Running && m.Decision == nil)
 	o.options.Events.Observe(m.inCharge(), m.switchedOver, desired.OpenRun())
 	o.result.follow(m, t.now)
 	m.skipped = map[runtimeapi.TagKey]bool{}
@@ -124,12 +124,12 @@ func (t transition) followEpoch(revision int64) {
 	// The epoch is nil only in the first update, which New makes.
 	if m.epoch != nil {
 		sameWork := m.activity == activity && m.forGoal == goal
-		if sameWork && m.steppedDown == t.before.steppedDown {
+		if sameWork && m.SteppedDown == t.before.SteppedDown {
 			return
 		}
 		m.cancel()
 		// Cancel the preparation too, unless this runtime goes on to Starting, Restarting or Running (the holdable states).
-		if !m.operates() || !isa88.Holdable(m.observedState()) {
+		if !m.Operates() || !isa88.Holdable(m.observedState()) {
 			m.preparation.cancel()
 		}
 	}
@@ -161,7 +161,7 @@ func (o *Outputs) followStopAttempt(t transition) {
 		// The mode has begun to hold, or holds for a new goal.
 		o.stop.attempt = newStopAttempt(m, t.now)
 		m.beginHold()
-	case m.desired.Command != "" && m.desired.Command != previous.command:
+	case m.Desired.Command != "" && m.Desired.Command != previous.command:
 		// A user has sent another command with the same goal, such as a second HOLD.
 		o.stop.attempt = previous.repeated(m, o.stop.atStandstill(), t.now)
 		m.beginHold()
@@ -184,7 +184,7 @@ func (m *mode) inheritPulses(now time.Time) {
 		switch {
 		case p.tag.Pulse == 0 || m.skipped[p.tag.TagKey]:
 			// The tag has no pulse, or its output belongs to another tag.
-		case m.desired.State == isa88.Idle && w.service.state == inService:
+		case m.Desired.State == isa88.Idle && w.service.state == inService:
 			// The runtime writes no Commands in Idle.
 		case w.service.state == released:
 			// Write nothing, because people may be working on the device.

@@ -37,15 +37,15 @@ type UnitStatus struct {
 // It serves the alarms that the runtime raises without the server. Only the server has all causes.
 func (o *Outputs) HoldingDevices() []string {
 	m := o.mode()
-	if m.desired == nil {
+	if m.Desired == nil {
 		return nil
 	}
-	causes := []runtimeapi.HoldCause{m.desired.Cause}
-	if m.decision.Holds() {
-		causes = slices.Clone(m.decision.Causes)
+	causes := []runtimeapi.HoldCause{m.Desired.Cause}
+	if m.Decision.Holds() {
+		causes = slices.Clone(m.Decision.Causes)
 	}
 	for _, trip := range m.verdict.Tripped {
-		if !m.desired.Bypassed(trip.Name, o.now()) {
+		if !m.Desired.Bypassed(trip.Name, o.now()) {
 			causes = append(causes, runtimeapi.CauseOfTrip(trip))
 		}
 	}
@@ -69,32 +69,32 @@ func (o *Outputs) UnitStatus() UnitStatus {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m := &o.current
-	if m.desired == nil {
+	if m.Desired == nil {
 		return UnitStatus{}
 	}
 	now := o.now()
 	o.assessStop(now)
 	s := UnitStatus{
-		State:           m.desired.State,
-		HeldLocally:     m.decision.Holds(),
-		InContact:       m.fromServer && now.Sub(m.lastContact) <= runtimeapi.ContactTimeout,
-		IsActiveRuntime: m.isActive(),
-		Fencing:         !m.desired.Phase.GrantsLease(),
+		State:           m.Desired.State,
+		HeldLocally:     m.Decision.Holds(),
+		InContact:       m.FromServer && now.Sub(m.LastContact) <= runtimeapi.ContactTimeout,
+		IsActiveRuntime: m.IsActive(),
+		Fencing:         !m.Desired.Phase.GrantsLease(),
 		HasSafeWhen:     len(m.config.Logic.SafeWhen) > 0,
 		StopFailed:      o.stop.failed != nil,
-		Cause:           m.desired.Cause,
+		Cause:           m.Desired.Cause,
 	}
-	if run := m.desired.Run; run != nil {
+	if run := m.Desired.Run; run != nil {
 		s.RunID = run.ID
 		s.BatchID = run.BatchID
 		s.Manual = run.Manual != nil
 		s.Parameters = run.Parameters
 	}
-	if m.decision != nil {
+	if m.Decision != nil {
 		s.State = m.observedState()
 	}
 	if s.HeldLocally && s.State == isa88.Holding {
-		s.Cause = cmp.Or(s.Cause, m.decision.Causes[0])
+		s.Cause = cmp.Or(s.Cause, m.Decision.Causes[0])
 	}
 	if isa88.Holds(s.State) {
 		s.SafeState = string(o.reportSafeState().SafeState())

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
@@ -65,7 +66,7 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 // decides. A server failure does not pause the watchdogs, because the runtime can still stop the equipment by itself.
 func feeds(points []*point, c writeInputs) bool {
 	switch {
-	case c.authority < fenced:
+	case c.authority < permit.Fenced:
 		// The authorities below fenced are standby and restored: the server has not confirmed this runtime as the active one. Watchdog
 		// values from this runtime could hide a failure of the runtime that is really active.
 		return false

@@ -23,7 +23,7 @@ const minPause = 2 * time.Second
 // watchdog is paused in a way that a user could end with CLEAR.
 func (o *Outputs) followPauses(now time.Time) (paused bool) {
 	m := &o.current
-	stops := m.goal.EndsWithSafeValues() && m.operates()
+	stops := m.goal.EndsWithSafeValues() && m.Operates()
 	for _, w := range m.sortedWriters {
 		if !stops || !w.hasWatchdog() {
 			w.pausedSince = time.Time{}

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -140,7 +141,7 @@ func (w *writer) admit(r *request) (*point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// A runtime that has handed the Unit over to another one may only end its pulses.
-	replaced := w.current.steppedDown && r.kind != kindPulse
+	replaced := w.current.SteppedDown && r.kind != kindPulse
 	switch p := w.pointOf(r.tag); {
 	case r.epoch.ended() || replaced:
 		return nil, errSuperseded
@@ -150,7 +151,7 @@ func (w *writer) admit(r *request) (*point, error) {
 	case w.sending != nil:
 		// The driver hangs in an earlier write, which this write must not overtake.
 		return nil, errLocked
-	case r.needsLease && w.current.leaseLeft(w.now()) == 0:
+	case r.needsLease && w.current.LeaseLeft(w.now()) == 0:
 		return nil, errNoLease
 	default:
 		w.sending = r
@@ -169,7 +170,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result deliv
 	// Remember what the run may have started, in case a user takes the device out of service.
 	mayHaveArrived := result.Response == delivery.Accepted || result.Uncertain()
 	if r.needsLease && mayHaveArrived {
-		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.Uncertain())
+		w.service.recordValue(p, permit.Stops(w.current.config, r.tag, r.value), result.Uncertain())
 	}
 	// After an edit during the write, the value went to the tag's previous address. If the tag is refreshed but never read back,
 	// give up the value, because a refresh at the new address could start equipment.
@@ -194,7 +195,7 @@ func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.Can
 	go func() {
 		defer cancel()
 		for {
-			if left := o.mode().leaseLeft(o.now()); left == 0 || !notify.Wait(ctx, o.options.Clock, left, nil) {
+			if left := o.mode().LeaseLeft(o.now()); left == 0 || !notify.Wait(ctx, o.options.Clock, left, nil) {
 				return
 			}
 		}

@@ -6,28 +6,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // What the runtime may write to a device depends on the runtime's role, the state of the Unit, and the health of the device. This file
 // condenses each of these into a small enumeration, and collects them in the snapshot write inputs.
-
-// authority is what this runtime may write. A Unit can have two runtime pods during a failover, and the server names one of them as active.
-// Each value allows all that the lower values allow.
-type authority uint8
-
-const (
-	// standby: another runtime is active. This one writes only safe values and the ends of pulses.
-	standby authority = iota
-	// restored: the process has restarted, and knows only from its state file that it was active. It also sends stop commands, and
-	// refreshes safe values.
-	restored
-	// fenced: the server has named this runtime as active, but the runtime has no valid lease. It also feeds watchdogs.
-	fenced
-	// leased: the runtime has a lease, the server's permission for the next few seconds. It may also start equipment.
-	leased
-)
 
 // phase is what the state of the Unit means for its Outputs.
 type phase uint8
@@ -75,7 +60,7 @@ type writeInputs struct {
 	safevalue.Inputs
 	// epoch identifies the runtime's present activity, such as one start sequence.
 	epoch     *epoch
-	authority authority
+	authority permit.Authority
 	phase     phase
 	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their safe values early.
 	runOn runOn
@@ -108,19 +93,6 @@ func (c *writeInputs) awaitsPendingStop() bool {
 	return c.service == awaitingStop && c.grace != graceOnProbation
 }
 
-func (m *mode) authority(now time.Time) authority {
-	switch {
-	case !m.isActive():
-		return standby
-	case !m.fromServer: // The desired state is from the state file, and not from the server.
-		return restored
-	case m.leaseLeft(now) == 0:
-		return fenced
-	default:
-		return leased
-	}
-}
-
 func (m *mode) phase() phase {
 	switch {
 	case m.enforced:
@@ -150,7 +122,7 @@ func (w *writer) writeInputs() writeInputs {
 	c := w.goals()
 	c.Inputs = w.holdInputs(c.enforcesAny())
 	c.epoch = m.epoch
-	c.authority = m.authority(c.Now)
+	c.authority = m.Authority(c.Now)
 	c.stop = w.stop.state.Phase()
 	c.grace = w.grace(c.Now, c.MaxAge)
 	c.skipped = m.skipped

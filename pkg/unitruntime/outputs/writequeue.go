@@ -22,7 +22,7 @@ func (w *writer) submit(ctx context.Context, d *values.Device, r *request) deliv
 		return delivery.Result{Response: delivery.NotSent, Err: errOutOfService}
 	}
 	deadline := w.now().Add(runtimeapi.RenewalWait)
-	hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
+	hasLease := func() bool { return !r.needsLease || w.current.LeaseLeft(w.now()) > 0 }
 	for {
 		leased := w.await(ctx, deadline.Sub(w.now()), hasLease)
 		// If ctx has ended, go on to enqueue, so that the result names the real cause instead of a missing lease.

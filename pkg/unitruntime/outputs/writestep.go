@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -50,13 +51,13 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 	r.tag = t
 	// A write that can only stop equipment needs no lease from the server, so that the Unit can also stop without the server.
 	if sequence.Stops() {
-		if t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value) {
+		if t.Role != v1alpha1.TagRoleCommand && !permit.Stops(m.config, t, step.Value) {
 			return delivery.Invalid(delivery.ReasonNotWritable, "a stop sequence writes only Commands and safe values")
 		}
 		r.needsLease = false
 	}
 	// A complete sequence may also start equipment. Only its safe values and the Commands of the stop sequence need no lease.
-	if sequence == v1alpha1.SequenceComplete && m.stops(t, step.Value, v1alpha1.SequenceStop) {
+	if sequence == v1alpha1.SequenceComplete && permit.Stops(m.config, t, step.Value, v1alpha1.SequenceStop) {
 		r.needsLease = false
 	}
 	limits, _ := d.KnownRange(t)

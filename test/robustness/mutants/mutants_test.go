@@ -65,8 +65,8 @@ func mutants() []mutant {
 		rule:    `Complete/stopped`,
 	}, {
 		name:    "a run goes on after a power cut",
-		file:    "pkg/unitruntime/outputs/localdecision.go",
-		correct: `case m.desired.Phase == runtimeapi.PhaseUnwatched:`,
+		file:    "pkg/unitruntime/outputs/permit/localdecision.go",
+		correct: `case r.Desired.Phase == runtimeapi.PhaseUnwatched:`,
 		faulty:  `case false:`,
 		rule:    `Quiet/resumed`,
 	}, {
@@ -83,9 +83,9 @@ func mutants() []mutant {
 		rule:    `Guarded/written`,
 	}, {
 		name:    "only the server ends a bypass",
-		file:    "pkg/unitruntime/outputs/localdecision.go",
-		correct: `!m.desired.Bypassed(trip.Name, now)`,
-		faulty:  `!m.desired.Bypassed(trip.Name, now.AddDate(-1, 0, 0))`,
+		file:    "pkg/unitruntime/outputs/permit/localdecision.go",
+		correct: `!r.Desired.Bypassed(trip.Name, now)`,
+		faulty:  `!r.Desired.Bypassed(trip.Name, now.AddDate(-1, 0, 0))`,
 		rule:    `Awake/autonomous`,
 	}, {
 		name:    "a safe value is not refreshed",
@@ -101,8 +101,8 @@ func mutants() []mutant {
 		rule:    `Quiet/(written|revived)`,
 	}, {
 		name:    "a lost Output holds nothing",
-		file:    "pkg/unitruntime/outputs/localdecision.go",
-		correct: `case len(found.lost) > 0:`,
+		file:    "pkg/unitruntime/outputs/permit/localdecision.go",
+		correct: `case len(found.Lost) > 0:`,
 		faulty:  `case false:`,
 		rule:    `Awake/output`,
 	}, {
@@ -113,8 +113,8 @@ func mutants() []mutant {
 		rule:    `Complete/(latched|starved)|Quiet/revived`,
 	}, {
 		name:    "a lease never ends",
-		file:    "pkg/unitruntime/outputs/mode.go",
-		correct: `return max(m.leaseEnd.Sub(now), 0)`,
+		file:    "pkg/unitruntime/outputs/permit/role.go",
+		correct: `return max(r.LeaseEnd.Sub(now), 0)`,
 		faulty:  `return time.Hour`,
 		rule:    `Quiet/\w+`,
 	}, {

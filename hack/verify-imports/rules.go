@@ -99,6 +99,7 @@ func rules() []rule {
 		pure("safevalue", "delivery"),
 		pure("stopstate", "safevalue"),
 		pure("permit"),
+		pure("schedule", "delivery", "permit", "safevalue", "stopstate"),
 		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
 		// The Talos node clients do not depend on Kubernetes.
 		{

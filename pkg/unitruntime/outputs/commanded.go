@@ -1,6 +1,8 @@
 package outputs
 
 import (
+	"fmt"
+	"hash/crc32"
 	"iter"
 	"slices"
 	"time"
@@ -8,12 +10,14 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
 // To notice that a device has dropped a value, or that someone has switched equipment on at its panel, the runtime must know which value to
-// expect at each Output and Setpoint. A write of this runtime sets this commanded value (point.go). This file sets
+// expect at each Output and Setpoint. A write of this runtime sets this commanded value (Point.RecordWrite). This file sets
 // the commanded values that have another source:
 //   - After a failover, the commanded value is the last value that a previous runtime has written. The server lists these in the desired
 //     state.
@@ -39,12 +43,12 @@ func (t transition) followCommandedValues() {
 	}
 	for w, p := range m.points() {
 		switch {
-		case !p.isOutput() || !p.tag.Writable():
+		case !p.IsOutput() || !p.Tag.Writable():
 			// Only writable Outputs are expected at their safe values.
-		case w.simulates() && p.commanded == nil:
+		case w.simulates() && p.Commanded == nil:
 			// Expect no value, because a simulated tag follows a curve until it is written.
-		case m.phase() == phaseIdle:
-			p.endRun(t.now)
+		case m.phase() == schedule.PhaseIdle:
+			p.EndRun(t.now)
 		case m.supervisesOutputs():
 			t.superviseOutput(p)
 		}
@@ -56,8 +60,8 @@ func (w *writer) simulates() bool {
 }
 
 // points yields each written tag with its writer.
-func (p *plan) points() iter.Seq2[*writer, *point] {
-	return func(yield func(*writer, *point) bool) {
+func (p *plan) points() iter.Seq2[*writer, *schedule.Point] {
+	return func(yield func(*writer, *schedule.Point) bool) {
 		for _, w := range p.sortedWriters {
 			for _, point := range w.points {
 				if !yield(w, point) {
@@ -75,8 +79,8 @@ func (m *mode) forgetOwnWrites() {
 		return
 	}
 	for _, p := range m.points() {
-		p.commanded = nil
-		p.written = false
+		p.Commanded = nil
+		p.Written = false
 	}
 }
 
@@ -90,86 +94,74 @@ func (m *mode) inheritWrites(now time.Time) {
 		if !m.inherits(p) {
 			continue
 		}
-		last, listed := written[p.tag.TagKey]
+		last, listed := written[p.Tag.TagKey]
 		// An Uncertain write got no response. If the tag is not read back either, nothing can show whether the value has arrived.
-		unverifiable := last.Uncertain && !p.compared()
+		unverifiable := last.Uncertain && !p.Compared()
 		switch {
 		case !listed || unverifiable:
 			// The last written value is unknown, so expect none. An unwritten Output must still have its safe value.
-			if !p.unwritten() {
-				p.commanded = nil
+			if !p.Unwritten() {
+				p.Commanded = nil
 			}
-		case p.commanded == nil || p.commanded.value != last.Value:
+		case p.Commanded == nil || p.Commanded.Value != last.Value:
 			m.inheritWrite(w, p, last, now)
 		}
 	}
 }
 
 // inheritWrite sets the commanded value of a tag to the last value that a previous runtime has written.
-func (m *mode) inheritWrite(w *writer, p *point, last runtimeapi.WrittenValue, now time.Time) {
-	p.expect(last.Value, now)
-	p.commanded.uncertain = last.Uncertain
-	// The write may be very recent, so give the device delivery.SettleDelay to show the value.
-	p.commanded.changes = changes{{last.Value, now.Add(delivery.SettleDelay)}}
+func (m *mode) inheritWrite(w *writer, p *schedule.Point, last runtimeapi.WrittenValue, now time.Time) {
+	p.Inherit(last, now)
 	// If a refreshed tag is not read back, the device may have fallen back unnoticed while no runtime refreshed it. Mark
 	// the commanded value as lost, which ends the refreshes, because the next one could restart the equipment.
-	if p.openLoop() && !m.continuesRefresh(w, p) {
-		p.lose("its refresh was interrupted by an edit or a new runtime", now)
+	if p.OpenLoop() && !m.continuesRefresh(w, p) {
+		p.Lose("its refresh was interrupted by an edit or a new runtime", now)
 	}
 }
 
 // inherits reports whether to take the commanded value of a tag from the server's list. A write of this runtime takes precedence over the
 // list. The value of an Output applies only while the run goes on (the state is Holdable), and that of a Setpoint in every state.
-func (m *mode) inherits(p *point) bool {
+func (m *mode) inherits(p *schedule.Point) bool {
 	switch {
-	case p.written || !p.tag.Writable():
+	case p.Written || !p.Tag.Writable():
 		return false
-	case p.isOutput():
+	case p.IsOutput():
 		return isa88.Holdable(m.Desired.State)
 	default:
-		return p.tag.RetainsValue()
+		return p.Tag.RetainsValue()
 	}
 }
 
 // continuesRefresh reports whether the refreshes of a tag have had no gap: the previous runtime has handed the Unit over in a planned move,
 // and was refreshing the same tag at the same address until then.
-func (m *mode) continuesRefresh(w *writer, p *point) bool {
-	return m.switchedOver && slices.Contains(m.refreshed, p.checksum(w.device))
-}
-
-// endRun makes an Output unwritten in Idle, so that its safe value is expected. If the safe value has already been written successfully,
-// the commanded value is kept, because it records how much time the device still has to show that write.
-func (p *point) endRun(now time.Time) {
-	if !p.atSafeValue() || !p.commanded.reliable() {
-		p.expect(*p.tag.SafeValue, now)
-	}
-	p.commanded.unwritten = true
+func (m *mode) continuesRefresh(w *writer, p *schedule.Point) bool {
+	return m.switchedOver && slices.Contains(m.refreshed, checksum(p, w.device))
 }
 
 // superviseOutput expects the safe value at an Output that the run has not written.
-func (t transition) superviseOutput(p *point) {
-	if p.commanded != nil && !p.unwritten() {
+func (t transition) superviseOutput(p *schedule.Point) {
+	if p.Commanded != nil && !p.Unwritten() {
 		return
 	}
-	newlyExpected := !p.atSafeValue()
+	newlyExpected := !p.AtSafeValue()
 	if newlyExpected {
-		p.expect(*p.tag.SafeValue, t.now)
-		p.commanded.unwritten = true
+		p.Expect(*p.Tag.SafeValue, t.now)
+		p.Commanded.Unwritten = true
 	}
 	switch {
 	case !t.after.mayDiffer(p):
 		// From now on, another value is a fault.
-		p.commanded.uncertain = false
+		p.Commanded.Uncertain = false
 	case newlyExpected || t.leftIdle():
 		// An uncertain commanded value tolerates other values until a reading shows the safe value. Set the flag only when the supervision
 		// begins, so that a later call does not undo the effect of such a reading.
-		p.commanded.uncertain = true
+		p.Commanded.Uncertain = true
 	}
 }
 
 // mayDiffer reports whether an unwritten Output can have another value for a good reason. It is then supervised from the first reading
 // that shows its safe value.
-func (m *mode) mayDiffer(p *point) bool {
+func (m *mode) mayDiffer(p *schedule.Point) bool {
 	switch {
 	case m.Desired.Manual() != nil:
 		// The operator takes the equipment over as it is.
@@ -184,6 +176,16 @@ func (m *mode) mayDiffer(p *point) bool {
 
 // fallsBackUntilStart reports whether an Output needs refreshes, and a step of the start sequence writes it. Outputs are not refreshed in
 // Idle, so the device shows its own fallback value until that step.
-func (m *mode) fallsBackUntilStart(p *point) bool {
-	return p.tag.RefreshPeriod > 0 && plantconfig.WritesTag(m.config.Logic.Sequences.Steps(v1alpha1.SequenceStart), p.tag.Path())
+func (m *mode) fallsBackUntilStart(p *schedule.Point) bool {
+	return p.Tag.RefreshPeriod > 0 && plantconfig.WritesTag(m.config.Logic.Sequences.Steps(v1alpha1.SequenceStart), p.Tag.Path())
+}
+
+// checksum identifies a tag with its address, scaling and device. A runtime that takes over continues a refresh without readback only if
+// the previous runtime has reported the same checksum, which shows that no edit came in between.
+func checksum(p *schedule.Point, d *values.Device) uint32 {
+	if d == nil {
+		return 0
+	}
+	module := d.Module()
+	return crc32.ChecksumIEEE(fmt.Appendln(nil, p.Tag.TagKey, p.Tag.Channel, p.Tag.Scaling, module.UID, probeapi.DeviceOf(&module.Spec)))
 }

@@ -9,10 +9,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 )
 
-// While a Unit holds, each Output must get and keep its safe value. due.go decides which writes, refreshes and reads that takes. This file
-// sends them to one device.
+// While a Unit holds, each Output must get and keep its safe value. Package schedule decides which writes, refreshes and reads that takes.
+// This file sends them to one device.
 //
 // It distinguishes two kinds of failure. If the device refuses or ignores a single Output, that is recorded for the Output, and the work
 // goes on. If the device does not respond at all, the methods of pathAttempt return an error, and enforce tries the next path.
@@ -46,7 +47,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 		routes = w.hold.paths.routes(w.device)
 	})
 	// Writes and urgent reads can change the reported state, so announce their end. Routine reads and refreshes need no announcement.
-	if work := a.work(); work.hasWrites() || work.urgent {
+	if work := a.work(); work.HasWrites() || work.Urgent {
 		defer w.options.Changes.Notify()
 	}
 	errs := map[route]error{}
@@ -78,10 +79,10 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 }
 
 // work applies recent events of the device, such as a reconnect, to its points (catchUp), and returns what is due then.
-func (a pathAttempt) work() holdWork {
+func (a pathAttempt) work() schedule.HoldWork {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return dueHoldWork(a.points, a.catchUp())
+	return schedule.DueHoldWork(a.points, a.catchUp())
 }
 
 // run writes, refreshes and then reads. If nothing is due, it only checks that the device responds. It calls work again after each stage,
@@ -90,27 +91,27 @@ func (a pathAttempt) run(ctx context.Context) error {
 	d := a.device
 	work := a.work()
 	// Check the identity first, because the same addresses may mean something else at a replaced device.
-	if work.hasWrites() || d.State().Failing {
+	if work.HasWrites() || d.State().Failing {
 		if err := d.Verify(withPriority(ctx), a.path); err != nil {
 			return err
 		}
 	}
-	if !work.sends() && len(work.reads) == 0 {
+	if !work.Sends() && len(work.Reads) == 0 {
 		return d.CheckNow(withPriority(ctx), a.path)
 	}
-	if work.hasWrites() && len(work.observed) > 0 {
+	if work.HasWrites() && len(work.Observed) > 0 {
 		// Read the other Outputs before a correction. If several have lost their safe values, they are then all corrected in the declared
 		// order, and not in the order in which the differences happen to be noticed.
-		if err := a.read(driver.WithRead(withPriority(ctx), driver.ReadOptions{WithoutWaiting: true}), work.observed); err != nil {
+		if err := a.read(driver.WithRead(withPriority(ctx), driver.ReadOptions{WithoutWaiting: true}), work.Observed); err != nil {
 			return err
 		}
 		work = a.work()
 	}
-	if err := a.writeAll(ctx, work.writes, work.refreshes); err != nil {
+	if err := a.writeAll(ctx, work.Writes, work.Refreshes); err != nil {
 		return err
 	}
 	// These Outputs go last, because writing them has repeatedly disconnected the device.
-	if err := a.writeAll(ctx, work.lastWrites, work.lastRefreshes); err != nil {
+	if err := a.writeAll(ctx, work.LastWrites, work.LastRefreshes); err != nil {
 		return err
 	}
 	return a.readDue(ctx)
@@ -119,7 +120,7 @@ func (a pathAttempt) run(ctx context.Context) error {
 // readDue makes the reads that are due after the writes.
 func (a pathAttempt) readDue(ctx context.Context) error {
 	work := a.work()
-	if work.urgent || a.device.State().Failing {
+	if work.Urgent || a.device.State().Failing {
 		ctx = withPriority(ctx)
 	}
 	if a.route == usualRoute {
@@ -127,11 +128,11 @@ func (a pathAttempt) readDue(ctx context.Context) error {
 		// a later attempt gets these values.
 		ctx = driver.WithRead(ctx, driver.ReadOptions{WithoutWaiting: true})
 	}
-	return a.read(ctx, work.reads)
+	return a.read(ctx, work.Reads)
 }
 
 // writeAll writes safe values, and then refreshes others. It leaves refreshes to the next attempt when a write or an urgent read is due.
-func (a pathAttempt) writeAll(ctx context.Context, writes, refreshes []*point) error {
+func (a pathAttempt) writeAll(ctx context.Context, writes, refreshes []*schedule.Point) error {
 	for _, p := range writes {
 		if err := a.write(ctx, kindHold, p); err != nil {
 			return err
@@ -147,10 +148,10 @@ func (a pathAttempt) writeAll(ctx context.Context, writes, refreshes []*point) e
 			return err
 		}
 		next := a.work()
-		// Stop refreshing if an urgent read can follow at once. It cannot while lastWrites or lastRefreshes are due: these come first and
+		// Stop refreshing if an urgent read can follow at once. It cannot while LastWrites or LastRefreshes are due: these come first and
 		// tend to disconnect the device, so the refreshes would be given up for a read that never happens.
-		readsNext := next.urgent && len(next.lastWrites)+len(next.lastRefreshes) == 0
-		if len(next.writes) > 0 || readsNext {
+		readsNext := next.Urgent && len(next.LastWrites)+len(next.LastRefreshes) == 0
+		if len(next.Writes) > 0 || readsNext {
 			break
 		}
 	}
@@ -158,7 +159,7 @@ func (a pathAttempt) writeAll(ctx context.Context, writes, refreshes []*point) e
 }
 
 // write writes or refreshes one safe value.
-func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
+func (a pathAttempt) write(ctx context.Context, kind string, p *schedule.Point) error {
 	a.beforeWrite(ctx, p)
 	ctx = withPriority(ctx)
 	// Check before each write, because the reader may have found meanwhile that the device was replaced.
@@ -185,7 +186,7 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
 			return err
 		}
 	}
-	a.record(t, func(o *heldOutput) {
+	a.record(t, func(o *schedule.HeldOutput) {
 		if kind == kindRefresh {
 			o.RecordRefresh(ended, result.Response)
 			return
@@ -201,17 +202,17 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *point) error {
 
 // beforeWrite does what cannot wait until a safe value is written. Many safe values can take long on a slow line, so it sends one other
 // write, such as a stop command, that has waited for maxDelay.
-func (a pathAttempt) beforeWrite(ctx context.Context, p *point) {
+func (a pathAttempt) beforeWrite(ctx context.Context, p *schedule.Point) {
 	var next task
 	a.locked(func() {
-		if !p.evidence.LeftAt.IsZero() {
+		if !p.Evidence.LeftAt.IsZero() {
 			// The Output had its safe value and has left it, which may mean that the stop has failed. Evaluate that now, because this write
 			// is about to correct the Output and so erase the evidence.
 			a.assessStop(a.now())
 		}
-		next = due(a.points, a.requests, a.catchUp())
+		next = a.nextTask(a.catchUp())
 	})
-	overdue := next.action != noAction && a.now().Sub(next.at) >= maxDelay
+	overdue := next.Action != schedule.NoAction && a.now().Sub(next.At) >= maxDelay
 	// Most other writes use only the usual path. They keep waiting while this attempt has to use the fallback.
 	if overdue && a.route == usualRoute {
 		a.do(ctx, a.mode, next)
@@ -226,14 +227,14 @@ func (a pathAttempt) diagnoseNoResponse(ctx context.Context, t *config.Tag, resp
 	}
 	if respondedBefore {
 		// The write may have disconnected the device. If that repeats, this Output is written after the others.
-		a.record(t, func(o *heldOutput) { o.disconnects++ })
+		a.record(t, func(o *schedule.HeldOutput) { o.Disconnects++ })
 	}
 	return writeErr
 }
 
 // read reads Outputs back. The values do not return here: the store passes them to writer.observe, which records them. So this function
 // records only the reads that have brought no value.
-func (a pathAttempt) read(ctx context.Context, points []*point) error {
+func (a pathAttempt) read(ctx context.Context, points []*schedule.Point) error {
 	if len(points) == 0 {
 		return nil
 	}
@@ -248,7 +249,7 @@ func (a pathAttempt) read(ctx context.Context, points []*point) error {
 		return err
 	}
 	for _, t := range tags {
-		a.record(t, func(o *heldOutput) {
+		a.record(t, func(o *schedule.HeldOutput) {
 			switch {
 			case !o.AskedAt.Before(started):
 				// The store has already delivered the result of this read.
@@ -266,21 +267,21 @@ func (a pathAttempt) read(ctx context.Context, points []*point) error {
 }
 
 // tagsOf returns the current tags of points. It takes the lock, because an edit of the config replaces them.
-func (a pathAttempt) tagsOf(points ...*point) []*config.Tag {
+func (a pathAttempt) tagsOf(points ...*schedule.Point) []*config.Tag {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	tags := make([]*config.Tag, len(points))
 	for i, p := range points {
-		tags[i] = p.tag
+		tags[i] = p.Tag
 	}
 	return tags
 }
 
 // record changes the history of an Output, unless the generation or the tag has changed meanwhile.
-func (a pathAttempt) record(t *config.Tag, change func(*heldOutput)) {
+func (a pathAttempt) record(t *config.Tag, change func(*schedule.HeldOutput)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p := a.pointOf(t); p != nil && a.hold.generation == a.generation {
-		change(&p.hold)
+		change(&p.Hold)
 	}
 }

@@ -2,6 +2,7 @@ package outputs
 
 import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -10,12 +11,12 @@ import (
 
 // differs reports whether an Output that no run has written has left its safe value, in at least the given number of readings in a row. It
 // returns false if the tag cannot be read now, because the count is then outdated. The caller holds the lock.
-func (o *Outputs) differs(p *point, readings int) bool {
-	if !p.unwritten() || p.commanded.differences < readings {
+func (o *Outputs) differs(p *schedule.Point, readings int) bool {
+	if !p.Unwritten() || p.Commanded.Differences < readings {
 		return false
 	}
 	// compared is false for a write-only tag, and for one that is configured to accept any value from the device.
-	return p.compared() && !o.options.Store.Current(p.tag.TagKey).Status.Bad()
+	return p.Compared() && !o.options.Store.Current(p.Tag.TagKey).Status.Bad()
 }
 
 // describeMissingSafeValue returns the message for an Output that has left its safe value. It leaves out the current value, because each
@@ -31,8 +32,8 @@ func (o *Outputs) idleActivity() string {
 	m := &o.current
 	for w, p := range m.points() {
 		// Require as many readings in a row as for a lost value, so that one odd reading does not count.
-		if o.differs(p, lostReadings) && !w.outOfService() {
-			return p.tag.Path() + " did not have its safe value " + physicalrules.Cut(*p.tag.SafeValue)
+		if o.differs(p, schedule.LostReadings) && !w.outOfService() {
+			return p.Tag.Path() + " did not have its safe value " + physicalrules.Cut(*p.Tag.SafeValue)
 		}
 	}
 	for _, f := range m.checkSafeWhen(o.options.Conditions.Feedback(), o.now()).supervised {

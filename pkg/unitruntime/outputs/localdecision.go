@@ -150,13 +150,13 @@ func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	var causes []runtimeapi.HoldCause
 	for w, p := range m.points() {
 		switch {
-		case !p.isOutput() || !p.isLost():
+		case !p.IsOutput() || !p.IsLost():
 			// Only an Output that has lost its value holds the Unit.
-		case p.writeOnce() || w.outOfService():
+		case p.WriteOnce() || w.outOfService():
 			// The tag's onDifference allows another value, or people may be working on the device.
 		case len(causes) < maxCauses:
 			causes = append(causes, runtimeapi.HoldCause{
-				Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.commanded.lost,
+				Cause: v1alpha1.HoldCauseOutput, Object: p.Tag.Path(), Message: p.Tag.Path() + " has lost its value: " + p.Commanded.Lost,
 			})
 		}
 	}

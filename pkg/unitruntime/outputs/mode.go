@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 )
 
 // The mode combines all that decides what the runtime may write: the desired state from the server, the runtime's own decisions, and the
@@ -83,7 +84,7 @@ type mode struct {
 	// enforced is true while Outputs must have their safe values: from the end of a stop sequence until the Unit no longer holds.
 	enforced bool
 	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their safe values early.
-	runOn runOn
+	runOn schedule.RunOn
 	// evaluatedConfig is the config with which verdict was computed. After an edit, it briefly differs from the current config.
 	evaluatedConfig *config.Config
 	// verdict is the last evaluation of the interlocks and of the condition that completes the run.

@@ -45,6 +45,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
@@ -223,7 +224,7 @@ func (w *writer) hasPendingPulseEnd() bool {
 	if w.sending != nil && w.sending.tag.Pulse > 0 {
 		return true
 	}
-	return slices.ContainsFunc(w.points, func(p *point) bool { return p.pulse != nil && p.pulse.Pending })
+	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Pulse != nil && p.Pulse.Pending })
 }
 
 // AwaitEnd is called when the pod is asked to terminate. It returns when the process may exit, at the latest after runtimeapi.EndLimit.

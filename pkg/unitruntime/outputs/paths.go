@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -111,14 +112,14 @@ func (p *paths) routes(d *values.Device) []route {
 }
 
 // due reports whether to make an attempt now. work has the writes and reads that the outputs of the device are waiting for.
-func (p *paths) due(d *values.Device, now time.Time, work holdWork) bool {
+func (p *paths) due(d *values.Device, now time.Time, work schedule.HoldWork) bool {
 	waited := now.Sub(p.triedAt)
 	switch {
 	case p.failures > 0:
 		return waited >= p.retryPause(d)
-	case work.sends() || work.urgent:
+	case work.Sends() || work.Urgent:
 		return true
-	case len(work.reads) > 0:
+	case len(work.Reads) > 0:
 		// Only routine reads are due. Pause as long as the last attempt took, so that other devices get half of the line's time.
 		return waited >= p.duration
 	case d.State().Failing || d.ProbeAway():

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
@@ -78,7 +79,7 @@ func (w *writer) evaluatePendingStop(check safeWhenCheck, now time.Time) (taken 
 	}
 	// The responses of a halted program or of replaced hardware prove nothing, so they do not count.
 	responds := !isLost(w.device) && !haltedOrReplaced(w.device)
-	fails := commandsFail || slices.ContainsFunc(w.points, (*point).resistsStop)
+	fails := commandsFail || slices.ContainsFunc(w.points, (*schedule.Point).ResistsStop)
 	// Only a device that responds can become overdue. A device that is out of service need not respond.
 	if responds && fails {
 		s.failingSince = cmp.Or(s.failingSince, now)
@@ -107,7 +108,7 @@ func (w *writer) evaluateProbation(check safeWhenCheck, now time.Time) (passed b
 		w.failStop(*movement)
 	}
 	// A break in the feeding restarts the probation.
-	if !feeds(w.points, w.writeInputs()) {
+	if !schedule.Feeds(w.points, w.writeInputs()) {
 		p.fedSince = time.Time{}
 		return false
 	}
@@ -123,8 +124,8 @@ func (w *writer) movement(check safeWhenCheck) *stopstate.Contradiction {
 		return &stopstate.Contradiction{Tag: f.Tag, Message: f.PastMessage, ReadAt: f.ReadAt}
 	}
 	for _, p := range w.points {
-		if p.evidence.Contradiction != nil {
-			return p.evidence.Contradiction
+		if p.Evidence.Contradiction != nil {
+			return p.Evidence.Contradiction
 		}
 	}
 	return nil
@@ -193,27 +194,17 @@ func (w *writer) contradictionOfCommands(check safeWhenCheck) *conditions.Feedba
 	all := w.ownFeedback(check)
 	// Use the sensors of other devices only in Idle, where nothing else moves. In a run or a hold, the movement that they show may come
 	// from the Unit's other equipment.
-	if w.current.phase() == phaseIdle {
+	if w.current.phase() == schedule.PhaseIdle {
 		all = append(all, check.supervised...)
 	}
 	return summarize(all).contradiction
 }
 
-// resistsStop reports whether the device refuses, ignores or does not keep the write that stops this tag: its safe value or the end of its
-// pulse.
-func (p *point) resistsStop() bool {
-	if p.pulse != nil {
-		return p.pulse.Undeliverable(assumeConnected)
-	}
-	rejected := p.hold.Response == delivery.Refused || p.hold.MissedResponses >= delivery.FailureThreshold
-	return rejected || p.hold.Difference != ""
-}
-
 // hasSafeValues reports whether no Output needs a further write. The caller holds the lock.
 func (w *writer) hasSafeValues() bool {
-	for p, result := range compareAll(w.points, w.catchUp()) {
+	for p, result := range schedule.CompareAll(w.points, w.catchUp()) {
 		// An Output that is configured to be written only once needs nothing more after that write, whatever it shows.
-		hasOnlyWrite := p.writeOnce() && p.hold.Response == delivery.Accepted
+		hasOnlyWrite := p.WriteOnce() && p.Hold.Response == delivery.Accepted
 		if !result.State.HasSafeValue() && !hasOnlyWrite {
 			return false
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 )
 
 // Before the server executes START or RESTART, it asks the runtime whether the equipment may start, by adding a Check to the desired state.
@@ -106,7 +107,7 @@ func (o *Outputs) tagsToCheck(m *mode, start conditions.Start) []runtimeapi.TagK
 	}
 	o.locked(func() {
 		for _, p := range o.requiredPoints(start.Check) {
-			keys = append(keys, p.tag.TagKey)
+			keys = append(keys, p.Tag.TagKey)
 		}
 	})
 	return keys
@@ -117,9 +118,9 @@ func (o *Outputs) readbackBlockers(check runtimeapi.Check) []v1alpha1.UnitBlocke
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, p := range o.requiredPoints(check) {
-		if p.commanded.awaitsReadback() {
-			message := p.tag.Path() + " does not show its new value yet. Wait, and send the command again"
-			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.tag.Path(), Message: message}}
+		if p.Commanded.AwaitsReadback() {
+			message := p.Tag.Path() + " does not show its new value yet. Wait, and send the command again"
+			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.Tag.Path(), Message: message}}
 		}
 	}
 	return nil
@@ -151,12 +152,12 @@ func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 }
 
 // requiredPoints returns the Setpoints and Outputs that must have their expected values for a command. The caller holds the lock.
-func (o *Outputs) requiredPoints(check runtimeapi.Check) []*point {
+func (o *Outputs) requiredPoints(check runtimeapi.Check) []*schedule.Point {
 	// In a manual run, the operator takes the equipment over as it is.
 	if check.Manual {
 		return nil
 	}
-	var needed []*point
+	var needed []*schedule.Point
 	for w, p := range o.current.points() {
 		if !w.outOfService() && w.requiresValue(p, check.Command) {
 			needed = append(needed, p)
@@ -166,20 +167,20 @@ func (o *Outputs) requiredPoints(check runtimeapi.Check) []*point {
 }
 
 // requiresValue reports whether an automatic START or RESTART needs the expected value of a tag.
-func (w *writer) requiresValue(p *point, command v1alpha1.UnitCommandName) bool {
+func (w *writer) requiresValue(p *schedule.Point, command v1alpha1.UnitCommandName) bool {
 	m := &w.current
 	stepWrites := func(name v1alpha1.SequenceName) bool {
-		return plantconfig.WritesTag(m.config.Logic.Sequences.Steps(name), p.tag.Path())
+		return plantconfig.WritesTag(m.config.Logic.Sequences.Steps(name), p.Tag.Path())
 	}
 	switch {
-	case p.commanded == nil || p.writeOnce():
+	case p.Commanded == nil || p.WriteOnce():
 		// No value is expected, or the tag's onDifference tolerates other values.
 		return false
 	case command == v1alpha1.CommandRestart:
 		// RESTART checks only Setpoints, because the hold already supervises the Outputs. Skip a Setpoint that a restart step writes
 		// anyway.
-		return !p.isOutput() && !stepWrites(v1alpha1.SequenceRestart)
-	case p.isOutput():
+		return !p.IsOutput() && !stepWrites(v1alpha1.SequenceRestart)
+	case p.IsOutput():
 		// Skip the Outputs of a disconnected device, because the device has its own blocker, which a user can override. Also skip an Output
 		// that shows its device's fallback value until a start step writes it.
 		return !isLost(w.device) && !m.fallsBackUntilStart(p)
@@ -194,19 +195,19 @@ func (w *writer) requiresValue(p *point, command v1alpha1.UnitCommandName) bool 
 func (o *Outputs) startBlockers(check runtimeapi.Check, setpointReadings int) []v1alpha1.UnitBlocker {
 	var blockers []v1alpha1.UnitBlocker
 	for _, p := range o.requiredPoints(check) {
-		switch v := p.commanded; {
+		switch v := p.Commanded; {
 		case len(blockers) >= v1alpha1.MaxBlockers:
 			// The list is full.
-		case p.isOutput():
+		case p.IsOutput():
 			if o.differs(p, oneReading) {
 				blockers = append(blockers, v1alpha1.UnitBlocker{
-					Reason: v1alpha1.ReasonOutputDiffers, Object: p.tag.Path(), Message: describeMissingSafeValue(p.tag),
+					Reason: v1alpha1.ReasonOutputDiffers, Object: p.Tag.Path(), Message: describeMissingSafeValue(p.Tag),
 				})
 			}
-		case p.isLost() || v.differences >= setpointReadings:
+		case p.IsLost() || v.Differences >= setpointReadings:
 			blockers = append(blockers, v1alpha1.UnitBlocker{
-				Reason: v1alpha1.ReasonValueLost, Object: p.tag.Path(),
-				Message: p.tag.Path() + " has lost its value: " + cmp.Or(v.lost, v.difference),
+				Reason: v1alpha1.ReasonValueLost, Object: p.Tag.Path(),
+				Message: p.Tag.Path() + " has lost its value: " + cmp.Or(v.Lost, v.Difference),
 			})
 		}
 	}

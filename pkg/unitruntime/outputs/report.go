@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
@@ -63,8 +64,8 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 		for _, p := range w.points {
 			// List the tags that are rewritten periodically but not read back. After a planned move, the next runtime continues only the
 			// listed ones, because it cannot check whether the device still has the value.
-			if p.refreshedWithoutReadback() && !p.isLost() {
-				reported.Progress.Refreshed = append(reported.Progress.Refreshed, p.checksum(w.device))
+			if p.RefreshedWithoutReadback() && !p.IsLost() {
+				reported.Progress.Refreshed = append(reported.Progress.Refreshed, checksum(p, w.device))
 			}
 		}
 	}
@@ -77,13 +78,13 @@ func (o *Outputs) addBlockers(reported *runtimeapi.ReportedState) {
 	m := &o.current
 	switch m.observedState() {
 	case isa88.Idle:
-		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandStart}, lostReadings)
+		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandStart}, schedule.LostReadings)
 		reported.Blockers = append(reported.Blockers, m.verdict.StartBlockers...)
 		if len(reported.Interlocks) > 0 {
 			reported.IdleActivity = o.idleActivity()
 		}
 	case isa88.Held:
-		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandRestart}, lostReadings)
+		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandRestart}, schedule.LostReadings)
 	default:
 	}
 }
@@ -133,13 +134,13 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 		reported.BeforeSafeValues = !enforcing || !o.drained()
 	}
 	for _, w := range m.sortedWriters {
-		for p, c := range compareAll(w.points, w.catchUp()) {
+		for p, c := range schedule.CompareAll(w.points, w.catchUp()) {
 			switch c.State {
 			case safevalue.Confirmed:
 				reported.Confirmed++
 			case safevalue.Sent:
 				// The device has accepted the safe value, but the Output cannot be read back.
-				reported.Sent = append(reported.Sent, p.tag.TagKey)
+				reported.Sent = append(reported.Sent, p.Tag.TagKey)
 			default:
 				entry := o.outstandingEntry(p, c)
 				if len(reported.Outstanding) >= maxExplained && c.Reason != runtimeapi.ReasonNotKept {
@@ -153,12 +154,12 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 }
 
 // outstandingEntry describes an Output that is not known to have its safe value.
-func (o *Outputs) outstandingEntry(p *point, c safevalue.Comparison) runtimeapi.HoldWrite {
-	entry := entryOf(p.tag, c.Problem)
+func (o *Outputs) outstandingEntry(p *schedule.Point, c safevalue.Comparison) runtimeapi.HoldWrite {
+	entry := entryOf(p.Tag, c.Problem)
 	entry.Unreachable = c.State == safevalue.Unreachable
 	// If an Output becomes unreachable after the stop was confirmed, report it only as unobserved, because no reading
 	// contradicts the stop.
-	onlyMissing := entry.Unreachable && p.hold.Difference == ""
+	onlyMissing := entry.Unreachable && p.Hold.Difference == ""
 	wasConfirmed := o.stop.state.Phase() == stopstate.Confirmed && entry.Supervised()
 	if wasConfirmed && onlyMissing {
 		entry.Reason = runtimeapi.ReasonUnobserved
@@ -179,11 +180,11 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 		}
 	}
 	for _, p := range w.points {
-		if p.tag.SafeValue != nil {
-			check(p.tag, *p.tag.SafeValue, delivery.ReasonOutOfRange)
+		if p.Tag.SafeValue != nil {
+			check(p.Tag, *p.Tag.SafeValue, delivery.ReasonOutOfRange)
 		}
-		if p.watchdog.failure.Reason != "" && feeds(w.points, w.writeInputs()) {
-			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.tag, p.watchdog.failure))
+		if p.Watchdog.Failure.Reason != "" && schedule.Feeds(w.points, w.writeInputs()) {
+			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.Tag, p.Watchdog.Failure))
 		}
 	}
 	// Check each step that writes to this device. A step has either a fixed value or the name of a parameter of the run.
@@ -194,7 +195,7 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 			if i := slices.IndexFunc(parameters, func(v v1alpha1.ParameterValue) bool { return v.Name == r.Write.ValueParameter }); i >= 0 {
 				value = v1alpha1.FormatNumber(parameters[i].Value)
 			}
-			check(p.tag, value, runtimeapi.ReasonStepOutOfRange)
+			check(p.Tag, value, runtimeapi.ReasonStepOutOfRange)
 		}
 	}
 }
@@ -217,18 +218,18 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 	for _, w := range o.current.writers {
 		c := w.catchUp()
 		supervised := o.current.supervisesOutputs() && !w.outOfService()
-		for p, result := range compareAll(w.points, c) {
+		for p, result := range schedule.CompareAll(w.points, c) {
 			// The Output still shows its safe value, but the device no longer accepts the periodic writes that keep it there.
 			if result.Lapsed && result.State == safevalue.Confirmed {
-				add(p.tag, c.Now, "the safe value is not refreshed: "+safevalue.LapseCause(p.tag.RefreshPeriod),
+				add(p.Tag, c.Now, "the safe value is not refreshed: "+safevalue.LapseCause(p.Tag.RefreshPeriod),
 					"The device may leave its safe state. Find out why it accepts no writes.")
 			}
 		}
 		for _, p := range w.points {
 			// A Setpoint must keep its value in every state. An Output must do so only during a run, and while its device is in service.
-			watched := !p.isOutput() || supervised
-			if watched && p.isLost() {
-				add(p.tag, p.commanded.lostAt, p.commanded.lost, "Find out what changed the value. Write it again if you still want it.")
+			watched := !p.IsOutput() || supervised
+			if watched && p.IsLost() {
+				add(p.Tag, p.Commanded.LostAt, p.Commanded.Lost, "Find out what changed the value. Write it again if you still want it.")
 			}
 		}
 	}

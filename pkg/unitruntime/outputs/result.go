@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 )
 
@@ -109,11 +110,11 @@ func (o *Outputs) stopIsLate() bool {
 // missesStop reports whether the device cannot be reached, or does not take a write that makes it safe: the safe value of an Output, or
 // the end of a pulse. A device that is out of service (released) gets no stop, and so misses none.
 func (w *writer) missesStop() bool {
-	if w.device == nil || w.service.state == released {
+	if w.device == nil || w.service.state == schedule.Released {
 		return false
 	}
 	unreachable := w.device.State().Failing || haltedOrReplaced(w.device)
-	lacksStop := func(p *point) bool { return p.hold.MissedResponses > 0 || p.resistsStop() }
+	lacksStop := func(p *schedule.Point) bool { return p.Hold.MissedResponses > 0 || p.ResistsStop() }
 	return unreachable || slices.ContainsFunc(w.points, lacksStop)
 }
 

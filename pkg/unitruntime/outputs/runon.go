@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -24,19 +25,6 @@ import (
 // runOnDelay is when a run-on enforces the Outputs that no remaining step writes. It leaves the last second of MaxStopTime for the writes.
 const runOnDelay = physicalrules.MaxStopTime - time.Second
 
-// runOn is the state of the Outputs during the steps of a hold, stop or abort sequence. At all other times it is the zero value. Its maps
-// are replaced but never changed, because copies of the mode share them.
-type runOn struct {
-	// since is when the steps began. It stays if another sequence takes over, as with ABORT during a hold sequence.
-	since time.Time
-	// running has the tags that the remaining steps write, like the fan. These Outputs keep the values of the run.
-	running map[runtimeapi.TagKey]bool
-	// enforced has the Outputs that already get their safe values, like the valve. It is empty until runOnDelay has passed.
-	enforced map[runtimeapi.TagKey]bool
-	// dueAt is since plus runOnDelay while a run-on waits for that time, and otherwise zero.
-	dueAt time.Time
-}
-
 // duration returns how long a sequence can take: the sum of its waits, timeouts and pulses.
 func (p *plan) duration(name v1alpha1.SequenceName) time.Duration {
 	sequences := p.config.Logic.Sequences
@@ -51,7 +39,7 @@ func (p *plan) duration(name v1alpha1.SequenceName) time.Duration {
 
 // runsOn reports whether the steps of a run-on are being executed now.
 func (m *mode) runsOn() bool {
-	if m.phase() != phaseStopSteps || !m.executes() {
+	if m.phase() != schedule.PhaseStopSteps || !m.executes() {
 		return false
 	}
 	return m.execution.duration > physicalrules.MaxStopTime
@@ -61,21 +49,21 @@ func (m *mode) runsOn() bool {
 func (t transition) followRunOn() {
 	m := t.after
 	previous := t.before.runOn
-	if m.phase() != phaseStopSteps || m.SteppedDown {
-		m.runOn = runOn{}
+	if m.phase() != schedule.PhaseStopSteps || m.SteppedDown {
+		m.runOn = schedule.RunOn{}
 		return
 	}
-	m.runOn = runOn{since: cmp.Or(previous.since, t.now), enforced: previous.enforced}
+	m.runOn = schedule.RunOn{Since: cmp.Or(previous.Since, t.now), Enforced: previous.Enforced}
 	// If a short sequence, such as abort, interrupts a run-on before dueAt, keep that deadline. The safe values would otherwise come later
 	// than without the interruption.
-	interrupts := m.executes() && !previous.dueAt.IsZero()
+	interrupts := m.executes() && !previous.DueAt.IsZero()
 	if !m.runsOn() && !interrupts {
 		return
 	}
 	// The Outputs that later steps write keep running. All others get their safe values runOnDelay after the first stop sequence began.
-	m.runOn.running = m.execution.remainingWrites()
-	if end := m.runOn.since.Add(runOnDelay); t.now.Before(end) {
-		m.runOn.dueAt = end
+	m.runOn.Running = m.execution.remainingWrites()
+	if end := m.runOn.Since.Add(runOnDelay); t.now.Before(end) {
+		m.runOn.DueAt = end
 	} else {
 		m.enforceOtherOutputs()
 	}
@@ -85,17 +73,17 @@ func (t transition) followRunOn() {
 func (m *mode) enforceOtherOutputs() {
 	enforced := map[runtimeapi.TagKey]bool{}
 	for w, p := range m.points() {
-		switch key := p.tag.TagKey; {
-		case m.runOn.enforced[key]:
+		switch key := p.Tag.TagKey; {
+		case m.runOn.Enforced[key]:
 			enforced[key] = true
-		case p.tag.SafeValue != nil && !m.runOn.running[key]:
+		case p.Tag.SafeValue != nil && !m.runOn.Running[key]:
 			enforced[key] = true
 			// The Output is newly enforced. Forget earlier writes and failed attempts, so that its safe value is due at once.
-			p.hold = heldOutput{}
+			p.Hold = schedule.HeldOutput{}
 			w.hold.paths = paths{}
 		}
 	}
-	m.runOn.enforced = enforced
+	m.runOn.Enforced = enforced
 }
 
 // remainingWrites returns the tags that the current step and the later ones write.
@@ -113,7 +101,7 @@ func (e *execution) remainingWrites() map[runtimeapi.TagKey]bool {
 func (o *Outputs) superviseRunOn() {
 	m := o.mode()
 	now := o.now()
-	switch dueAt := m.runOn.dueAt; {
+	switch dueAt := m.runOn.DueAt; {
 	case m.holdEndsSooner(now) && m.hasFault(o.options.Failed(), now):
 		o.options.Log.Info("A fault ends the stop sequence; the hold sequence follows")
 		o.update(func(current *mode) {

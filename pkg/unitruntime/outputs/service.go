@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
@@ -25,38 +26,22 @@ var errOutOfService = &driver.Error{
 	Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has not taken its stop since"),
 }
 
-// serviceState is who is in charge of the equipment at a device.
-//
-//	inService ── leaves service ──────────────────────────────────► released ── back in service ──► inService
-//	    └─────── leaves before it has its stop ──► awaitingStop ─ takes it ┘
-type serviceState uint8
-
-const (
-	// inService: the device takes part in runs and stops.
-	inService serviceState = iota
-	// awaitingStop: the device has left service before it had taken its stop. The runtime keeps sending the stop, in any state of the Unit.
-	awaitingStop
-	// released: people may work on the device. The runtime only feeds its watchdogs, and refreshes safe values that the device still
-	// shows.
-	released
-)
-
 // service is the state of one device. The effect of an override depends on when it comes:
 //   - During a run that has started equipment at the device (started), it holds the Unit.
-//   - During a stop that the device has not taken yet (unstopped), it leads to awaitingStop.
+//   - During a stop that the device has not taken yet (unstopped), it leads to schedule.AwaitingStop.
 //   - Otherwise it normally releases the device at once. nextServiceState has the exceptions.
 type service struct {
-	state serviceState
+	state schedule.ServiceState
 	// started has the Outputs that the current run may have switched on, and the Commands that it may have sent.
 	started map[runtimeapi.TagKey]bool
 	// unstopped is true from the beginning of a stop until the device has taken it.
 	unstopped bool
-	// stop has the progress of the stop in the state awaitingStop, and is nil in the other states.
+	// stop has the progress of the stop in the state schedule.AwaitingStop, and is nil in the other states.
 	stop *pendingStop
 }
 
 // outOfService reports whether the device takes no part in the Unit's runs and stops.
-func (w *writer) outOfService() bool { return w.service.state != inService }
+func (w *writer) outOfService() bool { return w.service.state != schedule.InService }
 
 // outOfService reports whether the named device takes no part in runs and stops. A device that is only read has no writer and nothing to
 // stop, so its override applies at once.
@@ -77,45 +62,45 @@ func (w *writer) serviceForbids(r *request) bool {
 	switch {
 	case r.needsLease:
 		return w.hasOverride() || w.outOfService()
-	case r.kind == kindStep && w.service.state == awaitingStop:
+	case r.kind == kindStep && w.service.state == schedule.AwaitingStop:
 		// The steps of the pending stop are recognized by their own epoch.
 		return r.epoch != w.service.stop.epoch
 	case r.kind == kindStep, r.kind == kindHold:
-		return w.service.state == released
+		return w.service.state == schedule.Released
 	default:
 		return false
 	}
 }
 
 // recordValue updates started after a run has written a tag. uncertain is true if the write may not have arrived.
-func (s *service) recordValue(p *point, isSafeValue, uncertain bool) {
+func (s *service) recordValue(p *schedule.Point, isSafeValue, uncertain bool) {
 	switch {
-	case p.tag.Role == v1alpha1.TagRoleSetpoint:
+	case p.Tag.Role == v1alpha1.TagRoleSetpoint:
 		// A Setpoint starts no equipment.
 	case isSafeValue && !uncertain:
 		// The run has certainly switched the Output off again.
-		delete(s.started, p.tag.TagKey)
+		delete(s.started, p.Tag.TagKey)
 	case s.started == nil:
-		s.started = map[runtimeapi.TagKey]bool{p.tag.TagKey: true}
+		s.started = map[runtimeapi.TagKey]bool{p.Tag.TagKey: true}
 	default:
-		s.started[p.tag.TagKey] = true
+		s.started[p.Tag.TagKey] = true
 	}
 }
 
 // inheritService sets the state of the device when this runtime takes over, from what the previous runtime has reported to the server.
 func (w *writer) inheritService() {
 	m := &w.current
-	w.setServiceState(inService)
+	w.setServiceState(schedule.InService)
 	listed := m.Desired.OutOfService
 	i := slices.IndexFunc(listed, func(d v1alpha1.DeviceOutOfService) bool { return d.Name == w.module })
 	switch {
 	case i < 0:
 		w.inheritUnlisted()
 	case listed[i].OwedStop == "":
-		w.setServiceState(released)
+		w.setServiceState(schedule.Released)
 	default:
 		// The progress of the pending stop is unknown, so make all its writes due (beginHold).
-		w.setServiceState(awaitingStop)
+		w.setServiceState(schedule.AwaitingStop)
 		w.beginHold()
 	}
 }
@@ -126,23 +111,23 @@ func (w *writer) inheritUnlisted() {
 	// The device may have an override that the previous runtime has not acted on. Release the device at once only if the Unit's equipment
 	// is known to have stopped. Otherwise followService decides.
 	if w.hasOverride() && m.Desired.Stop == v1alpha1.StopConfirmed {
-		w.setServiceState(released)
+		w.setServiceState(schedule.Released)
 		return
 	}
 	// The previous runtime may not have finished a sequence, and the values that it has written may have started equipment.
 	w.service.unstopped = isa88.Transient(m.Desired.State)
 	for _, write := range m.Desired.Written {
 		if p := w.byKey[write.TagKey]; p != nil {
-			w.service.recordValue(p, permit.Stops(m.config, p.tag, write.Value), write.Uncertain)
+			w.service.recordValue(p, permit.Stops(m.config, p.Tag, write.Value), write.Uncertain)
 		}
 	}
 }
 
-// followService moves each device to the serviceState that it must have now.
+// followService moves each device to the schedule.ServiceState that it must have now.
 func (o *Outputs) followService(check safeWhenCheck, now time.Time) {
 	for _, w := range o.current.sortedWriters {
 		// Forget what the run has started once the run is over.
-		if o.current.phase() == phaseIdle || o.current.holds() {
+		if o.current.phase() == schedule.PhaseIdle || o.current.holds() {
 			w.service.started = nil
 		}
 		previous := w.service.state
@@ -152,8 +137,8 @@ func (o *Outputs) followService(check safeWhenCheck, now time.Time) {
 		switch next := w.nextServiceState(now); next {
 		case previous:
 			// The state stays.
-		case inService:
-			w.returnToService(previous == awaitingStop, now)
+		case schedule.InService:
+			w.returnToService(previous == schedule.AwaitingStop, now)
 		default:
 			w.leaveService(next, now)
 		}
@@ -163,7 +148,7 @@ func (o *Outputs) followService(check safeWhenCheck, now time.Time) {
 // followPendingStop advances the pending stop of the device, if it has one, and reports whether the stop is still pending.
 func (w *writer) followPendingStop(check safeWhenCheck, now time.Time) (stillPending bool) {
 	m := &w.current
-	if w.service.state != awaitingStop || !m.inCharge() {
+	if w.service.state != schedule.AwaitingStop || !m.inCharge() {
 		return false
 	}
 	if m.holds() && !w.hasOverride() {
@@ -175,29 +160,29 @@ func (w *writer) followPendingStop(check safeWhenCheck, now time.Time) (stillPen
 }
 
 // nextServiceState returns the state for a device that does not wait for a pending stop. The first case that applies decides.
-func (w *writer) nextServiceState(now time.Time) serviceState {
+func (w *writer) nextServiceState(now time.Time) schedule.ServiceState {
 	m := &w.current
 	switch {
 	case !w.hasOverride():
-		return inService
+		return schedule.InService
 	case w.outOfService(), !m.inCharge():
 		// The device is already released, or has just taken its pending stop. Or this runtime is not the one that must stop it.
-		return released
+		return schedule.Released
 	case w.awaitsSequence():
 		// Delay the user's request until the Unit's sequence has stopped the equipment.
-		return inService
+		return schedule.InService
 	case w.sharesOutput():
 		// An output of the device belongs to another Unit, and must not be written. The server's list of such outputs (skipped) is valid
 		// only in the Unit's current state. A pending stop would outlast the list and could then write that output, so release the device.
-		return released
+		return schedule.Released
 	case w.service.unstopped, w.hasOpenPulse():
 		// The equipment may still run, or a Command is still set, like a pressed button.
-		return awaitingStop
+		return schedule.AwaitingStop
 	case w.mayRestOnWatchdog(now):
 		// A released device gets watchdog values, which could start the equipment. The probation of a pending stop tests that first.
-		return awaitingStop
+		return schedule.AwaitingStop
 	default:
-		return released
+		return schedule.Released
 	}
 }
 
@@ -220,24 +205,24 @@ func (w *writer) awaitsSequence() bool {
 }
 
 func (w *writer) sharesOutput() bool {
-	return slices.ContainsFunc(w.points, func(p *point) bool { return w.current.skipped[p.tag.TagKey] })
+	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return w.current.skipped[p.Tag.TagKey] })
 }
 
 func (w *writer) hasOpenPulse() bool {
-	return slices.ContainsFunc(w.points, func(p *point) bool { return p.pulse != nil })
+	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Pulse != nil })
 }
 
 func (w *writer) hasWatchdog() bool {
-	return slices.ContainsFunc(w.points, func(p *point) bool { return p.tag.Role == v1alpha1.TagRoleWatchdog })
+	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Tag.Role == v1alpha1.TagRoleWatchdog })
 }
 
 // setServiceState enters a state. It cancels the writes of a previous pending stop, and resets the other fields of service.
-func (w *writer) setServiceState(state serviceState) {
+func (w *writer) setServiceState(state schedule.ServiceState) {
 	if pending := w.service.stop; pending != nil {
 		pending.epoch.cancel()
 	}
 	w.service = service{state: state}
-	if state == awaitingStop {
+	if state == schedule.AwaitingStop {
 		// The epoch only serves to identify and cancel the writes of this stop.
 		const noGoal, noRevision = 0, 0
 		w.service.stop = &pendingStop{epoch: newEpoch(holding, noGoal, noRevision)}
@@ -246,13 +231,13 @@ func (w *writer) setServiceState(state serviceState) {
 	w.options.Changes.Notify()
 }
 
-// leaveService enters awaitingStop or released, and removes the device from the Unit's stop attempt.
-func (w *writer) leaveService(next serviceState, now time.Time) {
-	w.options.Log.Info("A device is out of service", "ioModule", w.module, "stopOwed", next == awaitingStop)
+// leaveService enters schedule.AwaitingStop or released, and removes the device from the Unit's stop attempt.
+func (w *writer) leaveService(next schedule.ServiceState, now time.Time) {
+	w.options.Log.Info("A device is out of service", "ioModule", w.module, "stopOwed", next == schedule.AwaitingStop)
 	w.setServiceState(next)
 	a := w.stop.attempt
 	switch {
-	case next != awaitingStop:
+	case next != schedule.AwaitingStop:
 		// A released device gets no stop.
 	case a == nil:
 		// No stop of the Unit is in progress, so the pending stop begins with all its writes due.
@@ -266,15 +251,15 @@ func (w *writer) leaveService(next serviceState, now time.Time) {
 	}
 }
 
-// returnToService enters inService, and forgets what the Outputs showed while the device was out of service. If the Unit is stopped, the
-// device gets its safe values and joins the stop attempt. It gets its stop commands at once if its stop was still pending, and otherwise
-// only if the sensors do not show a standstill.
+// returnToService enters schedule.InService, and forgets what the Outputs showed while the device was out of service. If the Unit is
+// stopped, the device gets its safe values and joins the stop attempt. It gets its stop commands at once if its stop was still pending, and
+// otherwise only if the sensors do not show a standstill.
 func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 	m := &w.current
-	w.setServiceState(inService)
+	w.setServiceState(schedule.InService)
 	w.forgetHold()
 	for _, p := range w.points {
-		p.evidence = stopstate.Evidence{}
+		p.Evidence = stopstate.Evidence{}
 	}
 	if m.enforced {
 		w.beginHold()

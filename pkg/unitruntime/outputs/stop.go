@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
@@ -109,7 +110,7 @@ func (o *Outputs) assessStop(now time.Time) {
 type stopCheck struct {
 	safeWhenCheck
 	// pulses are the open pulses of the devices in service.
-	pulses []*pulse
+	pulses []*schedule.Pulse
 	// failures has a message for each stop command or end of a pulse that a device refuses or ignores.
 	failures []string
 	// attemptExpired is true once the stop attempt expects safeWhen to be true. It decides about the status and about repeating stop
@@ -177,7 +178,7 @@ func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopstate.Inputs {
 	// An earlier confirmation is invalid if a sensor's device is halted or replaced, if a device refuses the end of a pulse, or if the stop
 	// now covers more than it did at the confirmation.
 	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrReplaced(f.Device) })
-	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*pulse).Refused)
+	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*schedule.Pulse).Refused)
 	in.Invalidated = o.scopeGrew(check.bypassed) || faulty
 	// If no case applies, in.motion stays stopstate.MotionPending: the stop is still in progress.
 	switch f := check.contradiction; {
@@ -206,16 +207,16 @@ func haltedOrReplaced(d *values.Device) bool {
 }
 
 // openPulses returns the pulses that have not ended, and describes those that cannot be ended.
-func (o *Outputs) openPulses() (open []*pulse, stuck []string) {
+func (o *Outputs) openPulses() (open []*schedule.Pulse, stuck []string) {
 	for _, w := range o.current.sortedWriters {
 		// Skip the Outputs at the beginning of points, because only Commands have pulses.
 		for _, p := range w.points[w.outputs:] {
-			if p.pulse == nil || w.outOfService() {
+			if p.Pulse == nil || w.outOfService() {
 				continue
 			}
-			open = append(open, p.pulse)
-			if p.pulse.Undeliverable(isLost(w.device)) {
-				stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", p.tag.Path(), p.pulse.Failure.Reason))
+			open = append(open, p.Pulse)
+			if p.Pulse.Undeliverable(isLost(w.device)) {
+				stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", p.Tag.Path(), p.Pulse.Failure.Reason))
 			}
 		}
 	}
@@ -238,10 +239,10 @@ func (o *Outputs) evaluateOutputs() stopstate.OutputEvaluation {
 		if !trusted {
 			s.UnreliableDevices++
 		}
-		for p, result := range compareAll(w.points, c) {
-			if !c.skipped[p.tag.TagKey] {
-				s.AddState(result.State, p.hold.Responded())
-				s.AddEvidence(p.evidence, p.hold.Difference != "", trusted, c.Now.Add(-c.MaxAge))
+		for p, result := range schedule.CompareAll(w.points, c) {
+			if !c.Skipped[p.Tag.TagKey] {
+				s.AddState(result.State, p.Hold.Responded())
+				s.AddEvidence(p.Evidence, p.Hold.Difference != "", trusted, c.Now.Add(-c.MaxAge))
 			}
 		}
 	}

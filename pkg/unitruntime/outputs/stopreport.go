@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -57,7 +58,7 @@ func (m *mode) hasOnlySafeValues(check stopCheck) bool {
 func (m *mode) unverified(check stopCheck) []string {
 	var messages []string
 	for _, w := range m.sortedWriters {
-		if w.service.state == awaitingStop {
+		if w.service.state == schedule.AwaitingStop {
 			messages = append(messages, w.module+" has not taken its stop yet")
 		}
 	}

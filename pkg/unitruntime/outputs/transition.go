@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
@@ -45,7 +46,7 @@ func (t transition) writesChanged() bool {
 }
 
 func (t transition) leftIdle() bool {
-	return t.before.phase() == phaseIdle && t.after.phase() != phaseIdle
+	return t.before.phase() == schedule.PhaseIdle && t.after.phase() != schedule.PhaseIdle
 }
 
 func (t transition) epochEnded() bool { return t.after.epoch != t.before.epoch }
@@ -146,7 +147,7 @@ func (o *Outputs) followStopAttempt(t transition) {
 	if t.safeValuesBegan() {
 		// Forget what the Outputs have shown in an earlier hold.
 		for _, p := range m.points() {
-			p.evidence = stopstate.Evidence{}
+			p.Evidence = stopstate.Evidence{}
 		}
 	}
 	switch previous := o.stop.attempt; {
@@ -182,16 +183,16 @@ func (p *plan) beginHold() {
 func (m *mode) inheritPulses(now time.Time) {
 	for w, p := range m.points() {
 		switch {
-		case p.tag.Pulse == 0 || m.skipped[p.tag.TagKey]:
+		case p.Tag.Pulse == 0 || m.skipped[p.Tag.TagKey]:
 			// The tag has no pulse, or its output belongs to another tag.
-		case m.Desired.State == isa88.Idle && w.service.state == inService:
+		case m.Desired.State == isa88.Idle && w.service.state == schedule.InService:
 			// The runtime writes no Commands in Idle.
-		case w.service.state == released:
+		case w.service.state == schedule.Released:
 			// Write nothing, because people may be working on the device.
 		default:
 			// Assume the worst case, a start button. The empty epoch is never the current one, so the pulse ends at once. If the Unit
 			// holds, the stop commands are then sent again.
-			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, Tracker: delivery.Tracker{Pending: true, Needed: true}}
+			p.Pulse = &schedule.Pulse{EndAt: now, StartedIn: &epoch{}, Tracker: delivery.Tracker{Pending: true, Needed: true}}
 		}
 	}
 }

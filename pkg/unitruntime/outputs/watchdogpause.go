@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
@@ -42,19 +43,19 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 	since := cmp.Or(w.pausedSince, now)
 	pausedLong := now.Sub(since) >= minPause
 	switch c := w.writeInputs(); {
-	case c.link == linkDown && c.stop == stopstate.Confirmed:
+	case c.Link == schedule.LinkDown && c.Stop == stopstate.Confirmed:
 		// The device was disconnected after a confirmed stop, for example switched off. Count no pause, so that no probation follows.
 		// Otherwise its first readings after power-on could fail the stop.
 		w.pausedSince = time.Time{}
 		return false
-	case c.link == linkDown || c.awaitsPendingStop():
+	case c.Link == schedule.LinkDown || c.AwaitsPendingStop():
 		// The device is disconnected, or is out of service and has not stopped yet. Its watchdog pauses, but CLEAR would not resume it.
 		w.pausedSince = since
 		return false
-	case !feeds(w.points, c):
+	case !schedule.Feeds(w.points, c):
 		// The runtime withholds the values. Report that only for a device that responds, and not for a short, normal gap.
 		w.pausedSince = since
-		certain := pausedLong || c.stop == stopstate.Overdue
+		certain := pausedLong || c.Stop == stopstate.Overdue
 		return certain && !w.device.State().Failing
 	default:
 		// The watchdog gets its values.
@@ -78,8 +79,8 @@ func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
 	fedAt := probationEnd.Add(-m.config.Logic.TimeToStop())
 	visibleAt := fedAt.Add(delivery.SettleDelay)
 	for w, p := range m.points() {
-		showsStop := p.hold.Readback == safevalue.SafeValue && !w.outOfService()
-		if showsStop && p.hold.ReadAt.Before(visibleAt) {
+		showsStop := p.Hold.Readback == safevalue.SafeValue && !w.outOfService()
+		if showsStop && p.Hold.ReadAt.Before(visibleAt) {
 			return true
 		}
 	}

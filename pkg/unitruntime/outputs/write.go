@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -19,7 +20,7 @@ import (
 // sent. So admit checks each write at the last moment.
 //
 //	step, user's value:           submit → enqueue → (the writer's goroutine) serve → write → send → admit → driver
-//	watchdog, pulse, refresh:     feed, endPulse or refresh → write → send → admit → driver
+//	watchdog, pulse, refresh:     feed, schedule.EndPulse or refresh → write → send → admit → driver
 
 // noChannels is the number of channels that a write reads. The time limit of a driver's call grows with that number.
 const noChannels = 0
@@ -137,7 +138,7 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 
 // admit registers a write as being sent, if its epoch, its tag and its lease are still current. The check and the registration share one
 // lock. So a hold either forbids the write, or finds it in w.sending and waits for its end.
-func (w *writer) admit(r *request) (*point, error) {
+func (w *writer) admit(r *request) (*schedule.Point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// A runtime that has handed the Unit over to another one may only end its pulses.
@@ -160,12 +161,13 @@ func (w *writer) admit(r *request) (*point, error) {
 }
 
 // recordSent records the result of an admitted write, and allows the next write. d is the device as it was when the write began.
-func (w *writer) recordSent(d *values.Device, p *point, r *request, result delivery.Result, sentAt time.Time) {
+func (w *writer) recordSent(d *values.Device, p *schedule.Point, r *request, result delivery.Result, sentAt time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sending = nil
 	if r.kind != kindRefresh {
-		p.recordWrite(r, result, sentAt, w.now(), d.Tolerance().FaultTime)
+		write := schedule.Write{Value: r.value, Epoch: r.epoch, NeedsLease: r.needsLease}
+		p.RecordWrite(write, result, sentAt, w.now(), d.Tolerance().FaultTime)
 	}
 	// Remember what the run may have started, in case a user takes the device out of service.
 	mayHaveArrived := result.Response == delivery.Accepted || result.Uncertain()
@@ -174,9 +176,9 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result deliv
 	}
 	// After an edit during the write, the value went to the tag's previous address. If the tag is refreshed but never read back,
 	// give up the value, because a refresh at the new address could start equipment.
-	edited := !d.SameSource(w.device) || !p.tag.SameHold(r.tag)
-	if edited && p.openLoop() {
-		p.lose(causeEdit, w.now())
+	edited := !d.SameSource(w.device) || !p.Tag.SameHold(r.tag)
+	if edited && p.OpenLoop() {
+		p.Lose(schedule.CauseEdit, w.now())
 	}
 	if r.tag.Role == v1alpha1.TagRoleCommand {
 		w.commandedAt = w.now()

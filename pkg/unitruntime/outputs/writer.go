@@ -1,7 +1,6 @@
 package outputs
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -11,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
@@ -37,10 +36,10 @@ type writer struct {
 	unusable error
 
 	// points has all written tags of the device. The Outputs come first, in the declared order.
-	points []*point
+	points []*schedule.Point
 	// outputs is the number of Outputs, so points[:outputs] are the tags with a safe value.
 	outputs int
-	byKey   map[runtimeapi.TagKey]*point
+	byKey   map[runtimeapi.TagKey]*schedule.Point
 	// requests are the steps and users' values that wait for the goroutine, the oldest first.
 	requests []*request
 	// sending is the write that the driver has, or nil. It stays while a driver hangs, so that no later write overtakes it.
@@ -125,7 +124,7 @@ func (w *writer) takeTurn(ctx context.Context, afterTask bool) (didTask bool) {
 	// Cancel the write if the Unit's activity changes meanwhile, for example from running to holding.
 	ctx, cancel := m.bind(ctx)
 	defer cancel()
-	if next.goesBefore(work, afterTask) {
+	if next.GoesBefore(work, afterTask) {
 		w.do(ctx, m, next)
 		return true
 	}
@@ -135,26 +134,9 @@ func (w *writer) takeTurn(ctx context.Context, afterTask bool) (didTask bool) {
 	return false
 }
 
-// goesBefore reports whether to do the task now, instead of the work for safe values. work is nil if no such work is due. afterTask is
-// true if the previous turn was a task.
-//
-// The end of a pulse goes first, and then the first write of each safe value. After that, tasks and safe values take turns, because on a
-// slow line a watchdog value or a refresh is always due.
-func (t task) goesBefore(work *holdWork, afterTask bool) bool {
-	switch {
-	case t.action == noAction:
-		return false
-	case t.action == endPulse || work == nil:
-		return true
-	default:
-		// work.first is true if an Output still waits for the first write of its safe value.
-		return !work.first && !afterTask
-	}
-}
-
-// dueNow returns a copy of the mode and what is due now. The task has noAction if no task is due. work is nil if no work for safe values is
-// due, or while the mode is still being saved to the state file.
-func (w *writer) dueNow() (m *mode, next task, work *holdWork) {
+// dueNow returns a copy of the mode and what is due now. The task has schedule.NoAction if no task is due. work is nil if no work for safe
+// values is due, or while the mode is still being saved to the state file.
+func (w *writer) dueNow() (m *mode, next task, work *schedule.HoldWork) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m = new(w.current)
@@ -162,10 +144,10 @@ func (w *writer) dueNow() (m *mode, next task, work *holdWork) {
 	if m.stored {
 		work = w.nextHoldWork(c)
 	}
-	if earliest := due(w.points, w.requests, c); !earliest.at.After(c.Now) {
+	if earliest := w.nextTask(c); !earliest.At.After(c.Now) {
 		next = earliest
 	}
-	if next.action == feedWatchdog && !w.pausedSince.IsZero() {
+	if next.Action == schedule.FeedWatchdog && !w.pausedSince.IsZero() {
 		// The watchdog is about to resume after a pause, which may restart the equipment. assessStop notices the end of the pause, and from
 		// then on treats a restart as a failed stop. So it must run before the write.
 		w.assessStop(c.Now)
@@ -174,17 +156,17 @@ func (w *writer) dueNow() (m *mode, next task, work *holdWork) {
 }
 
 // nextHoldWork returns the work for safe values that is due now, or nil. The caller holds the lock.
-func (w *writer) nextHoldWork(c writeInputs) *holdWork {
-	if !c.enforcesAny() || w.outputs == 0 {
+func (w *writer) nextHoldWork(c schedule.Inputs) *schedule.HoldWork {
+	if !c.EnforcesAny() || w.outputs == 0 {
 		return nil
 	}
-	work := dueHoldWork(w.points, c)
+	work := schedule.DueHoldWork(w.points, c)
 	if !w.hold.paths.due(w.device, c.Now, work) {
 		return nil
 	}
 	if w.hold.paths.failures != 0 {
 		// The first safe values lose their priority after a failed attempt, so that their retries do not block all tasks.
-		work.first = false
+		work.First = false
 	}
 	return &work
 }
@@ -195,27 +177,27 @@ func (w *writer) sleepDuration() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := w.catchUp()
-	next := due(w.points, w.requests, c)
-	timed := func(p *point) bool {
-		periodic := p.tag.RefreshPeriod > 0 || p.tag.Role == v1alpha1.TagRoleWatchdog
-		return periodic || p.pulse != nil
+	next := w.nextTask(c)
+	timed := func(p *schedule.Point) bool {
+		periodic := p.Tag.RefreshPeriod > 0 || p.Tag.Role == v1alpha1.TagRoleWatchdog
+		return periodic || p.Pulse != nil
 	}
 	limit := idleWait
-	if c.enforcesAny() && c.link != linkDown {
+	if c.EnforcesAny() && c.Link != schedule.LinkDown {
 		limit = tick
-	} else if c.enforcesAny() || slices.ContainsFunc(w.points, timed) {
+	} else if c.EnforcesAny() || slices.ContainsFunc(w.points, timed) {
 		// Wake at the same moment as the other loops, which saves CPU.
 		limit = wakeup.UntilTick(w.now(), tick)
 	}
-	if next.action == noAction {
+	if next.Action == schedule.NoAction {
 		return limit
 	}
-	return min(limit, max(next.at.Sub(w.now()), 0))
+	return min(limit, max(next.At.Sub(w.now()), 0))
 }
 
 // catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, a hardware
 // replacement, or a gap in the refreshes. It returns the snapshot from which the next write is decided. The caller holds the lock.
-func (w *writer) catchUp() writeInputs {
+func (w *writer) catchUp() schedule.Inputs {
 	if d := w.device; d != nil {
 		// Write all safe values again, because a restarted program or replaced hardware may not have them.
 		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Replaced() != nil {
@@ -226,34 +208,22 @@ func (w *writer) catchUp() writeInputs {
 	}
 	c := w.writeInputs()
 	for _, p := range w.points {
-		if p.pulse != nil {
-			recordRecovery(&p.pulse.Tracker, w.device)
+		if p.Pulse != nil {
+			recordRecovery(&p.Pulse.Tracker, w.device)
 		}
-		if c.service == released && p.hold.Response == delivery.NotSent {
-			// The device is out of service, and gets no safe values, but the readings of its Outputs must still be recorded. p.hold ignores
+		if c.Service == schedule.Released && p.Hold.Response == delivery.NotSent {
+			// The device is out of service, and gets no safe values, but the readings of its Outputs must still be recorded. p.Hold ignores
 			// all readings before the first write, so record the safe value as written.
-			p.hold.RecordWrite(c.Now, delivery.Accepted, delivery.Problem{})
+			p.Hold.RecordWrite(c.Now, delivery.Accepted, delivery.Problem{})
 		}
-		if p.openLoop() && goalOfTag(p, c) == keepCommanded {
-			p.loseIfInterrupted(&c)
-		}
+		p.LoseIfInterrupted(&c)
 	}
 	return c
 }
 
-// loseIfInterrupted gives up the value of a tag that is refreshed but not read back, if the device may have fallen back to its own value.
-// That ends the refreshes, which could otherwise restart equipment that has stopped unnoticed.
-func (p *point) loseIfInterrupted(c *writeInputs) {
-	if interruption := cmp.Or(c.Lost, c.Halted); c.link == linkDown || interruption != (delivery.Problem{}) {
-		p.lose(cmp.Or(interruption.Message, "the device was lost"), c.Now)
-	} else if c.Now.Sub(p.commanded.renewedAt) > safevalue.LapsePeriods*p.tag.RefreshPeriod {
-		p.lose(safevalue.LapseCause(p.tag.RefreshPeriod), c.Now)
-	}
-}
-
 // pointOf returns the point of a tag, or nil if an edit has removed the tag or changed what it writes. The caller holds the lock.
-func (w *writer) pointOf(t *config.Tag) *point {
-	if p := w.byKey[t.TagKey]; p != nil && p.tag.SameHold(t) {
+func (w *writer) pointOf(t *config.Tag) *schedule.Point {
+	if p := w.byKey[t.TagKey]; p != nil && p.Tag.SameHold(t) {
 		return p
 	}
 	return nil
@@ -264,27 +234,27 @@ func (w *writer) beginHold() {
 	w.hold = deviceHold{resumed: w.hold.resumed, generation: w.hold.generation + 1}
 	w.forgetHold()
 	switch w.service.state {
-	case released:
+	case schedule.Released:
 		// The device is out of service, and people may be working on it.
 		return
-	case awaitingStop:
+	case schedule.AwaitingStop:
 		// The device has left service before it had stopped. Its separate stop begins again too.
 		w.service.stop.commands = delivery.Tracker{Pending: true, Needed: true}
 		w.service.stop.probation = probation{}
-	case inService:
+	case schedule.InService:
 		// If the device leaves service from now on, it must first be stopped.
 		w.service = service{unstopped: true}
 	}
 	for _, p := range w.points {
-		if p.isOutput() {
+		if p.IsOutput() {
 			// Drop the value of the run. Mark the Output as written, because inheritWrites would otherwise restore that value from the
 			// server's list of the last written values.
-			p.commanded = nil
-			p.written = true
+			p.Commanded = nil
+			p.Written = true
 		}
 		// If attempts to end a pulse have failed, try again at once and allow all retries.
-		if p.pulse != nil && !p.pulse.Pending {
-			p.pulse.Tracker = delivery.Tracker{Pending: true, Needed: true}
+		if p.Pulse != nil && !p.Pulse.Pending {
+			p.Pulse.Tracker = delivery.Tracker{Pending: true, Needed: true}
 		}
 	}
 }
@@ -292,7 +262,7 @@ func (w *writer) beginHold() {
 // forgetHold erases the writes and readings of all safe values, which makes their first write due again.
 func (w *writer) forgetHold() {
 	for _, p := range w.points[:w.outputs] {
-		p.hold = heldOutput{}
+		p.Hold = schedule.HeldOutput{}
 	}
 }
 
@@ -302,7 +272,7 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 	if failedAt.After(w.hold.reconnected) {
 		w.hold.reconnected = failedAt
 		for _, p := range w.points[:w.outputs] {
-			p.hold.RecordReconnect(failedAt, p.writeOnce())
+			p.Hold.RecordReconnect(failedAt, p.WriteOnce())
 		}
 	}
 }

@@ -113,11 +113,11 @@ func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Durat
 	var failure delivery.Problem
 	w.await(ctx, limit, func() bool {
 		p := w.byKey[t.TagKey]
-		open = p != nil && p.pulse != nil
+		open = p != nil && p.Pulse != nil
 		if open {
-			failure = p.pulse.Failure
+			failure = p.Pulse.Failure
 		}
-		return !open || p.pulse.Undeliverable(assumeConnected)
+		return !open || p.Pulse.Undeliverable(assumeConnected)
 	})
 	if !open {
 		return delivery.Result{Response: delivery.Accepted}

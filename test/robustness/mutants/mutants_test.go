@@ -89,7 +89,7 @@ func mutants() []mutant {
 		rule:    `Awake/autonomous`,
 	}, {
 		name:    "a safe value is not refreshed",
-		file:    "pkg/unitruntime/outputs/due.go",
+		file:    "pkg/unitruntime/outputs/schedule/due.go",
 		correct: `if result.Refresh {`,
 		faulty:  `if false {`,
 		rule:    `Complete/refreshed`,
@@ -107,9 +107,9 @@ func mutants() []mutant {
 		rule:    `Awake/output`,
 	}, {
 		name:    "a failed stop feeds its watchdogs",
-		file:    "pkg/unitruntime/outputs/watchdog.go",
-		correct: `c.link == linkDown, c.stop == stopstate.Failed:`,
-		faulty:  `c.link == linkDown:`,
+		file:    "pkg/unitruntime/outputs/schedule/watchdog.go",
+		correct: `c.Link == LinkDown, c.Stop == stopstate.Failed:`,
+		faulty:  `c.Link == LinkDown:`,
 		rule:    `Complete/(latched|starved)|Quiet/revived`,
 	}, {
 		name:    "a lease never ends",

@@ -1,4 +1,4 @@
-package outputs
+package schedule
 
 import (
 	"cmp"
@@ -17,21 +17,21 @@ import (
 // stops its equipment. To feed a watchdog is to write its next value. The runtime also pauses the feeding on purpose, as a last resort if
 // a device does not take its stop commands or its safe values.
 
-// watchdog is the history of the writes to one watchdog tag.
-type watchdog struct {
-	// count is the number of values that the device has accepted.
-	count uint64
-	// due is when to write the next value. Zero means at once.
-	due time.Time
-	// failure is the problem that the Unit's status shows. The next accepted value clears it.
-	failure delivery.Problem
+// Watchdog is the history of the writes to one watchdog tag.
+type Watchdog struct {
+	// Count is the number of values that the device has accepted.
+	Count uint64
+	// Due is when to write the next value. Zero means at once.
+	Due time.Time
+	// Failure is the problem that the Unit's status shows. The next accepted value clears it.
+	Failure delivery.Problem
 	// failingSince is the start of the first failed write since the last accepted value, or zero.
 	failingSince time.Time
 }
 
-// nextValue returns the value to write after count accepted values. A bool toggles. An integer counts 1, 2, 3 and so on, and continues
+// NextValue returns the value to write after count accepted values. A bool toggles. An integer counts 1, 2, 3 and so on, and continues
 // with 0 after the largest value of its type.
-func nextValue(dataType driver.DataType, count uint64) string {
+func NextValue(dataType driver.DataType, count uint64) string {
 	next := count + 1
 	if dataType == driver.Bool {
 		return strconv.FormatBool(next%2 == 1)
@@ -42,50 +42,50 @@ func nextValue(dataType driver.DataType, count uint64) string {
 	return strconv.FormatUint(next, 10)
 }
 
-// record records the result of a write, and schedules the next write. faultTime is how long the device may be unresponsive until it is
+// Record records the result of a write, and schedules the next write. faultTime is how long the device may be unresponsive until it is
 // lost.
-func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, result delivery.Result) {
+func (dog *Watchdog) Record(started time.Time, period, faultTime time.Duration, result delivery.Result) {
 	switch {
 	case result.Superseded():
 		// A change of the mode has cancelled the write. Record nothing, so that the value stays due.
 	case result.Response == delivery.Accepted:
-		*dog = watchdog{count: dog.count + 1, due: started.Add(period)}
+		*dog = Watchdog{Count: dog.Count + 1, Due: started.Add(period)}
 	default:
-		dog.due = started.Add(min(period, delivery.RetryDelay))
+		dog.Due = started.Add(min(period, delivery.RetryDelay))
 		dog.failingSince = cmp.Or(dog.failingSince, started)
 		// Report a refusal at once, but missing responses only after faultTime and one more retry. A device that is completely unresponsive
 		// has its own alarm by then. So this report is for a device that responds to other requests, and ignores only the watchdog.
 		ignored := started.Sub(dog.failingSince) > faultTime+delivery.RetryDelay
 		if result.Response == delivery.Refused || ignored {
-			dog.failure = delivery.Problem{Reason: result.Outcome(), Message: result.Problem().Message}
+			dog.Failure = delivery.Problem{Reason: result.Outcome(), Message: result.Problem().Message}
 		}
 	}
 }
 
-// feeds reports whether the watchdogs of one device get new values. points are the written tags of the device. The first case that applies
+// Feeds reports whether the watchdogs of one device get new values. points are the written tags of the device. The first case that applies
 // decides. A server failure does not pause the watchdogs, because the runtime can still stop the equipment by itself.
-func feeds(points []*point, c writeInputs) bool {
+func Feeds(points []*Point, c Inputs) bool {
 	switch {
-	case c.authority < permit.Fenced:
+	case c.Authority < permit.Fenced:
 		// The authorities below fenced are standby and restored: the server has not confirmed this runtime as the active one. Watchdog
 		// values from this runtime could hide a failure of the runtime that is really active.
 		return false
-	case c.link == linkDown, c.stop == stopstate.Failed:
+	case c.Link == LinkDown, c.Stop == stopstate.Failed:
 		// The device is lost or replaced. Or the equipment has failed to stop, and a user must first send the command CLEAR.
 		return false
-	case c.service == awaitingStop:
+	case c.Service == AwaitingStop:
 		// The device was taken out of service before it had stopped. Feed it only while it shows that it has stopped.
-		return !c.awaitsPendingStop()
-	case c.service == released, c.grace == graceAfterClear:
+		return !c.AwaitsPendingStop()
+	case c.Service == Released, c.Grace == GraceAfterClear:
 		// A device that is out of service takes no part in the Unit's stop. After CLEAR, all devices are fed for a while, because some
 		// accept no other write until their watchdog runs.
 		return true
-	case c.stop == stopstate.Overdue, c.link == linkIgnoresStop:
+	case c.Stop == stopstate.Overdue, c.Link == LinkIgnoresStop:
 		// The equipment has not stopped in time, or the device does not respond to its stop commands. Let the watchdog stop the equipment.
 		return false
 	}
 	// Check the Outputs that must have their safe values now. During a run there are none.
-	for p, result := range compareAll(points, c) {
+	for p, result := range CompareAll(points, c) {
 		if !result.Safe && !tolerates(p, result, c) {
 			return false
 		}
@@ -94,9 +94,9 @@ func feeds(points []*point, c writeInputs) bool {
 }
 
 // tolerates reports whether the watchdogs go on although an Output is not known to have its safe value.
-func tolerates(p *point, result safevalue.Comparison, c writeInputs) bool {
-	wasAccepted := p.hold.Response == delivery.Accepted
-	if p.writeOnce() && wasAccepted {
+func tolerates(p *Point, result safevalue.Comparison, c Inputs) bool {
+	wasAccepted := p.Hold.Response == delivery.Accepted
+	if p.WriteOnce() && wasAccepted {
 		// The tag's onDifference setting allows another value after the one accepted write.
 		return true
 	}
@@ -104,18 +104,18 @@ func tolerates(p *point, result safevalue.Comparison, c writeInputs) bool {
 		// A write of the safe value is due, and goes before the watchdog.
 		return false
 	}
-	unreadable := result.Reason == string(runtimeapi.DeviceUnreadable) && p.hold.ReadFailures > 0
-	if unreadable && c.stop == stopstate.Confirmed {
+	unreadable := result.Reason == string(runtimeapi.DeviceUnreadable) && p.Hold.ReadFailures > 0
+	if unreadable && c.Stop == stopstate.Confirmed {
 		// Failed reads do not undo a stop that was already confirmed.
 		return true
 	}
 	// Waiting is pointless if no reading can confirm the safe value.
-	if result.State == safevalue.Unreachable || !p.tag.Readable() {
+	if result.State == safevalue.Unreachable || !p.Tag.Readable() {
 		return false
 	}
-	// Keep feeding if the safe value was sent, and the equipment still has time to stop (graceRunning). An early pause would hide whether
+	// Keep feeding if the safe value was sent, and the equipment still has time to stop (GraceRunning). An early pause would hide whether
 	// the safe value works, because the watchdog would stop the equipment.
 	// A recorded difference also shows that the value was sent, because readings are compared only after a write.
-	sent := wasAccepted || p.hold.Difference != ""
-	return sent && c.grace == graceRunning
+	sent := wasAccepted || p.Hold.Difference != ""
+	return sent && c.Grace == GraceRunning
 }

@@ -28,7 +28,7 @@ func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 	if refusal := o.accept(desired); refusal != nil {
 		return refusal
 	}
-	o.await(ctx, DrainTime, o.drained)
+	o.await(ctx, DrainTime, func() bool { return o.current.drained() })
 	return nil
 }
 
@@ -125,7 +125,8 @@ func (o *Outputs) checkUnit(uid string) *wire.Error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if uid != o.unit.UID {
-		return permit.Conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q", uid, o.unit.Name, o.unit.UID)
+		return permit.Conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q",
+			uid, o.unit.Name, o.unit.UID)
 	}
 	return nil
 }

@@ -63,13 +63,11 @@ func (m *mode) clearedStop() string {
 }
 
 // followCommands passes a change of the mode to the state of the stop.
-func (o *Outputs) followCommands(before *mode, now time.Time) {
-	m := &o.current
-	s := &o.stop
+func (s *stop) followCommands(m, before *mode, now time.Time) {
 	switch {
 	case s.isLatched(m.clearedStop()):
 		// A user has cleared the failed stop that is latched here.
-		o.clear(now)
+		s.clear(now)
 	case s.failed != nil:
 		// Only CLEAR ends a failed stop.
 	case !m.goal.EndsWithSafeValues(), !m.IsActive():
@@ -89,15 +87,14 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 		// There is no new command.
 	case m.Desired.Clear:
 		// CLEAR without a failed stop resumes watchdogs that were paused because the stop was not confirmed.
-		o.clear(now)
+		s.clear(now)
 	default:
 		s.state.Command(repeatedCommand)
 	}
 }
 
 // clear ends a failed stop and a pause of the watchdogs. It does not end the alarm of equipment that is not safe.
-func (o *Outputs) clear(now time.Time) {
-	s := &o.stop
+func (s *stop) clear(now time.Time) {
 	s.failed = nil
 	s.inputs.Now = now
 	s.state.Clear(s.inputs)
@@ -147,9 +144,7 @@ func (o *Outputs) failStop(cause stopstate.Contradiction) {
 // scopeGrew reports whether the stop now covers something that an earlier confirmation has not checked: the definition of the safe state
 // (hold plan) was edited, a sensor is no longer bypassed, or a device is back in service. bypassed has the tags of the sensors that are
 // bypassed now. The function remembers the current scope for the next call.
-func (o *Outputs) scopeGrew(bypassed []string) bool {
-	m := &o.current
-	s := &o.stop
+func (s *stop) scopeGrew(m *mode, bypassed []string) bool {
 	// exempt are the sensors and devices that need not confirm the stop now.
 	exempt := slices.Clone(bypassed)
 	for module := range m.devices {
@@ -164,11 +159,10 @@ func (o *Outputs) scopeGrew(bypassed []string) bool {
 	return edited || returned
 }
 
-// proveStop measures how long the equipment has been safe without interruption since a CLEAR (stage 5). It returns true once, when that
+// prove measures how long the equipment has been safe without interruption since a CLEAR (stage 5). It returns true once, when that
 // time reaches safeWithin.
-func (o *Outputs) proveStop(now time.Time) bool {
-	s := &o.stop
-	cleared := o.current.clearedStop()
+func (s *stop) prove(m *mode, now time.Time) bool {
+	cleared := m.clearedStop()
 	switch {
 	case cleared == "", s.failed != nil:
 		// There is nothing to prove, or the stop has failed again.

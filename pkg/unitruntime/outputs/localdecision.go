@@ -66,7 +66,7 @@ func (o *Outputs) nextDecision(m *mode) *runtimeapi.LocalDecision {
 	// Only the active runtime has outputs to hold.
 	if m.IsActive() {
 		found.StoppedByOther = o.stop.failoverCheck.observe(m, m.checkSafeWhen(o.options.Conditions.Feedback(), now).trusted)
-		found.Lost = append(o.lostOutputs(m), m.abandonedEquipment()...)
+		found.Lost = append(m.lostOutputs(), m.abandonedEquipment()...)
 		decision = m.Decide(found, now)
 		m.AddHiddenCauses(decision, found, now)
 	}
@@ -142,7 +142,7 @@ func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
 }
 
 // lostOutputs returns a cause for each Output that no longer has its expected value in a run, up to maxCauses. The caller holds the lock.
-func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
+func (m *mode) lostOutputs() []runtimeapi.HoldCause {
 	const maxCauses = 8
 	if !m.supervisesOutputs() {
 		return nil

@@ -6,7 +6,7 @@
 //	readings, results of writes ───────────────────────────────────────────────────────┘
 //
 // The mode says what may be written. One goroutine for each device does all its writes, so that no device delays another, and no write
-// overtakes another. The pure function due returns its next write.
+// overtakes another. The pure function schedule.Due returns its next write.
 //
 // docs/glossary.md defines the terms that users see. This package and its subpackages also use these:
 //   - The goal is the sequence that the state of the Unit asks for, such as start or hold.
@@ -18,11 +18,16 @@
 //   - safeWhen is the Unit's list of conditions for a standstill, such as "speed below 1". The time to stop is its safeWithin.
 //   - A released device is out of service and gets no stop, because people may be working on it.
 //
-// Read the files in this order:
-//   - What may be written: desired.go, localdecision.go, mode.go, transition.go, sequence.go.
-//   - What each tag must have: point.go, commanded.go, runon.go, writeinputs.go, due.go, compare.go.
+// Most decisions are in subpackages that know no lock, clock, device or file:
+//   - permit: what may be written, and when the runtime must end a run.
+//   - schedule: which write is due at a device. It uses safevalue for each Output, and delivery for retries.
+//   - stopstate: whether the equipment has stopped.
+//
+// This package collects their inputs under its lock, executes their results, and saves its state with statefile. Read it in this order:
+//   - The mode: desired.go, localdecision.go, mode.go, transition.go, sequence.go.
+//   - What each tag must have: commanded.go, runon.go, writeinputs.go.
 //   - How it is written: writer.go, tasks.go, write.go, enforce.go, steps.go, repeatstop.go.
-//   - Whether the equipment has stopped: stopattempt.go, evaluation.go, stop.go, stopstate.go.
+//   - The stop: stopattempt.go, stop.go, failedstop.go, pendingstop.go.
 package outputs
 
 import (

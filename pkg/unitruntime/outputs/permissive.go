@@ -106,7 +106,7 @@ func (o *Outputs) tagsToCheck(m *mode, start conditions.Start) []runtimeapi.TagK
 		}
 	}
 	o.locked(func() {
-		for _, p := range o.requiredPoints(start.Check) {
+		for _, p := range o.current.requiredPoints(start.Check) {
 			keys = append(keys, p.Tag.TagKey)
 		}
 	})
@@ -117,7 +117,7 @@ func (o *Outputs) tagsToCheck(m *mode, start conditions.Start) []runtimeapi.TagK
 func (o *Outputs) readbackBlockers(check runtimeapi.Check) []v1alpha1.UnitBlocker {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, p := range o.requiredPoints(check) {
+	for _, p := range o.current.requiredPoints(check) {
 		if p.Commanded.AwaitsReadback() {
 			message := p.Tag.Path() + " does not show its new value yet. Wait, and send the command again"
 			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.Tag.Path(), Message: message}}
@@ -152,13 +152,13 @@ func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 }
 
 // requiredPoints returns the Setpoints and Outputs that must have their expected values for a command. The caller holds the lock.
-func (o *Outputs) requiredPoints(check runtimeapi.Check) []*schedule.Point {
+func (m *mode) requiredPoints(check runtimeapi.Check) []*schedule.Point {
 	// In a manual run, the operator takes the equipment over as it is.
 	if check.Manual {
 		return nil
 	}
 	var needed []*schedule.Point
-	for w, p := range o.current.points() {
+	for w, p := range m.points() {
 		if !w.outOfService() && w.requiresValue(p, check.Command) {
 			needed = append(needed, p)
 		}
@@ -194,7 +194,7 @@ func (w *writer) requiresValue(p *schedule.Point, command v1alpha1.UnitCommandNa
 // reading of another value, and a Setpoint after setpointReadings of them in a row. The caller holds the lock.
 func (o *Outputs) startBlockers(check runtimeapi.Check, setpointReadings int) []v1alpha1.UnitBlocker {
 	var blockers []v1alpha1.UnitBlocker
-	for _, p := range o.requiredPoints(check) {
+	for _, p := range o.current.requiredPoints(check) {
 		switch v := p.Commanded; {
 		case len(blockers) >= v1alpha1.MaxBlockers:
 			// The list is full.

@@ -26,7 +26,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	defer o.mu.Unlock()
 	o.assessStop(o.now())
 	m := &o.current
-	drained := o.drained()
+	drained := m.drained()
 	reported := *o.reportSafeState()
 	reported.Desired = m.Desired
 	reported.LocalDecision = m.Decision
@@ -43,7 +43,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.UndecidedInterlocks = m.verdict.Undecided
 	reported.Permissive = o.permissive.resultFor(m)
 	reported.Progress = o.options.Conditions.Progress()
-	reported.Progress.StopTimeLeft = max(o.stopDeadline().Sub(o.now()), 0)
+	reported.Progress.StopTimeLeft = max(o.stop.deadline(m).Sub(o.now()), 0)
 	reported.Outlook = o.options.Conditions.Outlook()
 	reported.Stop = o.stop.report
 	reported.OutOfService = m.reportService()
@@ -131,7 +131,7 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	reported := &runtimeapi.ReportedState{Equipment: o.stop.equipment}
 	if m.goal.EndsWithSafeValues() {
 		enforcing := m.holds() && m.configured()
-		reported.BeforeSafeValues = !enforcing || !o.drained()
+		reported.BeforeSafeValues = !enforcing || !m.drained()
 	}
 	for _, w := range m.sortedWriters {
 		for p, c := range schedule.CompareAll(w.points, w.catchUp()) {
@@ -142,7 +142,7 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 				// The device has accepted the safe value, but the Output cannot be read back.
 				reported.Sent = append(reported.Sent, p.Tag.TagKey)
 			default:
-				entry := o.outstandingEntry(p, c)
+				entry := o.stop.outstandingEntry(p, c)
 				if len(reported.Outstanding) >= maxExplained && c.Reason != runtimeapi.ReasonNotKept {
 					entry.Message = ""
 				}
@@ -154,13 +154,13 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 }
 
 // outstandingEntry describes an Output that is not known to have its safe value.
-func (o *Outputs) outstandingEntry(p *schedule.Point, c safevalue.Comparison) runtimeapi.HoldWrite {
+func (s *stop) outstandingEntry(p *schedule.Point, c safevalue.Comparison) runtimeapi.HoldWrite {
 	entry := entryOf(p.Tag, c.Problem)
 	entry.Unreachable = c.State == safevalue.Unreachable
 	// If an Output becomes unreachable after the stop was confirmed, report it only as unobserved, because no reading
 	// contradicts the stop.
 	onlyMissing := entry.Unreachable && p.Hold.Difference == ""
-	wasConfirmed := o.stop.state.Phase() == stopstate.Confirmed && entry.Supervised()
+	wasConfirmed := s.state.Phase() == stopstate.Confirmed && entry.Supervised()
 	if wasConfirmed && onlyMissing {
 		entry.Reason = runtimeapi.ReasonUnobserved
 	}

@@ -97,7 +97,7 @@ func (o *Outputs) stopIsLate() bool {
 	if e := o.current.execution; e != nil && e.failedWrite != nil {
 		return true
 	}
-	if o.current.goal == v1alpha1.SequenceHold && o.isOverdue(o.now()) {
+	if o.current.goal == v1alpha1.SequenceHold && o.stop.isOverdue(&o.current, o.now()) {
 		// After the time to stop, count any further flow as a leak, even if no sensor of safeWhen shows it.
 		return true
 	}

@@ -270,19 +270,19 @@ func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 }
 
 // recordStopsTaken clears unstopped for each device that has taken its stop. Such a device can be released at once.
-func (o *Outputs) recordStopsTaken() {
-	a := o.stop.attempt
-	for _, w := range o.current.sortedWriters {
+func (s *stop) recordStopsTaken(m *mode) {
+	a := s.attempt
+	for _, w := range m.sortedWriters {
 		switch {
 		case !w.service.unstopped:
 			// The device waits for no stop.
-		case !o.current.goal.EndsWithSafeValues():
+		case !m.goal.EndsWithSafeValues():
 			// A user has made the Unit go on although the device had not taken its stop. Keep unstopped only until the device can be
 			// reached.
 			w.service.unstopped = isLost(w.device)
 		case a == nil:
 			// The stop sequence has not ended yet.
-		case o.stop.state.Phase() == stopstate.Confirmed:
+		case s.state.Phase() == stopstate.Confirmed:
 			w.service.unstopped = false
 		default:
 			w.service.unstopped = !a.hasStopped(w.module) || !w.hasSafeValues()

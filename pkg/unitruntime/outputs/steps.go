@@ -50,7 +50,7 @@ func (o *Outputs) runDueSteps(ctx context.Context) (worked bool) {
 // execute runs the steps of m.execution in order, and records the sequence as Done or Failed. If ctx ends first, it records neither.
 func (o *Outputs) execute(ctx context.Context, m *mode) {
 	// Wait for canceled writes to end, because a user's value or a step of an interrupted sequence must not arrive after the first step.
-	o.await(ctx, DrainTime, o.drained)
+	o.await(ctx, DrainTime, func() bool { return o.current.drained() })
 	e := m.execution
 	if problem := o.recheckPermissive(ctx, m); problem != "" && ctx.Err() == nil {
 		o.advance(m.epoch, v1alpha1.SequenceFailed, beforeFirstStep, problem, nil /* failedWrite */)

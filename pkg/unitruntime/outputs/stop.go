@@ -57,19 +57,19 @@ type stop struct {
 	failoverCheck failoverCheck
 }
 
-// stopDeadline returns the end of the time to stop, or zero if that time has not begun. After a takeover, the equipment keeps the time
+// deadline returns the end of the time to stop, or zero if that time has not begun. After a takeover, the equipment keeps the time
 // that it had left under the previous runtime.
-func (o *Outputs) stopDeadline() time.Time {
-	deadline := o.stop.attempt.deadline(o.current.config.Logic.TimeToStop())
+func (s *stop) deadline(m *mode) time.Time {
+	deadline := s.attempt.deadline(m.config.Logic.TimeToStop())
 	if deadline.IsZero() {
 		return deadline
 	}
-	return times.Later(deadline, o.stop.previousDeadline)
+	return times.Later(deadline, s.previousDeadline)
 }
 
-// isOverdue reports whether stopDeadline has passed at the given time.
-func (o *Outputs) isOverdue(at time.Time) bool {
-	deadline := o.stopDeadline()
+// isOverdue reports whether deadline has passed at the given time.
+func (s *stop) isOverdue(m *mode, at time.Time) bool {
+	deadline := s.deadline(m)
 	return !deadline.IsZero() && !at.Before(deadline)
 }
 
@@ -83,10 +83,10 @@ func (o *Outputs) assessStop(now time.Time) {
 	o.followService(m.checkSafeWhen(feedback, now), now)
 	// Check safeWhen again, because followService may have changed which devices are in service and thus supervised.
 	check := stopCheck{safeWhenCheck: m.checkSafeWhen(feedback, now)}
-	check.pulses, check.failures = o.openPulses()
+	check.pulses, check.failures = m.openPulses()
 	// Do not evaluate if the monitor has the conditions of another config. That happens briefly during an edit, and at shutdown.
 	canEvaluate := m.inCharge() && len(feedback) == len(m.config.Logic.SafeWhen)
-	// Begin with the result for a stop that cannot be evaluated yet. assessStopAttempt and reportStop may replace it.
+	// Begin with the result for a stop that cannot be evaluated yet. assessStopAttempt and updateReport may replace it.
 	s.due = nil
 	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
 	if s.attempt != nil && canEvaluate {
@@ -95,10 +95,10 @@ func (o *Outputs) assessStop(now time.Time) {
 		// Inputs without observations mean stopstate.MotionPending, which neither confirms nor fails the stop.
 		o.advanceStop(stopstate.Inputs{Now: now})
 	}
-	o.recordStopsTaken()
-	o.reportStop(check, now)
+	s.recordStopsTaken(m)
+	s.updateReport(m, check, now)
 	changed := before.report != s.report || !ptr.Equal(before.equipment, s.equipment)
-	if proven := o.proveStop(now); proven || changed {
+	if proven := s.prove(m, now); proven || changed {
 		o.options.Changes.Notify()
 	}
 	if len(s.due) > 0 {
@@ -132,14 +132,14 @@ func (o *Outputs) assessStopAttempt(check stopCheck, now time.Time) {
 	foundUnsafe := a.lateTakeover && check.uncertain
 	check.attemptExpired = a.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
 	a.recordCheck(check, now)
-	o.advanceStop(o.stopInputs(check, now))
+	o.advanceStop(s.collectInputs(m, check, now))
 	// A runtime that took over a finished hold reads safeWhen before it sends any command. A stop command can briefly make safeWhen false,
 	// so a later reading would not show whether the equipment was still running at the takeover.
 	wasRead := check.uncertain || check.met
 	if wasRead || !a.lateTakeover {
 		s.due = a.dueCommands(m.plan, s.retryInputs(check, now))
 	}
-	s.equipment = o.describeEquipment(check)
+	s.equipment = s.describeEquipment(m, check)
 }
 
 // recordCheck moves the stop attempt between three states: still stopping, safe (safeSince is set) and not safe (notSafe is set).
@@ -170,16 +170,15 @@ func (a *stopAttempt) recordCheck(check stopCheck, now time.Time) {
 	}
 }
 
-// stopInputs returns what safeWhen and the Outputs show during a stop attempt.
-func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopstate.Inputs {
-	m := &o.current
-	a := o.stop.attempt
-	in := stopstate.Inputs{Now: now, SafeWithin: m.config.Logic.TimeToStop(), TimeOver: o.isOverdue(now)}
+// collectInputs returns what safeWhen and the Outputs show during a stop attempt.
+func (s *stop) collectInputs(m *mode, check stopCheck, now time.Time) stopstate.Inputs {
+	a := s.attempt
+	in := stopstate.Inputs{Now: now, SafeWithin: m.config.Logic.TimeToStop(), TimeOver: s.isOverdue(m, now)}
 	// An earlier confirmation is invalid if a sensor's device is halted or replaced, if a device refuses the end of a pulse, or if the stop
 	// now covers more than it did at the confirmation.
 	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrReplaced(f.Device) })
 	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*schedule.Pulse).Refused)
-	in.Invalidated = o.scopeGrew(check.bypassed) || faulty
+	in.Invalidated = s.scopeGrew(m, check.bypassed) || faulty
 	// If no case applies, in.motion stays stopstate.MotionPending: the stop is still in progress.
 	switch f := check.contradiction; {
 	case f != nil:
@@ -191,7 +190,7 @@ func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopstate.Inputs {
 	case a.showsStandstill():
 		in.Motion = stopstate.MotionEnded
 	}
-	in.AddOutputs(o.evaluateOutputs())
+	in.AddOutputs(m.evaluateOutputs())
 	// delivered makes a movement count towards a failed stop. Clear it until the time to stop has begun, because the equipment may still
 	// move during the waits of the stop sequence.
 	in.Contradiction.Delivered = in.Contradiction.Delivered && a.timeHasBegun(now)
@@ -207,8 +206,8 @@ func haltedOrReplaced(d *values.Device) bool {
 }
 
 // openPulses returns the pulses that have not ended, and describes those that cannot be ended.
-func (o *Outputs) openPulses() (open []*schedule.Pulse, stuck []string) {
-	for _, w := range o.current.sortedWriters {
+func (m *mode) openPulses() (open []*schedule.Pulse, stuck []string) {
+	for _, w := range m.sortedWriters {
 		// Skip the Outputs at the beginning of points, because only Commands have pulses.
 		for _, p := range w.points[w.outputs:] {
 			if p.Pulse == nil || w.outOfService() {
@@ -224,13 +223,13 @@ func (o *Outputs) openPulses() (open []*schedule.Pulse, stuck []string) {
 }
 
 // evaluateOutputs compares each supervised Output with its safe value. The caller holds the lock.
-func (o *Outputs) evaluateOutputs() stopstate.OutputEvaluation {
+func (m *mode) evaluateOutputs() stopstate.OutputEvaluation {
 	var s stopstate.OutputEvaluation
-	if !o.drained() {
+	if !m.drained() {
 		// A driver still has a write from before the stop. Count it as a missing safe value, because it may yet change an Output.
 		s.Missing++
 	}
-	for _, w := range o.current.sortedWriters {
+	for _, w := range m.sortedWriters {
 		c := w.catchUp()
 		if w.outOfService() || w.outputs == 0 {
 			continue

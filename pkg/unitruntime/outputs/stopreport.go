@@ -14,12 +14,10 @@ import (
 
 // This file describes a stop for the Unit's status. All callers hold the lock.
 
-// reportStop completes what the reported state shows of the stop.
-func (o *Outputs) reportStop(check stopCheck, now time.Time) {
-	m := &o.current
-	s := &o.stop
+// updateReport completes what the reported state shows of the stop.
+func (s *stop) updateReport(m *mode, check stopCheck, now time.Time) {
 	// Call followPauses before watchdogMayRestart, because followPauses records that a paused watchdog has resumed.
-	s.report = runtimeapi.Stop{State: s.state.Stored(), Safe: s.inputs.Safe(), Paused: o.followPauses(now)}
+	s.report = runtimeapi.Stop{State: s.state.Stored(), Safe: s.inputs.Safe(), Paused: s.followPauses(m, now)}
 	if s.inputs.Motion == stopstate.MotionSeen && s.state.MovedAgain() {
 		s.movedAt = s.inputs.Contradiction.ReadAt
 	}
@@ -29,7 +27,7 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	case s.failed != nil:
 		// A failed stop is not safe until CLEAR, even if the equipment is at standstill by now.
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
-	case s.inputs.Safe() && o.watchdogMayRestart(check, now):
+	case s.inputs.Safe() && s.watchdogMayRestart(m, check, now):
 		// The watchdog has just resumed, which may start the equipment again. Wait for readings that would show such a start.
 		s.report.Safe = false
 		s.equipment = equipment(runtimeapi.EquipmentPending, []string{"the stop is not yet confirmed with a running watchdog"})
@@ -69,17 +67,17 @@ func (m *mode) unverified(check stopCheck) []string {
 }
 
 // describeEquipment returns the state of the equipment for the Unit's status. The first case that applies decides.
-func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
-	a := o.stop.attempt
+func (s *stop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment {
+	a := s.attempt
 	// all also covers the sensors of devices that are out of service or belong to another Unit. If only these are false, the equipment is
 	// Pending while it may still stop, and Unsupervised afterwards.
 	all := summarize(check.trusted)
-	unverified := o.current.unverified(check)
+	unverified := m.unverified(check)
 	hasTime := !check.attemptExpired && !a.lateTakeover
-	mayStillStop := hasTime && len(o.current.skipped) == 0
+	mayStillStop := hasTime && len(m.skipped) == 0
 	awaited := mayStillStop && !all.met
 	switch {
-	case a.notSafe && o.stop.state.Phase() == stopstate.Confirmed:
+	case a.notSafe && s.state.Phase() == stopstate.Confirmed:
 		// A reading of a movement would have ended the confirmation. So values or responses are only missing.
 		return equipment(runtimeapi.EquipmentUnobserved, append(check.messages, check.failures...))
 	case a.notSafe && check.fails():

@@ -106,8 +106,8 @@ func (o *Outputs) update(change func(*mode)) {
 		}
 	}
 	t.followRunOn()
-	o.followStopAttempt(t)
-	o.followCommands(&before, t.now)
+	o.stop.followStopAttempt(t)
+	o.stop.followCommands(m, &before, t.now)
 	t.followCommandedValues()
 	if t.becameActive() {
 		m.inheritPulses(t.now)
@@ -142,7 +142,7 @@ func (t transition) followEpoch(revision int64) {
 
 // followStopAttempt begins, adapts or ends the stop attempt. With each new stop attempt, all safe values are due again. The caller holds
 // the lock.
-func (o *Outputs) followStopAttempt(t transition) {
+func (s *stop) followStopAttempt(t transition) {
 	m := t.after
 	if t.safeValuesBegan() {
 		// Forget what the Outputs have shown in an earlier hold.
@@ -150,21 +150,21 @@ func (o *Outputs) followStopAttempt(t transition) {
 			p.Evidence = stopstate.Evidence{}
 		}
 	}
-	switch previous := o.stop.attempt; {
+	switch previous := s.attempt; {
 	case !m.holds():
 		// There is no stop attempt during a run or a sequence. Safe values can still begin here, if a stop sequence directly follows a hold
 		// sequence.
-		o.stop.attempt = nil
+		s.attempt = nil
 		if t.safeValuesBegan() {
 			m.beginHold()
 		}
 	case previous == nil || t.epochEnded():
 		// The mode has begun to hold, or holds for a new goal.
-		o.stop.attempt = newStopAttempt(m, t.now)
+		s.attempt = newStopAttempt(m, t.now)
 		m.beginHold()
 	case m.Desired.Command != "" && m.Desired.Command != previous.command:
 		// A user has sent another command with the same goal, such as a second HOLD.
-		o.stop.attempt = previous.repeated(m, o.stop.atStandstill(), t.now)
+		s.attempt = previous.repeated(m, s.atStandstill(), t.now)
 		m.beginHold()
 	case t.holdPlanChanged():
 		previous.follow(m, t.now)

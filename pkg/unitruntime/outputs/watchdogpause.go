@@ -22,8 +22,7 @@ const minPause = 2 * time.Second
 
 // followPauses tracks for each device since when its watchdog is paused, and begins a probation when a pause ends. It reports whether any
 // watchdog is paused in a way that a user could end with CLEAR.
-func (o *Outputs) followPauses(now time.Time) (paused bool) {
-	m := &o.current
+func (s *stop) followPauses(m *mode, now time.Time) (paused bool) {
 	stops := m.goal.EndsWithSafeValues() && m.Operates()
 	for _, w := range m.sortedWriters {
 		if !stops || !w.hasWatchdog() {
@@ -35,7 +34,7 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		}
 	}
 	// Do not ask for CLEAR while a CLEAR is being carried out.
-	return paused && !o.stop.state.Clearing()
+	return paused && !s.state.Clearing()
 }
 
 // followPause updates pausedSince for one device with a watchdog. It reports whether the device has a pause that CLEAR could end.
@@ -69,9 +68,8 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 
 // watchdogMayRestart reports whether the readings are too early to show what the equipment does after a pause of its watchdog.
 // If only the expired watchdog has stopped the equipment, the next value starts it again.
-func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
-	m := &o.current
-	probationEnd := o.stop.state.ProbationEnd()
+func (s *stop) watchdogMayRestart(m *mode, check stopCheck, now time.Time) bool {
+	probationEnd := s.state.ProbationEnd()
 	if !now.Before(probationEnd) || !slices.ContainsFunc(m.sortedWriters, (*writer).hasWatchdog) {
 		return false
 	}

@@ -206,8 +206,8 @@ func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.Can
 }
 
 // drained reports whether drivers have no writes of an epoch that has ended. The caller holds the lock.
-func (o *Outputs) drained() bool {
-	for _, w := range o.current.writers {
+func (m *mode) drained() bool {
+	for _, w := range m.writers {
 		if w.sending != nil && w.sending.epoch.ended() {
 			return false
 		}

@@ -101,7 +101,7 @@ func (w *writer) grace(now time.Time, maxAge time.Duration) schedule.Grace {
 		return schedule.GraceOnProbation
 	case now.Before(w.stop.state.TrialEnd()): // The trial is the time for which CLEAR resumes the watchdogs.
 		return schedule.GraceAfterClear
-	case w.isOverdue(now.Add(-maxAge)):
+	case w.stop.isOverdue(&w.current, now.Add(-maxAge)):
 		// The deadline of the stop passed at least maxAge ago, so every valid reading is from after the deadline.
 		return schedule.GraceOver
 	default:

@@ -43,7 +43,9 @@ func (o *Outputs) writeStep(
 }
 
 // sendStep checks the tag and the value of a step, and sends the request r. It sets r.tag, and may clear r.needsLease.
-func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep, r *request) delivery.Result {
+func (o *Outputs) sendStep(
+	ctx context.Context, m *mode, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep, r *request,
+) delivery.Result {
 	t, d, err := m.target(runtimeapi.ParseTagKey(step.Tag))
 	if err != nil {
 		return delivery.Invalid(delivery.ReasonNotWritable, "%w", err)

@@ -48,7 +48,8 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 				t.Fatalf("seed %d: still pending: %+v", seed, h)
 			case result.Write && c.WriteOnce && len(responded) > 0:
 				t.Fatalf("seed %d: a second write: %+v", seed, h)
-			case result.Write && len(responded) > delivery.MaxRewrites && c.Now.Sub(responded[len(responded)-delivery.MaxRewrites]) < delivery.QuietPeriod:
+			case result.Write && len(responded) > delivery.MaxRewrites &&
+				c.Now.Sub(responded[len(responded)-delivery.MaxRewrites]) < delivery.QuietPeriod:
 				t.Fatalf("seed %d: too many writes: %+v", seed, h)
 			case result.Write:
 				lastResponse = pick(ignores(), delivery.NoResponse, pick(refuses(), delivery.Refused, delivery.Accepted))

@@ -249,10 +249,13 @@ func compareOutput(p *Point, c Inputs) safevalue.Comparison {
 	case c.Skipped[p.Tag.TagKey]:
 		// This tag is not written. It counts as safe, so that it does not pause the watchdogs of the device.
 		return safevalue.Comparison{
-			State: safevalue.Unreachable, Safe: true, Problem: delivery.Problem{Reason: runtimeapi.ReasonSkipped, Message: "another tag writes the same output"},
+			State: safevalue.Unreachable, Safe: true,
+			Problem: delivery.Problem{Reason: runtimeapi.ReasonSkipped, Message: "another tag writes the same output"},
 		}
 	case p.Tag.Problem != "":
-		return safevalue.Comparison{State: safevalue.Unreachable, Problem: delivery.Problem{Reason: delivery.ReasonNotWritable, Message: p.Tag.Problem}}
+		return safevalue.Comparison{
+			State: safevalue.Unreachable, Problem: delivery.Problem{Reason: delivery.ReasonNotWritable, Message: p.Tag.Problem},
+		}
 	case c.Service == AwaitingStop:
 		// The device was taken out of service before it had stopped. It still gets its safe values, but the Unit does not wait for it.
 		return withoutSupervision(result)

@@ -67,7 +67,7 @@ func (s *stop) deadline(m *mode) time.Time {
 	return times.Later(deadline, s.previousDeadline)
 }
 
-// isOverdue reports whether deadline has passed at the given time.
+// isOverdue reports whether the deadline has passed at the given time.
 func (s *stop) isOverdue(m *mode, at time.Time) bool {
 	deadline := s.deadline(m)
 	return !deadline.IsZero() && !at.Before(deadline)

@@ -46,7 +46,7 @@ func ProblemOf(err error) Problem {
 	return Problem{Reason: string(driver.ReasonOf(err)), Message: driver.CauseOf(err)}
 }
 
-// Result is the result of a write. err is nil if the device accepted the value.
+// Result is the result of a write. Err is nil if the device accepted the value.
 type Result struct {
 	Response Response
 	Err      error

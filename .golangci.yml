@@ -28,6 +28,7 @@ linters:
       - {path: '(_test\.go$|test/|^hack/|^pkg/testkit/)', linters: [gocyclo, gosec]}
       # Fixtures are no API, and the cases of a table are easier to compare if all name their parameters.
       - {path: '(_test\.go$|test/)', linters: [revive], text: '^(exported|unused-parameter):'}
+      - {path: '_test\.go$', linters: [revive], text: '^dot-imports:', source: runtimetest} # nearly each line uses this fixture
       # The comments of enum values have the form "Name: meaning". They become the lists in the API reference.
       - {path: '^apis/', linters: [revive], text: '^exported: comment on exported const', source: '^\s*// \w+: '}
       - {path: '^apis/', linters: [revive], text: '^var-naming: .* SetDefaults_'} # defaulter-gen finds functions by this prefix

@@ -94,6 +94,10 @@ func rules() []rule {
 		{path: "pkg/podapi/runtimeclient", imports: plantFloor, kubernetes: true},
 		{path: "pkg/ioprobe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
 		{path: "pkg/unitruntime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
+		{
+			path:    "pkg/unitruntime/internal/runtimetest",
+			imports: append([]string{"pkg/testkit"}, plantFloor...), program: "cmd/unit-runtime", kubernetes: true,
+		},
 		{path: outputs + "/statefile", imports: append([]string{"pkg/podapi"}, types...), program: "cmd/unit-runtime", kubernetes: true},
 		pure("delivery"),
 		pure("safevalue", "delivery"),

@@ -1,9 +1,7 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,105 +13,94 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // limited returns the entry of a tag with an alarm above 80.
 func limited(key, more string) string {
-	return tagEntry(key, "io", `"unit":"bar","alarm":{"high":80,"delay":"10s","priority":"Low","instruction":"close V7"`+more+`}`)
+	return TagEntry(key, "io", `"unit":"bar","alarm":{"high":80,"delay":"10s","priority":"Low","instruction":"close V7"`+more+`}`)
 }
 
-func activeAlarms(r runtimeapi.ReportedState) []runtimeapi.Alarm {
-	return slices.DeleteFunc(slices.Clone(r.Alarms), func(a runtimeapi.Alarm) bool { return !a.Active() })
-}
-
-// alarmsOf returns the summaries and ages of the active alarms.
-func alarmsOf(r runtimeapi.ReportedState) string {
-	var all []string
-	for _, a := range activeAlarms(r) {
-		all = append(all, fmt.Sprintf("%s for %s", a.Summary, r.Runtime.Time.Sub(a.Since).Round(time.Second)))
-	}
-	return strings.Join(all, ", ")
-}
-
-func (s *site) resumeAlarms(previous ...runtimeapi.Alarm) *wire.Error {
+func resumeAlarms(s *Site, previous ...runtimeapi.Alarm) *wire.Error {
 	return s.PutAlarms(runtimeapi.StoredAlarms{Previous: previous})
 }
 
-func (s *site) wantAlarms(want string) {
-	s.t.Helper()
-	assert.Equal(s.t, want, alarmsOf(s.ReportedState()))
+func wantAlarms(s *Site, want string) {
+	s.T.Helper()
+	assert.Equal(s.T, want, AlarmsOf(s.ReportedState()))
 }
 
 // Req: U-02
 func TestAlarmsOfReportedState(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		d := s.device("uid-io")
-		set := func(value any) { d.with(func(d *fakeDevice) { d.values["p"] = value }) }
+	Bubble(t, func(t *testing.T, s *Site) {
+		d := s.Device("uid-io")
+		set := func(value any) { d.With(func(d *FakeDevice) { d.Values["p"] = value }) }
 		set(int16(81))
 		apply := func(more string) {
-			s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", more)))
+			s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, limited("m/p", more)))
 		}
 		apply("")
-		after(9 * time.Second)
-		s.wantAlarms("")
-		after(3 * time.Second)
-		s.wantAlarms("m/p is above 80 bar for 12s")
+		After(9 * time.Second)
+		wantAlarms(s, "")
+		After(3 * time.Second)
+		wantAlarms(s, "m/p is above 80 bar for 12s")
 
 		// A value of Bad quality does not end an alarm.
-		d.with(func(d *fakeDevice) {
-			d.refused["p"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
-			d.values["p"] = int16(50)
+		d.With(func(d *FakeDevice) {
+			d.Refused["p"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
+			d.Values["p"] = int16(50)
 		})
-		after(time.Minute)
+		After(time.Minute)
 		both := s.ReportedState().Alarms
 		require.Len(t, both, 2)
-		assert.Contains(t, alarmsOf(s.ReportedState()), "m/p is above 80 bar for 1m12s, m/p has no valid value")
-		d.cut()
-		after(time.Minute)
+		assert.Contains(t, AlarmsOf(s.ReportedState()), "m/p is above 80 bar for 1m12s, m/p has no valid value")
+		d.Cut()
+		After(time.Minute)
 		assert.Equal(t, both, s.ReportedState().Alarms)
-		d.with(func(d *fakeDevice) {
-			d.link = nil
-			d.refused = map[string]*driver.Error{}
+		d.With(func(d *FakeDevice) {
+			d.Link = nil
+			d.Refused = map[string]*driver.Error{}
 		})
-		after(time.Minute)
-		s.wantAlarms("")
+		After(time.Minute)
+		wantAlarms(s, "")
 
 		// New limits decide at once if the value is inside them.
 		set(int16(85))
-		after(20 * time.Second)
+		After(20 * time.Second)
 		apply(`,"low":2`)
-		after(2 * time.Second)
-		s.wantAlarms("m/p is above 80 bar for 22s")
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", `"alarm":{"high":90}`)))
-		after(2 * time.Second)
-		s.wantAlarms("")
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", `"alarm":{"high":84,"delay":"0s"}`)))
-		after(2 * time.Second)
-		s.wantAlarms("m/p is above 84 for 2s")
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", "")))
-		after(2 * time.Second)
-		s.wantAlarms("")
+		After(2 * time.Second)
+		wantAlarms(s, "m/p is above 80 bar for 22s")
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/p", "io", `"alarm":{"high":90}`)))
+		After(2 * time.Second)
+		wantAlarms(s, "")
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/p", "io", `"alarm":{"high":84,"delay":"0s"}`)))
+		After(2 * time.Second)
+		wantAlarms(s, "m/p is above 84 for 2s")
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/p", "io", "")))
+		After(2 * time.Second)
+		wantAlarms(s, "")
 	})
 }
 
 // Req: U-02
 func TestAlarmWhileRunning(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		s.device("uid-io").values["p"] = int16(81)
-		s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", `,"when":"Running"`)))
-		s.putState(1, isa88.Idle, "")
-		after(time.Minute)
-		s.wantAlarms("")
-		s.putState(2, isa88.Running, "")
-		after(9 * time.Second)
-		s.wantAlarms("")
-		after(3 * time.Second)
-		s.wantAlarms("m/p is above 80 bar for 12s")
-		s.putState(3, isa88.Holding, "1")
-		after(watchPeriod)
-		s.wantAlarms("")
-		after(time.Minute)
-		s.wantAlarms("")
+	Bubble(t, func(t *testing.T, s *Site) {
+		s.Device("uid-io").Values["p"] = int16(81)
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, limited("m/p", `,"when":"Running"`)))
+		s.PutState(1, isa88.Idle, "")
+		After(time.Minute)
+		wantAlarms(s, "")
+		s.PutState(2, isa88.Running, "")
+		After(9 * time.Second)
+		wantAlarms(s, "")
+		After(3 * time.Second)
+		wantAlarms(s, "m/p is above 80 bar for 12s")
+		s.PutState(3, isa88.Holding, "1")
+		After(unitruntime.WatchPeriod)
+		wantAlarms(s, "")
+		After(time.Minute)
+		wantAlarms(s, "")
 	})
 }
 
@@ -135,14 +122,14 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 		{"the Unit is held", 81, 0, isa88.Held, "", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				s.device("uid-io").values["p"] = tc.value
+			Bubble(t, func(t *testing.T, s *Site) {
+				s.Device("uid-io").Values["p"] = tc.value
 				when := ""
 				if tc.state == isa88.Held {
 					when = `,"when":"Running"`
 				}
-				s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", when)))
-				after(tc.measured)
+				s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, limited("m/p", when)))
+				After(tc.measured)
 				previous := []runtimeapi.Alarm{
 					{
 						TagKey:      runtimeapi.TagKey{ControlModule: "m", Name: "p"},
@@ -154,16 +141,16 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 					},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Summary: "above 1"},
 				}
-				assert.NotNil(t, s.resumeAlarms(previous...), "a standby runtime")
-				assert.False(t, s.putState(1, tc.state, "").AlarmsKnown, "before it has the stored alarms")
-				require.Nil(t, s.resumeAlarms(previous...))
+				assert.NotNil(t, resumeAlarms(s, previous...), "a standby runtime")
+				assert.False(t, s.PutState(1, tc.state, "").AlarmsKnown, "before it has the stored alarms")
+				require.Nil(t, resumeAlarms(s, previous...))
 				assert.True(t, s.ReportedState().AlarmsKnown)
-				after(time.Second)
-				s.wantAlarms(tc.first)
-				after(14 * time.Second)
+				After(time.Second)
+				wantAlarms(s, tc.first)
+				After(14 * time.Second)
 				// The stored alarms may be older than the decision of the runtime.
-				require.Nil(t, s.resumeAlarms(previous...))
-				s.wantAlarms(tc.later)
+				require.Nil(t, resumeAlarms(s, previous...))
+				wantAlarms(s, tc.later)
 			})
 		})
 	}
@@ -171,20 +158,20 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 
 // Req: U-02
 func TestReportedAlarmsAreLimited(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		d := s.device("uid-io")
+	Bubble(t, func(t *testing.T, s *Site) {
+		d := s.Device("uid-io")
 		var tags []string
 		for i := range 100 {
 			name := fmt.Sprintf("t%02d", i)
-			d.values[name] = int16(81)
-			tags = append(tags, tagEntry("m/"+name, "io", fmt.Sprintf(`"alarm":{"high":80,"delay":"0s","priority":%q}`,
+			d.Values[name] = int16(81)
+			tags = append(tags, TagEntry("m/"+name, "io", fmt.Sprintf(`"alarm":{"high":80,"delay":"0s","priority":%q}`,
 				[]v1alpha1.AlarmPriority{v1alpha1.AlarmLow, v1alpha1.AlarmMedium, v1alpha1.AlarmHigh}[i%3])))
 		}
-		d.values["t50"] = int16(0)
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
-		after(5 * time.Second)
-		d.with(func(d *fakeDevice) { d.values["t50"] = int16(81) })
-		after(5 * time.Second)
+		d.Values["t50"] = int16(0)
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, tags...))
+		After(5 * time.Second)
+		d.With(func(d *FakeDevice) { d.Values["t50"] = int16(81) })
+		After(5 * time.Second)
 		reported := s.ReportedState()
 		require.Len(t, reported.Alarms, runtimeapi.MaxAlarms, "want 32 of 100")
 		require.Equal(t, 100, reported.AlarmCount)
@@ -206,42 +193,42 @@ func TestReportedAlarmsAreLimited(t *testing.T) {
 
 // Req: U-02
 func TestChatteringValueIsReportedOncePerSecond(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		d := s.device("uid-io")
-		d.values["p"] = true
-		s.apply(configFile([]string{moduleEntry("io", 1)},
-			tagEntry("m/p", "io", `"period":"100ms","alarm":{"in":["true"],"instruction":"r"}`)))
-		s.putState(1, isa88.Idle, "")
+	Bubble(t, func(t *testing.T, s *Site) {
+		d := s.Device("uid-io")
+		d.Values["p"] = true
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)},
+			TagEntry("m/p", "io", `"period":"100ms","alarm":{"in":["true"],"instruction":"r"}`)))
+		s.PutState(1, isa88.Idle, "")
 		changes := 0
 		last := ""
 		for i := range 1000 {
-			d.with(func(d *fakeDevice) { d.values["p"] = i%3 == 0 })
-			after(100 * time.Millisecond)
-			if now := inJSON(s.ReportedState().Alarms); now != last {
+			d.With(func(d *FakeDevice) { d.Values["p"] = i%3 == 0 })
+			After(100 * time.Millisecond)
+			if now := InJSON(s.ReportedState().Alarms); now != last {
 				changes = changes + 1
 				last = now
 			}
 		}
 		assert.GreaterOrEqual(t, changes, 10, "want at most once a second")
 		assert.LessOrEqual(t, changes, 101)
-		d.with(func(d *fakeDevice) { d.values["p"] = true })
-		after(2 * time.Second)
-		s.wantAlarms("m/p is true for 2s")
+		d.With(func(d *FakeDevice) { d.Values["p"] = true })
+		After(2 * time.Second)
+		wantAlarms(s, "m/p is true for 2s")
 	})
 }
 
 // Req: R-05
 func TestEachLimitIsAnAlarm(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
+	Bubble(t, func(t *testing.T, s *Site) {
 		apply := func(high int, todo string) {
-			s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", fmt.Sprintf(
+			s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/p", "io", fmt.Sprintf(
 				`"alarm":{"lowLow":5,"low":10,"high":%d,"highHigh":90,"delay":"0s","priority":"Medium","instruction":%q,"perLimit":[`+
 					`{"limit":"HighHigh","priority":"High","instruction":"stop"},{"limit":"LowLow","instruction":"fill"}]}`, high, todo))))
 		}
 		measure := func(value int16) (texts []string) {
-			s.device("uid-io").with(func(d *fakeDevice) { d.values["p"] = value })
-			after(3 * time.Second)
-			for _, a := range activeAlarms(s.ReportedState()) {
+			s.Device("uid-io").With(func(d *FakeDevice) { d.Values["p"] = value })
+			After(3 * time.Second)
+			for _, a := range ActiveAlarms(s.ReportedState()) {
 				texts = append(texts, fmt.Sprintf("%s %s, %s: %s", a.Limit, a.Summary, a.Priority, a.Instruction))
 			}
 			return texts
@@ -263,22 +250,22 @@ func TestEachLimitIsAnAlarm(t *testing.T) {
 
 // Req: R-05
 func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		d := s.runWith(moduleEntry("io", 1), output("pump", `,"onDifference":"Report"`), output("fan", ""))
+	Bubble(t, func(t *testing.T, s *Site) {
+		d := s.RunWith(ModuleEntry("io", 1), OutputEntry("pump", `,"onDifference":"Report"`), OutputEntry("fan", ""))
 		previous := func(name string) runtimeapi.Alarm {
 			return runtimeapi.Alarm{
 				TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Reason: v1alpha1.ReasonValueLost,
 				Summary: "m/" + name + " previous", Since: time.Now().Add(-time.Hour),
 			}
 		}
-		require.Nil(t, s.resumeAlarms(previous("fan"), previous("pump")))
-		s.wantAlarms("m/fan previous for 1h0m0s, m/pump previous for 1h0m0s")
+		require.Nil(t, resumeAlarms(s, previous("fan"), previous("pump")))
+		wantAlarms(s, "m/fan previous for 1h0m0s, m/pump previous for 1h0m0s")
 		since := s.ReportedState().Alarms[1].Since
-		_, refusal := s.write("m/pump", "40")
+		_, refusal := s.WriteTag("m/pump", "40")
 		require.Nil(t, refusal)
-		d.with(func(d *fakeDevice) { d.values["pump"] = int16(100) })
-		after(time.Minute)
-		alarms := activeAlarms(s.ReportedState())
+		d.With(func(d *FakeDevice) { d.Values["pump"] = int16(100) })
+		After(time.Minute)
+		alarms := ActiveAlarms(s.ReportedState())
 		require.Len(t, alarms, 1, "the cause of the other one is gone")
 		assert.Contains(t, alarms[0].Summary, "has lost its value")
 		assert.Equal(t, since, alarms[0].Since)
@@ -288,12 +275,12 @@ func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 // Req: R-07
 func TestLateHandoverLosesNoAlarm(t *testing.T) {
 	for _, previousKnew := range []bool{false, true} {
-		bubble(t, func(t *testing.T, s *site) {
-			io := s.device("uid-io")
-			io.values["p"] = int16(81)
-			s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", "")))
-			after(5 * time.Second)
-			s.putState(1, isa88.Running, "")
+		Bubble(t, func(t *testing.T, s *Site) {
+			io := s.Device("uid-io")
+			io.Values["p"] = int16(81)
+			s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, limited("m/p", "")))
+			After(5 * time.Second)
+			s.PutState(1, isa88.Running, "")
 			var previous []runtimeapi.Alarm
 			if previousKnew {
 				previous = []runtimeapi.Alarm{{
@@ -301,11 +288,11 @@ func TestLateHandoverLosesNoAlarm(t *testing.T) {
 					Occurrence: "old-1.1", Since: time.Now().Add(-time.Hour),
 				}}
 			}
-			after(20 * time.Second)
-			io.with(func(d *fakeDevice) { d.values["p"] = int16(50) })
-			after(20 * time.Second)
-			require.Nil(t, s.resumeAlarms(previous...))
-			after(20 * time.Second)
+			After(20 * time.Second)
+			io.With(func(d *FakeDevice) { d.Values["p"] = int16(50) })
+			After(20 * time.Second)
+			require.Nil(t, resumeAlarms(s, previous...))
+			After(20 * time.Second)
 			var actions []string
 			for _, e := range s.Events(runtimeapi.EventCursor{}).Events {
 				if e.Type == v1alpha1.RecordAlarm {
@@ -319,29 +306,29 @@ func TestLateHandoverLosesNoAlarm(t *testing.T) {
 
 // Req: S-16
 func TestEditedHelpTextsDisturbNoRun(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		d := s.device("uid-io")
-		d.set("p", int16(81))
-		d.set("pump", int16(5))
-		s.switchedOn("pump", "5")
+	Bubble(t, func(t *testing.T, s *Site) {
+		d := s.Device("uid-io")
+		d.Set("p", int16(81))
+		d.Set("pump", int16(5))
+		s.SwitchedOn("pump", "5")
 		apply := func(text string) {
 			alarm := fmt.Sprintf(`"description":%[1]q,"alarm":{"high":80,"delay":"10s","summary":%[1]q,"instruction":%[1]q}`, text)
-			s.apply(configFile([]string{moduleEntry("io", 1)}, output("pump", ""), tagEntry("m/p", "io", alarm)))
+			s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, OutputEntry("pump", ""), TagEntry("m/p", "io", alarm)))
 		}
 		// readsDuring applies a text in each of 15 seconds.
 		readsDuring := func(text func(second int) string) (reads int) {
-			d.with(func(d *fakeDevice) { d.reads = 0 })
+			d.With(func(d *FakeDevice) { d.Reads = 0 })
 			for second := range 15 {
 				apply(text(second))
-				after(time.Second)
+				After(time.Second)
 			}
-			d.with(func(d *fakeDevice) { reads = d.reads })
+			d.With(func(d *FakeDevice) { reads = d.Reads })
 			return reads
 		}
 		apply("first")
-		s.putState(1, isa88.Running, "")
-		defer s.keepAlive()()
-		after(2300 * time.Millisecond)
+		s.PutState(1, isa88.Running, "")
+		defer s.KeepAlive()()
+		After(2300 * time.Millisecond)
 
 		reads := readsDuring(func(second int) string { return fmt.Sprint("draft ", second) })
 		before := s.ReportedState()
@@ -354,6 +341,6 @@ func TestEditedHelpTextsDisturbNoRun(t *testing.T) {
 		assert.Equal(t, "last", edited.Alarms[0].Instruction)
 		assert.Equal(t, before.HoldPlan, edited.HoldPlan)
 		assert.Nil(t, edited.LocalDecision)
-		assert.Empty(t, d.writes())
+		assert.Empty(t, d.Writes())
 	})
 }

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"fmt"
@@ -11,7 +11,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 const (
@@ -41,8 +43,8 @@ func BenchmarkReload(b *testing.B) {
 				`{"controlModule":"m%d","name":"t%d","ioModule":"d%d",%s,"access":"ReadWrite","safeValue":"0"}`, i, j, i, tag(j)))
 		}
 	}
-	file := []byte(configFile(modules, tags...))
-	r := New(Options{
+	file := []byte(ConfigFile(modules, tags...))
+	r := unitruntime.New(unitruntime.Options{
 		Open: func(m config.Module) (driver.Device, error) {
 			return device.NewDrivers(device.DialAll(nil), nil, "", 1).Open(m.Spec)
 		},

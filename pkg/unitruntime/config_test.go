@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"fmt"
@@ -11,13 +11,14 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // Req: P-14
 func TestParseConfig(t *testing.T) {
-	c, err := config.Parse([]byte(configFile(
+	c, err := config.Parse([]byte(ConfigFile(
 		[]string{
-			moduleEntry("io", 3,
+			ModuleEntry("io", 3,
 				`{"protocol":"modbus","modbus":{"endpoint":"tcp://h:1"},"channels":[{"name":"x","address":"level","dataType":"float32",`+
 					`"wordOrder":"CDAB"}]}`),
 			`{"name":"new","uid":"n","generation":1,"spec":{"protocol":"modbus"},"via":{"address":""}}`,
@@ -25,10 +26,10 @@ func TestParseConfig(t *testing.T) {
 			`{"name":"shared","uid":"u","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://h:1"}},` +
 				`"via":{"address":"127.0.0.1:9443"}}`,
 		},
-		tagEntry("b/level", "io", ""),
-		tagEntry("a/set", "io",
+		TagEntry("b/level", "io", ""),
+		TagEntry("a/set", "io",
 			`"dataType":"int16","access":"ReadWrite","period":"250ms","scaling":{"factor":0.1},"unit":"bar","safeValue":"0"`),
-		tagEntry("a/elsewhere", "nowhere", ""),
+		TagEntry("a/elsewhere", "nowhere", ""),
 	)))
 	require.NoError(t, err)
 	require.Equal(t, "mixer", c.Unit.Name)
@@ -83,7 +84,7 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			parsed, err := config.Parse(
-				[]byte(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/bad", "io", c.more), tagEntry("m/good", "io", ""))))
+				[]byte(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/bad", "io", c.more), TagEntry("m/good", "io", ""))))
 			require.NoError(t, err)
 			bad := parsed.Tags[0]
 			good := parsed.Tags[1]
@@ -101,10 +102,10 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 		{"no spec", `{"name":"io","uid":"u","generation":1}`, "spec is missing"},
 		{"a timeout that is too long", `{"name":"io","uid":"u","generation":1,"spec":{"protocol":"modbus","probe":{"timeout":"31s"}}}`,
 			"at most"},
-		{"named twice", moduleEntry("io", 1) + "," + moduleEntry("io", 2), "two IOModules"},
+		{"named twice", ModuleEntry("io", 1) + "," + ModuleEntry("io", 2), "two IOModules"},
 	} {
 		t.Run("module: "+c.name, func(t *testing.T) {
-			parsed, err := config.Parse([]byte(configFile([]string{c.module, moduleEntry("other", 1)})))
+			parsed, err := config.Parse([]byte(ConfigFile([]string{c.module, ModuleEntry("other", 1)})))
 			require.NoError(t, err)
 			e := parsed.Modules["io"].Err
 			require.NotNil(t, e)
@@ -113,7 +114,7 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 		})
 	}
 	parsed, err := config.Parse(
-		[]byte(configFile([]string{`{"uid":"u"}`}, `{"name":"x"}`, `7`, tagEntry("m/a", "io", ""), tagEntry("m/a", "io", ""))))
+		[]byte(ConfigFile([]string{`{"uid":"u"}`}, `{"name":"x"}`, `7`, TagEntry("m/a", "io", ""), TagEntry("m/a", "io", ""))))
 	require.NoError(t, err)
 	assert.Error(t, parsed.NotUnderstood)
 	require.Len(t, parsed.Tags, 1)
@@ -124,8 +125,8 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 func TestParseConfigRejectsInvalidFiles(t *testing.T) {
 	for name, file := range map[string]string{
 		"empty file":               "",
-		"truncated file":           configFile(nil)[:20],
-		"two documents":            configFile(nil) + configFile(nil),
+		"truncated file":           ConfigFile(nil)[:20],
+		"two documents":            ConfigFile(nil) + ConfigFile(nil),
 		"no unit":                  `{"modules":[],"tags":[]}`,
 		"a unit without a uid":     `{"unit":{"name":"a"},"modules":[],"tags":[]}`,
 		"no modules":               `{"unit":{"name":"a","uid":"b"},"tags":[]}`,
@@ -140,7 +141,7 @@ func TestParseConfigRejectsInvalidFiles(t *testing.T) {
 
 func FuzzConfigFilesNeverPanic(f *testing.F) {
 	f.Add([]byte(
-		configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"scaling":{"factor":0.1},"safeValue":"0","access":"Write"`))))
+		ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/a", "io", `"scaling":{"factor":0.1},"safeValue":"0","access":"Write"`))))
 	f.Add([]byte(`{"unit":{"name":"a","uid":"b"},"modules":[{"name":"x","via":{}},null,7],"tags":[null,{"name":"x","controlModule":"y",` +
 		`"period":1}]}`))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"strings"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // Req: S-05, P-16b
@@ -56,22 +58,22 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 		{name: "inactive without the server", state: isa88.Idle, serverDown: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
+			Bubble(t, func(t *testing.T, s *Site) {
 				stop := func() {}
-				io, drive := plant(s)
+				io, drive := Plant(s)
 				if c.state != "" {
-					stop = s.keepAlive()
-					s.putState(1, c.state, "")
+					stop = s.KeepAlive()
+					s.PutState(1, c.state, "")
 				}
-				after(2 * time.Second)
+				After(2 * time.Second)
 				if c.serverDown {
 					stop()
-					after(runtimeapi.ContactTimeout + time.Second)
+					After(runtimeapi.ContactTimeout + time.Second)
 				} else {
 					defer stop()
 				}
 				if c.deviceLost {
-					drive.cut()
+					drive.Cut()
 				}
 				began := time.Now()
 				ended := make(chan time.Time, 1)
@@ -80,24 +82,25 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 					ended <- time.Now()
 				}()
 				if c.then != "" {
-					after(5 * time.Second)
-					s.putState(2, c.then, "")
+					After(5 * time.Second)
+					s.PutState(2, c.then, "")
 				}
 				for len(ended) == 0 {
 					if !c.serverDown {
-						s.takeEvents()
+						s.TakeEvents()
 					}
-					after(watchPeriod / 5)
+					After(unitruntime.WatchPeriod / 5)
 				}
 				took := (<-ended).Sub(began)
 				assert.GreaterOrEqual(t, took, c.least)
-				assert.LessOrEqual(t, took, c.most+2*watchPeriod+reportDelay)
-				assert.Equal(t, s.outputs.IsActiveRuntime(), s.ReportedState().SteppedDown, "the next runtime need not wait for the lease")
+				assert.LessOrEqual(t, took, c.most+2*unitruntime.WatchPeriod+unitruntime.ReportDelay)
+				assert.Equal(t, s.Outputs().IsActiveRuntime(), s.ReportedState().SteppedDown,
+					"the next runtime need not wait for the lease")
 				want := ""
 				if c.written {
-					want = ioHolds
+					want = IoHolds
 				}
-				assert.Equal(t, want, io.writes())
+				assert.Equal(t, want, io.Writes())
 			})
 		})
 	}
@@ -105,13 +108,13 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 
 // Req: S-05
 func TestReplacedUnitGetsItsSafeValues(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		io, _ := plant(s)
-		s.putState(1, isa88.Running, "")
-		after(2 * time.Second)
-		s.apply(strings.Replace(plantConfig(), "unit-1", "unit-2", 1))
+	Bubble(t, func(t *testing.T, s *Site) {
+		io, _ := Plant(s)
+		s.PutState(1, isa88.Running, "")
+		After(2 * time.Second)
+		s.Configure(strings.Replace(PlantConfig(), "unit-1", "unit-2", 1))
 		s.AwaitEnd(t.Context())
-		assert.Equal(t, ioHolds, io.writes())
+		assert.Equal(t, IoHolds, io.Writes())
 	})
 }
 
@@ -120,11 +123,11 @@ func TestReplacedUnitGetsItsSafeValues(t *testing.T) {
 // Req: R-07, S-21
 func TestRuntimeWithSlowDeviceReportsItsEnd(t *testing.T) {
 	for delay := 100 * time.Millisecond; delay < time.Second; delay += 200 * time.Millisecond {
-		bubble(t, func(t *testing.T, s *site) {
-			io, _ := plant(s)
-			io.with(func(d *fakeDevice) { d.closeDelay = delay })
-			s.putState(1, isa88.Held, "e")
-			after(time.Minute)
+		Bubble(t, func(t *testing.T, s *Site) {
+			io, _ := Plant(s)
+			io.With(func(d *FakeDevice) { d.CloseDelay = delay })
+			s.PutState(1, isa88.Held, "e")
+			After(time.Minute)
 			s.AwaitEnd(t.Context())
 			assert.True(t, s.ReportedState().SteppedDown, "the device closes in %s", delay)
 		})

@@ -22,7 +22,7 @@ func (r *Runtime) Events(cursor runtimeapi.EventCursor) runtimeapi.EventList {
 func (r *Runtime) awaitHandover(ctx context.Context) {
 	deadline := r.options.Clock.Now().Add(handoverTime)
 	for r.events.State() == runtimeapi.EventsWaiting && r.options.Clock.Now().Before(deadline) {
-		if r.outputs.SinceDesiredState() > runtimeapi.ContactTimeout || !notify.Wait(ctx, r.options.Clock, watchPeriod, nil) {
+		if r.outputs.SinceDesiredState() > runtimeapi.ContactTimeout || !notify.Wait(ctx, r.options.Clock, WatchPeriod, nil) {
 			return
 		}
 	}

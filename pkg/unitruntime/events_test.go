@@ -1,9 +1,8 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,47 +12,31 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 func withRunID(d *runtimeapi.DesiredState) { d.Run = &v1alpha1.UnitRun{ID: "run"} }
 
-// takeEvents confirms all events, and returns those that are not about gaps or alarms.
-func (s *site) takeEvents() (lines []string, all []runtimeapi.Event) {
-	for list := s.Events(runtimeapi.EventCursor{}); len(list.Events) > 0; list = s.Events(list.Next) {
-		for _, e := range list.Events {
-			if e.Type == v1alpha1.RecordGap || e.Type == v1alpha1.RecordAlarm {
-				continue
-			}
-			line := fmt.Sprintf("%s/%s %s %s", e.Type, e.Action, e.Subject, e.Outcome)
-			for _, change := range e.Changes {
-				line += " " + change.Field + "=" + change.To
-			}
-			lines = append(lines, strings.Join(strings.Fields(line), " "))
-			all = append(all, e)
-		}
-	}
-	return lines, all
-}
-
 // Req: R-07
 func TestLaterCommandsAddNothingToAFinishedRun(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		s.equip(`"sequences":{"reset":[`+write("command", "2")+`],"stop":`+closeGently+`}`, time.Second)
+	Bubble(t, func(t *testing.T, s *Site) {
+		s.Equip(`"sequences":{"reset":[`+WriteStep("command", "2")+`],"stop":`+CloseGently+`}`, time.Second)
 		finished := func(d *runtimeapi.DesiredState) {
 			withRunID(d)
 			d.RunFinished = true
 		}
-		s.next(isa88.Running, withRunID)
-		s.next(isa88.Stopping, withRunID)
-		after(time.Minute)
-		s.next(isa88.Stopped, finished)
-		after(2 * time.Minute)
-		s.takeEvents()
+		s.Next(isa88.Running, withRunID)
+		s.Next(isa88.Stopping, withRunID)
+		After(time.Minute)
+		s.Next(isa88.Stopped, finished)
+		After(2 * time.Minute)
+		s.TakeEvents()
 		for _, state := range []isa88.State{isa88.Resetting, isa88.Aborting} {
-			s.next(state, finished)
-			after(time.Minute)
+			s.Next(state, finished)
+			After(time.Minute)
 		}
-		lines, all := s.takeEvents()
+		lines, all := s.TakeEvents()
 		require.NotEmpty(t, all)
 		for i, event := range all {
 			assert.Empty(t, event.RunID, lines[i])
@@ -63,18 +46,18 @@ func TestLaterCommandsAddNothingToAFinishedRun(t *testing.T) {
 
 // Req: R-07, E-08
 func TestFailedStopBelongsToItsFinishedRun(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		s.runAway(`"safeWithin":"8s"`, tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false"`))
+	Bubble(t, func(t *testing.T, s *Site) {
+		s.RunAway(`"safeWithin":"8s"`, TagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false"`))
 		finished := func(d *runtimeapi.DesiredState) {
 			withRunID(d)
 			d.RunFinished = true
 		}
-		s.next(isa88.Stopped, finished)
-		after(time.Minute)
-		s.next(isa88.Stopped, finished, cleared(s.ReportedState().FailedStop))
-		after(2 * time.Minute)
+		s.Next(isa88.Stopped, finished)
+		After(time.Minute)
+		s.Next(isa88.Stopped, finished, Cleared(s.ReportedState().FailedStop))
+		After(2 * time.Minute)
 		var runs []string
-		_, all := s.takeEvents()
+		_, all := s.TakeEvents()
 		for _, event := range all {
 			if event.Action == v1alpha1.ReasonStopFailed {
 				runs = append(runs, event.RunID)
@@ -86,16 +69,16 @@ func TestFailedStopBelongsToItsFinishedRun(t *testing.T) {
 
 // Req: R-07
 func TestRunIsRecordedWithoutTheServer(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		sequences := `"sequences":{"start":[` + write("command", "2") + `],"stop":` + closeGently + `}`
-		plc := s.equip(`"completeWhen":{"tag":"m/flow","above":7},`+sequences, time.Second)
-		s.next(isa88.Starting, withRunID)
-		after(time.Minute)
-		plc.set("flow", uint16(8))
-		after(2 * time.Second)
-		plc.set("level", uint16(51))
-		after(time.Minute)
-		lines, all := s.takeEvents()
+	Bubble(t, func(t *testing.T, s *Site) {
+		sequences := `"sequences":{"start":[` + WriteStep("command", "2") + `],"stop":` + CloseGently + `}`
+		plc := s.Equip(`"completeWhen":{"tag":"m/flow","above":7},`+sequences, time.Second)
+		s.Next(isa88.Starting, withRunID)
+		After(time.Minute)
+		plc.Set("flow", uint16(8))
+		After(2 * time.Second)
+		plc.Set("level", uint16(51))
+		After(time.Minute)
+		lines, all := s.TakeEvents()
 		require.Len(t, lines, 6)
 		assert.Equal(t, []string{
 			"Step/start m/command Done m/command=2",
@@ -116,23 +99,23 @@ func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
 		offset := time.Duration(random.IntN(1000)) * time.Millisecond
 		apart := time.Duration(1+random.IntN(2500)) * time.Millisecond
 		delay := time.Duration(random.IntN(2)) * time.Second
-		bubble(t, func(t *testing.T, s *site) {
+		Bubble(t, func(t *testing.T, s *Site) {
 			logic := fmt.Sprintf(`"interlocks":[{"name":"later","tag":"m/flow","above":7,"for":%q},`+
 				`{"name":"earlier","tag":"m/level","above":90,"for":%[1]q}]`, delay)
-			plc := s.equip(logic, time.Second)
-			s.next(isa88.Running)
-			after(offset)
+			plc := s.Equip(logic, time.Second)
+			s.Next(isa88.Running)
+			After(offset)
 			began := time.Now()
-			plc.set("level", uint16(93))
-			after(apart)
-			plc.set("flow", uint16(8))
-			after(5 * time.Second)
+			plc.Set("level", uint16(93))
+			After(apart)
+			plc.Set("flow", uint16(8))
+			After(5 * time.Second)
 			trips := s.ReportedState().Interlocks
 			require.Len(t, trips, 2)
 			assert.False(t, trips[0].Simultaneous)
 			assert.True(t, trips[0].Name == "earlier" || trips[1].Simultaneous, "%s apart", apart)
 			assert.False(t, trips[1].Simultaneous && apart > 2*time.Second, "%s apart", apart)
-			_, all := s.takeEvents()
+			_, all := s.TakeEvents()
 			for _, e := range all {
 				if e.Subject == "earlier" {
 					assert.WithinRange(t, e.At, began, began.Add(time.Second))
@@ -144,13 +127,13 @@ func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
 
 // Req: R-07
 func TestLocalDecisionKeepsInterlocksThatItDisarms(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(`"interlocks":[{"name":"a","tag":"m/flow","above":7,"armed":"Running"},`+
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := s.Equip(`"interlocks":[{"name":"a","tag":"m/flow","above":7,"armed":"Running"},`+
 			`{"name":"b","tag":"m/level","above":90,"armed":"Running"}]`, time.Second)
-		s.next(isa88.Running)
-		after(1500 * time.Millisecond)
-		plc.with(func(f *fakeDevice) { f.values["level"], f.values["flow"] = uint16(93), uint16(8) })
-		after(2 * time.Second)
+		s.Next(isa88.Running)
+		After(1500 * time.Millisecond)
+		plc.With(func(f *FakeDevice) { f.Values["level"], f.Values["flow"] = uint16(93), uint16(8) })
+		After(2 * time.Second)
 		causes := s.ReportedState().LocalDecision.Causes
 		require.Len(t, causes, 2)
 		assert.True(t, causes[1].Simultaneous)
@@ -159,45 +142,46 @@ func TestLocalDecisionKeepsInterlocksThatItDisarms(t *testing.T) {
 
 // Req: R-07
 func TestNextRuntimeDoesNotRepeatATrip(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"for":"8s"}]`, time.Second)
-		plc.set("level", uint16(93))
-		after(10 * time.Second)
-		lines, _ := s.takeEvents()
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := s.Equip(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"for":"8s"}]`, time.Second)
+		plc.Set("level", uint16(93))
+		After(10 * time.Second)
+		lines, _ := s.TakeEvents()
 		assert.Equal(t, []string{"Interlock/Tripped overfill"}, lines)
 		previous := &runtimeapi.PreviousProgress{Progress: s.ReportedState().Progress}
-		s.state += "+"
-		s.pod += "+"
-		s.restartProgram()
-		s.next(isa88.Idle, func(d *runtimeapi.DesiredState) { d.Previous = previous })
-		after(time.Minute)
-		plc.set("level", uint16(50))
-		after(2 * time.Second)
-		lines, _ = s.takeEvents()
+		s.StatePath += "+"
+		s.Pod += "+"
+		s.RestartProgram()
+		s.Next(isa88.Idle, func(d *runtimeapi.DesiredState) { d.Previous = previous })
+		After(time.Minute)
+		plc.Set("level", uint16(50))
+		After(2 * time.Second)
+		lines, _ = s.TakeEvents()
 		assert.Equal(t, []string{"Interlock/Cleared overfill"}, lines)
 	})
 }
 
 // Req: R-07
 func TestEndWaitsBrieflyForTheJournal(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		s.equip(overfill, time.Second)
+	Bubble(t, func(t *testing.T, s *Site) {
+		s.Equip(Overfill, time.Second)
 		began := time.Now()
 		s.AwaitEnd(t.Context())
-		assert.WithinDuration(t, began.Add(watchPeriod+reportDelay+handoverTime), time.Now(), watchPeriod)
+		want := began.Add(unitruntime.WatchPeriod + unitruntime.ReportDelay + unitruntime.HandoverTime)
+		assert.WithinDuration(t, want, time.Now(), unitruntime.WatchPeriod)
 	})
 }
 
 // Req: R-07
 func TestLostDeviceIsRecordedWithoutTheServer(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(overfill, time.Second)
-		plc.cut()
-		after(time.Minute)
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := s.Equip(Overfill, time.Second)
+		plc.Cut()
+		After(time.Minute)
 		assert.Equal(t, "m/level", s.ReportedState().Interlocks[0].BlindTag)
-		plc.restore()
-		after(time.Minute)
-		lines, _ := s.takeEvents()
+		plc.Restore()
+		After(time.Minute)
+		lines, _ := s.TakeEvents()
 		assert.ElementsMatch(t, []string{
 			"Device/Fault plc", "Interlock/Tripped overfill Blind", "Interlock/Cleared overfill", "Device/Online plc",
 		}, lines)

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"math"
@@ -11,80 +11,77 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
-
-var deviceFailure = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
-
-func (s *site) problem() runtimeapi.DeviceProblem { return s.ReportedState().Modules[0].Problem }
 
 // Req: S-15
 func TestDeviceIsUnreadableOnlyIfAllReadsFail(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		d := s.runWith(moduleEntry("io", 1), tagEntry("m/pump", "io", ""), tagEntry("m/discharge", "io", `"period":"1h","noValue":["30"]`))
-		d.with(func(d *fakeDevice) { d.refused["pump"] = deviceFailure })
+	Bubble(t, func(t *testing.T, s *Site) {
+		d := s.RunWith(ModuleEntry("io", 1), TagEntry("m/pump", "io", ""), TagEntry("m/discharge", "io", `"period":"1h","noValue":["30"]`))
+		d.With(func(d *FakeDevice) { d.Refused["pump"] = DeviceFailure })
 		for range 60 {
-			after(time.Second)
-			require.Empty(t, s.problem())
+			After(time.Second)
+			require.Empty(t, s.Problem())
 		}
-		d.with(func(d *fakeDevice) { d.refused["discharge"] = deviceFailure })
-		after(4 * time.Second)
-		assert.Equal(t, runtimeapi.DeviceWithoutValues, s.problem())
+		d.With(func(d *FakeDevice) { d.Refused["discharge"] = DeviceFailure })
+		After(4 * time.Second)
+		assert.Equal(t, runtimeapi.DeviceWithoutValues, s.Problem())
 		assert.Nil(t, s.ReportedState().LocalDecision)
-		after(7 * time.Second)
-		assert.Equal(t, runtimeapi.DeviceUnreadable, s.problem())
+		After(7 * time.Second)
+		assert.Equal(t, runtimeapi.DeviceUnreadable, s.Problem())
 		assert.NotNil(t, s.ReportedState().LocalDecision, "without the server, the runtime holds")
-		d.with(func(d *fakeDevice) { delete(d.refused, "discharge") })
-		after(2 * time.Second)
-		assert.Empty(t, s.problem())
+		d.With(func(d *FakeDevice) { delete(d.Refused, "discharge") })
+		After(2 * time.Second)
+		assert.Empty(t, s.Problem())
 	})
 }
 
 // Req: S-17
 func TestLostProbeDoesNotHideDeadDevice(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		defer s.keepAlive()()
-		d := s.runPump(true)
-		s.setPaths(probeLost, nil)
-		after(30 * time.Second)
-		assert.Empty(t, s.problem())
-		d.cut()
-		after(9 * time.Second)
-		assert.Equal(t, []string{"io"}, s.Runtime.devices.Failed())
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
+		d := s.RunPump(true)
+		s.SetPaths(ProbeLost, nil)
+		After(30 * time.Second)
+		assert.Empty(t, s.Problem())
+		d.Cut()
+		After(9 * time.Second)
+		assert.Equal(t, []string{"io"}, s.DeviceSet().Failed())
 	})
 }
 
 // Req: S-15
 func TestReplacedDeviceGetsNoWritesUntilAccepted(t *testing.T) {
 	module := func(allowed string) string {
-		return moduleEntry("io", 1, `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"allowedIdentities":[`+allowed+`]},`+
+		return ModuleEntry("io", 1, `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"allowedIdentities":[`+allowed+`]},`+
 			`"baseline":{"identity":{"product":"P1","serial":"1"}}`)
 	}
-	for name, act := range map[string]func(*site){
-		"nothing":        func(*site) {},
-		"a user's write": func(s *site) { _, _ = s.write("m/pump", "5") },
-		"a hold":         func(s *site) { s.putState(2, isa88.Holding, "e") },
+	for name, act := range map[string]func(*Site){
+		"nothing":        func(*Site) {},
+		"a user's write": func(s *Site) { _, _ = s.WriteTag("m/pump", "5") },
+		"a hold":         func(s *Site) { s.PutState(2, isa88.Holding, "e") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				defer s.keepAlive()()
-				d := s.runWith(module(""), output("pump", ""))
-				d.with(func(d *fakeDevice) { d.identity = driver.Identity{Product: "P1", Serial: "1", Revision: "new"} })
-				after(time.Minute)
-				require.Empty(t, s.problem())
+			Bubble(t, func(t *testing.T, s *Site) {
+				defer s.KeepAlive()()
+				d := s.RunWith(module(""), OutputEntry("pump", ""))
+				d.With(func(d *FakeDevice) { d.Identity = driver.Identity{Product: "P1", Serial: "1", Revision: "new"} })
+				After(time.Minute)
+				require.Empty(t, s.Problem())
 
-				d.with(func(d *fakeDevice) { d.identity.Serial = "2" })
+				d.With(func(d *FakeDevice) { d.Identity.Serial = "2" })
 				act(s)
-				after(7 * time.Second)
-				assert.Equal(t, runtimeapi.DeviceReplaced, s.problem())
-				assert.True(t, s.tag("m/pump").Status.Bad())
-				s.putState(3, isa88.Holding, "e")
-				after(time.Minute)
-				assert.Equal(t, "unreachable", s.holding())
-				assert.Empty(t, d.writes())
+				After(7 * time.Second)
+				assert.Equal(t, runtimeapi.DeviceReplaced, s.Problem())
+				assert.True(t, s.Tag("m/pump").Status.Bad())
+				s.PutState(3, isa88.Holding, "e")
+				After(time.Minute)
+				assert.Equal(t, "unreachable", s.Holding())
+				assert.Empty(t, d.Writes())
 
-				s.apply(configFile([]string{module(`{"serial":"2"}`)}, output("pump", "")))
-				after(2 * time.Second)
-				assert.Equal(t, "pump=0", d.writes())
+				s.Configure(ConfigFile([]string{module(`{"serial":"2"}`)}, OutputEntry("pump", "")))
+				After(2 * time.Second)
+				assert.Equal(t, "pump=0", d.Writes())
 			})
 		})
 	}
@@ -92,17 +89,17 @@ func TestReplacedDeviceGetsNoWritesUntilAccepted(t *testing.T) {
 
 // Req: S-15
 func TestBadMeasurementRaisesTheAlarm(t *testing.T) {
-	for name, fail := range map[string]func(*fakeDevice){
-		"refused":  func(d *fakeDevice) { d.refused["pump"] = deviceFailure },
-		"infinite": func(d *fakeDevice) { d.values["pump"] = math.Inf(1) },
-		"lost":     func(d *fakeDevice) { d.link = linkDown },
+	for name, fail := range map[string]func(*FakeDevice){
+		"refused":  func(d *FakeDevice) { d.Refused["pump"] = DeviceFailure },
+		"infinite": func(d *FakeDevice) { d.Values["pump"] = math.Inf(1) },
+		"lost":     func(d *FakeDevice) { d.Link = LinkDown },
 	} {
-		bubble(t, func(t *testing.T, s *site) {
-			s.runWith(moduleEntry("io", 1), limited("m/pump", "")).with(fail)
-			after(9 * time.Second)
-			assert.Empty(t, alarmsOf(s.ReportedState()), name)
-			after(4 * time.Second)
-			assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump has no valid value", name)
+		Bubble(t, func(t *testing.T, s *Site) {
+			s.RunWith(ModuleEntry("io", 1), limited("m/pump", "")).With(fail)
+			After(9 * time.Second)
+			assert.Empty(t, AlarmsOf(s.ReportedState()), name)
+			After(4 * time.Second)
+			assert.Contains(t, AlarmsOf(s.ReportedState()), "m/pump has no valid value", name)
 		})
 	}
 }
@@ -110,61 +107,61 @@ func TestBadMeasurementRaisesTheAlarm(t *testing.T) {
 // Req: U-02
 func TestDeadbandBridgesShortReturns(t *testing.T) {
 	for deadband, want := range map[string]int{"0": 0, "1": 0, "2": 1} {
-		bubble(t, func(t *testing.T, s *site) {
-			d := s.runWith(moduleEntry("io", 1), limited("m/pump", `,"deadband":`+deadband))
+		Bubble(t, func(t *testing.T, s *Site) {
+			d := s.RunWith(ModuleEntry("io", 1), limited("m/pump", `,"deadband":`+deadband))
 			for range 3 {
-				d.set("pump", int16(150))
-				after(8 * time.Second)
-				d.set("pump", int16(79))
-				after(time.Second)
+				d.Set("pump", int16(150))
+				After(8 * time.Second)
+				d.Set("pump", int16(79))
+				After(time.Second)
 			}
-			after(time.Minute)
+			After(time.Minute)
 			assert.Len(t, s.ReportedState().Alarms, want, deadband)
-			d.set("pump", int16(78))
-			after(15 * time.Second)
-			assert.Empty(t, alarmsOf(s.ReportedState()), deadband)
+			d.Set("pump", int16(78))
+			After(15 * time.Second)
+			assert.Empty(t, AlarmsOf(s.ReportedState()), deadband)
 		})
 	}
 }
 
 // Req: S-15
 func TestReplacementEndsTheWritesOfAHold(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		defer s.keepAlive()()
-		module := moduleEntry("io", 1,
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
+		module := ModuleEntry("io", 1,
 			`{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"}},"baseline":{"identity":{"serial":"1"}}`)
 		var outputs []string
 		for _, name := range "abcdefghijklmnopqrstuvwxyz" {
-			outputs = append(outputs, output(string(name), ""))
+			outputs = append(outputs, OutputEntry(string(name), ""))
 		}
-		d := s.runWith(module, outputs...)
-		d.with(func(d *fakeDevice) {
-			d.delay = 500 * time.Millisecond
-			d.onWrite = func(string, any) { d.identity.Serial = "2" }
+		d := s.RunWith(module, outputs...)
+		d.With(func(d *FakeDevice) {
+			d.Delay = 500 * time.Millisecond
+			d.OnWrite = func(string, any) { d.Identity.Serial = "2" }
 		})
-		s.putState(2, isa88.Holding, "e")
-		after(8 * time.Second)
-		require.Equal(t, runtimeapi.DeviceReplaced, s.problem())
-		require.NotEmpty(t, d.writes())
-		after(time.Minute)
-		assert.Empty(t, d.writes())
+		s.PutState(2, isa88.Holding, "e")
+		After(8 * time.Second)
+		require.Equal(t, runtimeapi.DeviceReplaced, s.Problem())
+		require.NotEmpty(t, d.Writes())
+		After(time.Minute)
+		assert.Empty(t, d.Writes())
 	})
 }
 
 // Req: S-13
 func TestUnresponsiveDeviceDoesNotProlongItsReading(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		defer s.keepAlive()()
-		d := s.runWith(moduleEntry("io", 1), output("pump", ""))
-		s.putState(2, isa88.Holding, "e")
-		after(3 * time.Second)
-		require.Equal(t, "taken", s.holding())
-		d.with(func(d *fakeDevice) {
-			d.link = &driver.Error{Reason: driver.ReasonTimeout}
-			d.delay = 2 * time.Second
-			d.linePeriod = 10 * time.Second
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
+		d := s.RunWith(ModuleEntry("io", 1), OutputEntry("pump", ""))
+		s.PutState(2, isa88.Holding, "e")
+		After(3 * time.Second)
+		require.Equal(t, "taken", s.Holding())
+		d.With(func(d *FakeDevice) {
+			d.Link = &driver.Error{Reason: driver.ReasonTimeout}
+			d.Delay = 2 * time.Second
+			d.LinePeriod = 10 * time.Second
 		})
-		after(7500 * time.Millisecond)
-		assert.Equal(t, "unreachable", s.holding())
+		After(7500 * time.Millisecond)
+		assert.Equal(t, "unreachable", s.Holding())
 	})
 }

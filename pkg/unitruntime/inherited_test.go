@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // TestWrittenRawValues pins what HOLD and users write for each combination of the scaling of a tag and its channel. A tag without a scaling
@@ -40,8 +41,8 @@ func TestWrittenRawValues(t *testing.T) {
 		{degrees, degrees, degrees, degrees, degrees},
 	}
 	ranges := []string{"", `,"range":{"low":-1000,"high":1000}`}
-	bubble(t, func(t *testing.T, s *site) {
-		defer s.keepAlive()()
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
 		var channels, tags, keys, held, written []string
 		for row, tagScaling := range scalings {
 			for column, channelScaling := range scalings {
@@ -51,7 +52,7 @@ func TestWrittenRawValues(t *testing.T) {
 							name := fmt.Sprintf("%d%d-%s-%d%d", row, column, dataType, n, source)
 							channels = append(channels, fmt.Sprintf(`{"name":%[1]q,"address":%[1]q,"dataType":%[2]q%[3]s%[4]s}`,
 								name, dataType, channelScaling, limits))
-							entry := tagEntry("m/"+name, "io", `"access":"ReadWrite","safeValue":"10"`+tagScaling+limits)
+							entry := TagEntry("m/"+name, "io", `"access":"ReadWrite","safeValue":"10"`+tagScaling+limits)
 							tags = append(tags, strings.Replace(entry, fmt.Sprintf(`"address":%q`, name), fmt.Sprintf(where, name), 1))
 							keys = append(keys, "m/"+name)
 							held = append(held, name+"="+table[row][column].hold)
@@ -61,14 +62,14 @@ func TestWrittenRawValues(t *testing.T) {
 				}
 			}
 		}
-		io := s.device("uid-io")
-		s.apply(configFile([]string{
-			moduleEntry("io", 1,
+		io := s.Device("uid-io")
+		s.Configure(ConfigFile([]string{
+			ModuleEntry("io", 1,
 				`{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"channels":[`+strings.Join(channels, ",")+`]}`),
 		}, tags...))
 		check := func(what string, want []string) {
 			t.Helper()
-			have := strings.Fields(io.writes())
+			have := strings.Fields(io.Writes())
 			slices.Sort(have)
 			slices.Sort(want)
 			for i := range min(len(have), len(want)) {
@@ -76,15 +77,15 @@ func TestWrittenRawValues(t *testing.T) {
 			}
 			assert.Len(t, have, len(want), what)
 		}
-		s.putState(1, isa88.Running, "")
+		s.PutState(1, isa88.Running, "")
 		for _, key := range keys {
-			result, failure := s.write(key, "20")
+			result, failure := s.WriteTag(key, "20")
 			require.Nil(t, failure, key)
 			require.True(t, result.Done, key)
 		}
 		check("a user's value", written)
-		s.putState(2, isa88.Holding, "e")
-		after(5 * time.Second)
+		s.PutState(2, isa88.Holding, "e")
+		After(5 * time.Second)
 		check("a safe value", held)
 	})
 }
@@ -97,9 +98,9 @@ func TestValuesOfSunSpecDevice(t *testing.T) {
 		{"name":"heat","address":"Tmp","dataType":"float32","noValue":["NaN"]},
 		{"name":"state","address":"St","dataType":"uint16","noValue":["65535"],"texts":{"1":"Off","4":"MPPT"}},
 		{"name":"door","address":"Door","dataType":"bool","texts":{"0":"closed","1":"open"}}]}`
-	bubble(t, func(t *testing.T, s *site) {
-		defer s.keepAlive()()
-		io := s.device("uid-io")
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
+		io := s.Device("uid-io")
 		var tags []string
 		for name, more := range map[string]string{
 			"power":     "",
@@ -114,14 +115,14 @@ func TestValuesOfSunSpecDevice(t *testing.T) {
 			if more != "" {
 				channel = "power"
 			}
-			tags = append(tags, strings.Replace(tagEntry("m/"+name, "io", `"period":"1s"`+more), fmt.Sprintf(`"address":%q`, name),
+			tags = append(tags, strings.Replace(TagEntry("m/"+name, "io", `"period":"1s"`+more), fmt.Sprintf(`"address":%q`, name),
 				fmt.Sprintf(`"channel":%q`, channel), 1))
 		}
-		io.with(func(d *fakeDevice) {
-			d.values = map[string]any{"W": int16(2345), "W_SF": int16(-1), "Tmp": float32(21.5), "St": uint16(4), "Door": true}
+		io.With(func(d *FakeDevice) {
+			d.Values = map[string]any{"W": int16(2345), "W_SF": int16(-1), "Tmp": float32(21.5), "St": uint16(4), "Door": true}
 		})
-		s.apply(configFile([]string{moduleEntry("io", 1, spec)}, tags...))
-		after(2 * time.Second)
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1, spec)}, tags...))
+		After(2 * time.Second)
 		for _, step := range []struct {
 			address string
 			value   any
@@ -145,17 +146,17 @@ func TestValuesOfSunSpecDevice(t *testing.T) {
 			{"St", uint16(65535), map[string]string{"state": "4 Bad_NoData MPPT"}},
 			{"St", uint16(7), map[string]string{"state": "7 Good"}},
 		} {
-			io.with(func(d *fakeDevice) { d.values[step.address] = step.value })
-			after(2 * time.Second)
+			io.With(func(d *FakeDevice) { d.Values[step.address] = step.value })
+			After(2 * time.Second)
 			for name, want := range step.want {
-				have := strings.TrimSpace(s.show("m/"+name) + " " + s.tag("m/"+name).Text)
+				have := strings.TrimSpace(s.Show("m/"+name) + " " + s.Tag("m/"+name).Text)
 				assert.Equal(t, want, have, "%s = %v: %s", step.address, step.value, name)
 			}
 		}
-		assert.Equal(t, "the device has no value", s.tag("m/power").Message, "want the device has no value")
+		assert.Equal(t, "the device has no value", s.Tag("m/power").Message, "want the device has no value")
 		// The power of ten is read together with the tags, once for all of them.
-		io.with(func(d *fakeDevice) {
-			assert.Equal(t, 7, d.lastRead)
+		io.With(func(d *FakeDevice) {
+			assert.Equal(t, 7, d.LastRead)
 		})
 	})
 }

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"testing"

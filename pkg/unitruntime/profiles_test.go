@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"context"
@@ -30,7 +30,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -615,7 +617,7 @@ func TestBitOfImplementedEventsIsGood(t *testing.T) {
 func configOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string, tags ...json.RawMessage) *config.Config {
 	spec, err := json.Marshal(profile.Spec)
 	require.NoError(t, err)
-	module := moduleEntry("io", 1, `{"protocol":"modbus","profileRef":{"name":"p"},"modbus":{"endpoint":"`+endpoint+`"}}`)
+	module := ModuleEntry("io", 1, `{"protocol":"modbus","profileRef":{"name":"p"},"modbus":{"endpoint":"`+endpoint+`"}}`)
 	file, err := json.Marshal(configfile.Runtime{
 		Unit:     &configfile.Unit{Name: "u", UID: "unit-1"},
 		Profiles: configfile.Profiles{"p": spec},
@@ -632,7 +634,7 @@ func configOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string, ta
 // valuesOf returns what a runtime reads from a device for all channels of its profile, and for further tags.
 func valuesOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string, tags ...json.RawMessage) map[string]string {
 	drivers := device.NewDrivers(device.DialAll(network.Dial), driver.NewConnectLimit(1), t.TempDir(), 1)
-	r := New(Options{
+	r := unitruntime.New(unitruntime.Options{
 		Open:      func(m config.Module) (driver.Device, error) { return drivers.Open(m.Spec) },
 		Clock:     clock.RealClock{},
 		BootID:    "boot",
@@ -649,7 +651,7 @@ func valuesOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string, ta
 
 	values := map[string]string{}
 	testkit.Within(20*time.Second).Every(50*time.Millisecond).Until(t, func() string {
-		for _, tag := range r.store.List(r.Config().Tags) {
+		for _, tag := range r.Store().List(r.Config().Tags) {
 			if tag.Status == driver.StatusBadWaitingForInitialData || tag.Status == driver.StatusBadNoCommunication {
 				continue
 			}

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"slices"
@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // Req: S-06
@@ -44,32 +45,32 @@ func TestUserWritesOutsideRangesAreRefused(t *testing.T) {
 		{"m/free", "99999", ""},
 	} {
 		t.Run(c.tag+"="+c.value, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				defer s.keepAlive()()
-				io := s.device("uid-io")
-				io.ranges = map[string]*driver.Range{"device": {Low: 0, High: 1000}, "percent": {Low: 0, High: 1000}}
-				s.apply(configFile([]string{moduleEntry("io", 1, spec)},
-					tagEntry("m/own", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"low":10,"high":20}`),
-					tagEntry("m/channel", "io", `"dataType":"float64","access":"Write","role":"Setpoint"`),
+			Bubble(t, func(t *testing.T, s *Site) {
+				defer s.KeepAlive()()
+				io := s.Device("uid-io")
+				io.Ranges = map[string]*driver.Range{"device": {Low: 0, High: 1000}, "percent": {Low: 0, High: 1000}}
+				s.Configure(ConfigFile([]string{ModuleEntry("io", 1, spec)},
+					TagEntry("m/own", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"low":10,"high":20}`),
+					TagEntry("m/channel", "io", `"dataType":"float64","access":"Write","role":"Setpoint"`),
 					strings.Replace(
-						tagEntry("m/narrow", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"high":50}`),
+						TagEntry("m/narrow", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"high":50}`),
 						`"address":"narrow"`, `"address":"channel"`, 1),
-					tagEntry("m/scaled", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`),
-					strings.Replace(tagEntry("m/raw", "io", `"dataType":"int32","access":"Write","role":"Setpoint","scaling":{}`),
+					TagEntry("m/scaled", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`),
+					strings.Replace(TagEntry("m/raw", "io", `"dataType":"int32","access":"Write","role":"Setpoint","scaling":{}`),
 						`"address":"raw"`, `"channel":"heat"`, 1),
-					tagEntry("m/device", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`),
-					tagEntry("m/percent", "io", `"dataType":"int32","access":"Write","role":"Setpoint","scaling":{"factor":0.1}`),
-					tagEntry("m/free", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`)))
-				s.putState(1, isa88.Running, "")
+					TagEntry("m/device", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`),
+					TagEntry("m/percent", "io", `"dataType":"int32","access":"Write","role":"Setpoint","scaling":{"factor":0.1}`),
+					TagEntry("m/free", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`)))
+				s.PutState(1, isa88.Running, "")
 				// Before and after the runtime knows the device's ranges.
 				for range 2 {
-					result, failure := s.write(c.tag, c.value)
+					result, failure := s.WriteTag(c.tag, c.value)
 					assert.Nil(t, failure)
 					assert.Equal(t, c.owner == "", result.Done)
 					assert.True(t, strings.HasSuffix(result.Message, c.owner), "%+v, %q", result, c.owner)
 					assert.False(t, !result.Done && result.Reason != "OutOfRange", result)
-					assert.Equal(t, result.Done, io.writes() != "", "written")
-					after(5 * time.Second)
+					assert.Equal(t, result.Done, io.Writes() != "", "written")
+					After(5 * time.Second)
 				}
 			})
 		})
@@ -78,21 +79,21 @@ func TestUserWritesOutsideRangesAreRefused(t *testing.T) {
 
 // Req: S-06 (START is refused, HOLD is not)
 func TestSafeValueOutsideRangeIsWrittenAtHold(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		defer s.keepAlive()()
-		io := s.device("uid-io")
-		io.ranges = map[string]*driver.Range{"speed": {Low: 10, High: 1000}}
-		s.apply(configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
-			tagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","safeValue":"0","range":{"low":5}`),
-			tagEntry("m/other", "io", `"dataType":"int32","access":"ReadWrite","safeValue":"0"`)))
-		after(5 * time.Second)
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
+		io := s.Device("uid-io")
+		io.Ranges = map[string]*driver.Range{"speed": {Low: 10, High: 1000}}
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
+			TagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","safeValue":"0","range":{"low":5}`),
+			TagEntry("m/other", "io", `"dataType":"int32","access":"ReadWrite","safeValue":"0"`)))
+		After(5 * time.Second)
 		reported := s.ReportedState()
 		require.Len(t, reported.OutOfRange, 1, "out of range")
 		assert.Equal(t, "speed", reported.OutOfRange[0].Name, "out of range")
 		assert.Contains(t, reported.OutOfRange[0].Message, "IOModule io itself: 10 to 1000", "out of range")
-		s.putState(1, isa88.Holding, "e")
-		after(5 * time.Second)
-		assert.Equal(t, "speed=0 other=0", io.writes(), "written at HOLD")
+		s.PutState(1, isa88.Holding, "e")
+		After(5 * time.Second)
+		assert.Equal(t, "speed=0 other=0", io.Writes(), "written at HOLD")
 		assert.True(t, s.ReportedState().Applied, "written at HOLD")
 	})
 }
@@ -101,17 +102,17 @@ func TestSafeValueOutsideRangeIsWrittenAtHold(t *testing.T) {
 //
 // Req: S-06
 func TestRangesAreNotReadFromHangingDriver(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		io := s.device("uid-io")
-		s.apply(configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
-			tagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","role":"Setpoint"`)))
-		after(5 * time.Second)
+	Bubble(t, func(t *testing.T, s *Site) {
+		io := s.Device("uid-io")
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
+			TagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","role":"Setpoint"`)))
+		After(5 * time.Second)
 		hangs := make(chan struct{})
-		io.with(func(d *fakeDevice) { d.hangs = hangs })
-		after(time.Hour)
-		io.with(func(d *fakeDevice) {
-			assert.LessOrEqual(t, d.inCall, 2, "want at most 2")
-			d.hangs = nil
+		io.With(func(d *FakeDevice) { d.Hangs = hangs })
+		After(time.Hour)
+		io.With(func(d *FakeDevice) {
+			assert.LessOrEqual(t, d.InCall, 2, "want at most 2")
+			d.Hangs = nil
 		})
 		close(hangs)
 	})
@@ -126,13 +127,14 @@ func TestTagInheritsUnitFromDevice(t *testing.T) {
 		{"writable", `"dataType":"int32","access":"ReadWrite","role":"Setpoint"`, "bar"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				io := s.device("uid-io")
-				io.units = map[string]string{"pressure": "bar"}
-				s.apply(configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
-					tagEntry("m/pressure", "io", c.tag)))
-				after(5 * time.Second)
-				tags := s.store.List(s.Config().Tags)
+			Bubble(t, func(t *testing.T, s *Site) {
+				io := s.Device("uid-io")
+				io.Units = map[string]string{"pressure": "bar"}
+				s.Configure(ConfigFile(
+					[]string{ModuleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
+					TagEntry("m/pressure", "io", c.tag)))
+				After(5 * time.Second)
+				tags := s.Store().List(s.Config().Tags)
 				require.Len(t, tags, 1)
 				assert.Equal(t, c.want, tags[0].Unit)
 			})
@@ -144,18 +146,18 @@ func TestTagInheritsUnitFromDevice(t *testing.T) {
 //
 // Req: P-15
 func TestUnitIsKeptAfterConfigChange(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		io := s.device("uid-io")
-		io.units = map[string]string{"pressure": "bar"}
-		opcua := moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)
-		tag := tagEntry("m/pressure", "io", `"dataType":"int32"`)
-		io.with(func(d *fakeDevice) { d.link = linkDown })
-		s.apply(configFile([]string{opcua}, tag))
-		after(5 * time.Second)
-		s.apply(configFile([]string{opcua, moduleEntry("other", 1)}, tag, tagEntry("m/other", "other", "")))
-		io.with(func(d *fakeDevice) { d.link = nil })
-		after(time.Minute)
-		tags := s.store.List(s.Config().Tags)
+	Bubble(t, func(t *testing.T, s *Site) {
+		io := s.Device("uid-io")
+		io.Units = map[string]string{"pressure": "bar"}
+		opcua := ModuleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)
+		tag := TagEntry("m/pressure", "io", `"dataType":"int32"`)
+		io.With(func(d *FakeDevice) { d.Link = LinkDown })
+		s.Configure(ConfigFile([]string{opcua}, tag))
+		After(5 * time.Second)
+		s.Configure(ConfigFile([]string{opcua, ModuleEntry("other", 1)}, tag, TagEntry("m/other", "other", "")))
+		io.With(func(d *FakeDevice) { d.Link = nil })
+		After(time.Minute)
+		tags := s.Store().List(s.Config().Tags)
 		assert.True(t, slices.ContainsFunc(tags, func(t runtimeapi.TagValue) bool { return t.Name == "pressure" && t.Unit == "bar" }),
 			"have %+v, want the unit bar", tags)
 	})

@@ -40,10 +40,10 @@ import (
 )
 
 const (
-	// watchPeriod is how often the runtime updates its alarms, and the quality of old values.
-	watchPeriod = 250 * time.Millisecond
-	// reportDelay is how long a changed report may take to reach the server.
-	reportDelay = watchPeriod
+	// WatchPeriod is how often the runtime updates its alarms, and the quality of old values.
+	WatchPeriod = 250 * time.Millisecond
+	// ReportDelay is how long a changed report may take to reach the server.
+	ReportDelay = WatchPeriod
 )
 
 // Options are the dependencies of a Runtime.
@@ -139,6 +139,12 @@ func New(o Options) *Runtime {
 	return r
 }
 
+// Outputs returns the part of the runtime that writes. It is for the tests of other packages.
+func (r *Runtime) Outputs() *outputs.Outputs { return r.outputs }
+
+// Store returns the values of the tags. It is for the tests of other packages.
+func (r *Runtime) Store() *values.Store { return r.store }
+
 // Run does the work that depends on time, until ctx ends.
 func (r *Runtime) Run(ctx context.Context) {
 	var running sync.WaitGroup
@@ -146,7 +152,7 @@ func (r *Runtime) Run(ctx context.Context) {
 	running.Go(func() { r.outputs.Run(ctx) })
 	running.Go(func() { r.events.Run(ctx, r.alarms.ToSave) })
 	var failed []string
-	for notify.Tick(ctx, r.options.Clock, watchPeriod, nil) {
+	for notify.Tick(ctx, r.options.Clock, WatchPeriod, nil) {
 		mustClose := r.outputs.SteppedDown() && !r.devices.Closed()
 		// Update the alarms before Stop, so that the last report of a runtime that steps down has them. The next runtime continues them.
 		if !r.devices.Closed() && r.alarms.Update() {
@@ -190,11 +196,11 @@ func (r *Runtime) AwaitEnd(ctx context.Context) {
 func (r *Runtime) awaitLastReport(ctx context.Context) {
 	deadline := r.options.Clock.Now().Add(runtimeapi.Lease)
 	for !r.ReportedState().SteppedDown && r.options.Clock.Now().Before(deadline) {
-		if !notify.Wait(ctx, r.options.Clock, watchPeriod/5, nil) {
+		if !notify.Wait(ctx, r.options.Clock, WatchPeriod/5, nil) {
 			return
 		}
 	}
-	notify.Wait(ctx, r.options.Clock, reportDelay, nil)
+	notify.Wait(ctx, r.options.Clock, ReportDelay, nil)
 }
 
 // PutDesiredState applies a desired state from the controllers, and returns the reported state after it.

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"bufio"
@@ -25,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/server"
 )
 
@@ -33,7 +34,7 @@ var network testnet.Network
 
 // testServer is a runtime behind its server.
 type testServer struct {
-	*site
+	*Site
 	address                string
 	controllers, namespace *http.Client
 	ca                     *probetest.Authority
@@ -41,7 +42,7 @@ type testServer struct {
 
 func serve(t *testing.T) *testServer {
 	t.Helper()
-	s := &testServer{site: newSite(t), ca: probetest.NewAuthority(t)}
+	s := &testServer{Site: NewSite(t), ca: probetest.NewAuthority(t)}
 	pair := s.ca.Namespace(t, "site-a")
 	l, err := network.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -53,7 +54,7 @@ func serve(t *testing.T) *testServer {
 	t.Cleanup(func() {
 		_ = server.Close()
 		<-ended
-		s.stop()
+		s.Shutdown()
 		// After an unread body, net/http sleeps before it closes the connection.
 		time.Sleep(time.Second)
 	})
@@ -79,9 +80,9 @@ func (s *testServer) do(t *testing.T, client *http.Client, method, path string, 
 func TestAccessToAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", "")))
-		desired := inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Running, LeaseStart: s.Info().Uptime})
-		writes := inJSON(runtimeapi.WriteRequest{
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/a", "io", "")))
+		desired := InJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Running, LeaseStart: s.Info().Uptime})
+		writes := InJSON(runtimeapi.WriteRequest{
 			UID: "unit-1", Writes: []runtimeapi.TagWrite{{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "a"}, Value: "1"}},
 		})
 		for _, c := range []struct {
@@ -132,9 +133,9 @@ func TestTagQueryRefusals(t *testing.T) {
 		s := serve(t)
 		var tags []string
 		for i := range runtimeapi.MaxPatterns + 1 {
-			tags = append(tags, tagEntry(fmt.Sprintf("m/t%d", i), "io", ""))
+			tags = append(tags, TagEntry(fmt.Sprintf("m/t%d", i), "io", ""))
 		}
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, tags...))
 		for _, c := range []struct {
 			query      string
 			code, tags int
@@ -183,7 +184,7 @@ func (s *testServer) watch(t *testing.T, method, path, body string) *bufio.Scann
 func TestWatchUnitReportsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		s.apply(configFile(nil))
+		s.Configure(ConfigFile(nil))
 		lines := s.watch(t, "GET", runtimeapi.UnitPath+"?watch=true", "")
 		next := func(condition func(runtimeapi.ReportedState) bool) {
 			t.Helper()
@@ -200,7 +201,7 @@ func TestWatchUnitReportsChanges(t *testing.T) {
 		next(func(runtimeapi.ReportedState) bool { return true })
 		var slowest time.Duration
 		for revision := range int64(5) {
-			s.putState(3+revision, isa88.Holding, "e")
+			s.PutState(3+revision, isa88.Holding, "e")
 			began := time.Now()
 			next(func(r runtimeapi.ReportedState) bool {
 				return r.Desired != nil && r.Desired.Revision == 3+revision && r.Applied
@@ -215,7 +216,7 @@ func TestWatchUnitReportsChanges(t *testing.T) {
 func TestNumberOfWatchesIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		s.apply(configFile(nil))
+		s.Configure(ConfigFile(nil))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for i := range wire.MaxWatches + 1 {
@@ -232,7 +233,7 @@ func TestNumberOfWatchesIsLimited(t *testing.T) {
 func TestTagWatchesLeaveCapacityForControllers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		s.apply(configFile(nil))
+		s.Configure(ConfigFile(nil))
 		open := func(method, path string) int {
 			request, _ := http.NewRequestWithContext(t.Context(), method, s.address+path, strings.NewReader("{}"))
 			response, err := s.namespace.Do(request)
@@ -252,16 +253,16 @@ func TestTagWatchesLeaveCapacityForControllers(t *testing.T) {
 //
 //test:extended
 func FuzzRequestsNeverPanic(f *testing.F) {
-	f.Add([]byte(inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Holding})), true)
-	f.Add([]byte(inJSON(runtimeapi.WriteRequest{
+	f.Add([]byte(InJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Holding})), true)
+	f.Add([]byte(InJSON(runtimeapi.WriteRequest{
 		UID: "unit-1", Writes: []runtimeapi.TagWrite{{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "a"}, Value: "1"}},
 	})), false)
 	f.Add([]byte(`{"uid":"unit-1","writes":null}`), false)
-	s := &site{state: f.TempDir() + "/state.json", devices: map[string]*fakeDevice{}, opened: map[string]int{}}
-	s.boot()
-	f.Cleanup(func() { s.stop() })
+	s := &Site{StatePath: f.TempDir() + "/state.json", Devices: map[string]*FakeDevice{}, Opened: map[string]int{}}
+	s.Boot()
+	f.Cleanup(func() { s.Shutdown() })
 	c, err := config.Parse([]byte(
-		configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"access":"ReadWrite","dataType":"int16","safeValue":"0"`))))
+		ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/a", "io", `"access":"ReadWrite","dataType":"int16","safeValue":"0"`))))
 	require.NoError(f, err)
 	s.Apply(c)
 	handler := s.Handler()
@@ -295,14 +296,14 @@ func FuzzRequestsNeverPanic(f *testing.F) {
 func TestOnlyControllersSendStoredAlarms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		s.runWith(moduleEntry("io", 1), output("pump", ""))
+		s.RunWith(ModuleEntry("io", 1), OutputEntry("pump", ""))
 		flood := make([]runtimeapi.Alarm, 5000)
 		for i := range flood {
 			flood[i] = runtimeapi.Alarm{
 				TagKey: runtimeapi.TagKey{Name: fmt.Sprint(i)}, Reason: "ValueLost", Instruction: strings.Repeat("r", 256),
 			}
 		}
-		stored := inJSON(runtimeapi.StoredAlarms{Previous: flood})
+		stored := InJSON(runtimeapi.StoredAlarms{Previous: flood})
 		require.Greater(t, len(stored), wire.MaxRequest)
 		code, _ := s.do(t, s.namespace, http.MethodPut, runtimeapi.AlarmsPath, strings.NewReader("{}"))
 		assert.Equal(t, http.StatusForbidden, code)
@@ -313,6 +314,6 @@ func TestOnlyControllersSendStoredAlarms(t *testing.T) {
 		var all runtimeapi.AlarmList
 		require.NoError(t, json.Unmarshal([]byte(text), &all))
 		assert.Len(t, all.Alarms, len(flood))
-		assert.Less(t, len(inJSON(s.ReportedState())), 20<<10, "a heartbeat stays small")
+		assert.Less(t, len(InJSON(s.ReportedState())), 20<<10, "a heartbeat stays small")
 	})
 }

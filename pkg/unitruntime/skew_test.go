@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"net/http"
@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/skewtest"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // fullConfig has each kind of object that a config file can contain.
@@ -34,22 +35,22 @@ func TestUnknownConfigLeavesPreviousPlanInForce(t *testing.T) {
 	variants["missing profile"] = []byte(strings.Replace(next, `{"name":"p"}`, `{"name":"q"}`, 1))
 	for path, variant := range variants {
 		t.Run(path, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				s.apply(fullConfig)
-				previous := s.putState(1, isa88.Running, "")
+			Bubble(t, func(t *testing.T, s *Site) {
+				s.Configure(fullConfig)
+				previous := s.PutState(1, isa88.Running, "")
 				require.Empty(t, previous.Runtime.ConfigError)
 				for range 2 {
-					s.apply(string(variant))
-					reported := s.putState(2, isa88.Holding, "e")
-					after(time.Second)
+					s.Configure(string(variant))
+					reported := s.PutState(2, isa88.Holding, "e")
+					After(time.Second)
 					assert.NotEmpty(t, reported.Runtime.ConfigError)
 					assert.Equal(t, previous.HoldPlan, reported.HoldPlan)
-					assert.Equal(t, "holding:0=0", s.device("uid-io").writes())
-					s.restartAsPod("")
+					assert.Equal(t, "holding:0=0", s.Device("uid-io").Writes())
+					s.RestartAsPod("")
 				}
-				s.apply(string(variant))
-				s.putState(3, isa88.Idle, "")
-				after(time.Second)
+				s.Configure(string(variant))
+				s.PutState(3, isa88.Idle, "")
+				After(time.Second)
 				assert.NotEqual(t, previous.HoldPlan, s.ReportedState().HoldPlan, "in Idle")
 			})
 		})
@@ -60,9 +61,9 @@ func TestUnknownConfigLeavesPreviousPlanInForce(t *testing.T) {
 func TestUnknownFieldsAllowOnlySafeValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		d := s.runWith(moduleEntry("io", 1), output("pump", ""))
+		d := s.RunWith(ModuleEntry("io", 1), OutputEntry("pump", ""))
 		putVariants := func(path string, message any, want int) {
-			for level, variant := range skewtest.Variants([]byte(inJSON(message))) {
+			for level, variant := range skewtest.Variants([]byte(InJSON(message))) {
 				code, _ := s.do(t, s.controllers, http.MethodPut, path, strings.NewReader(string(variant)))
 				assert.Equal(t, want, code, level)
 			}
@@ -70,10 +71,10 @@ func TestUnknownFieldsAllowOnlySafeValues(t *testing.T) {
 		write := runtimeapi.TagWrite{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "pump"}, Value: "5"}
 		putVariants(runtimeapi.TagsPath, runtimeapi.WriteRequest{UID: "unit-1", Writes: []runtimeapi.TagWrite{write}},
 			http.StatusBadRequest)
-		after(runtimeapi.Lease)
+		After(runtimeapi.Lease)
 		running := runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running, LeaseStart: s.Info().Uptime}
 		putVariants(runtimeapi.UnitPath, running, http.StatusOK)
-		_, refusal := s.write("m/pump", "5")
+		_, refusal := s.WriteTag("m/pump", "5")
 		assert.NotNil(t, refusal)
 
 		hold := runtimeapi.DesiredState{
@@ -81,35 +82,35 @@ func TestUnknownFieldsAllowOnlySafeValues(t *testing.T) {
 			Skipped: []runtimeapi.TagKey{{ControlModule: "m", Name: "other"}}, Written: []runtimeapi.WrittenValue{{TagWrite: write}},
 		}
 		putVariants(runtimeapi.UnitPath, hold, http.StatusOK)
-		after(time.Second)
-		assert.Equal(t, "pump=0", d.writes())
+		After(time.Second)
+		assert.Equal(t, "pump=0", d.Writes())
 	})
 }
 
 // Req: S-16
 func TestConfigWithFormerKeyCannotSwitchOutputsOn(t *testing.T) {
 	for _, former := range []string{`"holdValue"`, `"role":"Output","holdValue"`} {
-		bubble(t, func(t *testing.T, s *site) {
+		Bubble(t, func(t *testing.T, s *Site) {
 			// The second pass starts with the state file and the saved config of the first.
 			for range 2 {
-				s.apply(strings.Replace(fullConfig, `"safeValue"`, former, 1))
-				reported := s.putState(1, isa88.Running, "")
+				s.Configure(strings.Replace(fullConfig, `"safeValue"`, former, 1))
+				reported := s.PutState(1, isa88.Running, "")
 				assert.Contains(t, reported.Runtime.ConfigError, "holdValue")
 				assert.Empty(t, reported.HoldPlan, "the server must not accept this hold plan")
-				s.write("m/pump", "5")
-				after(time.Second)
-				assert.Empty(t, s.device("uid-io").writes())
-				s.restartAsPod("")
+				s.WriteTag("m/pump", "5")
+				After(time.Second)
+				assert.Empty(t, s.Device("uid-io").Writes())
+				s.RestartAsPod("")
 			}
-			s.apply(fullConfig)
-			assert.Empty(t, s.putState(2, isa88.Holding, "e").Runtime.ConfigError)
-			after(time.Second)
-			assert.Equal(t, "holding:0=0", s.device("uid-io").writes())
+			s.Configure(fullConfig)
+			assert.Empty(t, s.PutState(2, isa88.Holding, "e").Runtime.ConfigError)
+			After(time.Second)
+			assert.Equal(t, "holding:0=0", s.Device("uid-io").Writes())
 		})
 	}
 }
 
 // If the server missed this key in the report of an older runtime, it would confirm the safe state too early.
 func TestReportKeepsKeyForUnwrittenSafeValues(t *testing.T) {
-	assert.Contains(t, inJSON(runtimeapi.ReportedState{BeforeSafeValues: true}), `"beforeHoldValues":true`)
+	assert.Contains(t, InJSON(runtimeapi.ReportedState{BeforeSafeValues: true}), `"beforeHoldValues":true`)
 }

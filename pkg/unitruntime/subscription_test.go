@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"fmt"
@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
@@ -24,24 +25,24 @@ const pulseLength = 150 * time.Millisecond
 
 // subscribe gives an Idle Unit an OPC UA server. The tags m/level and m/flow have an alarm above 80, and m/pump has a safe value.
 // The write-only m/valve has one too.
-func (s *site) subscribe(options opcuatest.Options, logic string, period time.Duration) (*opcuatest.Server, *mqtttest.History) {
+func subscribe(s *Site, options opcuatest.Options, logic string, period time.Duration) (*opcuatest.Server, *mqtttest.History) {
 	options.Address = "127.0.0.1:4840"
 	options.Variables = []opcuatest.Variable{
 		{Path: "level", Value: int16(0)}, {Path: "flow", Value: int16(0)}, {Path: "door", Value: false},
 		{Path: "pump", Value: true, Writable: true}, {Path: "valve", Value: true, Writable: true},
 	}
 	server, err := opcuatest.New(options)
-	require.NoError(s.t, err)
-	require.NoError(s.t, server.StartIn(&s.network))
-	s.t.Cleanup(server.Stop)
-	_, _, history := s.startBroker()
-	s.switchedOn("pump", "true")
-	s.stop()
-	s.pod = "pod"
-	s.drivers = new(device.NewDrivers(device.DialAll(s.network.Dial), driver.NewConnectLimit(1), "", 1))
-	s.boot()
-	s.apply(subscribedConfig(server, logic, period))
-	s.next(isa88.Idle)
+	require.NoError(s.T, err)
+	require.NoError(s.T, server.StartIn(&s.Network))
+	s.T.Cleanup(server.Stop)
+	_, _, history := s.StartBroker()
+	s.SwitchedOn("pump", "true")
+	s.Shutdown()
+	s.Pod = "pod"
+	s.Drivers = new(device.NewDrivers(device.DialAll(s.Network.Dial), driver.NewConnectLimit(1), "", 1))
+	s.Boot()
+	s.Configure(subscribedConfig(server, logic, period))
+	s.Next(isa88.Idle)
 	return server, history
 }
 
@@ -51,12 +52,12 @@ func subscribedConfig(server *opcuatest.Server, logic string, period time.Durati
 			name, opcuatest.NodeID(name), period, more)
 	}
 	const alarm = `,"alarm":{"high":80,"delay":"0s"}`
-	file := configFile(
-		[]string{moduleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"`+server.Endpoint()+`","securityPolicy":"None"}}`)},
+	file := ConfigFile(
+		[]string{ModuleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"`+server.Endpoint()+`","securityPolicy":"None"}}`)},
 		tag("level", alarm), tag("flow", alarm), tag("door", ""),
 		tag("pump", `,"dataType":"bool","access":"ReadWrite","safeValue":"false"`),
 		tag("valve", `,"dataType":"bool","access":"Write","safeValue":"false"`))
-	file = strings.Replace(file, `"uid":"unit-1"`, `"uid":"unit-1","publish":`+publishAll, 1)
+	file = strings.Replace(file, `"uid":"unit-1"`, `"uid":"unit-1","publish":`+PublishAll, 1)
 	return strings.TrimSuffix(file, "}") + `,"logic":{` + logic + `}}`
 }
 
@@ -78,23 +79,23 @@ func published(t *testing.T, history *mqtttest.History, tag string) (values []st
 // Req: F-13
 func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
 	for offset := time.Duration(0); offset < time.Second; offset += 70 * time.Millisecond {
-		bubble(t, func(t *testing.T, s *site) {
-			server, history := s.subscribe(opcuatest.Options{}, overfill, time.Second)
-			after(3 * time.Second)
-			s.next(isa88.Running)
-			after(2*time.Second + offset)
+		Bubble(t, func(t *testing.T, s *Site) {
+			server, history := subscribe(s, opcuatest.Options{}, Overfill, time.Second)
+			After(3 * time.Second)
+			s.Next(isa88.Running)
+			After(2*time.Second + offset)
 			require.Equal(t, true, server.Value("pump"))
 			server.Set("level", int16(93))
 			server.Set("flow", int16(81))
 			server.Set("door", true)
-			after(pulseLength)
+			After(pulseLength)
 			server.Set("level", int16(0))
 			server.Set("flow", int16(0))
 			server.Set("door", false)
 
 			var alarms []string
 			for range 40 {
-				after(100 * time.Millisecond)
+				After(100 * time.Millisecond)
 				for _, alarm := range s.ReportedState().Alarms {
 					alarms = append(alarms, alarm.Path())
 				}
@@ -103,7 +104,7 @@ func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
 			require.NotNil(t, s.ReportedState().LocalDecision, offset)
 			assert.Contains(t, s.ReportedState().LocalDecision.Causes[0].Message, "m/level was 93, above 90")
 			assert.Subset(t, alarms, []string{"m/level", "m/flow"}, offset)
-			assert.Empty(t, alarmsOf(s.ReportedState()), offset)
+			assert.Empty(t, AlarmsOf(s.ReportedState()), offset)
 			assert.Equal(t, []string{"0", "93", "0"}, published(t, history, "m/level"), offset)
 			assert.Equal(t, []string{"0", "81", "0"}, published(t, history, "m/flow"), offset)
 			assert.Equal(t, []string{"false", "true", "false"}, published(t, history, "m/door"), offset)
@@ -114,21 +115,21 @@ func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
 // Req: F-12
 func TestUnresponsiveItemsDelayNoAlarm(t *testing.T) {
 	for offset := time.Duration(0); offset < 3*time.Second; offset += 700 * time.Millisecond {
-		bubble(t, func(t *testing.T, s *site) {
-			server, history := s.subscribe(opcuatest.Options{}, "", time.Second)
-			after(5*time.Second + offset)
+		Bubble(t, func(t *testing.T, s *Site) {
+			server, history := subscribe(s, opcuatest.Options{}, "", time.Second)
+			After(5*time.Second + offset)
 			server.SilenceItems(func(string) bool { return true })
 			server.Set("flow", int16(81))
 			server.Set("door", true)
-			after(1200 * time.Millisecond)
+			After(1200 * time.Millisecond)
 			require.Len(t, s.ReportedState().Alarms, 1, offset)
-			after(2 * time.Second)
+			After(2 * time.Second)
 			assert.Equal(t, []string{"false", "true"}, published(t, history, "m/door"), offset)
-			after(4 * time.Second)
+			After(4 * time.Second)
 			assert.Contains(t, s.ReportedState().Modules[0].SubscriptionProblem, "spec.opcua.subscriptions: Disabled")
 
-			s.apply(strings.Replace(subscribedConfig(server, "", time.Second), `"None"`, `"None","subscriptions":"Disabled"`, 1))
-			after(70 * time.Second)
+			s.Configure(strings.Replace(subscribedConfig(server, "", time.Second), `"None"`, `"None","subscriptions":"Disabled"`, 1))
+			After(70 * time.Second)
 			subscriptions, _ := server.Monitored()
 			assert.Zero(t, subscriptions)
 			assert.Empty(t, s.ReportedState().Modules[0].SubscriptionProblem)
@@ -142,23 +143,23 @@ func TestPulseNeitherCompletesNorTripsLater(t *testing.T) {
 		logic       string
 		beforeStart bool
 	}{
-		"before the start": {overfill, true},
+		"before the start": {Overfill, true},
 		"armed later":      {`"interlocks":[{"name":"i","tag":"m/level","above":90,"armed":"Running"}]`, true},
 		"with a delay":     {`"interlocks":[{"name":"i","tag":"m/level","above":90,"for":"1s"}]`, false},
-		"completeWhen":     {dose, false},
+		"completeWhen":     {Dose, false},
 	} {
-		bubble(t, func(t *testing.T, s *site) {
-			server, _ := s.subscribe(opcuatest.Options{}, c.logic, 10*time.Second)
-			after(3 * time.Second)
+		Bubble(t, func(t *testing.T, s *Site) {
+			server, _ := subscribe(s, opcuatest.Options{}, c.logic, 10*time.Second)
+			After(3 * time.Second)
 			if !c.beforeStart {
-				s.next(isa88.Running)
-				after(time.Second)
+				s.Next(isa88.Running)
+				After(time.Second)
 			}
 			server.Set("level", int16(93))
-			after(pulseLength)
+			After(pulseLength)
 			server.Set("level", int16(0))
-			s.next(isa88.Running)
-			after(20 * time.Second)
+			s.Next(isa88.Running)
+			After(20 * time.Second)
 			assert.Nil(t, s.ReportedState().LocalDecision, name)
 			assert.Equal(t, true, server.Value("pump"), name)
 		})
@@ -168,15 +169,15 @@ func TestPulseNeitherCompletesNorTripsLater(t *testing.T) {
 // Req: R-02
 func TestPublishedCounterNeverGoesBack(t *testing.T) {
 	random := rand.New(rand.NewPCG(39, 3))
-	bubble(t, func(t *testing.T, s *site) {
+	Bubble(t, func(t *testing.T, s *Site) {
 		// The level is in a condition, so both reads and notifications deliver it.
-		server, history := s.subscribe(opcuatest.Options{}, `"interlocks":[{"name":"i","tag":"m/level","unchangedFor":"2s"}]`, time.Second)
+		server, history := subscribe(s, opcuatest.Options{}, `"interlocks":[{"name":"i","tag":"m/level","unchangedFor":"2s"}]`, time.Second)
 		for count := range int16(600) {
 			server.Set("level", count)
 			server.Set("flow", count)
-			after(time.Duration(10+random.IntN(100)) * time.Millisecond)
+			After(time.Duration(10+random.IntN(100)) * time.Millisecond)
 		}
-		after(3 * time.Second)
+		After(3 * time.Second)
 		for _, tag := range []string{"m/level", "m/flow"} {
 			values := published(t, history, tag)
 			byNumber := func(a, b string) int { return strings.Compare(fmt.Sprintf("%3s", a), fmt.Sprintf("%3s", b)) }
@@ -190,13 +191,13 @@ func TestPublishedCounterNeverGoesBack(t *testing.T) {
 // Req: F-12, E-06
 func TestLazyServerCannotPassThePermissive(t *testing.T) {
 	for wait := time.Duration(0); wait < 3*time.Second; wait += 400 * time.Millisecond {
-		bubble(t, func(t *testing.T, s *site) {
-			server, history := s.subscribe(opcuatest.Options{Lazy: true}, overfill, time.Second)
+		Bubble(t, func(t *testing.T, s *Site) {
+			server, history := subscribe(s, opcuatest.Options{Lazy: true}, Overfill, time.Second)
 			server.Set("level", int16(2500))
-			after(wait)
-			s.next(isa88.Idle, checks(v1alpha1.CommandStart))
+			After(wait)
+			s.Next(isa88.Idle, Checks(v1alpha1.CommandStart))
 			for range 50 {
-				after(100 * time.Millisecond)
+				After(100 * time.Millisecond)
 				if result := s.ReportedState().Permissive; result != nil {
 					require.NotEmpty(t, result.Blockers, wait)
 				}
@@ -209,16 +210,16 @@ func TestLazyServerCannotPassThePermissive(t *testing.T) {
 
 // Req: E-01
 func TestBeginningSubscriptionTripsNoInterlock(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		server, _ := s.subscribe(opcuatest.Options{}, overfill, time.Second)
-		after(3 * time.Second)
-		s.next(isa88.Running)
-		after(time.Second)
+	Bubble(t, func(t *testing.T, s *Site) {
+		server, _ := subscribe(s, opcuatest.Options{}, Overfill, time.Second)
+		After(3 * time.Second)
+		s.Next(isa88.Running)
+		After(time.Second)
 		server.SetLimits(opcuatest.Limits{Publishing: 10 * time.Second})
-		s.restartProgram()
+		s.RestartProgram()
 		for range 15 {
-			s.next(isa88.Running)
-			after(time.Second)
+			s.Next(isa88.Running)
+			After(time.Second)
 			require.Nil(t, s.ReportedState().LocalDecision)
 		}
 		assert.Equal(t, true, server.Value("pump"))
@@ -227,20 +228,20 @@ func TestBeginningSubscriptionTripsNoInterlock(t *testing.T) {
 
 func TestBeginningSubscriptionDelaysNoSafeValue(t *testing.T) {
 	for offset := time.Duration(0); offset < time.Second; offset += 300 * time.Millisecond {
-		bubble(t, func(t *testing.T, s *site) {
-			server, _ := s.subscribe(opcuatest.Options{}, "", time.Second)
-			s.next(isa88.Held)
-			after(5*time.Second + offset)
+		Bubble(t, func(t *testing.T, s *Site) {
+			server, _ := subscribe(s, opcuatest.Options{}, "", time.Second)
+			s.Next(isa88.Held)
+			After(5*time.Second + offset)
 			require.Equal(t, false, server.Value("valve"))
 			server.Stop()
-			after(5 * time.Second)
+			After(5 * time.Second)
 			server.SetLimits(opcuatest.Limits{Publishing: 10 * time.Second})
 			server.Set("pump", true)
 			server.Set("valve", true)
-			require.NoError(t, server.StartIn(&s.network))
-			after(2500 * time.Millisecond)
+			require.NoError(t, server.StartIn(&s.Network))
+			After(2500 * time.Millisecond)
 			assert.Equal(t, false, server.Value("valve"), offset)
-			after(5 * time.Second)
+			After(5 * time.Second)
 			assert.Equal(t, false, server.Value("pump"), "a reading shows that it needs a write")
 		})
 	}

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"slices"
@@ -13,24 +13,25 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // Req: I-06
 func TestTagValuesAsMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		s.device("uid-io").with(func(f *fakeDevice) {
-			f.values = map[string]any{
+		s.Device("uid-io").With(func(f *FakeDevice) {
+			f.Values = map[string]any{
 				"open": true, "level": int16(-55), "batch": "A7", "total": uint32(7), "speed": float32(1450), "wrong": int16(1),
 			}
-			f.units = map[string]string{"total": "m³\xff"}
-			f.refused["wrong"] = &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true}
+			f.Units = map[string]string{"total": "m³\xff"}
+			f.Refused["wrong"] = &driver.Error{Reason: driver.ReasonConfigurationError, Responded: true}
 		})
-		config := configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
-			tagEntry("tank/open", "io", ""), tagEntry("tank/level", "io", `"unit":"m","scaling":{"factor":0.1}`),
-			tagEntry("tank/batch", "io", ""),
-			tagEntry("tank/total", "io", ""), tagEntry("tank/wrong", "io", ""), tagEntry("tank/command", "io", `"access":"Write"`),
-			tagEntry("drive/speed", "io", `"unit":"rpm"`))
+		config := ConfigFile([]string{ModuleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
+			TagEntry("tank/open", "io", ""), TagEntry("tank/level", "io", `"unit":"m","scaling":{"factor":0.1}`),
+			TagEntry("tank/batch", "io", ""),
+			TagEntry("tank/total", "io", ""), TagEntry("tank/wrong", "io", ""), TagEntry("tank/command", "io", `"access":"Write"`),
+			TagEntry("drive/speed", "io", `"unit":"rpm"`))
 		read := func() []string {
 			t.Helper()
 			code, text := s.do(t, s.namespace, "GET", pod.MetricsPath, nil)
@@ -47,15 +48,15 @@ func TestTagValuesAsMetrics(t *testing.T) {
 			})
 		}
 
-		s.apply(config)
+		s.Configure(config)
 		assert.Empty(t, read())
-		s.apply(strings.Replace(config, `"generation":1}`, `"generation":2,"metrics":["tank/*"]}`, 1))
+		s.Configure(strings.Replace(config, `"generation":1}`, `"generation":2,"metrics":["tank/*"]}`, 1))
 		await(
 			`fieldplane_tag_value{control_module="tank",engineering_unit="",tag="open",unit="mixer"} 1`,
 			`fieldplane_tag_value{control_module="tank",engineering_unit="m",tag="level",unit="mixer"} -5.5`,
 			`fieldplane_tag_value{control_module="tank",engineering_unit="m³",tag="total",unit="mixer"} 7`,
 		)
-		s.device("uid-io").cut()
+		s.Device("uid-io").Cut()
 		await()
 	})
 }

@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"sync"
@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // wakeupClock counts the moments at which it is read. In virtual time, each is one wake-up of the process.
@@ -38,19 +39,19 @@ func (c *wakeupClock) wakeups() int {
 
 // Wake-ups take most of the CPU time of a small Unit.
 func TestRunningUnitRarelyWakesUp(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
+	Bubble(t, func(t *testing.T, s *Site) {
 		counter := &wakeupClock{}
-		s.stop()
-		s.clock = counter
-		s.boot()
-		s.startBroker()
+		s.Shutdown()
+		s.Clock = counter
+		s.Boot()
+		s.StartBroker()
 		// Loops that begin at different times must still wake up together.
-		after(33 * time.Millisecond)
-		s.apply(publishingConfig(publishAll))
-		after(33 * time.Millisecond)
-		s.putState(1, isa88.Running, "")
-		defer s.keepAlive()()
-		after(5 * time.Second)
+		After(33 * time.Millisecond)
+		s.Configure(PublishingConfig(PublishAll))
+		After(33 * time.Millisecond)
+		s.PutState(1, isa88.Running, "")
+		defer s.KeepAlive()()
+		After(5 * time.Second)
 
 		const (
 			seconds = 20
@@ -59,8 +60,8 @@ func TestRunningUnitRarelyWakesUp(t *testing.T) {
 		)
 		before := counter.wakeups()
 		for i := range seconds {
-			s.device("uid-sensor").set("level", float64(i))
-			after(time.Second)
+			s.Device("uid-sensor").Set("level", float64(i))
+			After(time.Second)
 		}
 		assert.LessOrEqual(t, counter.wakeups()-before, seconds*perSecond)
 	})

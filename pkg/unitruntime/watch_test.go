@@ -1,4 +1,4 @@
-package unitruntime
+package unitruntime_test
 
 import (
 	"bufio"
@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
 // tagClient is a client of a watch of tags.
@@ -29,7 +30,7 @@ type tagClient struct {
 
 func (s *testServer) watchTags(t *testing.T, patterns ...string) *tagClient {
 	t.Helper()
-	return &tagClient{t: t, lines: s.watch(t, "POST", runtimeapi.TagWatchPath, inJSON(runtimeapi.TagSelection{Tags: patterns}))}
+	return &tagClient{t: t, lines: s.watch(t, "POST", runtimeapi.TagWatchPath, InJSON(runtimeapi.TagSelection{Tags: patterns}))}
 }
 
 // readFor reads events until the stream has reported all changes of the next duration.
@@ -74,7 +75,7 @@ func withoutTimes(tags []runtimeapi.TagValue) string {
 	var text string
 	for _, tag := range tags {
 		tag.SourceTime = time.Time{}
-		text += inJSON(tag) + "\n"
+		text += InJSON(tag) + "\n"
 	}
 	return text
 }
@@ -83,19 +84,20 @@ func withoutTimes(tags []runtimeapi.TagValue) string {
 func TestWatchSendsOnlySelectedChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		d := s.device("uid-io")
+		d := s.Device("uid-io")
 		for _, name := range []string{"a", "b", "c"} {
-			d.set(name, int16(1))
+			d.Set(name, int16(1))
 		}
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", ""), tagEntry("m/b", "io", ""), tagEntry("n/c", "io", "")))
-		after(5 * time.Second)
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)},
+			TagEntry("m/a", "io", ""), TagEntry("m/b", "io", ""), TagEntry("n/c", "io", "")))
+		After(5 * time.Second)
 		client := s.watchTags(t, "m/*")
 		client.readFor(time.Minute)
 		assert.Equal(t, 2, client.received, "tags in a minute without a change")
 		assert.InDelta(t, 60, client.heartbeats, 2)
 
-		d.set("b", int16(2))
-		d.set("c", int16(2))
+		d.Set("b", int16(2))
+		d.Set("c", int16(2))
 		client.readFor(5 * time.Second)
 		assert.Equal(t, 3, client.received, "tags after one selected tag has changed")
 		assert.Equal(t, "2", *client.tags[1].Value)
@@ -107,20 +109,20 @@ func TestSlowClientGetsNewestValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 3000
 		s := serve(t)
-		d := s.device("uid-io")
+		d := s.Device("uid-io")
 		var tags []string
 		for i := range count {
-			d.set(fmt.Sprint("t", i), int16(0))
-			tags = append(tags, tagEntry(fmt.Sprint("m/t", i), "io", `"period":"100ms"`))
+			d.Set(fmt.Sprint("t", i), int16(0))
+			tags = append(tags, TagEntry(fmt.Sprint("m/t", i), "io", `"period":"100ms"`))
 		}
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
-		after(2 * time.Second)
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, tags...))
+		After(2 * time.Second)
 		client := s.watchTags(t)
 		for value := range int16(20) {
 			for i := range count {
-				d.set(fmt.Sprint("t", i), value)
+				d.Set(fmt.Sprint("t", i), value)
 			}
-			after(200 * time.Millisecond)
+			After(200 * time.Millisecond)
 		}
 		client.readFor(0)
 		require.Len(t, client.tags, count)
@@ -137,43 +139,43 @@ func TestWatchAgreesWithRequests(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			s := serve(t)
-			d := s.device("uid-io")
+			d := s.Device("uid-io")
 			names := []string{"plain", "fast", "output", "named", "text"}
 			entries := []string{
-				tagEntry("m/plain", "io", ""),
-				tagEntry("m/fast", "io", `"period":"100ms"`),
-				tagEntry("m/output", "io", `"access":"ReadWrite","dataType":"int16","safeValue":"0"`),
-				tagEntry("n/named", "io", `"texts":{"0":"off","1":"on"}`),
-				tagEntry("n/text", "io", ""),
+				TagEntry("m/plain", "io", ""),
+				TagEntry("m/fast", "io", `"period":"100ms"`),
+				TagEntry("m/output", "io", `"access":"ReadWrite","dataType":"int16","safeValue":"0"`),
+				TagEntry("n/named", "io", `"texts":{"0":"off","1":"on"}`),
+				TagEntry("n/text", "io", ""),
 			}
 			change := func(name string) {
 				if value := random.IntN(3); name == "text" {
-					d.set(name, fmt.Sprint(value))
+					d.Set(name, fmt.Sprint(value))
 				} else {
-					d.set(name, int16(value))
+					d.Set(name, int16(value))
 				}
 			}
 			for _, name := range names {
 				change(name)
 			}
-			s.apply(configFile([]string{moduleEntry("io", 1)}, entries...))
+			s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, entries...))
 			patterns := [][]string{nil, {"m/*"}, {"*t", "n/named"}}[seed%3]
 			client := s.watchTags(t, patterns...)
 			for step := range int64(25) {
 				switch random.IntN(8) {
 				case 0:
-					d.cut()
+					d.Cut()
 				case 1, 2:
-					d.restore()
+					d.Restore()
 				case 3:
-					s.apply(configFile([]string{moduleEntry("io", 1)}, entries[random.IntN(3):]...))
+					s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, entries[random.IntN(3):]...))
 				case 4:
-					s.putState(step+1, []isa88.State{isa88.Running, isa88.Holding}[random.IntN(2)], fmt.Sprint(step))
+					s.PutState(step+1, []isa88.State{isa88.Running, isa88.Holding}[random.IntN(2)], fmt.Sprint(step))
 				default:
 					change(names[random.IntN(len(names))])
 				}
 				client.readFor(15 * time.Second)
-				want := s.store.List(config.Matching(s.Config().Tags, patterns))
+				want := s.Store().List(config.Matching(s.Config().Tags, patterns))
 				require.Equal(t, withoutTimes(want), withoutTimes(client.tags), "seed %d, step %d", seed, step)
 			}
 		})
@@ -184,12 +186,12 @@ func TestWatchAgreesWithRequests(t *testing.T) {
 func TestWatchReportsAgeingInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
-		s.device("uid-io").set("a", int16(1))
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"period":"1s"`)))
+		s.Device("uid-io").Set("a", int16(1))
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/a", "io", `"period":"1s"`)))
 		client := s.watchTags(t)
 		client.readFor(5 * time.Second)
-		s.Runtime.devices.Close()
-		readAt := s.tag("m/a").SourceTime
+		s.DeviceSet().Close()
+		readAt := s.Tag("m/a").SourceTime
 		for _, c := range []struct {
 			age  time.Duration
 			want string

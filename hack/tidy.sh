@@ -23,6 +23,7 @@ go -C hack/release mod tidy
 go -C test/talos/programs mod tidy
 go -C test/talos/programs-1.13 mod tidy
 
-# The workspace needs a few checksums that neither module needs. Loading its packages records them.
+# The workspace needs checksums that neither module needs. Record those for builds and for IDEs, so that neither changes the file.
 rm -f go.work.sum
 GOWORK=auto go list -deps -test -tags extended,robustness work tool >/dev/null
+GOWORK=auto go list -m -e all >/dev/null

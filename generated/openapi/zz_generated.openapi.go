@@ -276,12 +276,12 @@ func schema_fieldplane_apis_physical_v1alpha1_AdviceStep(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AdviceStep is one thing that an operator does.",
+				Description: "AdviceStep is one operator action.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"action": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of step.\n\nPossible enum values:\n - `\"Bypass\"` : bypass the interlock, or the tag of safeWhen, in object.\n - `\"Check\"` : do work that the server cannot observe, then go on with the next step.\n - `\"Command\"` : send a command to the Unit.\n - `\"Operate\"` : switch on the tags in a manual run, until the interlock in object has cleared.\n - `\"OutOfService\"` : take the IOModule in object out of service.\n - `\"Repair\"` : remove a problem of the object. The server notices that, and changes its advice.\n - `\"ReturnToService\"` : return the IOModule in object to service.\n - `\"Wait\"` : the problem ends by itself.\n - `\"Write\"` : write the Setpoint in object.",
+							Description: "Kind of step.\n\nPossible enum values:\n - `\"Bypass\"` : bypass the interlock, or the tag of safeWhen, in object.\n - `\"Check\"` : do work that the server cannot observe, then continue with the next step.\n - `\"Command\"` : send a command to the Unit.\n - `\"Operate\"` : switch on the tags in a manual run, until the interlock in object has cleared.\n - `\"OutOfService\"` : take the IOModule in object out of service.\n - `\"Repair\"` : repair the object. The server detects the repair, and updates its advice.\n - `\"ReturnToService\"` : return the IOModule in object to service.\n - `\"Wait\"` : the problem resolves itself.\n - `\"Write\"` : write the Setpoint in object.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -345,7 +345,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AdviceStep(ref common.ReferenceCal
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The step in full sentences.",
+							Description: "Human-readable description of the step.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -361,7 +361,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Alarm(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Alarm is an alarm by ISA-18.2: something that needs an operator. Only the server creates and deletes Alarms, one for each source. An Alarm stays until it has ended and a user has acknowledged it.",
+				Description: "Alarm is an ISA-18.2 alarm: a condition that requires an operator response. Only the server creates and deletes Alarms, one for each source. An Alarm stays until it has ended and a user has acknowledged it.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -412,7 +412,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequest(ref common
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmAcknowledgeRequest acknowledges an alarm. POST it to alarms/acknowledge. It means \"seen\": it ends no hold and no interlock.",
+				Description: "AlarmAcknowledgeRequest acknowledges an alarm. POST it to alarms/acknowledge. An acknowledgement does not end a hold or reset an interlock.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -461,7 +461,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequestSpec(ref co
 				Properties: map[string]spec.Schema{
 					"occurrenceID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The status.occurrenceID that you have seen. If the alarm has begun again since then, the server refuses the request.",
+							Description: "The status.occurrenceID that you have seen. If the alarm has recurred since then, the server refuses the request.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -485,7 +485,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgement(ref common.Re
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmAcknowledgement shows who has seen an alarm.",
+				Description: "AlarmAcknowledgement records who acknowledged an alarm.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"actor": {
@@ -504,7 +504,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgement(ref common.Re
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Note of the user.",
+							Description: "The user's comment.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -522,7 +522,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmConsequence(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmConsequence is an alarm that its cause suppresses.",
+				Description: "AlarmConsequence is an alarm that its root cause suppresses.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"source": {
@@ -534,7 +534,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmConsequence(ref common.Refere
 					},
 					"summary": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What is wrong, in at most 60 characters.",
+							Description: "Alarm summary, at most 60 characters.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -561,7 +561,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref common.Refe
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmLimitSettings are the priority and the texts of one limit.",
+				Description: "AlarmLimitSettings are the priority, summary and instruction of one limit.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"limit": {
@@ -575,7 +575,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref common.Refe
 					},
 					"priority": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How soon the operator must act. Default: the priority of the alarm.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Description: "How soon the operator must act. Default: the alarm's priority.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"High", "Low", "Medium"},
@@ -583,14 +583,14 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref common.Refe
 					},
 					"instruction": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the operator does. Default: the instruction of the alarm.",
+							Description: "Operator instruction. Default: the alarm's instruction.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"summary": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What is wrong, in at most 60 characters. Default: the summary of the alarm.",
+							Description: "Alarm summary, at most 60 characters. Default: the alarm's summary.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -656,7 +656,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelf(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmShelf shows who has put an alarm aside, why, and for how long.",
+				Description: "AlarmShelf records who shelved an alarm, why, and for how long.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"actor": {
@@ -677,7 +677,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelf(ref common.ReferenceCal
 					},
 					"until": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the shelf ends. An active alarm is then Unacknowledged.",
+							Description: "When shelving expires. An active alarm then becomes Unacknowledged.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -694,7 +694,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequest(ref common.Refe
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmShelveRequest shelves an alarm, or ends its shelf. POST it to alarms/shelve. A shelved alarm makes no sound and is not counted. It is still recorded, and its cause still holds a Unit. It suppresses no other alarm. NotSafe cannot be shelved.",
+				Description: "AlarmShelveRequest shelves or unshelves an alarm. POST it to alarms/shelve. A shelved alarm is muted and is not counted. It is still recorded, and its cause still holds a Unit. It suppresses no other alarm. NotSafe cannot be shelved.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -720,7 +720,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequest(ref common.Refe
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The shelf.",
+							Description: "The shelving request.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.AlarmShelveRequestSpec{}.OpenAPIModelName()),
 						},
@@ -737,12 +737,12 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequestSpec(ref common.
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmShelveRequestSpec defines a shelf. Set either duration and reason, or unshelve.",
+				Description: "AlarmShelveRequestSpec defines how to shelve an alarm. Set either duration and reason, or unshelve.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"duration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the shelf lasts, from now, 1s to 168h.",
+							Description: "Shelving duration, from now, 1s to 168h.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -755,7 +755,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequestSpec(ref common.
 					},
 					"unshelve": {
 						SchemaProps: spec.SchemaProps{
-							Description: "End the shelf now. An active alarm is then Acknowledged.",
+							Description: "Unshelve the alarm now. An active alarm then becomes Acknowledged.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -772,12 +772,12 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmSpec is the source of an alarm. It never changes.",
+				Description: "AlarmSpec is the source of an alarm. It is immutable.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for a full budget, and Server for fieldplane itself.",
+							Description: "Kind of the affected object: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for an exhausted budget, and Server for fieldplane itself.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -793,7 +793,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref common.ReferenceCall
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The problem in one word, for example OutsideLimits or Held. docs/reference/alarms.md lists them.",
+							Description: "Machine-readable reason, for example OutsideLimits or Held. docs/reference/alarms.md lists them.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -801,14 +801,14 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref common.ReferenceCall
 					},
 					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Tag of the Unit that has the problem, as CONTROLMODULE/TAG.",
+							Description: "Affected tag of the Unit, as CONTROLMODULE/TAG.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"limit": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Limit that the value of the tag exceeds.\n\nPossible enum values:\n - `\"High\"` : the highest normal value.\n - `\"HighHigh\"` : the second limit above the normal values.\n - `\"Low\"` : the lowest normal value.\n - `\"LowLow\"` : the second limit below the normal values.",
+							Description: "Limit that the tag value exceeds.\n\nPossible enum values:\n - `\"High\"` : the highest normal value.\n - `\"HighHigh\"` : the second limit above the normal values.\n - `\"Low\"` : the lowest normal value.\n - `\"LowLow\"` : the second limit below the normal values.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"High", "HighHigh", "Low", "LowLow"},
@@ -816,7 +816,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref common.ReferenceCall
 					},
 					"interlock": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Interlock of the Unit that has the problem.",
+							Description: "Affected interlock of the Unit.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -837,7 +837,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Unacknowledged, Acknowledged, Returned or Shelved.\n\nPossible enum values:\n - `\"Acknowledged\"` : the alarm is active, and an operator has seen it. With returnedAt, it has ended, and the server deletes it.\n - `\"Returned\"` : the alarm has ended, and no operator has acknowledged it.\n - `\"Shelved\"` : an operator has put the alarm aside for a time. It may be active or not.\n - `\"Unacknowledged\"` : the alarm is active, and waits for an operator.",
+							Description: "Unacknowledged, Acknowledged, Returned or Shelved.\n\nPossible enum values:\n - `\"Acknowledged\"` : the alarm is active, and an operator has acknowledged it. With returnedAt, it has ended, and the server deletes it.\n - `\"Returned\"` : the alarm has ended, and no operator has acknowledged it.\n - `\"Shelved\"` : an operator has shelved the alarm for a limited time. It may be active or inactive.\n - `\"Unacknowledged\"` : the alarm is active, and waits for an operator.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Acknowledged", "Returned", "Shelved", "Unacknowledged"},
@@ -845,7 +845,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 					},
 					"occurrenceID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the last occurrence. An acknowledgement names it.",
+							Description: "ID of the last occurrence. An acknowledgement refers to it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -859,7 +859,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 					},
 					"priority": {
 						SchemaProps: spec.SchemaProps{
-							Description: "High, Medium or Low. A cause has at least the priority of its consequences.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Description: "High, Medium or Low. A root cause has at least the priority of the alarms that it suppresses.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"High", "Low", "Medium"},
@@ -867,21 +867,21 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 					},
 					"summary": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What is wrong, in at most 60 characters. For example: tank/level is above 80 %.",
+							Description: "Alarm summary, at most 60 characters. For example: tank/level is above 80 %.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"instruction": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the operator does.",
+							Description: "Operator instruction.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"details": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What else is known about the problem, such as values and the error of a device.",
+							Description: "Additional details, such as values and the device error.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -900,13 +900,13 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 					},
 					"acknowledgement": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Who has acknowledged the last occurrence.",
+							Description: "Acknowledgement of the last occurrence.",
 							Ref:         ref(v1alpha1.AlarmAcknowledgement{}.OpenAPIModelName()),
 						},
 					},
 					"shelf": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Who has shelved the alarm, and until when. Only in the state Shelved.",
+							Description: "Who shelved the alarm, and until when. Set only in the Shelved state.",
 							Ref:         ref(v1alpha1.AlarmShelf{}.OpenAPIModelName()),
 						},
 					},
@@ -930,7 +930,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 					},
 					"consequenceCount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of all alarms that this one suppresses.",
+							Description: "Total number of alarms that this one suppresses.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -947,7 +947,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AvailableCommand(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AvailableCommand is a command that no blocker refuses.",
+				Description: "AvailableCommand is a command that is not blocked.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"command": {
@@ -1012,7 +1012,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"dataType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64, uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8 decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address shows the type: for Modbus, S7 and CIP attributes, except for bits and bit fields.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
+							Description: "Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64, uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8 decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address determines the type: for Modbus, S7 and CIP attributes, except for bits and bit fields.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"bcd16", "bcd32", "bool", "float32", "float64", "int16", "int32", "int64", "int8", "string", "uint16", "uint32", "uint64", "uint8"},
@@ -1020,7 +1020,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes, if it differs from the IOModule's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Word and byte order, if it differs from the IOModule's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -1074,7 +1074,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"validRange": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Readings of a working sensor, in engineering units. Outside them, the value has quality Bad, for example if the wire of a 4 to 20 mA sensor is broken. Only for read-only numbers.",
+							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the value has quality Bad, for example after a wire break in a 4 to 20 mA loop. Only for read-only numbers.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -1087,7 +1087,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"texts": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Texts for numbers, for example \"0\": \"Off\" and \"1\": \"Running\". Clients show the text beside the number.",
+							Description: "Display texts for numeric values, for example \"0\": \"Off\" and \"1\": \"Running\". Clients show the text next to the number.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1102,7 +1102,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the value means, at most 256 characters.",
+							Description: "Channel description, at most 256 characters.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1146,28 +1146,28 @@ func schema_fieldplane_apis_physical_v1alpha1_ChannelListOptions(ref common.Refe
 					},
 					"continue": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The continue value of the previous page. It requests the next page.",
+							Description: "The continue token of the previous page. It requests the next page.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"filter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Return only channels whose name or address matches, where * matches any text.",
+							Description: "Return only channels whose name or address matches, where * matches any string.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"values": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Read the values of the channels from the device. The page then has at most 200 channels.",
+							Description: "Read the channel values from the device. The page then has at most 200 channels.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"quirks": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Examine the device, and return its quirks instead of channels. The probe reads the addresses of tags and channels together and singly, for up to 45 s. This also works while the channels are unknown.",
+							Description: "Diagnose the device, and return its quirks instead of channels. The probe reads the addresses of tags and channels together and individually, for up to 45 s. This also works while the channels are unknown.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1187,7 +1187,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The risk in one word, for example AlarmsActive or Bypassed.",
+							Description: "Machine-readable reason, for example AlarmsActive or Bypassed.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1195,7 +1195,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref common.Referenc
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The risk in a sentence, with the first objects that it concerns.",
+							Description: "Human-readable description of the risk, with the first affected objects.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1229,7 +1229,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Description: "The value is one of these, in engineering units as a string (\"17\", \"true\"). At most 32.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1263,21 +1263,21 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 					},
 					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than this parameter of the run.",
+							Description: "The value is greater than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"belowParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is less than this parameter of the run.",
+							Description: "The value is less than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"aboveTag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1296,7 +1296,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Further comparisons that must be true too, at most 4.",
+							Description: "Additional comparisons that must also be true, at most 4.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1309,7 +1309,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 					},
 					"counter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Set it to Total or Batch if the tag counts up, as a flow meter does. The run then ends when the counted amount reaches the limit in above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit. A reading outside the range of the tag counts as missing.\n\nPossible enum values:\n - `\"Batch\"` : the counter is cleared for each run. START needs a reading near 0, unless a start step waits for one.\n - `\"Total\"` : the counter keeps a running total. The amount is its rise since START.",
+							Description: "Set it to Total or Batch if the tag counts up, as a flow meter does. The run then ends when the counted amount reaches the limit in above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit. A reading outside the range of the tag counts as missing.\n\nPossible enum values:\n - `\"Batch\"` : the counter is cleared for each run. START needs a reading near 0, unless a start step waits for one.\n - `\"Total\"` : the counter keeps a running total. The amount is its increase since START.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Batch", "Total"},
@@ -1361,7 +1361,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModule(ref common.Reference
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the Unit and the IOModules exist and the tags fit them.",
+							Description: "Whether the Unit and the IOModules exist and the tags are compatible with them.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.ControlModuleStatus{}.OpenAPIModelName()),
 						},
@@ -1482,7 +1482,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref common.Refer
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the ControlModule is, in the words of the operators, at most 256 characters.",
+							Description: "Description for operators, at most 256 characters.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1508,7 +1508,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleStatus(ref common.Ref
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ControlModuleStatus shows whether the Unit and the IOModules exist and the tags fit them.",
+				Description: "ControlModuleStatus shows whether the Unit and the IOModules exist and the tags are compatible with them.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"observedGeneration": {
@@ -1586,7 +1586,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Controller(ref common.ReferenceCal
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Which node this Controller is.",
+							Description: "Node that this Controller represents.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.ControllerSpec{}.OpenAPIModelName()),
 						},
@@ -1687,20 +1687,20 @@ func schema_fieldplane_apis_physical_v1alpha1_ControllerSpec(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"nodeName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the Node. Not together with machineRef or simulation.",
+							Description: "Name of the Node. Mutually exclusive with machineRef and simulation.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"machineRef": {
 						SchemaProps: spec.SchemaProps{
-							Description: "TalosMachine whose Node this Controller is. The server finds the Node by the machine's SMBIOS UUID. Not together with nodeName or simulation.",
+							Description: "TalosMachine whose Node this Controller represents. The server finds the Node by the machine's SMBIOS UUID. Mutually exclusive with nodeName and simulation.",
 							Ref:         ref(v1alpha1.MachineReference{}.OpenAPIModelName()),
 						},
 					},
 					"simulation": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Marks a Controller without a node. Its heartbeat shows whether it is alive. Not together with nodeName or machineRef.",
+							Description: "Marks a Controller without a node. Its heartbeat shows whether it is alive. Mutually exclusive with nodeName and machineRef.",
 							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
@@ -1792,12 +1792,12 @@ func schema_fieldplane_apis_physical_v1alpha1_Deadband(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Deadband suppresses small changes of numbers. A change of the quality is always published.",
+				Description: "Deadband suppresses small changes in numeric values. A quality change is always published.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"tags": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Tags as CONTROLMODULE/TAG, where * matches any text.",
+							Description: "Tags as CONTROLMODULE/TAG, where * matches any string.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1881,7 +1881,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceHeartbeat(ref common.Referen
 					},
 					"dataType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Type of the raw value. Only its changes count, so one Modbus register or an S7 address needs none.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
+							Description: "Type of the raw value. Only changes matter, so one Modbus register or an S7 address needs none.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"bcd16", "bcd32", "bool", "float32", "float64", "int16", "int32", "int64", "int8", "string", "uint16", "uint32", "uint64", "uint8"},
@@ -1959,7 +1959,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceOutOfService(ref common.Refe
 					},
 					"owedStop": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the stop that the device has missed. Absent if it has missed none. The runtime then writes nothing to it.\n\nPossible enum values:\n - `\"Overdue\"` means that the device answers, but has refused or contradicted the stop for safeWithin.\n - `\"Pending\"` means that the runtime sends the stop when the device answers, in any state of the Unit.",
+							Description: "State of the pending stop that the device missed. Absent if it has missed none. The runtime then writes nothing to it.\n\nPossible enum values:\n - `\"Overdue\"` means that the device responds, but has refused or contradicted the stop for safeWithin.\n - `\"Pending\"` means that the runtime sends the stop when the device responds, in any state of the Unit.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Overdue", "Pending"},
@@ -1976,7 +1976,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfile(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeviceProfile describes a device model: its channels and protocol settings. Any number of IOModules can use it by spec.profileRef.",
+				Description: "DeviceProfile describes a device model: its channels and protocol settings. Any number of IOModules can reference it in spec.profileRef.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -2002,7 +2002,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfile(ref common.Reference
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Channels and protocol settings. Immutable: create a profile with a new name for a new version, and change spec.profileRef of one IOModule after the other.",
+							Description: "Channels and protocol settings. Immutable: create a profile with a new name for a new version, and change spec.profileRef of one IOModule at a time.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.DeviceProfileSpec{}.OpenAPIModelName()),
 						},
@@ -2111,7 +2111,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfileSpec(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Devices that the profile fits, by the identity that they report. In each text, * matches any text. A DeviceScan proposes the profile for them. At most 32. Without any, a profile with only SunSpec addresses fits devices with its models.",
+							Description: "Devices that the profile matches, by the identity that they report. In each field, * matches any string. A DeviceScan proposes the profile for them. At most 32. If empty, a profile with only SunSpec addresses matches devices with its models.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2124,13 +2124,13 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfileSpec(ref common.Refer
 					},
 					"modbus": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Settings of Modbus devices. Only for protocol modbus.",
+							Description: "Modbus settings. Only for protocol modbus.",
 							Ref:         ref(v1alpha1.ModbusSettings{}.OpenAPIModelName()),
 						},
 					},
 					"ethernetip": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Settings of EtherNet/IP devices. Only for protocol ethernetip.",
+							Description: "EtherNet/IP settings. Only for protocol ethernetip.",
 							Ref:         ref(v1alpha1.EtherNetIPProfile{}.OpenAPIModelName()),
 						},
 					},
@@ -2170,7 +2170,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceQuirk(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"evidence": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the probe has observed, in a sentence.",
+							Description: "Human-readable description of what the probe observed.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2178,7 +2178,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceQuirk(ref common.ReferenceCa
 					},
 					"remedy": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The setting that helps, in a sentence.",
+							Description: "Human-readable description of the recommended setting.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2193,7 +2193,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceQuirk(ref common.ReferenceCa
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "WrongValues or Incomplete. Absent for other findings.\n\nPossible enum values:\n - `\"Incomplete\"` means that the probe has not examined all addresses.\n - `\"WrongValues\"` means that tags are Good, but wrong.",
+							Description: "WrongValues or Incomplete. Absent for other findings.\n\nPossible enum values:\n - `\"Incomplete\"` means that the probe has not checked all addresses.\n - `\"WrongValues\"` means that tags are Good, but wrong.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Incomplete", "WrongValues"},
@@ -2210,7 +2210,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScan(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeviceScan looks once for field devices at the declared addresses and ports, and lists those that answer. It only reads identities, one register of each Modbus unit, and its list of SunSpec models. To create one, you need the verb scan on devicescans.",
+				Description: "DeviceScan scans once for field devices at the declared addresses and ports, and lists those that respond. It only reads identities, one register of each Modbus unit, and its list of SunSpec models. To create one, you need the scan verb on devicescans.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -2236,7 +2236,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScan(ref common.ReferenceCal
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Where to look. Immutable: create another DeviceScan to look again.",
+							Description: "Addresses and protocols to scan. Immutable: create another DeviceScan to scan again.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.DeviceScanSpec{}.OpenAPIModelName()),
 						},
@@ -2311,7 +2311,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScanSpec(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeviceScanSpec defines where to look for devices.",
+				Description: "DeviceScanSpec defines the addresses and protocols to scan.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"addresses": {
@@ -2387,7 +2387,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScanSpec(ref common.Referenc
 					},
 					"parallelism": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of addresses that are tried at the same time (1 to 64). Default 8. Each device has only one connection at a time.",
+							Description: "Number of addresses to scan concurrently (1 to 64). Default 8. Each device has only one connection at a time.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -2410,7 +2410,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScanStatus(ref common.Refere
 				Properties: map[string]spec.Schema{
 					"phase": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Pending, Running, Complete or Failed.\n\nPossible enum values:\n - `\"Complete\"` : all addresses were tried.\n - `\"Failed\"` : the scan ended early.\n - `\"Pending\"` : the scan's pod does not run yet.\n - `\"Running\"` : the scan looks for devices.",
+							Description: "Pending, Running, Complete or Failed.\n\nPossible enum values:\n - `\"Complete\"` : all addresses were scanned.\n - `\"Failed\"` : the scan ended early.\n - `\"Pending\"` : the scan pod is not running yet.\n - `\"Running\"` : the scan is in progress.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Complete", "Failed", "Pending", "Running"},
@@ -2418,7 +2418,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScanStatus(ref common.Refere
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the scan is in this phase, in a sentence.",
+							Description: "Human-readable explanation of the phase.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2437,7 +2437,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScanStatus(ref common.Refere
 					},
 					"tried": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of addresses that were tried.",
+							Description: "Number of addresses that were scanned.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -2449,7 +2449,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScanStatus(ref common.Refere
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Devices that answered, by address. At most 1024.",
+							Description: "Devices that responded, sorted by address. At most 1024.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2565,12 +2565,12 @@ func schema_fieldplane_apis_physical_v1alpha1_FailedStop(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "FailedStop records that equipment did not stop. The runtime pauses all watchdogs, so that the devices switch off. The failure is latched: even if the equipment then stands still, it lasts until a user acknowledges it with the command CLEAR.",
+				Description: "FailedStop records that equipment did not stop. The runtime pauses all watchdogs, so that the devices switch off. The failure is latched: even if the equipment then stops, it remains until a user acknowledges it with the CLEAR command.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"id": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id that the runtime gave this failure.",
+							Description: "Failure ID, assigned by the runtime.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2584,14 +2584,14 @@ func schema_fieldplane_apis_physical_v1alpha1_FailedStop(ref common.ReferenceCal
 					},
 					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Tag that showed the failure, as CONTROLMODULE/TAG.",
+							Description: "Tag that indicated the failure, as CONTROLMODULE/TAG.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the tag showed, in a sentence.",
+							Description: "Human-readable description of the tag's reading.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2615,7 +2615,7 @@ func schema_fieldplane_apis_physical_v1alpha1_FoundDevice(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "FoundDevice is a device that answered a scan.",
+				Description: "FoundDevice is a device that responded to a scan.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"protocol": {
@@ -2637,7 +2637,7 @@ func schema_fieldplane_apis_physical_v1alpha1_FoundDevice(ref common.ReferenceCa
 					},
 					"unitID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Modbus unit id.",
+							Description: "Modbus unit ID.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -2657,14 +2657,14 @@ func schema_fieldplane_apis_physical_v1alpha1_FoundDevice(ref common.ReferenceCa
 					},
 					"profile": {
 						SchemaProps: spec.SchemaProps{
-							Description: "DeviceProfile of the namespace that fits the identity or the SunSpec models.",
+							Description: "DeviceProfile in the namespace that matches the identity or the SunSpec models.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"ioModule": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModule of the namespace that already has the device.",
+							Description: "IOModule in the namespace that already represents the device.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2676,7 +2676,7 @@ func schema_fieldplane_apis_physical_v1alpha1_FoundDevice(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Security that an OPC UA server offers, as POLICY/MODE, for example \"Basic256Sha256/SignAndEncrypt\".",
+							Description: "Security settings that an OPC UA server offers, as POLICY/MODE, for example \"Basic256Sha256/SignAndEncrypt\".",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2753,7 +2753,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModule(ref common.ReferenceCallb
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Measured state of the device. Only the server's controllers write it.",
+							Description: "Observed state of the device. Only the server's controllers write it.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.IOModuleStatus{}.OpenAPIModelName()),
 						},
@@ -3015,7 +3015,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Devices that may answer at the endpoint, in addition to status.baseline.identity: a replacement, or the partner of a redundant PLC. An empty field matches any value, and the revision is ignored. Any other device holds its Units and gets no writes. At most 16.",
+							Description: "Devices that may respond at the endpoint, in addition to status.baseline.identity: a replacement, or the partner of a redundant PLC. An empty field matches any value, and the revision is ignored. Any other device holds its Units and gets no writes. At most 16.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3035,13 +3035,13 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					},
 					"heartbeat": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value that the program of the device keeps changing. While the value does not change, the device counts as halted: its Units are held, and its values cannot confirm a safe state.",
+							Description: "Value that the device's program keeps changing. While the value does not change, the device is considered halted: its Units are held, and its values cannot confirm a safe state.",
 							Ref:         ref(v1alpha1.DeviceHeartbeat{}.OpenAPIModelName()),
 						},
 					},
 					"faultTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the device may be unreachable. It has failed when its requests have failed without a break for this long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.",
+							Description: "How long the device may be unreachable. It has failed when its requests have failed continuously for this long, and one more attempt has failed too. A shorter interruption does not hold a Unit. 250ms to 10m, default 5s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -3058,7 +3058,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "IOModuleStatus is the measured state of the device.",
+				Description: "IOModuleStatus is the observed state of the device.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"observedGeneration": {
@@ -3070,7 +3070,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Online (the device responds), Fault (measured, and the device does not respond), Offline (the system itself knows that it is off) or Unknown (not measured).\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
+							Description: "Online (the device responds), Fault (the device is probed and does not respond), Offline (fieldplane knows that it is off) or Unknown (not being probed).\n\nPossible enum values:\n - `\"Fault\"` : the device is probed and does not respond.\n - `\"Offline\"` : fieldplane knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not being probed.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Fault", "Offline", "Online", "Unknown"},
@@ -3078,14 +3078,14 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Reason of the state, in one word: for example Connected, Refused, Timeout, UnitNotResponding, ProbeUnavailable.",
+							Description: "Machine-readable reason for the state, for example Connected, Refused, Timeout, UnitNotResponding, ProbeUnavailable.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Reason of the state, in a sentence.",
+							Description: "Human-readable explanation of the state.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3113,7 +3113,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 					},
 					"lastTransitionTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time of the last change of state.",
+							Description: "Time of the last state change.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -3155,7 +3155,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 					},
 					"baseline": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the device reported first. It is reset when the IOModule names another device.",
+							Description: "Baseline from the device's first report. It is reset when the IOModule points to a different device.",
 							Ref:         ref(v1alpha1.DeviceBaseline{}.OpenAPIModelName()),
 						},
 					},
@@ -3179,7 +3179,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 					},
 					"reportsMode": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat shows a stopped program.",
+							Description: "Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat detects a stopped program.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -3196,7 +3196,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.",
+				Description: "Interlock holds the Unit while its condition is true, or one of its tags has no good-quality value. It is not a certified safety function.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -3222,7 +3222,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Description: "The value is one of these, in engineering units as a string (\"17\", \"true\"). At most 32.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3256,21 +3256,21 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 					},
 					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than this parameter of the run.",
+							Description: "The value is greater than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"belowParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is less than this parameter of the run.",
+							Description: "The value is less than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"aboveTag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3289,7 +3289,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Further comparisons that must be true too, at most 4.",
+							Description: "Additional comparisons that must also be true, at most 4.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3337,14 +3337,14 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 					},
 					"instruction": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the operator does when the interlock has tripped, at most 256 characters. For example: close the lid.",
+							Description: "Operator instruction for a trip, at most 256 characters. For example: close the lid.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"needsReset": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Set it if only the reset sequence can end the condition, as with the fault of a drive. While the condition is true, the server advises RESET instead of RESTART or START. It needs \"armed: Running\" and a reset sequence.",
+							Description: "Set it if only the reset sequence can clear the condition, as with a drive fault. While the condition is true, the server advises RESET instead of RESTART or START. It needs \"armed: Running\" and a reset sequence.",
 							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
@@ -3363,7 +3363,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "JournalRecord is one record of the journal: what happened, when, who did it, and why. Only the server adds records, and no record ever changes. It outlives its object.",
+				Description: "JournalRecord is one journal entry: what happened, when, who did it, and why. Only the server adds records, and records are immutable. A record outlives its object.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -3382,14 +3382,14 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Object metadata. Name and resourceVersion are the number of the record. A later record has a higher number.",
+							Description: "Object metadata. Name and resourceVersion are the record's sequence number. A later record has a higher number.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},
 					},
 					"occurredAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When it happened. For an event at the equipment, this is the time of the runtime.",
+							Description: "When the event occurred. For equipment events, the runtime's clock is used.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -3401,7 +3401,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Override\"` : a timed override has begun or ended.\n - `\"Run\"` : a run has begun or ended, or has got its parameters, its rules or its result.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a step of a sequence.\n - `\"Stop\"` : the runtime has written safe values, or has repeated a stop command.\n - `\"Write\"` : a user wrote a value to a tag.",
+							Description: "Record type.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a cluster certificate was issued to a user.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Override\"` : a timed override has begun or ended.\n - `\"Run\"` : a run has begun or ended, or its parameters, rules or result were recorded.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a sequence step.\n - `\"Stop\"` : the runtime has written safe values, or has repeated a stop command.\n - `\"Write\"` : a user wrote a value to a tag.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3410,14 +3410,14 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"action": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What happened, in one word: the command, the new state, or a verb such as Updated or Acknowledged. docs/reference/journal.md lists the actions of each type.",
+							Description: "Machine-readable action: the command, the new state, or a verb such as Updated or Acknowledged. docs/reference/journal.md lists the actions of each type.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"object": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Object that it happened to. Absent if the record is about the journal or the store.",
+							Description: "Affected object. Absent if the record is about the journal or the store.",
 							Ref:         ref(v1alpha1.RecordObject{}.OpenAPIModelName()),
 						},
 					},
@@ -3437,14 +3437,14 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"runID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the Unit's run at that time.",
+							Description: "ID of the Unit's run at that time.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"actor": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Authenticated user who did it. Absent if no user did.",
+							Description: "Authenticated user who performed the action. Absent if no user was involved.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3472,7 +3472,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Details in a sentence.",
+							Description: "Human-readable details.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3497,7 +3497,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"correlationID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id that the records of one command, hold, operation, or occurrence of an alarm share.",
+							Description: "Correlation ID shared by the records of one command, hold, operation or alarm occurrence.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3518,7 +3518,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"count": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of repeats that the record stands for, from occurredAt to until. Absent for a single event.",
+							Description: "Number of repeats that the record represents, from occurredAt to until. Absent for a single event.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3562,7 +3562,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecordList(ref common.Refer
 					},
 					"items": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The records, in the order of their numbers.",
+							Description: "The records, ordered by sequence number.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3608,12 +3608,12 @@ func schema_fieldplane_apis_physical_v1alpha1_ManualRun(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.",
+				Description: "ManualRun is a period in which the operator writes Outputs and Commands, instead of sequences.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"commandID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the command that began the manual run.",
+							Description: "ID of the command that began the manual run.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3621,7 +3621,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ManualRun(ref common.ReferenceCall
 					},
 					"until": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the Unit is held, unless something else holds it first.",
+							Description: "When the manual run expires and the Unit is held, unless it is held earlier.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -3670,7 +3670,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"unitID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Unit id (0 to 255) behind the endpoint. Default 1. Several IOModules can have the same endpoint; they then share one TCP connection.",
+							Description: "Unit ID (0 to 255) behind the endpoint. Default 1. Several IOModules can have the same endpoint; they then share one TCP connection.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3685,13 +3685,13 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"connectDelay": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time to wait between connecting and the first request, for devices that are not ready earlier. At most 10s. Default 0s.",
+							Description: "Delay between connecting and the first request, for devices that are not ready earlier. At most 10s. Default 0s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several registers needs it, here or in its channel or tag, unless it has a sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Word and byte order: ABCD, CDAB, BADC or DCBA. A multi-register number requires it, here or in its channel or tag, unless it has a sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a string. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of strings, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -3721,27 +3721,27 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"requestDelay": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Pause between a response and the next request, for devices that lose requests without it. At most 1s. Default 0s.",
+							Description: "Delay between a response and the next request, for devices that drop requests without it. At most 1s. Default 0s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"maxReadRegisters": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest number of registers in one read request (1 to 125). Default 125.",
+							Description: "Maximum number of registers in one read request (1 to 125). Default 125.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"maxReadBits": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest number of coils or discrete inputs in one read request (1 to 2000). Default 2000.",
+							Description: "Maximum number of coils or discrete inputs in one read request (1 to 2000). Default 2000.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"maxReadGap": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest number of unused registers or bits between two values of one read request (0 to 125). Default 0: only declared addresses are read. A larger gap saves requests, but some devices then return wrong values. The plugin's command `device doctor` finds that.",
+							Description: "Maximum number of unused registers or bits between two values of one read request (0 to 125). Default 0: only declared addresses are read. A larger gap saves requests, but some devices then return wrong values. The plugin's `device doctor` command detects this.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3755,7 +3755,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"registerWriteFunction": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Function code that writes one register: 6 or 16. Default: 6, and 16 if the device answers \"illegal function\". Wider values and writeBlocks always use 16.",
+							Description: "Function code that writes one register: 6 or 16. Default: 6, and 16 if the device responds with \"illegal function\". Wider values and writeBlocks always use 16.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3840,7 +3840,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several registers needs it, here or in its channel or tag, unless it has a sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Word and byte order: ABCD, CDAB, BADC or DCBA. A multi-register number requires it, here or in its channel or tag, unless it has a sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a string. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of strings, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -3870,27 +3870,27 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 					},
 					"requestDelay": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Pause between a response and the next request, for devices that lose requests without it. At most 1s. Default 0s.",
+							Description: "Delay between a response and the next request, for devices that drop requests without it. At most 1s. Default 0s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"maxReadRegisters": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest number of registers in one read request (1 to 125). Default 125.",
+							Description: "Maximum number of registers in one read request (1 to 125). Default 125.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"maxReadBits": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest number of coils or discrete inputs in one read request (1 to 2000). Default 2000.",
+							Description: "Maximum number of coils or discrete inputs in one read request (1 to 2000). Default 2000.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"maxReadGap": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest number of unused registers or bits between two values of one read request (0 to 125). Default 0: only declared addresses are read. A larger gap saves requests, but some devices then return wrong values. The plugin's command `device doctor` finds that.",
+							Description: "Maximum number of unused registers or bits between two values of one read request (0 to 125). Default 0: only declared addresses are read. A larger gap saves requests, but some devices then return wrong values. The plugin's `device doctor` command detects this.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3904,7 +3904,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 					},
 					"registerWriteFunction": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Function code that writes one register: 6 or 16. Default: 6, and 16 if the device answers \"illegal function\". Wider values and writeBlocks always use 16.",
+							Description: "Function code that writes one register: 6 or 16. Default: 6, and 16 if the device responds with \"illegal function\". Wider values and writeBlocks always use 16.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -4033,7 +4033,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"deviceType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The device's own name of the type.",
+							Description: "Native type name on the device.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4062,7 +4062,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Range of values in engineering units, as the device reports it.",
+							Description: "Value range in engineering units, as the device reports it.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -4076,28 +4076,28 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"problem": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the device refuses this channel, in one word. Absent if it does not.",
+							Description: "Machine-readable reason why the device rejects this channel. Absent if the device accepts it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the device refuses this channel, in a sentence.",
+							Description: "Human-readable explanation of why the device rejects this channel.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"value": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value in engineering units, as text (\"25.5\", \"true\"). Only in requests for values, and only if the device has one.",
+							Description: "Value in engineering units, as a string (\"25.5\", \"true\"). Only in requests for values, and only if the device has one.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"text": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Text for the value, if the channel has texts.",
+							Description: "Display text for the value, if the channel sets texts.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4119,7 +4119,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the value means, if the IOModule or its profile declares that.",
+							Description: "Channel description, if the IOModule or its profile declares one.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4150,7 +4150,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref common.Referen
 					},
 					"securityPolicy": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it must trust the client certificate: the one that fieldplane keeps for the namespace, or opcua-application.pem of the Secret fieldplane-device-credentials if that exists.\n\nPossible enum values:\n - `\"Aes128_Sha256_RsaOaep\"` is Aes128_Sha256_RsaOaep.\n - `\"Aes256_Sha256_RsaPss\"` is Aes256_Sha256_RsaPss.\n - `\"Basic256Sha256\"` is Basic256Sha256.\n - `\"None\"` neither signs nor encrypts.",
+							Description: "Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it must trust the client certificate: the one that fieldplane manages for the namespace, or opcua-application.pem of the Secret fieldplane-device-credentials if that exists.\n\nPossible enum values:\n - `\"Aes128_Sha256_RsaOaep\"` is Aes128_Sha256_RsaOaep.\n - `\"Aes256_Sha256_RsaPss\"` is Aes256_Sha256_RsaPss.\n - `\"Basic256Sha256\"` is Basic256Sha256.\n - `\"None\"` neither signs nor encrypts.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Aes128_Sha256_RsaOaep", "Aes256_Sha256_RsaPss", "Basic256Sha256", "None"},
@@ -4254,7 +4254,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the IOModule at the override. Absent if it did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
+							Description: "State of the IOModule at the override. Absent if it did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is probed and does not respond.\n - `\"Offline\"` : fieldplane knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not being probed.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Fault", "Offline", "Online", "Unknown"},
@@ -4279,7 +4279,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverrideRequest(ref common.Referen
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "OverrideRequest begins, replaces or ends a timed override. POST it to units/override or iomodules/override. To begin or replace one, you also need the verb override on units/command.",
+				Description: "OverrideRequest begins, replaces or ends a timed override. POST it to units/override or iomodules/override. To begin or replace one, you also need the override verb on units/command.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -4335,7 +4335,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref common.Ref
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Bypass or Unlock for a Unit, OutOfService for an IOModule.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of the subject ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds no Unit. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Description: "Bypass or Unlock for a Unit, OutOfService for an IOModule.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of the subject ends the bypass.\n - `\"OutOfService\"` : Units start no equipment through the IOModule, and its failure does not hold them. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4344,14 +4344,14 @@ func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref common.Ref
 					},
 					"subject": {
 						SchemaProps: spec.SchemaProps{
-							Description: "For Bypass, an interlock, or a tag of safeWhen as CONTROLMODULE/TAG. For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.",
+							Description: "For Bypass, an interlock, or a tag of safeWhen as CONTROLMODULE/TAG. For Unlock, the user who may edit, such as the account of a GitOps tool. Defaults to the caller.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"duration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the override lasts, from now, 1s to 168h.",
+							Description: "Override duration, from now, 1s to 168h.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -4478,13 +4478,13 @@ func schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"period": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time between two checks, 250ms to 60s. Default 1s.",
+							Description: "Check interval, 250ms to 60s. Default 1s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"timeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time within which the device must respond, 50ms to 30s. Default 1s.",
+							Description: "Response timeout, 50ms to 30s. Default 1s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -4520,14 +4520,14 @@ func schema_fieldplane_apis_physical_v1alpha1_RecordChange(ref common.ReferenceC
 					},
 					"from": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Previous value as text. Absent if there was none, or if it is not known.",
+							Description: "Previous value as a string. Absent if there was none, or if it is not known.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"to": {
 						SchemaProps: spec.SchemaProps{
-							Description: "New value as text. Absent if there is none.",
+							Description: "New value as a string. Absent if there is none.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4564,7 +4564,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RecordObject(ref common.ReferenceC
 					},
 					"uid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "UID of the object. A later object with the same name has another one.",
+							Description: "UID of the object. A later object with the same name has a different UID.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4593,7 +4593,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 					},
 					"phase": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Counting, Paused or Final.\n\nPossible enum values:\n - `\"Counting\"` : the amount follows the counter.\n - `\"Final\"` : the run has its result.\n - `\"Paused\"` : changes of the counter are ignored until RESTART, or until a step has seen that the counter was cleared.",
+							Description: "Counting, Paused or Final.\n\nPossible enum values:\n - `\"Counting\"` : the amount follows the counter.\n - `\"Final\"` : the run has its result.\n - `\"Paused\"` : counter changes are ignored until RESTART, or until a step has seen that the counter was cleared.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4602,28 +4602,28 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 					},
 					"revision": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number that rises with each change of the phase. The server and the runtimes use it to find the newer of two counts.",
+							Description: "Sequence number that increases with each phase change. The server and the runtimes use it to find the newer of two counts.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"base": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Reading of the counter that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.",
+							Description: "Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
 					},
 					"amount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Counted amount, in engineering units. This is not a live value: while Counting, it follows in steps of a tenth of the limit.",
+							Description: "Counted amount, in engineering units. This is not a live value: while Counting, it is updated in steps of a tenth of the limit.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
 					},
 					"uncertain": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the true amount may be higher, for example because the counter has fallen.",
+							Description: "Whether the actual amount may be higher, for example because the counter has decreased.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -4687,14 +4687,14 @@ func schema_fieldplane_apis_physical_v1alpha1_S7Connection(ref common.ReferenceC
 					},
 					"maxConnections": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of S7 connections that the PLC has left for fieldplane (1 to 256). If there are more clients, only the probe connects to the device, and the other clients use the probe.",
+							Description: "Number of S7 connections that the PLC has available for fieldplane (1 to 256). If there are more clients, only the probe connects to the device, and the other clients use the probe.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"maxReadGap": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest number of unused bytes between two values that are read as one range (0 to 200). Default 0: only declared bytes are read. A larger gap saves requests.",
+							Description: "Maximum number of unused bytes between two values that are read as one range (0 to 200). Default 0: only declared bytes are read. A larger gap saves requests.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -4751,14 +4751,14 @@ func schema_fieldplane_apis_physical_v1alpha1_ScanProtocol(ref common.ReferenceC
 					},
 					"port": {
 						SchemaProps: spec.SchemaProps{
-							Description: "TCP port (1 to 65535). Default: the protocol's own, such as 502 for Modbus.",
+							Description: "TCP port (1 to 65535). Default: the protocol's standard port, such as 502 for Modbus.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"unitIDs": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Modbus unit ids to try at each address, for gateways: \"1-32\" or \"1,2,17\". Default \"1\". A unit id without a device takes 1s to 10s.",
+							Description: "Modbus unit IDs to try at each address, for gateways: \"1-32\" or \"1,2,17\". Default \"1\". A unit ID without a device takes 1s to 10s.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4797,14 +4797,14 @@ func schema_fieldplane_apis_physical_v1alpha1_SequenceStatus(ref common.Referenc
 					},
 					"step": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of the current or last step, from 1. It is 0 if no step is known to have begun.",
+							Description: "Number of the current or last step, starting at 1. It is 0 if no step is known to have begun.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"steps": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of all steps.",
+							Description: "Total number of steps.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -4835,7 +4835,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the sequences hold, stop, abort and complete, each Output gets its safe value, the safeValue of its tag. The sequences hold, stop and abort may write only Commands and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.",
+				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the hold, stop, abort and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"start": {
@@ -4917,7 +4917,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values at once, and then executes the steps of stop.",
+							Description: "Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values immediately, and then executes the steps of stop.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5079,7 +5079,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"ioModuleRef": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModule that has the tag's channel.",
+							Description: "IOModule that provides the tag's channel.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.IOModuleReference{}.OpenAPIModelName()),
 						},
@@ -5093,7 +5093,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"dataType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Type of the raw value. Required unless the tag's channel, its address or the device shows the type.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
+							Description: "Type of the raw value. Required unless the tag's channel, its address or the device determines the type.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"bcd16", "bcd32", "bool", "float32", "float64", "int16", "int32", "int64", "int8", "string", "uint16", "uint32", "uint64", "uint8"},
@@ -5109,7 +5109,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"period": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time between two reads, 100ms to 1h. Default 1s.",
+							Description: "Poll interval, 100ms to 1h. Default 1s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -5128,20 +5128,20 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"safeValue": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as text (\"0\", \"false\"). A tag with a safe value is an Output.",
+							Description: "Fixed value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as a string (\"0\", \"false\"). A tag with a safe value is an Output.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe value and the limits of conditions must be in the range too.",
+							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe value and condition limits must be in the range too.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
 					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must name its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. The runtime does not verify it. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a lasting value that the Unit controls, such as the position of a valve. It needs a safeValue. If the device loses the value in a run, the Unit is held.\n - `\"Setpoint\"` : a lasting value that may stay while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
+							Description: "Role of a writable tag: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must declare its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. The runtime does not verify it. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a maintained value that the Unit controls, such as a valve position. It needs a safeValue. If the device loses the value during a run, the Unit is held.\n - `\"Setpoint\"` : a maintained value that may remain in effect while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Command", "Output", "Setpoint", "Watchdog"},
@@ -5156,14 +5156,14 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"count": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Size of a string: its registers over Modbus (1 to 125), or its declared length over S7 (1 to 254).",
+							Description: "String size: the number of registers over Modbus (1 to 125), or the declared length over S7 (1 to 254).",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes, if it differs from the IOModule's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Word and byte order, if it differs from the IOModule's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -5190,7 +5190,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"validRange": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Readings of a working sensor, in engineering units. Outside them, the tag has quality Bad. Only for read-only numbers, and not for counters. It replaces the validRange of the channel. A Bad value acts only after faultTime, so omit the bound on the side where a condition or an alarm trips.",
+							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime, so omit the bound on the side where a condition or an alarm trips.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -5203,7 +5203,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"texts": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Texts for numbers, for example \"0\": \"Off\" and \"1\": \"Running\". Clients show the text beside the number.",
+							Description: "Display texts for numeric values, for example \"0\": \"Off\" and \"1\": \"Running\". Clients show the text next to the number.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -5224,7 +5224,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"onDifference": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. An Output that a run has not written must show its safe value. The runtime corrects only safe values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a safe value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output that differs holds a running Unit, and gets its safe value again. A Setpoint that differs raises an alarm. Both block a start.",
+							Description: "What the runtime does if the read-back value differs from the commanded value: Rewrite (default), Report or Accept. An Output that a run has not written must read back its safe value. The runtime corrects only safe values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a safe value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output that differs holds a running Unit, and gets its safe value again. A Setpoint that differs raises an alarm. Both block a start.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
@@ -5232,20 +5232,20 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"refreshPeriod": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.",
+							Description: "Interval at which the runtime rewrites an Output or a Setpoint, 1s to 1h, for a device that falls back without writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not rewritten.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the value means, at most 256 characters. Default: the description of its channel.",
+							Description: "Tag description, at most 256 characters. Default: the channel description.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"pulse": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.",
+							Description: "Pulse duration, 10ms to 5s. After each write of a Command, the runtime waits this long and writes 0 or false, like a momentary push button.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -5262,7 +5262,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number. Set the field \"in\" for a fault bit or a status word.",
+				Description: "TagAlarm defines when a tag raises an alarm and how the operator responds. Set low, high or both for a number. Set the field \"in\" for a fault bit or a status word.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"low": {
@@ -5295,7 +5295,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 					},
 					"instruction": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the operator does. For example: close valve V7, then check the level sensor.",
+							Description: "Operator instruction. For example: close valve V7, then check the level sensor.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -5311,21 +5311,21 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 					},
 					"deadband": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How far a value that has crossed a limit must come back before it is normal again, in engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.",
+							Description: "Hysteresis: how far a value must return inside a limit before it is normal again, in engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
 					},
 					"lowLow": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Second limit, below low. It needs low, and raises an alarm of its own.",
+							Description: "Second limit, below low. It requires low, and raises a separate alarm.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
 					},
 					"highHigh": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Second limit, above high. It needs high, and raises an alarm of its own.",
+							Description: "Second limit, above high. It requires high, and raises a separate alarm.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
@@ -5360,7 +5360,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that raise the alarm, as text: \"true\" for a fault bit, or the codes of a status word. At most 32.",
+							Description: "Values that raise the alarm, as a string: \"true\" for a fault bit, or the codes of a status word. At most 32.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5374,7 +5374,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 					},
 					"summary": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What is wrong, in at most 60 characters. For example: The drive has tripped. Default: the description of the tag, with the limit or the text of the value.",
+							Description: "Alarm summary, at most 60 characters. For example: The drive has tripped. Default: the tag description, with the limit or the value's display text.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5410,7 +5410,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagComparison(ref common.Reference
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Description: "The value is one of these, in engineering units as a string (\"17\", \"true\"). At most 32.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5438,21 +5438,21 @@ func schema_fieldplane_apis_physical_v1alpha1_TagComparison(ref common.Reference
 					},
 					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than this parameter of the run.",
+							Description: "The value is greater than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"belowParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is less than this parameter of the run.",
+							Description: "The value is less than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"aboveTag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5493,7 +5493,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Description: "The value is one of these, in engineering units as a string (\"17\", \"true\"). At most 32.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5527,21 +5527,21 @@ func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceC
 					},
 					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than this parameter of the run.",
+							Description: "The value is greater than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"belowParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is less than this parameter of the run.",
+							Description: "The value is less than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"aboveTag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5560,7 +5560,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Further comparisons that must be true too, at most 4.",
+							Description: "Additional comparisons that must also be true, at most 4.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5584,7 +5584,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagInterval(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagInterval summarizes the values of a tag in 10 seconds.",
+				Description: "TagInterval summarizes the values of a tag over 10 seconds.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"startedAt": {
@@ -5630,7 +5630,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagListOptions are the query parameters of GET units/tags. The watch path also accepts the parameter tags.",
+				Description: "TagListOptions are the query parameters of GET units/tags. The watch path also accepts the tags parameter.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -5649,7 +5649,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref common.Referenc
 					},
 					"since": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Also return the past values of each tag for this period, such as \"10m\", at most \"1h\". The runtime always records key values and tags with an alarm. It begins to record any other tag at the first such request.",
+							Description: "Also return the history of each tag for this period, such as \"10m\", at most \"1h\". The runtime always records key values and tags with an alarm. It begins to record any other tag at the first such request.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5661,7 +5661,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Return only these tags, as CONTROLMODULE/TAG, where * matches any text. At most 64.",
+							Description: "Return only these tags, as CONTROLMODULE/TAG, where * matches any string. At most 64.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5689,7 +5689,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref common.Referenc
 					},
 					"continue": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The field continue of the previous response.",
+							Description: "Continue token from the previous response.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5726,12 +5726,12 @@ func schema_fieldplane_apis_physical_v1alpha1_TagSource(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagSource makes a read-only tag of each channel that an IOModule or its profile declares and that matches a pattern.",
+				Description: "TagSource generates a read-only tag for each channel that an IOModule or its profile declares and that matches a pattern.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"ioModuleRef": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModule that has the channels.",
+							Description: "IOModule that provides the channels.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.IOModuleReference{}.OpenAPIModelName()),
 						},
@@ -5743,7 +5743,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagSource(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Names of channels, where * matches any text: \"power\", \"phase-*\", or \"*\" for all. At most 16.",
+							Description: "Channel names, where * matches any string: \"power\", \"phase-*\", or \"*\" for all. At most 16.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5757,14 +5757,14 @@ func schema_fieldplane_apis_physical_v1alpha1_TagSource(ref common.ReferenceCall
 					},
 					"prefix": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Text before the channel's name in the name of the tag, for example \"meter-7/\".",
+							Description: "Prefix added to the channel name to form the tag name, for example \"meter-7/\".",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"period": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time between two reads, 100ms to 1h. Default 1s.",
+							Description: "Poll interval, 100ms to 1h. Default 1s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -5794,7 +5794,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"value": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Last value in engineering units, as text (\"25.5\", \"true\"). Absent before the first value.",
+							Description: "Last value in engineering units, as a string (\"25.5\", \"true\"). Absent before the first value.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5810,14 +5810,14 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "OPC UA name of the status, for example Bad_NoCommunication. If it has no name, the number in hexadecimal.",
+							Description: "OPC UA status code name, for example Bad_NoCommunication. If it has no name, the number in hexadecimal.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"statusCode": {
 						SchemaProps: spec.SchemaProps{
-							Description: "OPC UA number of the status.",
+							Description: "Numeric OPC UA status code.",
 							Default:     0,
 							Type:        []string{"integer"},
 							Format:      "int64",
@@ -5838,7 +5838,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"ioModule": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModule that has the tag's channel.",
+							Description: "IOModule that provides the tag's channel.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5860,14 +5860,14 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the quality is not Good, in a sentence.",
+							Description: "Human-readable explanation of why the quality is not Good.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"text": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Text for the value, if the tag or its channel has texts.",
+							Description: "Display text for the value, if the tag or its channel sets texts.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5879,7 +5879,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Past values, oldest first. Only if the request has the parameter since. Times without a usable value are missing.",
+							Description: "Value history, oldest first. Only if the request sets the since parameter. Intervals without a usable value are omitted.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5892,7 +5892,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the device delivers no values at all, in one word, for example Timeout or Refused. Absent while it answers.",
+							Description: "Machine-readable reason why the device delivers no values, for example Timeout or Refused. Absent while it responds.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5923,7 +5923,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWrite(ref common.ReferenceCallb
 					},
 					"value": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value in engineering units, as text (\"25.5\", \"true\").",
+							Description: "Value in engineering units, as a string (\"25.5\", \"true\").",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -5953,7 +5953,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 					},
 					"value": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value in engineering units, as text.",
+							Description: "Value in engineering units, as a string.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -5986,12 +5986,12 @@ func schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TimedOverride takes a protection out of effect for a limited time. It is not in the spec, so no apply sets, keeps or ends it. It also ends if the store is restored.",
+				Description: "TimedOverride suspends a protection for a limited time. It is not in the spec, so applying a manifest does not affect it. It also ends if the store is restored.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Bypass, Unlock or OutOfService.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of the subject ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds no Unit. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Description: "Bypass, Unlock or OutOfService.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of the subject ends the bypass.\n - `\"OutOfService\"` : Units start no equipment through the IOModule, and its failure does not hold them. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6029,7 +6029,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref common.Reference
 					},
 					"until": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When it ends, unless a user ends it earlier.",
+							Description: "When it expires, unless a user ends it earlier.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -6046,7 +6046,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TrippedInterlock is an interlock whose condition is true, or whose tag has no good value.",
+				Description: "TrippedInterlock is an interlock whose condition is true, or whose tag has no good-quality value.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -6086,7 +6086,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.Refere
 					},
 					"simultaneous": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether this interlock may really have tripped before the first one of the list. Tags are read at intervals, so the order of two trips that are close together can be unknown.",
+							Description: "Whether this interlock may actually have tripped before the first one of the list. Tags are read at intervals, so the order of two trips that are close together can be unknown.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -6164,7 +6164,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitAdvice(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "What to do, in order. Do any leading steps with the action Check, and the one step after them. Then read the advice again, because the server revises the remaining steps.",
+							Description: "Steps to take, in order. Perform any leading steps with the action Check, and the one step after them. Then read the advice again, because the server revises the remaining steps.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6177,7 +6177,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitAdvice(ref common.ReferenceCal
 					},
 					"fallback": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What to do if the steps are not possible, for example because a sensor stays broken. Only this step can suspend a protection.",
+							Description: "Fallback if the steps are not possible, for example because a sensor stays broken. Only this step can suspend a protection.",
 							Ref:         ref(v1alpha1.AdviceStep{}.OpenAPIModelName()),
 						},
 					},
@@ -6216,7 +6216,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The problem in one word, for example ModuleFault, DeviceExchanged or InterlockTripped.",
+							Description: "Machine-readable reason, for example ModuleFault, DeviceExchanged or InterlockTripped.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6224,7 +6224,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref common.ReferenceCa
 					},
 					"object": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the IOModule, ControlModule, tag, interlock or pod that has the problem. The reason defines its kind. Absent for the Unit itself.",
+							Description: "Name of the affected IOModule, ControlModule, tag, interlock or pod. The reason defines its kind. Absent for the Unit itself.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6238,7 +6238,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref common.ReferenceCa
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The problem in a sentence.",
+							Description: "Human-readable description of the problem.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6310,7 +6310,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 				Properties: map[string]spec.Schema{
 					"id": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id that the sender chose. A repeated id is the same command.",
+							Description: "Client-chosen ID. Requests with the same ID are the same command.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6345,7 +6345,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"outcome": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Accepted, Done, Refused, Superseded or Expired.\n\nPossible enum values:\n - `\"Accepted\"` : the command is stored. The controller has not executed it yet.\n - `\"Done\"` : the command changed the Unit's state.\n - `\"Expired\"` : the command was not executed within 10 s and is void.\n - `\"Refused\"` : the controller refused the command. The message shows why.\n - `\"Superseded\"` : a hold or a command with priority came first.",
+							Description: "Accepted, Done, Refused, Superseded or Expired.\n\nPossible enum values:\n - `\"Accepted\"` : the command is stored. The controller has not executed it yet.\n - `\"Done\"` : the command changed the Unit's state.\n - `\"Expired\"` : the command was not executed within 10 s and was discarded.\n - `\"Refused\"` : the controller refused the command. The message shows why.\n - `\"Superseded\"` : a hold or a higher-priority command came first.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accepted", "Done", "Expired", "Refused", "Superseded"},
@@ -6360,7 +6360,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the sender overrode IOModules that are not Online or not measured.",
+							Description: "Whether the sender overrode IOModules that are not Online or not being probed.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -6385,7 +6385,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"blockerCount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of blockers, including those that blockers does not list.",
+							Description: "Total number of blockers, including those omitted from the list.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -6397,7 +6397,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "What the sender of an executed START, RESTART or CLEAR should know, at most 16.",
+							Description: "Warnings for the sender of an executed START, RESTART or CLEAR, at most 16.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6410,7 +6410,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"batchID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the batch that the sender of a START gave.",
+							Description: "Batch ID specified with START.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6435,7 +6435,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"manualFor": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Length of the manual run that the command asks for. Absent for other commands.",
+							Description: "Requested duration of the manual run. Absent for other commands.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -6463,14 +6463,14 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 				Properties: map[string]spec.Schema{
 					"id": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id that the sender chooses, at most 128 characters. The Unit executes a command with a repeated id only once. If absent, the server creates one.",
+							Description: "Client-chosen ID, at most 128 characters. The Unit executes a command with a repeated ID only once. If absent, the server generates one.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"command": {
 						SchemaProps: spec.SchemaProps{
-							Description: "START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR. START, RESTART, RESET and CLEAR also require the verb start on units/command.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"CLEAR\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Description: "START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR. START, RESTART, RESET and CLEAR also require the start verb on units/command.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"CLEAR\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6486,14 +6486,14 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online. CLEAR needs it if status.stop.clear is NeedsOverride. Requires a reason and the verb override on units/command. It never ignores an interlock.",
+							Description: "Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online. CLEAR needs it if status.stop.clear is NeedsOverride. Requires a reason and the override verb on units/command. It never ignores an interlock.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"batchID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the batch that the run of a START belongs to: at most 64 letters, digits, and the characters \"-\", \"_\", \".\" and \"/\". Several runs may have the same one. The server creates the id of the run.",
+							Description: "ID of the batch that the run of a START belongs to: at most 64 letters, digits, and the characters \"-\", \"_\", \".\" and \"/\". Several runs may share it. The server generates the run ID.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6505,7 +6505,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Values for the Unit's parameters, with START or RESTART. The others get their defaults at START, and stay at RESTART.",
+							Description: "Values for the Unit's parameters, with START or RESTART. Omitted parameters get their defaults at START, and keep their values at RESTART.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6518,7 +6518,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"manual": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands. With RESET, go to Idle without the reset sequence. Requires the verb manual on units/command.",
+							Description: "Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands. With RESET, go to Idle without the reset sequence. Requires the manual verb on units/command.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -6561,7 +6561,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandStatus(ref common.Refer
 					},
 					"runID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the Unit's run after the command.",
+							Description: "ID of the Unit's run after the command.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6637,7 +6637,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of cause.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or completeWhen cannot end the run. The object is the interlock, or completeWhen.\n - `\"Manual\"` : a manual run has ended. The object is \"until\" if its time is over, or \"completeWhen\" if that condition ended it.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Output\"` : an Output has lost the value that was written. The object is its tag.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane could not supervise the run. The object is runtime, supervision, outputs, holdPlan or store.",
+							Description: "Kind of cause.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not being probed. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or completeWhen cannot end the run. The object is the interlock, or completeWhen.\n - `\"Manual\"` : a manual run has ended. The object is \"until\" if it expired, or \"completeWhen\" if that condition ended it.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Output\"` : an Output has lost its commanded value. The object is its tag.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane could not supervise the run. The object is runtime, supervision, outputs, holdPlan or store.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6659,21 +6659,21 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Cause in a sentence.",
+							Description: "Human-readable description of the cause.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"simultaneous": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether this cause may really have come before the first cause of the list. Tags are read at intervals, so the order of two events that are close together can be unknown.",
+							Description: "Whether this cause may actually have come before the first cause of the list. Tags are read at intervals, so the order of two events that are close together can be unknown.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"blindTag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Set if an interlock has tripped because a tag has no good value. It names that tag, as CONTROLMODULE/TAG. If the condition of the same interlock becomes true, the hold lists that as a separate cause.",
+							Description: "Set if an interlock has tripped because a tag has no good-quality value. It names that tag, as CONTROLMODULE/TAG. If the condition of the same interlock becomes true, the hold lists that as a separate cause.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6751,7 +6751,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitMetrics(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Tags as CONTROLMODULE/TAG, where * matches any text: \"pump/speed\", \"pump/*\", or \"*\" for all. At most 64.",
+							Description: "Tags as CONTROLMODULE/TAG, where * matches any string: \"pump/speed\", \"pump/*\", or \"*\" for all. At most 64.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6774,7 +6774,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitParameter(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnitParameter declares a number that belongs to a run.",
+				Description: "UnitParameter declares a numeric run parameter.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -6787,7 +6787,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitParameter(ref common.Reference
 					},
 					"default": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value of a run whose START sets none.",
+							Description: "Value used if START does not set the parameter.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
@@ -6807,7 +6807,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitParameter(ref common.Reference
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the parameter means, at most 256 characters.",
+							Description: "Parameter description, at most 256 characters.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6830,7 +6830,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"broker": {
 						SchemaProps: spec.SchemaProps{
-							Description: "URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.",
+							Description: "Broker URL: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6838,7 +6838,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 					},
 					"format": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Format of topics and messages: SparkplugB (default) or JSON.\n\nPossible enum values:\n - `\"JSON\"` : plain JSON with QoS 1.\n - `\"SparkplugB\"` : Eclipse Sparkplug 3.0. The group is the namespace, the edge node the Unit, and the device the ControlModule.",
+							Description: "Topic and payload format: SparkplugB (default) or JSON.\n\nPossible enum values:\n - `\"JSON\"` : plain JSON with QoS 1.\n - `\"SparkplugB\"` : Eclipse Sparkplug 3.0. The group is the namespace, the edge node the Unit, and the device the ControlModule.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"JSON", "SparkplugB"},
@@ -6851,7 +6851,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Tags as CONTROLMODULE/TAG, where * matches any text: \"pump/speed\", \"pump/*\", or \"*\" for all. At most 64. Without tags, the runtime publishes only the state of the Unit.",
+							Description: "Tags as CONTROLMODULE/TAG, where * matches any string: \"pump/speed\", \"pump/*\", or \"*\" for all. At most 64. Without tags, the runtime publishes only the state of the Unit.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6870,7 +6870,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Small changes that are not published, at most 64. The first entry that matches a tag applies.",
+							Description: "Deadbands that suppress small changes, at most 64. The first entry that matches a tag applies.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6883,7 +6883,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 					},
 					"credentialsKey": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Key in the Secret fieldplane-device-credentials of this namespace. Its value has the user and password or a client certificate, the CA of the broker, and the brokers for which it may be used.",
+							Description: "Key in the Secret fieldplane-device-credentials of this namespace. Its value contains the user name and password or a client certificate, the broker's CA, and the brokers for which it may be used.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6897,14 +6897,14 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 					},
 					"queueSize": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Memory for values that wait for the broker: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.",
+							Description: "Size of the in-memory queue for unsent values: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"protocolVersion": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Version of MQTT: v5 (default), or v3.1.1 for a broker without version 5. In v3.1.1, a broker does not report why it refuses a message.\n\nPossible enum values:\n - `\"v3.1.1\"` : MQTT 3.1.1.\n - `\"v5\"` : MQTT 5.0.",
+							Description: "MQTT version: v5 (default), or v3.1.1 for a broker without version 5. In v3.1.1, a broker does not report why it refuses a message.\n\nPossible enum values:\n - `\"v3.1.1\"` : MQTT 3.1.1.\n - `\"v5\"` : MQTT 5.0.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"v3.1.1", "v5"},
@@ -6912,7 +6912,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 					},
 					"includeSourceTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Adds the device's time stamp to each value that has one, as sourceTime. OPC UA devices have time stamps.",
+							Description: "Adds the device's timestamp to each value that has one, as sourceTime. OPC UA devices provide timestamps.",
 							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
@@ -6920,14 +6920,14 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 					},
 					"topic": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Topic of all values, only for JSON. Set it for a broker that demands its own, such as \"v1/devices/me/telemetry\".",
+							Description: "Topic for all values, only for JSON. Set it for a broker that requires a specific topic, such as \"v1/devices/me/telemetry\".",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"clientID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Client ID at the broker, for a broker that demands its own. No other client of the broker may have it.",
+							Description: "MQTT client ID, for a broker that requires a specific one. It must be unique among the broker's clients.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6967,12 +6967,12 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.",
+				Description: "UnitRun is one run of a Unit, such as a batch. Its journal records carry its ID.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"id": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id that the server has created. No other run has it.",
+							Description: "Unique, server-generated run ID.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -7010,7 +7010,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 					},
 					"manualOnly": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether only a manual RESTART is allowed, because there is no automatic run to continue. That is so if the run began with a manual START, or if the Unit was held while Completing or Resetting.",
+							Description: "Whether only a manual RESTART is allowed, because there is no automatic run to continue. This is the case if the run began with a manual START, or if the Unit was held while Completing or Resetting.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -7024,7 +7024,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 					},
 					"count": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the counter of completeWhen has counted.",
+							Description: "Amount counted for completeWhen.",
 							Ref:         ref(v1alpha1.RunCount{}.OpenAPIModelName()),
 						},
 					},
@@ -7067,7 +7067,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"metrics": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Publishes the values of tags in the format of Prometheus. By default none.",
+							Description: "Exposes tag values as Prometheus metrics. By default, none are exposed.",
 							Ref:         ref(v1alpha1.UnitMetrics{}.OpenAPIModelName()),
 						},
 					},
@@ -7078,7 +7078,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Tags that describe the Unit best, as CONTROLMODULE/TAG, at most 4. The console shows their values for each Unit. By default it shows the first tags that have a range.",
+							Description: "The Unit's most important tags, as CONTROLMODULE/TAG, at most 4. The console shows their values for each Unit. By default it shows the first tags that have a range.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7102,7 +7102,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.",
+							Description: "Tag conditions that hold the Unit, at most 64. The runtime evaluates them even if the server is unavailable.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7127,7 +7127,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"publish": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.",
+							Description: "Publishes tag values and the Unit state over MQTT. By default nothing is published.",
 							Ref:         ref(v1alpha1.UnitPublish{}.OpenAPIModelName()),
 						},
 					},
@@ -7151,13 +7151,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"safeWithin": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time that the equipment needs until safeWhen is true and the Outputs show their safe values, from the end of the sequence. After it, the stop has failed. 1s to 10m, default 10s.",
+							Description: "Time allowed for safeWhen to become true and for the Outputs to read back their safe values, measured from the end of the sequence. If it expires, the stop has failed. 1s to 10m, default 10s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the Unit is, in the words of the operators, at most 256 characters.",
+							Description: "Description for operators, at most 256 characters.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7174,7 +7174,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.",
+							Description: "Numeric parameters that START and RESTART can set for one run, such as the batch size. Conditions and steps use them. At most 16.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7187,7 +7187,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"holdPriority": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Priority of the alarm Held: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Description: "Priority of the Held alarm: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"High", "Low", "Medium"},
@@ -7195,7 +7195,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"area": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Part of the site that the Unit is in, such as \"Packing hall\", at most 63 characters. The console groups Units by it.",
+							Description: "Plant area of the Unit, such as \"Packing hall\", at most 63 characters. The console groups Units by it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7285,7 +7285,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids. Their reasons, blockers and warnings are only in the journal.",
+							Description: "Earlier commands, newest first, at most 15. The server ignores a new command that has one of their IDs. Their reasons, blockers and warnings are only in the journal.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7303,7 +7303,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that the devices should have, so that a new runtime knows what to expect. The list has the last value that a user or a step wrote to each Setpoint. For Outputs and Commands, it has the last value since the last hold. It also has the writes of users that are in progress. Newest first, at most 256. The journal has all writes of users.",
+							Description: "Commanded values, which a new runtime expects to find in the devices. The list has the last value that a user or a step wrote to each Setpoint. For Outputs and Commands, it has the last value since the last hold. It also has user writes that are in progress. Newest first, at most 256. The journal has all user writes.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7348,7 +7348,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 					},
 					"sequence": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.",
+							Description: "Progress of the current sequence, or the result of the last one. Absent if the last state change had no steps.",
 							Ref:         ref(v1alpha1.SequenceStatus{}.OpenAPIModelName()),
 						},
 					},
@@ -7377,7 +7377,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most 32. Blockers that cannot be overridden come first. A command can be refused for further reasons, because the interlocks are read again when it arrives.",
+							Description: "Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most 32. Blockers that cannot be overridden come first. A command can be refused for other reasons, because the interlocks are read again when it arrives.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7390,20 +7390,20 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 					},
 					"blockerCount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of blockers, including those that blockers does not list.",
+							Description: "Total number of blockers, including those omitted from the list.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"advice": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the operator does next. Absent in an automatic run, during an ordinary change of state, and while the Unit only monitors.",
+							Description: "Recommended next steps for the operator. Absent in an automatic run, during a normal state change, and while the Unit only monitors.",
 							Ref:         ref(v1alpha1.UnitAdvice{}.OpenAPIModelName()),
 						},
 					},
 					"restoreID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the last restore of the store from a snapshot that the server has applied to this Unit.",
+							Description: "ID of the last snapshot restore that the server has applied to this Unit.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7427,7 +7427,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Protections that are suspended for a limited time: bypasses of sensors, and at most 16 unlocks for edits. Users change them through units/override. The server removes those that have ended.",
+							Description: "Protections that are suspended for a limited time: sensor bypasses, and at most 16 unlocks for edits. Users change them through units/override. The server removes those that have ended.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7481,12 +7481,12 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStop(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnitStop shows whether the equipment has really stopped after the runtime has told it to. It survives restarts of the runtime and the server.",
+				Description: "UnitStop shows whether the equipment has actually stopped after the runtime commanded it to. It survives restarts of the runtime and the server.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Last result of the stop. Absent while it has none. Only the condition SafeState shows whether the equipment is safe now.\n\nPossible enum values:\n - `\"Confirmed\"` means that the equipment has shown its safe state, and that nothing has contradicted it since.\n - `\"Overdue\"` means that the equipment has not stopped in time. The runtime pauses all watchdogs, so that the devices switch off.",
+							Description: "Last result of the stop. Absent while it has none. Only the condition SafeState shows whether the equipment is safe now.\n\nPossible enum values:\n - `\"Confirmed\"` means that the equipment has reported its safe state, and that nothing has contradicted it since.\n - `\"Overdue\"` means that the equipment has not stopped in time. The runtime pauses all watchdogs, so that the devices switch off.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Confirmed", "Overdue"},
@@ -7494,7 +7494,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStop(ref common.ReferenceCallb
 					},
 					"clear": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not answer.\n\nPossible enum values:\n - `\"Allowed\"` means that the server accepts CLEAR.\n - `\"NeedsOverride\"` means that CLEAR needs override. CLEAR resumes the watchdogs, so it could keep equipment running that a paused watchdog is about to switch off.",
+							Description: "Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not respond.\n\nPossible enum values:\n - `\"Allowed\"` means that the server accepts CLEAR.\n - `\"NeedsOverride\"` means that CLEAR needs override. CLEAR resumes the watchdogs, so it could keep equipment running that a paused watchdog is about to switch off.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Allowed", "NeedsOverride"},
@@ -7502,14 +7502,14 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStop(ref common.ReferenceCallb
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why CLEAR needs override, in a sentence.",
+							Description: "Human-readable explanation of why CLEAR needs override.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"clearUnconfirmed": {
 						SchemaProps: spec.SchemaProps{
-							Description: "True from CLEAR until the equipment shows its safe state.",
+							Description: "True from CLEAR until the equipment reports its safe state.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -7611,21 +7611,21 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref common.ReferenceCallb
 					},
 					"continue": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Set if the parameter limit has left out tags. Pass it as the parameter continue to get the next ones.",
+							Description: "Continue token, set if the limit parameter truncated the list. Pass it as the continue parameter to get the next page.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"remainingItemCount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of tags that the watch has not sent yet. An event has at most 1000 tags; the others follow at once.",
+							Description: "Number of tags that the watch has not sent yet. An event has at most 1000 tags; the others follow immediately.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
 					},
 					"observedAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time at which all values that the watch has sent were still current, by the runtime's clock. A watch does not repeat an unchanged value, so use this time to judge the age of a Good value. Only on a watch, and absent while more changes wait for the client.",
+							Description: "Time at which all values that the watch has sent were still current, by the runtime's clock. A watch does not repeat an unchanged value, so use this time to judge the age of a Good value. Only on a watch, and absent while more changes are queued for the client.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -7659,7 +7659,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Description: "The value is one of these, in engineering units as a string (\"17\", \"true\"). At most 32.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7693,21 +7693,21 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 					},
 					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than this parameter of the run.",
+							Description: "The value is greater than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"belowParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is less than this parameter of the run.",
+							Description: "The value is less than this run parameter.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"aboveTag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7726,7 +7726,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Further comparisons that must be true too, at most 4.",
+							Description: "Additional comparisons that must also be true, at most 4.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7761,14 +7761,14 @@ func schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref common.ReferenceCal
 				Properties: map[string]spec.Schema{
 					"low": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Lowest value. Absent: no lower limit.",
+							Description: "Lowest value. If absent, there is no lower limit.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
 					},
 					"high": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Highest value. Absent: no upper limit.",
+							Description: "Highest value. If absent, there is no upper limit.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
@@ -7796,14 +7796,14 @@ func schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref common.ReferenceCall
 					},
 					"value": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value in engineering units, as text (\"25.5\", \"true\").",
+							Description: "Value in engineering units, as a string (\"25.5\", \"true\").",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"valueParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Parameter of the run whose value is written, instead of value.",
+							Description: "Run parameter whose value is written, instead of value.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7895,7 +7895,7 @@ func schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref common.Referenc
 					},
 					"expirationSeconds": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Lifetime of the certificate, 60 to 28800 (8 hours). Default 3600.",
+							Description: "Certificate lifetime in seconds, 60 to 28800 (8 hours). Default 3600.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -7907,7 +7907,7 @@ func schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Groups in Kubernetes, or roles in Talos, at most 16. By default a certificate has no group, or the role os:reader. For more you need the verb escalate on the subresource.",
+							Description: "Kubernetes groups or Talos roles, at most 16. By default a certificate has no group, or the role os:reader. Anything more requires the escalate verb on the subresource.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7942,7 +7942,7 @@ func schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref common.Refere
 					},
 					"certificateAuthority": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Certificate of the cluster's CA in PEM.",
+							Description: "Cluster CA certificate in PEM.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7976,7 +7976,7 @@ func schema_fieldplane_apis_talos_v1alpha1_Assessment(ref common.ReferenceCallba
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Assessment is the server's answer to whether an operation may go on, and what it does to Units and the cluster.",
+				Description: "Assessment reports whether an operation may proceed, and how it affects Units and the cluster.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"blockers": {
@@ -8076,7 +8076,7 @@ func schema_fieldplane_apis_talos_v1alpha1_BackupRequestStatus(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "BackupRequestStatus is the result of a request for a backup.",
+				Description: "BackupRequestStatus is the result of a backup request.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"requestedAt": {
@@ -8141,7 +8141,7 @@ func schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref common.ReferenceCall
 					},
 					"requestedAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When a user last requested a backup. The request is open while succeededAt is earlier.",
+							Description: "When a user last requested a backup. The request is pending while succeededAt is earlier.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -8157,12 +8157,12 @@ func schema_fieldplane_apis_talos_v1alpha1_Blocker(ref common.ReferenceCallback)
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Blocker is one reason why a configuration, an operation or an upgrade cannot go on. In a list of warnings, it does not block.",
+				Description: "Blocker is one reason why a configuration, an operation or an upgrade cannot proceed. In a list of warnings, it does not block.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.",
+							Description: "Machine-readable reason, for example UnitNeedsMachine or QuorumLoss.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -8183,7 +8183,7 @@ func schema_fieldplane_apis_talos_v1alpha1_Blocker(ref common.ReferenceCallback)
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Explanation for people. Its wording may change.",
+							Description: "Human-readable explanation. Its wording may change.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -8238,12 +8238,12 @@ func schema_fieldplane_apis_talos_v1alpha1_BootMedium(ref common.ReferenceCallba
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "BootMedium is the Talos that a machine has booted, from an ISO, the network or its disk. Maintenance mode is not authenticated, so a machine can report false values.",
+				Description: "BootMedium is the Talos image that a machine has booted, from an ISO, the network or its disk. Maintenance mode is not authenticated, so a machine can report false values.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"talosVersion": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Version of Talos, for example v1.14.1. Absent if the machine does not report it.",
+							Description: "Talos version, for example v1.14.1. Absent if the machine does not report it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -8290,7 +8290,7 @@ func schema_fieldplane_apis_talos_v1alpha1_BootMedium(ref common.ReferenceCallba
 					},
 					"platform": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Platform of Talos, for example metal or nocloud. Absent if the machine does not report it.",
+							Description: "Talos platform, for example metal or nocloud. Absent if the machine does not report it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -8305,7 +8305,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterBackup(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ClusterBackup defines regular, encrypted snapshots of a cluster's etcd.",
+				Description: "ClusterBackup defines scheduled, encrypted snapshots of a cluster's etcd.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"secretRef": {
@@ -8317,7 +8317,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterBackup(ref common.ReferenceCal
 					},
 					"schedule": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Times of backups in cron format, in UTC, for example \"17 * * * *\".",
+							Description: "Backup schedule in cron format, in UTC, for example \"17 * * * *\".",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -8385,7 +8385,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterLock(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ClusterLock names the only operation of a cluster that may disturb a machine.",
+				Description: "ClusterLock names the only operation of a cluster that may disrupt a machine.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"machineName": {
@@ -8406,7 +8406,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterLock(ref common.ReferenceCallb
 					},
 					"acquiredAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the operation got the lock.",
+							Description: "When the operation acquired the lock.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -8439,7 +8439,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "CIDRs of pods.",
+							Description: "Pod CIDRs.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -8458,7 +8458,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "CIDRs of Services.",
+							Description: "Service CIDRs.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -8472,7 +8472,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref common.ReferenceCa
 					},
 					"dnsDomain": {
 						SchemaProps: spec.SchemaProps{
-							Description: "DNS domain of the cluster.",
+							Description: "Cluster DNS domain.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -8521,7 +8521,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCa
 					},
 					"pauseBeforeNextMachine": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Stops upgrades before the next machine. A machine that has begun finishes, and all other work goes on. spec.paused stops all work at once. The end of this pause also resumes an upgrade that has failed, and repeats a change that was rolled back.",
+							Description: "Pauses upgrades before the next machine. A machine upgrade in progress finishes, and all other work continues. spec.paused stops all work immediately. Clearing this field also resumes a failed upgrade, and retries a change that was rolled back.",
 							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
@@ -8534,7 +8534,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Times at which a machine may begin, at most 16. Default: at any time.",
+							Description: "Maintenance windows in which a machine upgrade may start, at most 16. Default: at any time.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -8562,19 +8562,19 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgradeStatus(ref common.Refer
 				Properties: map[string]spec.Schema{
 					"talos": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The last upgrade of Talos.",
+							Description: "The last Talos upgrade.",
 							Ref:         ref(talosv1alpha1.UpgradeProgress{}.OpenAPIModelName()),
 						},
 					},
 					"kubernetes": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The last upgrade of Kubernetes.",
+							Description: "The last Kubernetes upgrade.",
 							Ref:         ref(talosv1alpha1.UpgradeProgress{}.OpenAPIModelName()),
 						},
 					},
 					"components": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Versions that the configurations of the machines have during an upgrade of Kubernetes. Absent if all components have spec.kubernetesVersion.",
+							Description: "Component versions in the machine configurations during a Kubernetes upgrade. Absent if all components have spec.kubernetesVersion.",
 							Ref:         ref(talosv1alpha1.KubernetesComponents{}.OpenAPIModelName()),
 						},
 					},
@@ -8595,7 +8595,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref common.ReferenceCallb
 				Properties: map[string]spec.Schema{
 					"inline": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Text of the patch. All users who may read this object see it, so it must not contain passwords or keys.",
+							Description: "Patch content. All users who may read this object see it, so it must not contain passwords or keys.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -8653,7 +8653,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigRollback(ref common.ReferenceCa
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What has happened, and why.",
+							Description: "Human-readable explanation of the rollback.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -8677,7 +8677,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigTrial(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ConfigTrial is a configuration change that the machine applies for a limited time. Unless the server confirms the change in that time, the machine rolls it back by itself. So a change that makes the machine unreachable does not last. The trial ends with the confirmation, or when the machine has recovered from the rollback.",
+				Description: "ConfigTrial is a configuration change that the machine applies for a limited time. Unless the server confirms the change in that time, the machine rolls it back automatically. So a change that makes the machine unreachable does not persist. The trial ends with the confirmation, or when the machine has recovered from the rollback.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"configHash": {
@@ -8714,7 +8714,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigTrial(ref common.ReferenceCallb
 					},
 					"bootID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Boot id of the machine's kernel. A reboot also rolls the change back.",
+							Description: "Kernel boot ID. A reboot also rolls the change back.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -8747,7 +8747,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigTrial(ref common.ReferenceCallb
 					},
 					"healthyAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Since when the machine is healthy with the configuration that it runs.",
+							Description: "When the machine became healthy with its running configuration.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -8770,7 +8770,7 @@ func schema_fieldplane_apis_talos_v1alpha1_Consent(ref common.ReferenceCallback)
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Consent has the effects that a user accepts for one operation.",
+				Description: "Consent lists the effects that a user accepts for one operation.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"namespaces": {
@@ -8780,7 +8780,7 @@ func schema_fieldplane_apis_talos_v1alpha1_Consent(ref common.ReferenceCallback)
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user needs the verb override on units/command in each. At most 256.",
+							Description: "Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user needs the override verb on units/command in each. At most 256.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -8801,7 +8801,7 @@ func schema_fieldplane_apis_talos_v1alpha1_Consent(ref common.ReferenceCallback)
 					},
 					"skipDrain": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Accepts a reboot without a drain if the Kubernetes API does not answer, and an operation while the health of the cluster is unknown.",
+							Description: "Accepts a reboot without a drain if the Kubernetes API does not respond, and an operation while the cluster health is unknown.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -8948,7 +8948,7 @@ func schema_fieldplane_apis_talos_v1alpha1_DiscoveryRequestStatus(ref common.Ref
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DiscoveryRequestStatus is the result of a request for a sweep.",
+				Description: "DiscoveryRequestStatus is the result of a sweep request.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"requestedAt": {
@@ -8992,7 +8992,7 @@ func schema_fieldplane_apis_talos_v1alpha1_DiscoveryStatus(ref common.ReferenceC
 					},
 					"candidates": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of addresses to ask.",
+							Description: "Number of addresses to scan.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -9049,7 +9049,7 @@ func schema_fieldplane_apis_talos_v1alpha1_DiscoveryStatus(ref common.ReferenceC
 					},
 					"asked": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of addresses asked so far. Absent if no sweep is running.",
+							Description: "Number of addresses scanned so far. Absent if no sweep is running.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -9086,14 +9086,14 @@ func schema_fieldplane_apis_talos_v1alpha1_DiskRole(ref common.ReferenceCallback
 					},
 					"minSize": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Smallest size of the volume, for example \"10GiB\".",
+							Description: "Minimum volume size, for example \"10GiB\".",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"maxSize": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Largest size of the volume, for example \"100GiB\". Default: the whole disk.",
+							Description: "Maximum volume size, for example \"100GiB\". Default: the whole disk.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -9123,35 +9123,35 @@ func schema_fieldplane_apis_talos_v1alpha1_DiskSelector(ref common.ReferenceCall
 					},
 					"model": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Model; * matches any text.",
+							Description: "Model; * matches any string.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"serial": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Serial number; * matches any text.",
+							Description: "Serial number; * matches any string.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"wwid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "World Wide Identifier; * matches any text.",
+							Description: "World Wide Identifier; * matches any string.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"busPath": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Bus path; * matches any text.",
+							Description: "Bus path; * matches any string.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "hdd, ssd, nvme or sd.\n\nPossible enum values:\n - `\"hdd\"` is a rotating disk.\n - `\"nvme\"` is an NVMe disk.\n - `\"sd\"` is an SD card.\n - `\"ssd\"` is a disk that does not rotate, including NVMe disks.",
+							Description: "hdd, ssd, nvme or sd.\n\nPossible enum values:\n - `\"hdd\"` is a rotational disk.\n - `\"nvme\"` is an NVMe disk.\n - `\"sd\"` is an SD card.\n - `\"ssd\"` is a solid-state disk, including NVMe disks.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"hdd", "nvme", "sd", "ssd"},
@@ -9226,7 +9226,7 @@ func schema_fieldplane_apis_talos_v1alpha1_KubernetesComponents(ref common.Refer
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "KubernetesComponents has the version of each component of Kubernetes, for example v1.36.2.",
+				Description: "KubernetesComponents has the version of each Kubernetes component, for example v1.36.2.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"apiServer": {
@@ -9274,7 +9274,7 @@ func schema_fieldplane_apis_talos_v1alpha1_KubernetesPlan(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "KubernetesPlan is the plan of an upgrade of Kubernetes.",
+				Description: "KubernetesPlan is the plan for a Kubernetes upgrade.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"steps": {
@@ -9284,7 +9284,7 @@ func schema_fieldplane_apis_talos_v1alpha1_KubernetesPlan(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in their order, each as one sentence.",
+							Description: "Steps in order, each as one sentence.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -9322,7 +9322,7 @@ func schema_fieldplane_apis_talos_v1alpha1_KubernetesPlan(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Objects of Talos's manifests that the last step would change. Their pods may restart.",
+							Description: "Objects from Talos manifests that the last step would change. Their pods may restart.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -9397,7 +9397,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref common.ReferenceC
 					},
 					"bootMedium": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos that the machine ran at the approval. A machine that has booted another one gets no configuration. Absent if the machine had not reported it.",
+							Description: "Talos image that the machine ran at the approval. A machine that has booted a different image is not configured. Absent if the machine had not reported it.",
 							Ref:         ref(talosv1alpha1.BootMedium{}.OpenAPIModelName()),
 						},
 					},
@@ -9427,7 +9427,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineChange(ref common.ReferenceCal
 					},
 					"restartsControlPlane": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether static pods of the control plane restart. The change is then done only when the Kubernetes API shows the new pods.",
+							Description: "Whether control plane static pods restart. The change is then done only when the Kubernetes API shows the new pods.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -9441,7 +9441,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineChange(ref common.ReferenceCal
 					},
 					"healthyAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Since when the machine is healthy with the new configuration.",
+							Description: "When the machine became healthy with the new configuration.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -9502,7 +9502,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineConfiguration(ref common.Refer
 					},
 					"fingerprint": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Fingerprint of the machine's maintenance-mode certificate at the transfer. The machine has a new certificate after each start.",
+							Description: "Fingerprint of the machine's maintenance-mode certificate at the transfer. The machine has a new certificate after each boot.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -9530,35 +9530,35 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineCounts(ref common.ReferenceCal
 				Properties: map[string]spec.Schema{
 					"total": {
 						SchemaProps: spec.SchemaProps{
-							Description: "All machines.",
+							Description: "Total number of machines.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"pending": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Machines that wait for approval.",
+							Description: "Number of machines awaiting approval.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"approved": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Machines that are approved.",
+							Description: "Number of approved machines.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"running": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Machines that run.",
+							Description: "Number of running machines.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"failed": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Machines that failed.",
+							Description: "Number of failed machines.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -9620,7 +9620,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineDisk(ref common.ReferenceCallb
 					},
 					"rotational": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the disk rotates.",
+							Description: "Whether the disk is rotational.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -9649,7 +9649,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineHardware(ref common.ReferenceC
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "MachineHardware is the hardware that an approver should compare.",
+				Description: "MachineHardware is the hardware that an approver should verify.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"manufacturer": {
@@ -9680,7 +9680,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineHardware(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Disks that can hold Talos. At most 64 are listed.",
+							Description: "Disks on which Talos can be installed. At most 64 are listed.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -9711,7 +9711,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineHardware(ref common.ReferenceC
 					},
 					"bootMedium": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos that the machine ran in maintenance mode.",
+							Description: "Talos image that the machine ran in maintenance mode.",
 							Ref:         ref(talosv1alpha1.BootMedium{}.OpenAPIModelName()),
 						},
 					},
@@ -9927,7 +9927,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineNetwork(ref common.ReferenceCa
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Links, selected by their permanent MAC address, at most 16.",
+							Description: "Network links, selected by their permanent MAC address, at most 16.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -9988,12 +9988,12 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "MachineOperation is work that can disturb a running machine.",
+				Description: "MachineOperation is work that can disrupt a running machine.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"id": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Unique id of the operation. A ConsentRequest names it.",
+							Description: "Unique operation ID. A ConsentRequest refers to it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -10001,7 +10001,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Configure, Upgrade, Reboot, Reset or Replace.\n\nPossible enum values:\n - `\"Configure\"` sends a changed configuration that needs no reboot.\n - `\"Reboot\"` reboots the machine, into its waiting configuration if it has one.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
+							Description: "Configure, Upgrade, Reboot, Reset or Replace.\n\nPossible enum values:\n - `\"Configure\"` sends a changed configuration that needs no reboot.\n - `\"Reboot\"` reboots the machine, into its pending configuration if it has one.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -10010,7 +10010,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 					},
 					"step": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Waiting, Checking, Applying, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.\n\nPossible enum values:\n - `\"Applying\"` : the machine gets its configuration, or has it and is not healthy with it yet.\n - `\"Checking\"` : the server checks the Units for the last time before it sends a configuration.\n - `\"Draining\"` : the pods leave the Node.\n - `\"Erasing\"` : the machine erases its data for a reset, and reboots into maintenance mode.\n - `\"Failed\"` : the operation has stopped. The message shows what to do.\n - `\"Installing\"` : the machine pulls and installs Talos. Its pods keep running.\n - `\"Rebooting\"` : the machine reboots, or has rebooted and is not ready yet.\n - `\"Removing\"` : the machine leaves etcd and Kubernetes.\n - `\"Waiting\"` : the operation has not begun. The message shows what it waits for.",
+							Description: "Waiting, Checking, Applying, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.\n\nPossible enum values:\n - `\"Applying\"` : the machine is receiving its configuration, or has it and is not healthy with it yet.\n - `\"Checking\"` : the server checks the Units for the last time before it sends a configuration.\n - `\"Draining\"` : the Node is being drained.\n - `\"Erasing\"` : the machine erases its data for a reset, and reboots into maintenance mode.\n - `\"Failed\"` : the operation has stopped. The message shows what to do.\n - `\"Installing\"` : the machine pulls and installs Talos. Its pods keep running.\n - `\"Rebooting\"` : the machine reboots, or has rebooted and is not ready yet.\n - `\"Removing\"` : the machine leaves etcd and Kubernetes.\n - `\"Waiting\"` : the operation has not begun. The message shows what it waits for.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -10019,7 +10019,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the operation does or waits for. After a failure: what to do.",
+							Description: "Human-readable progress message. After a failure, it explains how to recover.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -10051,13 +10051,13 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 					},
 					"change": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Configuration that the machine gets. A reboot has it only if one waits for the reboot.",
+							Description: "Configuration to apply. For a reboot, it is set only if a configuration is pending.",
 							Ref:         ref(talosv1alpha1.MachineChange{}.OpenAPIModelName()),
 						},
 					},
 					"bootID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Boot id of the machine's kernel before the reboot.",
+							Description: "Kernel boot ID before the reboot.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -10145,7 +10145,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "MachineReview shows all that a machine gets if it is approved. It contains no values from Secrets.",
+				Description: "MachineReview shows everything that is applied to a machine if it is approved. It contains no values from Secrets.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"hash": {
@@ -10228,7 +10228,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Patches of the cluster and of the machine that apply, in their order.",
+							Description: "Patches of the cluster and of the machine that apply, in order.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -10246,7 +10246,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Doubts about the machine, and reasons why it would get no configuration.",
+							Description: "Warnings about the machine, and reasons why it would not be configured.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -10264,7 +10264,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the machine that last answered would not get its first configuration with this approval. The plugin and the console do not send such an approval.",
+							Description: "Why the machine that last responded would not receive its first configuration with this approval. The plugin and the console do not send such an approval.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -10283,7 +10283,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 					},
 					"bootMedium": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos that the machine runs in maintenance mode. The default installer follows it. Absent if the machine has not reported it.",
+							Description: "Talos image that the machine runs in maintenance mode. The default installer is derived from it. Absent if the machine has not reported it.",
 							Ref:         ref(talosv1alpha1.BootMedium{}.OpenAPIModelName()),
 						},
 					},
@@ -10304,7 +10304,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineTrust(ref common.ReferenceCall
 				Properties: map[string]spec.Schema{
 					"mode": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Fingerprint: the certificate must have the fingerprint. Unverified: it is not checked. Adopt: the machine must already run with the cluster's secrets, and is never installed.\n\nPossible enum values:\n - `\"Adopt\"` accepts only a machine that already runs with the cluster's secrets. The server neither installs nor bootstraps it.\n - `\"Fingerprint\"` sends the first configuration only to a machine whose certificate has the fingerprint.\n - `\"Unverified\"` sends the first configuration without a check of the certificate.",
+							Description: "Fingerprint: the certificate must have the fingerprint. Unverified: it is not checked. Adopt: the machine must already run with the cluster's secrets, and is never installed.\n\nPossible enum values:\n - `\"Adopt\"` accepts only a machine that already runs with the cluster's secrets. The server neither installs nor bootstraps it.\n - `\"Fingerprint\"` sends the first configuration only to a machine whose certificate has the fingerprint.\n - `\"Unverified\"` sends the first configuration without verifying the certificate.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -10313,7 +10313,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineTrust(ref common.ReferenceCall
 					},
 					"fingerprint": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Fingerprint of the maintenance-mode certificate, as shown on the machine's console. The mode Fingerprint needs it, and the other modes refuse it.",
+							Description: "Fingerprint of the maintenance-mode certificate, as shown on the machine's console. Required in Fingerprint mode, and forbidden in other modes.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -10329,7 +10329,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "MachineUpgrade is an upgrade of Talos on one machine.",
+				Description: "MachineUpgrade is a Talos upgrade on one machine.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"talosVersion": {
@@ -10370,7 +10370,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "MaintenanceWindow is a time of the week at which upgrades may run.",
+				Description: "MaintenanceWindow is a weekly period in which upgrades may run.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"days": {
@@ -10403,13 +10403,13 @@ func schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref common.Referenc
 					},
 					"duration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Length of the window, from 10m to 168h.",
+							Description: "Window duration, from 10m to 168h.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"timeZone": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IANA name of the time zone, for example Europe/Berlin. Default: UTC.",
+							Description: "IANA time zone name, for example Europe/Berlin. Default: UTC.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -10447,7 +10447,7 @@ func schema_fieldplane_apis_talos_v1alpha1_NodeTaint(ref common.ReferenceCallbac
 					},
 					"effect": {
 						SchemaProps: spec.SchemaProps{
-							Description: "NoSchedule, PreferNoSchedule or NoExecute.\n\nPossible enum values:\n - `\"NoExecute\"` also evicts running pods.\n - `\"NoSchedule\"` keeps new pods away.\n - `\"PreferNoSchedule\"` keeps new pods away where possible.",
+							Description: "NoSchedule, PreferNoSchedule or NoExecute.\n\nPossible enum values:\n - `\"NoExecute\"` also evicts running pods.\n - `\"NoSchedule\"` prevents scheduling of new pods.\n - `\"PreferNoSchedule\"` avoids scheduling new pods where possible.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -10477,7 +10477,7 @@ func schema_fieldplane_apis_talos_v1alpha1_Outage(ref common.ReferenceCallback) 
 					},
 					"holdUnavailable": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether fieldplane's server or the Kubernetes API stops, so that no Unit can get a HOLD.",
+							Description: "Whether fieldplane's server or the Kubernetes API stops, so that no Unit can receive a HOLD.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -10492,7 +10492,7 @@ func schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "PlannedMachine is the upgrade of Talos on one machine.",
+				Description: "PlannedMachine is the Talos upgrade on one machine.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -10580,7 +10580,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequest(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RebootRequest requests that a TalosMachine reboots, into its waiting configuration if it has one. POST it to talosmachines/reboot. It is not stored; status.operation of the machine shows the progress.",
+				Description: "RebootRequest requests that a TalosMachine reboots, into its pending configuration if it has one. POST it to talosmachines/reboot. It is not stored; status.operation of the machine shows the progress.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -10635,7 +10635,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestSpec(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"hash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "SHA-256 of the configuration to reboot into: status.pendingConfigHash of the machine, or status.configHash to keep it. Default: the waiting one, if any.",
+							Description: "SHA-256 of the configuration to reboot into: status.pendingConfigHash of the machine, or status.configHash to keep it. Default: the pending one, if any.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -10657,7 +10657,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RebootRequestStatus is the result of a request for a reboot.",
+				Description: "RebootRequestStatus is the result of a reboot request.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"operationID": {
@@ -10728,7 +10728,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RemovalRequest(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RemovalRequest takes a machine out of its cluster. POST it to talosmachines/reset to erase a running machine, or to talosmachines/replace to remove a dead one. With dryRun, the response only shows the effects. status.operation of the machine shows the progress.",
+				Description: "RemovalRequest removes a machine from its cluster. POST it to talosmachines/reset to erase a running machine, or to talosmachines/replace to remove a dead one. With dryRun, the response only shows the effects. status.operation of the machine shows the progress.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -10893,12 +10893,12 @@ func schema_fieldplane_apis_talos_v1alpha1_ReviewWarning(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ReviewWarning is a problem that an approver should know.",
+				Description: "ReviewWarning is a problem that an approver should know about.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of the problem, for programs.",
+							Description: "Machine-readable reason.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -10906,7 +10906,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ReviewWarning(ref common.ReferenceCal
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The problem, for users.",
+							Description: "Human-readable description of the problem.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -10998,7 +10998,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ReviewedSetting(ref common.ReferenceC
 					},
 					"mark": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How the setting can run code, give access or erase data, if it can.\n\nPossible enum values:\n - `\"Access\"` marks settings that decide who may use the machine or Kubernetes.\n - `\"Disk\"` marks settings with which Talos can write to disks.\n - `\"File\"` marks files that Talos writes on the machine.\n - `\"Image\"` marks images, and the registries from which they come.\n - `\"Manifest\"` marks objects that Talos creates in Kubernetes as an administrator.\n - `\"Pod\"` marks static pods.",
+							Description: "How the setting can run code, grant access or erase data, if it can.\n\nPossible enum values:\n - `\"Access\"` marks settings that decide who may use the machine or Kubernetes.\n - `\"Disk\"` marks settings with which Talos can write to disks.\n - `\"File\"` marks files that Talos writes on the machine.\n - `\"Image\"` marks images, and the registries from which they come.\n - `\"Manifest\"` marks objects that Talos creates in Kubernetes as an administrator.\n - `\"Pod\"` marks static pods.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Access", "Disk", "File", "Image", "Manifest", "Pod"},
@@ -11067,7 +11067,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosCluster(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TalosCluster is a cluster of Talos Linux machines. It defines their configuration and the address ranges in which the server looks for new machines.",
+				Description: "TalosCluster is a cluster of Talos Linux machines. It defines their configuration and the address ranges in which the server discovers new machines.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -11100,7 +11100,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosCluster(ref common.ReferenceCall
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Results of discovery and the state of the machines.",
+							Description: "Discovery results and machine states.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(talosv1alpha1.TalosClusterStatus{}.OpenAPIModelName()),
 						},
@@ -11173,7 +11173,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"controlPlaneEndpoint": {
 						SchemaProps: spec.SchemaProps{
-							Description: "URL of the Kubernetes API of the cluster, as https://HOST[:PORT].",
+							Description: "Kubernetes API URL of the cluster, as https://HOST[:PORT].",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -11188,7 +11188,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 					},
 					"versionContract": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos version whose format and defaults the generated configuration has, for example v1.14. It is not the version that machines run: see upgrade.talosVersion. It can only be raised, and only after all machines run that version.",
+							Description: "Talos version whose format and defaults the generated configuration uses, for example v1.14. It is not the version that machines run: see upgrade.talosVersion. It can only be raised, and only after all machines run that version.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -11216,7 +11216,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos configuration patches, at most 32, in the order in which they apply. A patch without role and machineSelector is for all machines of the cluster.",
+							Description: "Talos configuration patches, at most 32, in the order in which they apply. A patch without role and machineSelector applies to all machines of the cluster.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -11229,7 +11229,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 					},
 					"discovery": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Addresses at which the server looks for machines in maintenance mode. Default none.",
+							Description: "Addresses that the server scans for machines in maintenance mode. Default none.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(talosv1alpha1.TalosDiscovery{}.OpenAPIModelName()),
 						},
@@ -11244,7 +11244,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 					},
 					"upgrade": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos version of the machines, and the times at which upgrades may run.",
+							Description: "Talos version of the machines, and the maintenance windows for upgrades.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(talosv1alpha1.ClusterUpgrade{}.OpenAPIModelName()),
 						},
@@ -11268,7 +11268,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TalosClusterStatus shows the results of discovery and the state of the machines.",
+				Description: "TalosClusterStatus shows discovery results and machine states.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"observedGeneration": {
@@ -11329,7 +11329,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 					},
 					"upgrade": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Progress of upgrades.",
+							Description: "Upgrade progress.",
 							Ref:         ref(talosv1alpha1.ClusterUpgradeStatus{}.OpenAPIModelName()),
 						},
 					},
@@ -11341,19 +11341,19 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 					},
 					"lock": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The operation that is underway. Absent if there is none.",
+							Description: "The operation in progress. Absent if there is none.",
 							Ref:         ref(talosv1alpha1.ClusterLock{}.OpenAPIModelName()),
 						},
 					},
 					"unverifiedChange": {
 						SchemaProps: spec.SchemaProps{
-							Description: "A configuration change after which its machine has not become healthy yet. No other machine gets a change meanwhile, also after that machine is removed.",
+							Description: "A configuration change after which its machine has not become healthy yet. No other machine is reconfigured in the meantime, even after that machine is removed.",
 							Ref:         ref(talosv1alpha1.UnverifiedChange{}.OpenAPIModelName()),
 						},
 					},
 					"resumeCount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How often users have ended spec.upgrade.pauseBeforeNextMachine. Each time, the server repeats a change that was rolled back.",
+							Description: "Number of times that users have cleared spec.upgrade.pauseBeforeNextMachine. Each time, the server retries a change that was rolled back.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
@@ -11370,7 +11370,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosDiscovery(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TalosDiscovery lists the addresses at which the server looks for machines, on Talos's port 50000. Discovery contacts no other addresses.",
+				Description: "TalosDiscovery lists the addresses that the server scans for machines, on Talos's port 50000. Discovery contacts no other addresses.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"addresses": {
@@ -11541,7 +11541,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					},
 					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "controlplane or worker. There is no default: the approver sets it. To change it on an approved machine, you need the verb approve.\n\nPossible enum values:\n - `\"controlplane\"` runs etcd and the Kubernetes control plane.\n - `\"worker\"` runs workloads.",
+							Description: "controlplane or worker. There is no default: the approver sets it. To change it on an approved machine, you need the approve verb.\n\nPossible enum values:\n - `\"controlplane\"` runs etcd and the Kubernetes control plane.\n - `\"worker\"` runs workloads.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"controlplane", "worker"},
@@ -11549,7 +11549,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					},
 					"approved": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the server may configure the machine. To set it, you need the verb approve on talosmachines/approval. A manifest without this field keeps the stored value.",
+							Description: "Whether the server may configure the machine. To set it, you need the approve verb on talosmachines/approval. A manifest without this field keeps the stored value.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -11569,7 +11569,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					},
 					"nodeLabels": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Labels of the Node. They also select patches of the cluster.",
+							Description: "Node labels. They also select cluster patches.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -11589,7 +11589,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Taints of the Node.",
+							Description: "Node taints.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -11655,7 +11655,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					},
 					"trust": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How the server knows that the right machine gets the configuration. The approval of a control plane needs it. Without it, a worker's certificate is not checked.",
+							Description: "How the server verifies that the right machine receives the configuration. Required to approve a control plane machine. Without it, a worker's certificate is not checked.",
 							Ref:         ref(talosv1alpha1.MachineTrust{}.OpenAPIModelName()),
 						},
 					},
@@ -11669,7 +11669,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					},
 					"acceptedDrift": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Accepts that the server overwrites a configuration that it did not send. It is the value of status.drift, and is valid only until that value changes.",
+							Description: "Allows the server to overwrite a configuration that it did not send. It is the value of status.drift, and is valid only until that value changes.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -11714,13 +11714,13 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"hardware": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Hardware that an approver should compare.",
+							Description: "Hardware that an approver should verify.",
 							Ref:         ref(talosv1alpha1.MachineHardware{}.OpenAPIModelName()),
 						},
 					},
 					"review": {
 						SchemaProps: spec.SchemaProps{
-							Description: "All that the machine gets if it is approved. Only the response to a dry run of talosmachines/approval has it. It is never stored.",
+							Description: "Everything that is applied to the machine if it is approved. Only the response to a dry run of talosmachines/approval includes it. It is never stored.",
 							Ref:         ref(talosv1alpha1.MachineReview{}.OpenAPIModelName()),
 						},
 					},
@@ -11732,7 +11732,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"configuration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The transfer of the configuration. It is recorded before it begins.",
+							Description: "The configuration transfer. It is recorded before it begins.",
 							Ref:         ref(talosv1alpha1.MachineConfiguration{}.OpenAPIModelName()),
 						},
 					},
@@ -11787,7 +11787,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the machine does not get its configuration, the first or a changed one. An operation has its own blockers.",
+							Description: "Why the machine does not receive its initial or updated configuration. An operation has its own blockers.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -11805,7 +11805,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Findings that block no configuration, such as several Nodes with the machine's UUID.",
+							Description: "Findings that do not block configuration, such as several Nodes with the machine's UUID.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -11825,7 +11825,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"kubernetesVersion": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kubernetes version that the machine was last seen to run: that of the API server on a control plane machine, that of the kubelet on a worker.",
+							Description: "Last observed Kubernetes version: the API server version on a control plane machine, or the kubelet version on a worker.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -11839,7 +11839,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"clusterNetwork": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Networks of Kubernetes in the running configuration.",
+							Description: "Kubernetes networks in the running configuration.",
 							Ref:         ref(talosv1alpha1.ClusterNetwork{}.OpenAPIModelName()),
 						},
 					},
@@ -11864,13 +11864,13 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"operation": {
 						SchemaProps: spec.SchemaProps{
-							Description: "A change, upgrade, reboot, reset or replacement that waits, runs or has failed.",
+							Description: "A change, upgrade, reboot, reset or replacement that is pending, running or failed.",
 							Ref:         ref(talosv1alpha1.MachineOperation{}.OpenAPIModelName()),
 						},
 					},
 					"components": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Versions of the components that the machine was last seen to run.",
+							Description: "Last observed component versions.",
 							Ref:         ref(talosv1alpha1.KubernetesComponents{}.OpenAPIModelName()),
 						},
 					},
@@ -11896,7 +11896,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"rollback": {
 						SchemaProps: spec.SchemaProps{
-							Description: "A change that the machine has rolled back. No machine of the cluster gets a change meanwhile.",
+							Description: "A change that the machine has rolled back. No machine of the cluster is reconfigured in the meantime.",
 							Ref:         ref(talosv1alpha1.ConfigRollback{}.OpenAPIModelName()),
 						},
 					},
@@ -11912,12 +11912,12 @@ func schema_fieldplane_apis_talos_v1alpha1_UnverifiedChange(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnverifiedChange is a change that may have broken its machine. It ends when that machine is healthy with it, when the cluster's configuration changes, or when a user ends a pause of upgrades.",
+				Description: "UnverifiedChange is a change that may have broken its machine. It ends when that machine is healthy with it, when the cluster's configuration changes, or when a user resumes paused upgrades.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"machineName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the TalosMachine that got the change.",
+							Description: "Name of the TalosMachine that received the change.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -11925,7 +11925,7 @@ func schema_fieldplane_apis_talos_v1alpha1_UnverifiedChange(ref common.Reference
 					},
 					"sourceHash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Keyed hash of the values that the cluster gave to configurations at that time.",
+							Description: "Keyed hash of the cluster's configuration inputs at that time.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -12044,7 +12044,7 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradePlanStatus(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Machines that get the Talos version, in their order.",
+							Description: "Machines to upgrade to the Talos version, in order.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -12057,7 +12057,7 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradePlanStatus(ref common.Referenc
 					},
 					"kubernetes": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Upgrade of Kubernetes. It reboots no machine and moves no Unit.",
+							Description: "Kubernetes upgrade plan. The upgrade does not reboot machines or move Units.",
 							Ref:         ref(talosv1alpha1.KubernetesPlan{}.OpenAPIModelName()),
 						},
 					},
@@ -12086,7 +12086,7 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradePlanStatus(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Why no machine would begin now, such as a pause, and what the new Talos changes for this cluster (reason TalosChanges).",
+							Description: "Why no machine upgrade would start now, such as a pause, and what the new Talos version changes for this cluster (reason TalosChanges).",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -12121,7 +12121,7 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradeProgress(ref common.ReferenceC
 					},
 					"phase": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Running, Waiting, Paused, Failed or Complete.\n\nPossible enum values:\n - `\"Complete\"` : all machines run the version.\n - `\"Failed\"` : a step has failed, and the upgrade has stopped.\n - `\"Paused\"` : a user has paused the upgrade.\n - `\"Running\"` : the server works on a step.\n - `\"Waiting\"` : the next step waits, for example for a window, a Unit or consent.",
+							Description: "Running, Waiting, Paused, Failed or Complete.\n\nPossible enum values:\n - `\"Complete\"` : all machines run the version.\n - `\"Failed\"` : a step has failed, and the upgrade has stopped.\n - `\"Paused\"` : a user has paused the upgrade.\n - `\"Running\"` : a step is in progress.\n - `\"Waiting\"` : the next step waits, for example for a window, a Unit or consent.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Complete", "Failed", "Paused", "Running", "Waiting"},
@@ -12150,14 +12150,14 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradeProgress(ref common.ReferenceC
 					},
 					"total": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of all machines or steps.",
+							Description: "Total number of machines or steps.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the upgrade does or waits for. After a failure: what to do.",
+							Description: "Human-readable progress message. After a failure, it explains how to recover.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -12182,7 +12182,7 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradeProgress(ref common.ReferenceC
 					},
 					"blocker": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What an upgrade that waits or is paused needs first. The operation of the machine lists all its blockers.",
+							Description: "First blocker of a waiting or paused upgrade. The operation of the machine lists all its blockers.",
 							Ref:         ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
 						},
 					},

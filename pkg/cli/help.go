@@ -52,7 +52,7 @@ func printHelp(cmd *cobra.Command, _ []string) {
 	printFlags(out, cmd)
 	fmt.Fprintln(out)
 	if cmd.HasSubCommands() {
-		fmt.Fprintf(out, "Use \"%s --help\" for more information about a command.\n", usage)
+		fmt.Fprintf(out, "Use \"%s --help\" for more information.\n", usage)
 	}
 	fmt.Fprintln(out, `Use "kubectl options" for a list of global flags, such as --namespace.`)
 }

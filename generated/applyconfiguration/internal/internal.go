@@ -1364,9 +1364,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: engineeringUnit
       type:
         scalar: string
-    - name: safeValue
-      type:
-        scalar: string
     - name: ioModuleRef
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.IOModuleReference
@@ -1397,6 +1394,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: role
+      type:
+        scalar: string
+    - name: safeValue
       type:
         scalar: string
     - name: scaleFrom

@@ -9,7 +9,7 @@ import (
 // AdviceStepApplyConfiguration represents a declarative configuration of the AdviceStep type for use
 // with apply.
 //
-// AdviceStep is one thing that an operator does.
+// AdviceStep is one operator action.
 type AdviceStepApplyConfiguration struct {
 	// Kind of step.
 	Action *physicalv1alpha1.AdviceAction `json:"action,omitempty"`
@@ -25,7 +25,7 @@ type AdviceStepApplyConfiguration struct {
 	Tags []string `json:"tags,omitempty"`
 	// For Write, the value that the Setpoint should have, if the server knows it.
 	Value *string `json:"value,omitempty"`
-	// The step in full sentences.
+	// Human-readable description of the step.
 	Message *string `json:"message,omitempty"`
 }
 

@@ -14,8 +14,8 @@ import (
 // AlarmApplyConfiguration represents a declarative configuration of the Alarm type for use
 // with apply.
 //
-// Alarm is an alarm by ISA-18.2: something that needs an operator. Only the server creates and deletes Alarms, one for each source. An
-// Alarm stays until it has ended and a user has acknowledged it.
+// Alarm is an ISA-18.2 alarm: a condition that requires an operator response. Only the server creates and deletes Alarms, one for each
+// source. An Alarm stays until it has ended and a user has acknowledged it.
 type AlarmApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration `json:""`
 	// Standard object metadata. One source always has the same name.

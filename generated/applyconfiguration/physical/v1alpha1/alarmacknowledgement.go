@@ -9,13 +9,13 @@ import (
 // AlarmAcknowledgementApplyConfiguration represents a declarative configuration of the AlarmAcknowledgement type for use
 // with apply.
 //
-// AlarmAcknowledgement shows who has seen an alarm.
+// AlarmAcknowledgement records who acknowledged an alarm.
 type AlarmAcknowledgementApplyConfiguration struct {
 	// Authenticated user.
 	Actor *string `json:"actor,omitempty"`
 	// When the user acknowledged the alarm.
 	AcknowledgedAt *v1.Time `json:"acknowledgedAt,omitempty"`
-	// Note of the user.
+	// The user's comment.
 	Reason *string `json:"reason,omitempty"`
 }
 

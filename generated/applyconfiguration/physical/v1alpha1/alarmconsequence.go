@@ -9,11 +9,11 @@ import (
 // AlarmConsequenceApplyConfiguration represents a declarative configuration of the AlarmConsequence type for use
 // with apply.
 //
-// AlarmConsequence is an alarm that its cause suppresses.
+// AlarmConsequence is an alarm that its root cause suppresses.
 type AlarmConsequenceApplyConfiguration struct {
 	// Source of the suppressed alarm.
 	Source *AlarmSpecApplyConfiguration `json:"source,omitempty"`
-	// What is wrong, in at most 60 characters.
+	// Alarm summary, at most 60 characters.
 	Summary *string `json:"summary,omitempty"`
 	// High, Medium or Low.
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`

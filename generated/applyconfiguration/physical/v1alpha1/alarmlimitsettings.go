@@ -9,15 +9,15 @@ import (
 // AlarmLimitSettingsApplyConfiguration represents a declarative configuration of the AlarmLimitSettings type for use
 // with apply.
 //
-// AlarmLimitSettings are the priority and the texts of one limit.
+// AlarmLimitSettings are the priority, summary and instruction of one limit.
 type AlarmLimitSettingsApplyConfiguration struct {
 	// LowLow, Low, High or HighHigh. The alarm must set that limit.
 	Limit *physicalv1alpha1.AlarmLimit `json:"limit,omitempty"`
-	// How soon the operator must act. Default: the priority of the alarm.
+	// How soon the operator must act. Default: the alarm's priority.
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
-	// What the operator does. Default: the instruction of the alarm.
+	// Operator instruction. Default: the alarm's instruction.
 	Instruction *string `json:"instruction,omitempty"`
-	// What is wrong, in at most 60 characters. Default: the summary of the alarm.
+	// Alarm summary, at most 60 characters. Default: the alarm's summary.
 	Summary *string `json:"summary,omitempty"`
 }
 

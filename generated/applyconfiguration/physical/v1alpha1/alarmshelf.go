@@ -9,13 +9,13 @@ import (
 // AlarmShelfApplyConfiguration represents a declarative configuration of the AlarmShelf type for use
 // with apply.
 //
-// AlarmShelf shows who has put an alarm aside, why, and for how long.
+// AlarmShelf records who shelved an alarm, why, and for how long.
 type AlarmShelfApplyConfiguration struct {
 	// Authenticated user.
 	Actor *string `json:"actor,omitempty"`
 	// Reason that the user gave.
 	Reason *string `json:"reason,omitempty"`
-	// When the shelf ends. An active alarm is then Unacknowledged.
+	// When shelving expires. An active alarm then becomes Unacknowledged.
 	Until *v1.Time `json:"until,omitempty"`
 }
 

@@ -9,20 +9,20 @@ import (
 // AlarmSpecApplyConfiguration represents a declarative configuration of the AlarmSpec type for use
 // with apply.
 //
-// AlarmSpec is the source of an alarm. It never changes.
+// AlarmSpec is the source of an alarm. It is immutable.
 type AlarmSpecApplyConfiguration struct {
-	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for a full budget,
-	// and Server for fieldplane itself.
+	// Kind of the affected object: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for an exhausted budget, and Server
+	// for fieldplane itself.
 	Kind *string `json:"kind,omitempty"`
 	// Name of that object.
 	Name *string `json:"name,omitempty"`
-	// The problem in one word, for example OutsideLimits or Held. docs/reference/alarms.md lists them.
+	// Machine-readable reason, for example OutsideLimits or Held. docs/reference/alarms.md lists them.
 	Reason *string `json:"reason,omitempty"`
-	// Tag of the Unit that has the problem, as CONTROLMODULE/TAG.
+	// Affected tag of the Unit, as CONTROLMODULE/TAG.
 	Tag *string `json:"tag,omitempty"`
-	// Limit that the value of the tag exceeds.
+	// Limit that the tag value exceeds.
 	Limit *physicalv1alpha1.AlarmLimit `json:"limit,omitempty"`
-	// Interlock of the Unit that has the problem.
+	// Affected interlock of the Unit.
 	Interlock *string `json:"interlock,omitempty"`
 }
 

@@ -14,29 +14,29 @@ import (
 type AlarmStatusApplyConfiguration struct {
 	// Unacknowledged, Acknowledged, Returned or Shelved.
 	State *physicalv1alpha1.AlarmState `json:"state,omitempty"`
-	// Id of the last occurrence. An acknowledgement names it.
+	// ID of the last occurrence. An acknowledgement refers to it.
 	OccurrenceID *string `json:"occurrenceID,omitempty"`
 	// Number of occurrences since the source was last Normal.
 	Count *int32 `json:"count,omitempty"`
-	// High, Medium or Low. A cause has at least the priority of its consequences.
+	// High, Medium or Low. A root cause has at least the priority of the alarms that it suppresses.
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
-	// What is wrong, in at most 60 characters. For example: tank/level is above 80 %.
+	// Alarm summary, at most 60 characters. For example: tank/level is above 80 %.
 	Summary *string `json:"summary,omitempty"`
-	// What the operator does.
+	// Operator instruction.
 	Instruction *string `json:"instruction,omitempty"`
-	// What else is known about the problem, such as values and the error of a device.
+	// Additional details, such as values and the device error.
 	Details *string `json:"details,omitempty"`
 	// When the last occurrence began.
 	RaisedAt *v1.Time `json:"raisedAt,omitempty"`
 	// When the last occurrence ended. Absent while the alarm is active.
 	ReturnedAt *v1.Time `json:"returnedAt,omitempty"`
-	// Who has acknowledged the last occurrence.
+	// Acknowledgement of the last occurrence.
 	Acknowledgement *AlarmAcknowledgementApplyConfiguration `json:"acknowledgement,omitempty"`
-	// Who has shelved the alarm, and until when. Only in the state Shelved.
+	// Who shelved the alarm, and until when. Set only in the Shelved state.
 	Shelf *AlarmShelfApplyConfiguration `json:"shelf,omitempty"`
 	// The most urgent of the alarms that this one suppresses, at most 20. They have no Alarm of their own.
 	Consequences []AlarmConsequenceApplyConfiguration `json:"consequences,omitempty"`
-	// Number of all alarms that this one suppresses.
+	// Total number of alarms that this one suppresses.
 	ConsequenceCount *int32 `json:"consequenceCount,omitempty"`
 }
 

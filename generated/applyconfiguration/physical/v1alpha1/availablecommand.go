@@ -9,7 +9,7 @@ import (
 // AvailableCommandApplyConfiguration represents a declarative configuration of the AvailableCommand type for use
 // with apply.
 //
-// AvailableCommand is a command that no blocker refuses.
+// AvailableCommand is a command that is not blocked.
 type AvailableCommandApplyConfiguration struct {
 	// START, RESTART or RESET.
 	Command *physicalv1alpha1.UnitCommandName `json:"command,omitempty"`

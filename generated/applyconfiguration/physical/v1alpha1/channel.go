@@ -25,12 +25,11 @@ type ChannelApplyConfiguration struct {
 	// the number of registers (1 to 125); each register contains two characters.
 	// For a string over S7, its declared length (1 to 254).
 	Count *int32 `json:"count,omitempty"`
-	// Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64,
-	// uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8
-	// decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address
-	// shows the type: for Modbus, S7 and CIP attributes, except for bits and bit fields.
+	// Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64, uint64, float32, float64 or string. Modbus and S7 also
+	// have bcd16 and bcd32: 4 or 8 decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address determines the
+	// type: for Modbus, S7 and CIP attributes, except for bits and bit fields.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
-	// Order of registers and bytes, if it differs from the IOModule's.
+	// Word and byte order, if it differs from the IOModule's.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
 	// Read, Write or ReadWrite.
 	Access *physicalv1alpha1.Access `json:"access,omitempty"`
@@ -43,16 +42,15 @@ type ChannelApplyConfiguration struct {
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
-	// Readings of a working sensor, in engineering units. Outside them, the value has quality Bad, for example if the wire of a
-	// 4 to 20 mA sensor is broken. Only for read-only numbers.
+	// Valid measuring range of the sensor, in engineering units. Outside it, the value has quality Bad, for example after a wire break in a
+	// 4 to 20 mA loop. Only for read-only numbers.
 	ValidRange *ValueRangeApplyConfiguration `json:"validRange,omitempty"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.
 	ScaleFrom *string `json:"scaleFrom,omitempty"`
-	// Texts for numbers, for example "0": "Off" and "1": "Running". Clients show the
-	// text beside the number.
+	// Display texts for numeric values, for example "0": "Off" and "1": "Running". Clients show the text next to the number.
 	Texts map[string]string `json:"texts,omitempty"`
-	// What the value means, at most 256 characters.
+	// Channel description, at most 256 characters.
 	Description *string `json:"description,omitempty"`
 }
 

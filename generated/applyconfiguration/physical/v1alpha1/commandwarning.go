@@ -7,9 +7,9 @@ package v1alpha1
 //
 // CommandWarning is a risk that does not block a command.
 type CommandWarningApplyConfiguration struct {
-	// The risk in one word, for example AlarmsActive or Bypassed.
+	// Machine-readable reason, for example AlarmsActive or Bypassed.
 	Reason *string `json:"reason,omitempty"`
-	// The risk in a sentence, with the first objects that it concerns.
+	// Human-readable description of the risk, with the first affected objects.
 	Message *string `json:"message,omitempty"`
 }
 

@@ -20,7 +20,7 @@ type ControllerApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration `json:""`
 	// Standard object metadata.
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// Which node this Controller is.
+	// Node that this Controller represents.
 	Spec *ControllerSpecApplyConfiguration `json:"spec,omitempty"`
 	// State of the node.
 	Status *ControllerStatusApplyConfiguration `json:"status,omitempty"`

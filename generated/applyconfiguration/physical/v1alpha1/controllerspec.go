@@ -12,13 +12,12 @@ import (
 // ControllerSpec selects the node of the Controller. Set at most one of nodeName,
 // machineRef and simulation.
 type ControllerSpecApplyConfiguration struct {
-	// Name of the Node. Not together with machineRef or simulation.
+	// Name of the Node. Mutually exclusive with machineRef and simulation.
 	NodeName *string `json:"nodeName,omitempty"`
-	// TalosMachine whose Node this Controller is. The server finds the Node by the
-	// machine's SMBIOS UUID. Not together with nodeName or simulation.
+	// TalosMachine whose Node this Controller represents. The server finds the Node by the machine's SMBIOS UUID. Mutually exclusive with
+	// nodeName and simulation.
 	MachineRef *MachineReferenceApplyConfiguration `json:"machineRef,omitempty"`
-	// Marks a Controller without a node. Its heartbeat shows whether it is alive.
-	// Not together with nodeName or machineRef.
+	// Marks a Controller without a node. Its heartbeat shows whether it is alive. Mutually exclusive with nodeName and machineRef.
 	Simulation *bool `json:"simulation,omitempty"`
 	// Source of a simulation Controller's heartbeat: Managed (default; the server),
 	// External (a simulator patches status.lastAlive) or Suspended (none, for drills).

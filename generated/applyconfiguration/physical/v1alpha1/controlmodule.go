@@ -22,7 +22,7 @@ type ControlModuleApplyConfiguration struct {
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
 	// Tags and the Unit they belong to.
 	Spec *ControlModuleSpecApplyConfiguration `json:"spec,omitempty"`
-	// Whether the Unit and the IOModules exist and the tags fit them.
+	// Whether the Unit and the IOModules exist and the tags are compatible with them.
 	Status *ControlModuleStatusApplyConfiguration `json:"status,omitempty"`
 }
 

@@ -15,7 +15,7 @@ type ControlModuleSpecApplyConfiguration struct {
 	// a ControlModule has at most 10000 tags. An entry of tags replaces a tag of tagsFrom
 	// with the same name.
 	TagsFrom []TagSourceApplyConfiguration `json:"tagsFrom,omitempty"`
-	// What the ControlModule is, in the words of the operators, at most 256 characters.
+	// Description for operators, at most 256 characters.
 	Description *string `json:"description,omitempty"`
 	// Whether the values are only shown, published and alarmed. The tags are then read-only, and no condition or step
 	// can use them. A device that only such ControlModules use neither holds the Unit nor blocks a start.

@@ -9,7 +9,7 @@ import (
 // ControlModuleStatusApplyConfiguration represents a declarative configuration of the ControlModuleStatus type for use
 // with apply.
 //
-// ControlModuleStatus shows whether the Unit and the IOModules exist and the tags fit them.
+// ControlModuleStatus shows whether the Unit and the IOModules exist and the tags are compatible with them.
 type ControlModuleStatusApplyConfiguration struct {
 	// Generation of the spec that this status describes.
 	ObservedGeneration *int64 `json:"observedGeneration,omitempty"`

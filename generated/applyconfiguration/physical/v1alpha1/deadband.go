@@ -5,9 +5,9 @@ package v1alpha1
 // DeadbandApplyConfiguration represents a declarative configuration of the Deadband type for use
 // with apply.
 //
-// Deadband suppresses small changes of numbers. A change of the quality is always published.
+// Deadband suppresses small changes in numeric values. A quality change is always published.
 type DeadbandApplyConfiguration struct {
-	// Tags as CONTROLMODULE/TAG, where * matches any text.
+	// Tags as CONTROLMODULE/TAG, where * matches any string.
 	Tags *string `json:"tags,omitempty"`
 	// A value is published if it differs by more than this from the last published one, in engineering units.
 	Absolute *float64 `json:"absolute,omitempty"`

@@ -16,7 +16,7 @@ type DeviceHeartbeatApplyConfiguration struct {
 	Address *string `json:"address,omitempty"`
 	// Name of a channel of the IOModule, instead of an address.
 	Channel *string `json:"channel,omitempty"`
-	// Type of the raw value. Only its changes count, so one Modbus register or an S7 address needs none.
+	// Type of the raw value. Only changes matter, so one Modbus register or an S7 address needs none.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
 	// How long the value may stay unchanged, 1s to 1m. Default 3s.
 	Timeout *scalar.Duration `json:"timeout,omitempty"`

@@ -14,7 +14,7 @@ import (
 type DeviceOutOfServiceApplyConfiguration struct {
 	// Name of the IOModule.
 	Name *string `json:"name,omitempty"`
-	// State of the stop that the device has missed. Absent if it has missed none. The runtime then writes nothing to it.
+	// State of the pending stop that the device missed. Absent if it has missed none. The runtime then writes nothing to it.
 	OwedStop *physicalv1alpha1.OwedStopState `json:"owedStop,omitempty"`
 }
 

@@ -14,14 +14,13 @@ import (
 // DeviceProfileApplyConfiguration represents a declarative configuration of the DeviceProfile type for use
 // with apply.
 //
-// DeviceProfile describes a device model: its channels and protocol settings. Any
-// number of IOModules can use it by spec.profileRef.
+// DeviceProfile describes a device model: its channels and protocol settings. Any number of IOModules can reference it in spec.profileRef.
 type DeviceProfileApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration `json:""`
 	// Standard object metadata.
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// Channels and protocol settings. Immutable: create a profile with a new name for a
-	// new version, and change spec.profileRef of one IOModule after the other.
+	// Channels and protocol settings. Immutable: create a profile with a new name for a new version, and change spec.profileRef of one
+	// IOModule at a time.
 	Spec *DeviceProfileSpecApplyConfiguration `json:"spec,omitempty"`
 }
 

@@ -13,13 +13,12 @@ import (
 type DeviceProfileSpecApplyConfiguration struct {
 	// Protocol of the devices: any except simulation.
 	Protocol *physicalv1alpha1.Protocol `json:"protocol,omitempty"`
-	// Devices that the profile fits, by the identity that they report. In each text, *
-	// matches any text. A DeviceScan proposes the profile for them. At most 32.
-	// Without any, a profile with only SunSpec addresses fits devices with its models.
+	// Devices that the profile matches, by the identity that they report. In each field, * matches any string. A DeviceScan proposes the
+	// profile for them. At most 32. If empty, a profile with only SunSpec addresses matches devices with its models.
 	Devices []DeviceIdentityApplyConfiguration `json:"devices,omitempty"`
-	// Settings of Modbus devices. Only for protocol modbus.
+	// Modbus settings. Only for protocol modbus.
 	Modbus *ModbusSettingsApplyConfiguration `json:"modbus,omitempty"`
-	// Settings of EtherNet/IP devices. Only for protocol ethernetip.
+	// EtherNet/IP settings. Only for protocol ethernetip.
 	Ethernetip *EtherNetIPProfileApplyConfiguration `json:"ethernetip,omitempty"`
 	// Channels of the device, at most 4096.
 	Channels []ChannelApplyConfiguration `json:"channels,omitempty"`

@@ -14,14 +14,13 @@ import (
 // DeviceScanApplyConfiguration represents a declarative configuration of the DeviceScan type for use
 // with apply.
 //
-// DeviceScan looks once for field devices at the declared addresses and ports, and
-// lists those that answer. It only reads identities, one register of each Modbus unit,
-// and its list of SunSpec models. To create one, you need the verb scan on devicescans.
+// DeviceScan scans once for field devices at the declared addresses and ports, and lists those that respond. It only reads identities, one
+// register of each Modbus unit, and its list of SunSpec models. To create one, you need the scan verb on devicescans.
 type DeviceScanApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration `json:""`
 	// Standard object metadata.
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// Where to look. Immutable: create another DeviceScan to look again.
+	// Addresses and protocols to scan. Immutable: create another DeviceScan to scan again.
 	Spec *DeviceScanSpecApplyConfiguration `json:"spec,omitempty"`
 	// Progress and the devices found.
 	Status *DeviceScanStatusApplyConfiguration `json:"status,omitempty"`

@@ -5,7 +5,7 @@ package v1alpha1
 // DeviceScanSpecApplyConfiguration represents a declarative configuration of the DeviceScanSpec type for use
 // with apply.
 //
-// DeviceScanSpec defines where to look for devices.
+// DeviceScanSpec defines the addresses and protocols to scan.
 type DeviceScanSpecApplyConfiguration struct {
 	// IPv4 addresses, at most 64.
 	Addresses []string `json:"addresses,omitempty"`
@@ -15,7 +15,7 @@ type DeviceScanSpecApplyConfiguration struct {
 	Protocols []ScanProtocolApplyConfiguration `json:"protocols,omitempty"`
 	// Nodes that can reach the devices. By default, the scan may run on any node.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// Number of addresses that are tried at the same time (1 to 64). Default 8. Each device has only one connection at a time.
+	// Number of addresses to scan concurrently (1 to 64). Default 8. Each device has only one connection at a time.
 	Parallelism *int32 `json:"parallelism,omitempty"`
 }
 

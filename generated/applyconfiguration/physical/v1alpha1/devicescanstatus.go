@@ -15,15 +15,15 @@ import (
 type DeviceScanStatusApplyConfiguration struct {
 	// Pending, Running, Complete or Failed.
 	Phase *physicalv1alpha1.DeviceScanPhase `json:"phase,omitempty"`
-	// Why the scan is in this phase, in a sentence.
+	// Human-readable explanation of the phase.
 	Message *string `json:"message,omitempty"`
 	// When the scan began.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
 	// When the scan ended.
 	CompletedAt *v1.Time `json:"completedAt,omitempty"`
-	// Number of addresses that were tried.
+	// Number of addresses that were scanned.
 	Tried *int32 `json:"tried,omitempty"`
-	// Devices that answered, by address. At most 1024.
+	// Devices that responded, sorted by address. At most 1024.
 	Devices []FoundDeviceApplyConfiguration `json:"devices,omitempty"`
 	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []metav1.ConditionApplyConfiguration `json:"conditions,omitempty"`

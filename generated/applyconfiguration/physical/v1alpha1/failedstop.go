@@ -10,15 +10,15 @@ import (
 // with apply.
 //
 // FailedStop records that equipment did not stop. The runtime pauses all watchdogs, so that the devices switch off. The failure is latched:
-// even if the equipment then stands still, it lasts until a user acknowledges it with the command CLEAR.
+// even if the equipment then stops, it remains until a user acknowledges it with the CLEAR command.
 type FailedStopApplyConfiguration struct {
-	// Id that the runtime gave this failure.
+	// Failure ID, assigned by the runtime.
 	ID *string `json:"id,omitempty"`
 	// When the server stored the failure.
 	DetectedAt *v1.Time `json:"detectedAt,omitempty"`
-	// Tag that showed the failure, as CONTROLMODULE/TAG.
+	// Tag that indicated the failure, as CONTROLMODULE/TAG.
 	Tag *string `json:"tag,omitempty"`
-	// What the tag showed, in a sentence.
+	// Human-readable description of the tag's reading.
 	Message *string `json:"message,omitempty"`
 	// When a user sent CLEAR. Absent while it is latched.
 	ClearedAt *v1.Time `json:"clearedAt,omitempty"`

@@ -9,23 +9,23 @@ import (
 // FoundDeviceApplyConfiguration represents a declarative configuration of the FoundDevice type for use
 // with apply.
 //
-// FoundDevice is a device that answered a scan.
+// FoundDevice is a device that responded to a scan.
 type FoundDeviceApplyConfiguration struct {
 	// Protocol that the device speaks.
 	Protocol *physicalv1alpha1.Protocol `json:"protocol,omitempty"`
 	// Endpoint for an IOModule, for example tcp://10.0.0.7:502.
 	Endpoint *string `json:"endpoint,omitempty"`
-	// Modbus unit id.
+	// Modbus unit ID.
 	UnitID *int32 `json:"unitID,omitempty"`
 	// Slot of an S7 CPU in rack 0.
 	Slot *int32 `json:"slot,omitempty"`
 	// Identity that the device reports. Absent if it reports none.
 	Identity *DeviceIdentityApplyConfiguration `json:"identity,omitempty"`
-	// DeviceProfile of the namespace that fits the identity or the SunSpec models.
+	// DeviceProfile in the namespace that matches the identity or the SunSpec models.
 	Profile *string `json:"profile,omitempty"`
-	// IOModule of the namespace that already has the device.
+	// IOModule in the namespace that already represents the device.
 	IOModule *string `json:"ioModule,omitempty"`
-	// Security that an OPC UA server offers, as POLICY/MODE, for example "Basic256Sha256/SignAndEncrypt".
+	// Security settings that an OPC UA server offers, as POLICY/MODE, for example "Basic256Sha256/SignAndEncrypt".
 	Security []string `json:"security,omitempty"`
 	// IDs of the SunSpec models of a Modbus device, in the order of its registers. At most 64.
 	SunSpecModels []int32 `json:"sunSpecModels,omitempty"`

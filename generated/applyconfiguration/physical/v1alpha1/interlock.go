@@ -10,11 +10,12 @@ import (
 // InterlockApplyConfiguration represents a declarative configuration of the Interlock type for use
 // with apply.
 //
-// Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.
+// Interlock holds the Unit while its condition is true, or one of its tags has no good-quality value. It is not a certified safety
+// function.
 type InterlockApplyConfiguration struct {
 	// Name of the interlock, such as "overfill".
 	Name *string `json:"name,omitempty"`
-	// When the interlock trips.
+	// Trip condition.
 	TagConditionApplyConfiguration `json:""`
 	// Always (default): the interlock also refuses commands that move equipment, such as START.
 	// Running: it is checked only after the start or restart sequence.
@@ -25,10 +26,10 @@ type InterlockApplyConfiguration struct {
 	Allows []string `json:"allows,omitempty"`
 	// Armed (default) or Ignore: whether an interlock with armed Running is checked in a manual run.
 	Manual *physicalv1alpha1.InterlockManual `json:"manual,omitempty"`
-	// What the operator does when the interlock has tripped, at most 256 characters. For example: close the lid.
+	// Operator instruction for a trip, at most 256 characters. For example: close the lid.
 	Instruction *string `json:"instruction,omitempty"`
-	// Set it if only the reset sequence can end the condition, as with the fault of a drive. While the condition is true, the server
-	// advises RESET instead of RESTART or START. It needs "armed: Running" and a reset sequence.
+	// Set it if only the reset sequence can clear the condition, as with a drive fault. While the condition is true, the server advises
+	// RESET instead of RESTART or START. It needs "armed: Running" and a reset sequence.
 	NeedsReset *bool `json:"needsReset,omitempty"`
 }
 

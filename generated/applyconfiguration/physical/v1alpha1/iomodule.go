@@ -23,7 +23,7 @@ type IOModuleApplyConfiguration struct {
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
 	// How to connect to the device and how to monitor it.
 	Spec *IOModuleSpecApplyConfiguration `json:"spec,omitempty"`
-	// Measured state of the device. Only the server's controllers write it.
+	// Observed state of the device. Only the server's controllers write it.
 	Status *IOModuleStatusApplyConfiguration `json:"status,omitempty"`
 }
 

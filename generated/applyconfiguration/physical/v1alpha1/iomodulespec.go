@@ -42,17 +42,16 @@ type IOModuleSpecApplyConfiguration struct {
 	// settings. Settings of the IOModule override it. A channel of the IOModule replaces
 	// the profile's channel with the same name.
 	ProfileRef *DeviceProfileReferenceApplyConfiguration `json:"profileRef,omitempty"`
-	// Devices that may answer at the endpoint, in addition to status.baseline.identity: a
-	// replacement, or the partner of a redundant PLC. An empty field matches any value, and
-	// the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
+	// Devices that may respond at the endpoint, in addition to status.baseline.identity: a replacement, or the partner of a redundant PLC.
+	// An empty field matches any value, and the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
 	AllowedIdentities []DeviceIdentityApplyConfiguration `json:"allowedIdentities,omitempty"`
 	// What and where the device is, at most 256 characters.
 	Description *string `json:"description,omitempty"`
-	// Value that the program of the device keeps changing. While the value does not change, the device counts as halted:
-	// its Units are held, and its values cannot confirm a safe state.
+	// Value that the device's program keeps changing. While the value does not change, the device is considered halted: its Units are held,
+	// and its values cannot confirm a safe state.
 	Heartbeat *DeviceHeartbeatApplyConfiguration `json:"heartbeat,omitempty"`
-	// How long the device may be unreachable. It has failed when its requests have failed without a break for this
-	// long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.
+	// How long the device may be unreachable. It has failed when its requests have failed continuously for this long, and one more attempt
+	// has failed too. A shorter interruption does not hold a Unit. 250ms to 10m, default 5s.
 	FaultTime *scalar.Duration `json:"faultTime,omitempty"`
 }
 

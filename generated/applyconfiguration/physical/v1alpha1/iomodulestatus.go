@@ -11,16 +11,16 @@ import (
 // IOModuleStatusApplyConfiguration represents a declarative configuration of the IOModuleStatus type for use
 // with apply.
 //
-// IOModuleStatus is the measured state of the device.
+// IOModuleStatus is the observed state of the device.
 type IOModuleStatusApplyConfiguration struct {
 	// Generation of the spec that this status describes.
 	ObservedGeneration *int64 `json:"observedGeneration,omitempty"`
-	// Online (the device responds), Fault (measured, and the device does not respond),
-	// Offline (the system itself knows that it is off) or Unknown (not measured).
+	// Online (the device responds), Fault (the device is probed and does not respond), Offline (fieldplane knows that it is off) or Unknown
+	// (not being probed).
 	State *physicalv1alpha1.ModuleState `json:"state,omitempty"`
-	// Reason of the state, in one word: for example Connected, Refused, Timeout, UnitNotResponding, ProbeUnavailable.
+	// Machine-readable reason for the state, for example Connected, Refused, Timeout, UnitNotResponding, ProbeUnavailable.
 	Reason *string `json:"reason,omitempty"`
-	// Reason of the state, in a sentence.
+	// Human-readable explanation of the state.
 	Message *string `json:"message,omitempty"`
 	// NAMUR NE 107 status signal.
 	Health *physicalv1alpha1.ModuleHealth `json:"health,omitempty"`
@@ -28,7 +28,7 @@ type IOModuleStatusApplyConfiguration struct {
 	Identity *DeviceIdentityApplyConfiguration `json:"identity,omitempty"`
 	// Number of channels, declared or discovered.
 	ChannelCount *int32 `json:"channelCount,omitempty"`
-	// Time of the last change of state.
+	// Time of the last state change.
 	LastTransitionTime *v1.Time `json:"lastTransitionTime,omitempty"`
 	// Pod that monitors this device.
 	ProbePodName *string `json:"probePodName,omitempty"`
@@ -37,11 +37,11 @@ type IOModuleStatusApplyConfiguration struct {
 	// Certificate that the OPC UA server last presented. Compare its thumbprint with the
 	// device before you trust it.
 	ServerCertificate *ServerCertificateApplyConfiguration `json:"serverCertificate,omitempty"`
-	// What the device reported first. It is reset when the IOModule names another device.
+	// Baseline from the device's first report. It is reset when the IOModule points to a different device.
 	Baseline *DeviceBaselineApplyConfiguration `json:"baseline,omitempty"`
 	// Set while the device is out of service. Users change it through iomodules/override. The server removes it when it has ended.
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
-	// Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat shows a stopped program.
+	// Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat detects a stopped program.
 	ReportsMode *bool `json:"reportsMode,omitempty"`
 }
 

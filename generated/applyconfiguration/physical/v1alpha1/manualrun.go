@@ -9,11 +9,11 @@ import (
 // ManualRunApplyConfiguration represents a declarative configuration of the ManualRun type for use
 // with apply.
 //
-// ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.
+// ManualRun is a period in which the operator writes Outputs and Commands, instead of sequences.
 type ManualRunApplyConfiguration struct {
-	// Id of the command that began the manual run.
+	// ID of the command that began the manual run.
 	CommandID *string `json:"commandID,omitempty"`
-	// When the Unit is held, unless something else holds it first.
+	// When the manual run expires and the Unit is held, unless it is held earlier.
 	Until *v1.Time `json:"until,omitempty"`
 	// Conditions that do not hold the Unit, because they have been true since the manual run began. For example, the operator can drain a
 	// tank while its interlock "overfill" is tripped. Only completeWhen and interlocks with the field "allows" can be listed.

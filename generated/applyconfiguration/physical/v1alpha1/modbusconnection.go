@@ -14,16 +14,14 @@ import (
 type ModbusConnectionApplyConfiguration struct {
 	// Endpoint as tcp://HOST[:PORT]. Default port 502.
 	Endpoint *string `json:"endpoint,omitempty"`
-	// Unit id (0 to 255) behind the endpoint. Default 1. Several IOModules can have the
-	// same endpoint; they then share one TCP connection.
+	// Unit ID (0 to 255) behind the endpoint. Default 1. Several IOModules can have the same endpoint; they then share one TCP connection.
 	UnitID *int32 `json:"unitID,omitempty"`
 	// Frame format of requests: TCP (default), or RTU for serial gateways that forward
 	// Modbus RTU frames.
 	Framing *physicalv1alpha1.ModbusFraming `json:"framing,omitempty"`
-	// Time to wait between connecting and the first request, for devices that are not
-	// ready earlier. At most 10s. Default 0s.
+	// Delay between connecting and the first request, for devices that are not ready earlier. At most 10s. Default 0s.
 	ConnectDelay *scalar.Duration `json:"connectDelay,omitempty"`
-	// Settings of the device's model. Each replaces the same setting of the IOModule's profile.
+	// Device model settings. Each overrides the same setting of the IOModule's profile.
 	ModbusSettingsApplyConfiguration `json:""`
 }
 

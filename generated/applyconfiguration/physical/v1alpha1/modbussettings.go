@@ -13,12 +13,10 @@ import (
 // ModbusSettings are the settings that all Modbus devices of a model share. An IOModule's
 // setting replaces that of its DeviceProfile.
 type ModbusSettingsApplyConfiguration struct {
-	// Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several
-	// registers needs it, here or in its channel or tag, unless it has a sunspec address.
-	// CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and
-	// DCBA swap the two bytes of every register: also of 16-bit values, of texts, and
-	// before bits and bytes are selected. A channel's or tag's wordOrder overrides it.
-	// A wrong order gives wrong values without an error. Compare a value with a known reading.
+	// Word and byte order: ABCD, CDAB, BADC or DCBA. A multi-register number requires it, here or in its channel or tag, unless it has a
+	// sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a string. BADC and DCBA swap the two bytes of
+	// every register: also of 16-bit values, of strings, and before bits and bytes are selected. A channel's or tag's wordOrder overrides
+	// it. A wrong order gives wrong values without an error. Compare a value with a known reading.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
 	// Notation of channel addresses: ZeroBased (default; "holding:100") or Reference
 	// ("40101" too). If a profile has Reference, its IOModules have it too.
@@ -29,21 +27,19 @@ type ModbusSettingsApplyConfiguration struct {
 	// Number of TCP connections that the device accepts (1 to 64). If there are more
 	// clients, only the probe connects to the device, and the other clients use the probe.
 	MaxConnections *int32 `json:"maxConnections,omitempty"`
-	// Pause between a response and the next request, for devices that lose requests
-	// without it. At most 1s. Default 0s.
+	// Delay between a response and the next request, for devices that drop requests without it. At most 1s. Default 0s.
 	RequestDelay *scalar.Duration `json:"requestDelay,omitempty"`
-	// Largest number of registers in one read request (1 to 125). Default 125.
+	// Maximum number of registers in one read request (1 to 125). Default 125.
 	MaxReadRegisters *int32 `json:"maxReadRegisters,omitempty"`
-	// Largest number of coils or discrete inputs in one read request (1 to 2000). Default 2000.
+	// Maximum number of coils or discrete inputs in one read request (1 to 2000). Default 2000.
 	MaxReadBits *int32 `json:"maxReadBits,omitempty"`
-	// Largest number of unused registers or bits between two values of one read request
-	// (0 to 125). Default 0: only declared addresses are read. A larger gap saves requests,
-	// but some devices then return wrong values. The plugin's command `device doctor` finds that.
+	// Maximum number of unused registers or bits between two values of one read request (0 to 125). Default 0: only declared addresses are
+	// read. A larger gap saves requests, but some devices then return wrong values. The plugin's `device doctor` command detects this.
 	MaxReadGap *int32 `json:"maxReadGap,omitempty"`
 	// Function code that writes one coil: 5 (default) or 15.
 	CoilWriteFunction *int32 `json:"coilWriteFunction,omitempty"`
-	// Function code that writes one register: 6 or 16. Default: 6, and 16 if the device
-	// answers "illegal function". Wider values and writeBlocks always use 16.
+	// Function code that writes one register: 6 or 16. Default: 6, and 16 if the device responds with "illegal function". Wider values and
+	// writeBlocks always use 16.
 	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty"`
 	// How a bit, bit field or byte of a register is written: Mask (default; function 22)
 	// or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit,

@@ -14,10 +14,9 @@ type OPCUAConnectionApplyConfiguration struct {
 	// Endpoint as opc.tcp://HOST[:PORT][/PATH]. Default port 4840. Clients always use
 	// this address, even if the server advertises another host name.
 	Endpoint *string `json:"endpoint,omitempty"`
-	// Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or
-	// Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it
-	// must trust the client certificate: the one that fieldplane keeps for the namespace, or
-	// opcua-application.pem of the Secret fieldplane-device-credentials if that exists.
+	// Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or Aes256_Sha256_RsaPss. The server must offer this policy.
+	// Except with None, it must trust the client certificate: the one that fieldplane manages for the namespace, or opcua-application.pem
+	// of the Secret fieldplane-device-credentials if that exists.
 	SecurityPolicy *physicalv1alpha1.OPCUASecurityPolicy `json:"securityPolicy,omitempty"`
 	// Message security mode: None, Sign or SignAndEncrypt. Default SignAndEncrypt, or
 	// None with security policy None.

@@ -11,9 +11,9 @@ import (
 //
 // ProbeSettings define how often the probe checks the device, and how many results change the state.
 type ProbeSettingsApplyConfiguration struct {
-	// Time between two checks, 250ms to 60s. Default 1s.
+	// Check interval, 250ms to 60s. Default 1s.
 	Period *scalar.Duration `json:"period,omitempty"`
-	// Time within which the device must respond, 50ms to 30s. Default 1s.
+	// Response timeout, 50ms to 30s. Default 1s.
 	Timeout *scalar.Duration `json:"timeout,omitempty"`
 	// Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.
 	SuccessThreshold *int32 `json:"successThreshold,omitempty"`

@@ -15,13 +15,13 @@ type RunCountApplyConfiguration struct {
 	Tag *string `json:"tag,omitempty"`
 	// Counting, Paused or Final.
 	Phase *physicalv1alpha1.CountPhase `json:"phase,omitempty"`
-	// Number that rises with each change of the phase. The server and the runtimes use it to find the newer of two counts.
+	// Sequence number that increases with each phase change. The server and the runtimes use it to find the newer of two counts.
 	Revision *int32 `json:"revision,omitempty"`
-	// Reading of the counter that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.
+	// Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.
 	Base *float64 `json:"base,omitempty"`
-	// Counted amount, in engineering units. This is not a live value: while Counting, it follows in steps of a tenth of the limit.
+	// Counted amount, in engineering units. This is not a live value: while Counting, it is updated in steps of a tenth of the limit.
 	Amount *float64 `json:"amount,omitempty"`
-	// Whether the true amount may be higher, for example because the counter has fallen.
+	// Whether the actual amount may be higher, for example because the counter has decreased.
 	Uncertain *bool `json:"uncertain,omitempty"`
 	// Whether the amount has passed the limit while the counter was not observed, or because the stop came late.
 	Exceeded *bool `json:"exceeded,omitempty"`

@@ -18,11 +18,11 @@ type S7ConnectionApplyConfiguration struct {
 	LocalTSAP *string `json:"localTSAP,omitempty"`
 	// TSAP of the PLC as two hexadecimal bytes, such as "02.00".
 	RemoteTSAP *string `json:"remoteTSAP,omitempty"`
-	// Number of S7 connections that the PLC has left for fieldplane (1 to 256). If there are more
-	// clients, only the probe connects to the device, and the other clients use the probe.
+	// Number of S7 connections that the PLC has available for fieldplane (1 to 256). If there are more clients, only the probe connects to
+	// the device, and the other clients use the probe.
 	MaxConnections *int32 `json:"maxConnections,omitempty"`
-	// Largest number of unused bytes between two values that are read as one range (0 to 200).
-	// Default 0: only declared bytes are read. A larger gap saves requests.
+	// Maximum number of unused bytes between two values that are read as one range (0 to 200). Default 0: only declared bytes are read. A
+	// larger gap saves requests.
 	MaxReadGap *int32 `json:"maxReadGap,omitempty"`
 }
 

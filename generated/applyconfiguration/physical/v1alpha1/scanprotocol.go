@@ -13,9 +13,9 @@ import (
 type ScanProtocolApplyConfiguration struct {
 	// Protocol to try: any except simulation.
 	Protocol *physicalv1alpha1.Protocol `json:"protocol,omitempty"`
-	// TCP port (1 to 65535). Default: the protocol's own, such as 502 for Modbus.
+	// TCP port (1 to 65535). Default: the protocol's standard port, such as 502 for Modbus.
 	Port *int32 `json:"port,omitempty"`
-	// Modbus unit ids to try at each address, for gateways: "1-32" or "1,2,17". Default "1". A unit id without a device takes 1s to 10s.
+	// Modbus unit IDs to try at each address, for gateways: "1-32" or "1,2,17". Default "1". A unit ID without a device takes 1s to 10s.
 	UnitIDs *string `json:"unitIDs,omitempty"`
 }
 

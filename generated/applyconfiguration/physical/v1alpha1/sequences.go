@@ -5,10 +5,10 @@ package v1alpha1
 // SequencesApplyConfiguration represents a declarative configuration of the Sequences type for use
 // with apply.
 //
-// Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the sequences hold,
-// stop, abort and complete, each Output gets its safe value, the safeValue of its tag. The sequences hold, stop and abort may write only
-// Commands and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than
-// 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.
+// Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the hold, stop, abort
+// and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands and safe values.
+// Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare
+// hold and abort, because they would otherwise use the slow steps of stop.
 type SequencesApplyConfiguration struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	Start []StepApplyConfiguration `json:"start,omitempty"`
@@ -18,8 +18,8 @@ type SequencesApplyConfiguration struct {
 	Restart []StepApplyConfiguration `json:"restart,omitempty"`
 	// Steps in Stopping. They are skipped if the Unit was Idle.
 	Stop []StepApplyConfiguration `json:"stop,omitempty"`
-	// Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values at once, and then executes
-	// the steps of stop.
+	// Steps in Aborting. They are skipped if the Unit was Idle. By default, the runtime writes the safe values immediately, and then
+	// executes the steps of stop.
 	Abort []StepApplyConfiguration `json:"abort,omitempty"`
 	// Steps in Completing. Default: those of stop.
 	Complete []StepApplyConfiguration `json:"complete,omitempty"`

@@ -16,9 +16,9 @@ type SequenceStatusApplyConfiguration struct {
 	Name *physicalv1alpha1.SequenceName `json:"name,omitempty"`
 	// Running, Done or Failed.
 	Phase *physicalv1alpha1.SequencePhase `json:"phase,omitempty"`
-	// Number of the current or last step, from 1. It is 0 if no step is known to have begun.
+	// Number of the current or last step, starting at 1. It is 0 if no step is known to have begun.
 	Step *int32 `json:"step,omitempty"`
-	// Number of all steps.
+	// Total number of steps.
 	Steps *int32 `json:"steps,omitempty"`
 	// What the step does or waits for, or why the sequence failed.
 	Message *string `json:"message,omitempty"`

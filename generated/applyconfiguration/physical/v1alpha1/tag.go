@@ -14,61 +14,61 @@ import (
 type TagApplyConfiguration struct {
 	// Name of the tag, unique in the ControlModule.
 	Name *string `json:"name,omitempty"`
-	// IOModule that has the tag's channel.
+	// IOModule that provides the tag's channel.
 	IOModuleRef *IOModuleReferenceApplyConfiguration `json:"ioModuleRef,omitempty"`
 	// Address of the value in the IOModule's protocol, as in the IOModule's channels.
 	// Set either address or channel.
 	Address *string `json:"address,omitempty"`
-	// Type of the raw value. Required unless the tag's channel, its address or the device shows the type.
+	// Type of the raw value. Required unless the tag's channel, its address or the device determines the type.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
 	// Read (default), Write or ReadWrite.
 	Access *physicalv1alpha1.Access `json:"access,omitempty"`
-	// Time between two reads, 100ms to 1h. Default 1s.
+	// Poll interval, 100ms to 1h. Default 1s.
 	Period *scalar.Duration `json:"period,omitempty"`
 	// Converts the raw value to engineering units.
 	Scaling *ScalingApplyConfiguration `json:"scaling,omitempty"`
 	// Engineering unit, for example "bar".
 	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
-	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
-	// in engineering units and as text ("0", "false"). A tag with a safe value is an Output.
+	// Fixed value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as a string ("0",
+	// "false"). A tag with a safe value is an Output.
 	SafeValue *string `json:"safeValue,omitempty"`
-	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
-	// The safe value and the limits of conditions must be in the range too.
+	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe
+	// value and condition limits must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
-	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output.
-	// Every other writable tag must name its role.
+	// Role of a writable tag: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must
+	// declare its role.
 	Role *physicalv1alpha1.TagRole `json:"role,omitempty"`
 	// Name of a channel of the IOModule, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
 	Channel *string `json:"channel,omitempty"`
-	// Size of a string: its registers over Modbus (1 to 125), or its declared length over S7 (1 to 254).
+	// String size: the number of registers over Modbus (1 to 125), or the declared length over S7 (1 to 254).
 	Count *int32 `json:"count,omitempty"`
-	// Order of registers and bytes, if it differs from the IOModule's.
+	// Word and byte order, if it differs from the IOModule's.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
-	// Readings of a working sensor, in engineering units. Outside them, the tag has quality Bad. Only for read-only numbers, and not
-	// for counters. It replaces the validRange of the channel. A Bad value acts only after faultTime, so omit the bound on the side
+	// Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not
+	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime, so omit the bound on the side
 	// where a condition or an alarm trips.
 	ValidRange *ValueRangeApplyConfiguration `json:"validRange,omitempty"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.
 	ScaleFrom *string `json:"scaleFrom,omitempty"`
-	// Texts for numbers, for example "0": "Off" and "1": "Running". Clients show the
-	// text beside the number.
+	// Display texts for numeric values, for example "0": "Off" and "1": "Running". Clients show the text next to the number.
 	Texts map[string]string `json:"texts,omitempty"`
 	// Raises an alarm while the value is outside limits. The alarm does not hold the Unit.
 	Alarm *TagAlarmApplyConfiguration `json:"alarm,omitempty"`
-	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. An Output that a run has not written must show its safe value. The runtime corrects only safe values.
+	// What the runtime does if the read-back value differs from the commanded value: Rewrite (default), Report or Accept. An Output that a
+	// run has not written must read back its safe value. The runtime corrects only safe values.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
-	// Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without
-	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.
+	// Interval at which the runtime rewrites an Output or a Setpoint, 1s to 1h, for a device that falls back without writes. Choose a
+	// quarter of the device's fallback time, or less. A value that the device has lost is not rewritten.
 	RefreshPeriod *scalar.Duration `json:"refreshPeriod,omitempty"`
-	// What the value means, at most 256 characters. Default: the description of its channel.
+	// Tag description, at most 256 characters. Default: the channel description.
 	Description *string `json:"description,omitempty"`
-	// Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.
+	// Pulse duration, 10ms to 5s. After each write of a Command, the runtime waits this long and writes 0 or false, like a momentary push
+	// button.
 	Pulse *scalar.Duration `json:"pulse,omitempty"`
 }
 

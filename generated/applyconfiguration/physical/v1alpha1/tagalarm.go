@@ -10,8 +10,8 @@ import (
 // TagAlarmApplyConfiguration represents a declarative configuration of the TagAlarm type for use
 // with apply.
 //
-// TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number.
-// Set the field "in" for a fault bit or a status word.
+// TagAlarm defines when a tag raises an alarm and how the operator responds. Set low, high or both for a number. Set the field "in" for a
+// fault bit or a status word.
 type TagAlarmApplyConfiguration struct {
 	// Lowest normal value in engineering units.
 	Low *float64 `json:"low,omitempty"`
@@ -22,24 +22,24 @@ type TagAlarmApplyConfiguration struct {
 	Delay *scalar.Duration `json:"delay,omitempty"`
 	// How soon the operator must act: High, Medium or Low (default).
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
-	// What the operator does. For example: close valve V7, then check the level sensor.
+	// Operator instruction. For example: close valve V7, then check the level sensor.
 	Instruction *string `json:"instruction,omitempty"`
 	// When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.
 	// In a Unit that only monitors, they always apply.
 	When *physicalv1alpha1.AlarmWhen `json:"when,omitempty"`
-	// How far a value that has crossed a limit must come back before it is normal again, in
-	// engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.
+	// Hysteresis: how far a value must return inside a limit before it is normal again, in engineering units. With high 80 and deadband 2,
+	// it must fall to 78. Default 0.
 	Deadband *float64 `json:"deadband,omitempty"`
-	// Second limit, below low. It needs low, and raises an alarm of its own.
+	// Second limit, below low. It requires low, and raises a separate alarm.
 	LowLow *float64 `json:"lowLow,omitempty"`
-	// Second limit, above high. It needs high, and raises an alarm of its own.
+	// Second limit, above high. It requires high, and raises a separate alarm.
 	HighHigh *float64 `json:"highHigh,omitempty"`
 	// Limits that have their own priority, summary or instruction.
 	PerLimit []AlarmLimitSettingsApplyConfiguration `json:"perLimit,omitempty"`
-	// Values that raise the alarm, as text: "true" for a fault bit, or the codes of a status word. At most 32.
+	// Values that raise the alarm, as a string: "true" for a fault bit, or the codes of a status word. At most 32.
 	In []string `json:"in,omitempty"`
-	// What is wrong, in at most 60 characters. For example: The drive has tripped. Default: the description of the tag, with the limit
-	// or the text of the value.
+	// Alarm summary, at most 60 characters. For example: The drive has tripped. Default: the tag description, with the limit or the value's
+	// display text.
 	Summary *string `json:"summary,omitempty"`
 }
 

@@ -9,17 +9,17 @@ package v1alpha1
 type TagComparisonApplyConfiguration struct {
 	// Tag of the Unit as CONTROLMODULE/TAG. It must be readable.
 	Tag *string `json:"tag,omitempty"`
-	// The value is one of these, in engineering units as text ("17", "true"). At most 32.
+	// The value is one of these, in engineering units as a string ("17", "true"). At most 32.
 	In []string `json:"in,omitempty"`
 	// The value is greater than this, in engineering units.
 	Above *float64 `json:"above,omitempty"`
 	// The value is less than this, in engineering units.
 	Below *float64 `json:"below,omitempty"`
-	// The value is greater than this parameter of the run.
+	// The value is greater than this run parameter.
 	AboveParameter *string `json:"aboveParameter,omitempty"`
-	// The value is less than this parameter of the run.
+	// The value is less than this run parameter.
 	BelowParameter *string `json:"belowParameter,omitempty"`
-	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.
+	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be evaluated.
 	AboveTag *string `json:"aboveTag,omitempty"`
 	// The value is less than that of this tag, which needs a range.
 	BelowTag *string `json:"belowTag,omitempty"`

@@ -9,15 +9,15 @@ import (
 // TagSourceApplyConfiguration represents a declarative configuration of the TagSource type for use
 // with apply.
 //
-// TagSource makes a read-only tag of each channel that an IOModule or its profile declares and that matches a pattern.
+// TagSource generates a read-only tag for each channel that an IOModule or its profile declares and that matches a pattern.
 type TagSourceApplyConfiguration struct {
-	// IOModule that has the channels.
+	// IOModule that provides the channels.
 	IOModuleRef *IOModuleReferenceApplyConfiguration `json:"ioModuleRef,omitempty"`
-	// Names of channels, where * matches any text: "power", "phase-*", or "*" for all. At most 16.
+	// Channel names, where * matches any string: "power", "phase-*", or "*" for all. At most 16.
 	Channels []string `json:"channels,omitempty"`
-	// Text before the channel's name in the name of the tag, for example "meter-7/".
+	// Prefix added to the channel name to form the tag name, for example "meter-7/".
 	Prefix *string `json:"prefix,omitempty"`
-	// Time between two reads, 100ms to 1h. Default 1s.
+	// Poll interval, 100ms to 1h. Default 1s.
 	Period *scalar.Duration `json:"period,omitempty"`
 }
 

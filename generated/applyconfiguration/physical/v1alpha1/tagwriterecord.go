@@ -14,7 +14,7 @@ import (
 type TagWriteRecordApplyConfiguration struct {
 	// The tag, as CONTROLMODULE/TAG.
 	Tag *string `json:"tag,omitempty"`
-	// Value in engineering units, as text.
+	// Value in engineering units, as a string.
 	Value *string `json:"value,omitempty"`
 	// When the write was recorded.
 	RequestedAt *v1.MicroTime `json:"requestedAt,omitempty"`

@@ -10,8 +10,8 @@ import (
 // TimedOverrideApplyConfiguration represents a declarative configuration of the TimedOverride type for use
 // with apply.
 //
-// TimedOverride takes a protection out of effect for a limited time. It is not in the spec, so no apply sets, keeps or ends it.
-// It also ends if the store is restored.
+// TimedOverride suspends a protection for a limited time. It is not in the spec, so applying a manifest does not affect it. It also ends if
+// the store is restored.
 type TimedOverrideApplyConfiguration struct {
 	// Bypass, Unlock or OutOfService.
 	Type *physicalv1alpha1.OverrideType `json:"type,omitempty"`
@@ -23,7 +23,7 @@ type TimedOverrideApplyConfiguration struct {
 	Reason *string `json:"reason,omitempty"`
 	// When the server stored it.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
-	// When it ends, unless a user ends it earlier.
+	// When it expires, unless a user ends it earlier.
 	Until *v1.Time `json:"until,omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 // TrippedInterlockApplyConfiguration represents a declarative configuration of the TrippedInterlock type for use
 // with apply.
 //
-// TrippedInterlock is an interlock whose condition is true, or whose tag has no good value.
+// TrippedInterlock is an interlock whose condition is true, or whose tag has no good-quality value.
 type TrippedInterlockApplyConfiguration struct {
 	// Name of the interlock.
 	Name *string `json:"name,omitempty"`
@@ -22,7 +22,7 @@ type TrippedInterlockApplyConfiguration struct {
 	// Evidence that the equipment ran although the Unit was Idle and this interlock was tripped, for example "dosing/flow was not below 1".
 	// It raises an alarm.
 	IdleActivity *string `json:"idleActivity,omitempty"`
-	// Whether this interlock may really have tripped before the first one of the list. Tags are read at intervals, so the order of two
+	// Whether this interlock may actually have tripped before the first one of the list. Tags are read at intervals, so the order of two
 	// trips that are close together can be unknown.
 	Simultaneous *bool `json:"simultaneous,omitempty"`
 }

@@ -8,10 +8,10 @@ package v1alpha1
 // UnitAdvice lists what an operator must do so that the Unit runs automatically, for example: repair a device, then send RESTART. The
 // server never executes these steps itself.
 type UnitAdviceApplyConfiguration struct {
-	// What to do, in order. Do any leading steps with the action Check, and the one step after them. Then read the advice again, because
-	// the server revises the remaining steps.
+	// Steps to take, in order. Perform any leading steps with the action Check, and the one step after them. Then read the advice again,
+	// because the server revises the remaining steps.
 	Steps []AdviceStepApplyConfiguration `json:"steps,omitempty"`
-	// What to do if the steps are not possible, for example because a sensor stays broken. Only this step can suspend a protection.
+	// Fallback if the steps are not possible, for example because a sensor stays broken. Only this step can suspend a protection.
 	Fallback *AdviceStepApplyConfiguration `json:"fallback,omitempty"`
 	// Which of START, RESTART and RESET the server would accept now, whether it advises them or not. The manual and the automatic form of a
 	// command are separate entries.

@@ -7,14 +7,13 @@ package v1alpha1
 //
 // UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
 type UnitBlockerApplyConfiguration struct {
-	// The problem in one word, for example ModuleFault, DeviceExchanged or InterlockTripped.
+	// Machine-readable reason, for example ModuleFault, DeviceExchanged or InterlockTripped.
 	Reason *string `json:"reason,omitempty"`
-	// Name of the IOModule, ControlModule, tag, interlock or pod that has the problem. The reason defines its kind.
-	// Absent for the Unit itself.
+	// Name of the affected IOModule, ControlModule, tag, interlock or pod. The reason defines its kind. Absent for the Unit itself.
 	Object *string `json:"object,omitempty"`
 	// Whether a command with override ignores the problem.
 	Overridable *bool `json:"overridable,omitempty"`
-	// The problem in a sentence.
+	// Human-readable description of the problem.
 	Message *string `json:"message,omitempty"`
 }
 

@@ -12,7 +12,7 @@ import (
 //
 // UnitCommandRecord is a command and its outcome.
 type UnitCommandRecordApplyConfiguration struct {
-	// Id that the sender chose. A repeated id is the same command.
+	// Client-chosen ID. Requests with the same ID are the same command.
 	ID *string `json:"id,omitempty"`
 	// Command: START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR.
 	Command *physicalv1alpha1.UnitCommandName `json:"command,omitempty"`
@@ -26,19 +26,19 @@ type UnitCommandRecordApplyConfiguration struct {
 	Outcome *physicalv1alpha1.CommandOutcome `json:"outcome,omitempty"`
 	// What the command changed, or why it was refused.
 	Message *string `json:"message,omitempty"`
-	// Whether the sender overrode IOModules that are not Online or not measured.
+	// Whether the sender overrode IOModules that are not Online or not being probed.
 	Override *bool `json:"override,omitempty"`
 	// If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32.
 	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
-	// Number of blockers, including those that blockers does not list.
+	// Total number of blockers, including those omitted from the list.
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
-	// What the sender of an executed START, RESTART or CLEAR should know, at most 16.
+	// Warnings for the sender of an executed START, RESTART or CLEAR, at most 16.
 	Warnings []CommandWarningApplyConfiguration `json:"warnings,omitempty"`
-	// Id of the batch that the sender of a START gave.
+	// Batch ID specified with START.
 	BatchID *string `json:"batchID,omitempty"`
 	// Parameters that the sender of a START or RESTART set.
 	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
-	// Length of the manual run that the command asks for. Absent for other commands.
+	// Requested duration of the manual run. Absent for other commands.
 	ManualFor *v1.Duration `json:"manualFor,omitempty"`
 	// Whether the command is a manual START, RESTART or RESET, which runs no sequence.
 	Manual *bool `json:"manual,omitempty"`

@@ -18,13 +18,13 @@ type UnitHoldCauseApplyConfiguration struct {
 	Object *string `json:"object,omitempty"`
 	// When the server detected it.
 	DetectedAt *v1.Time `json:"detectedAt,omitempty"`
-	// Cause in a sentence.
+	// Human-readable description of the cause.
 	Message *string `json:"message,omitempty"`
-	// Whether this cause may really have come before the first cause of the list. Tags are read at intervals, so the order of two events
+	// Whether this cause may actually have come before the first cause of the list. Tags are read at intervals, so the order of two events
 	// that are close together can be unknown.
 	Simultaneous *bool `json:"simultaneous,omitempty"`
-	// Set if an interlock has tripped because a tag has no good value. It names that tag, as CONTROLMODULE/TAG. If the condition of the
-	// same interlock becomes true, the hold lists that as a separate cause.
+	// Set if an interlock has tripped because a tag has no good-quality value. It names that tag, as CONTROLMODULE/TAG. If the condition of
+	// the same interlock becomes true, the hold lists that as a separate cause.
 	BlindTag *string `json:"blindTag,omitempty"`
 }
 

@@ -7,7 +7,7 @@ package v1alpha1
 //
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
 type UnitMetricsApplyConfiguration struct {
-	// Tags as CONTROLMODULE/TAG, where * matches any text: "pump/speed", "pump/*", or "*" for all. At most 64.
+	// Tags as CONTROLMODULE/TAG, where * matches any string: "pump/speed", "pump/*", or "*" for all. At most 64.
 	Tags []string `json:"tags,omitempty"`
 }
 

@@ -5,17 +5,17 @@ package v1alpha1
 // UnitParameterApplyConfiguration represents a declarative configuration of the UnitParameter type for use
 // with apply.
 //
-// UnitParameter declares a number that belongs to a run.
+// UnitParameter declares a numeric run parameter.
 type UnitParameterApplyConfiguration struct {
 	// Name of the parameter, such as "size".
 	Name *string `json:"name,omitempty"`
-	// Value of a run whose START sets none.
+	// Value used if START does not set the parameter.
 	Default *float64 `json:"default,omitempty"`
 	// Values that users may set. Both limits are required.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
 	// Engineering unit, for example "l".
 	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
-	// What the parameter means, at most 256 characters.
+	// Parameter description, at most 256 characters.
 	Description *string `json:"description,omitempty"`
 }
 

@@ -11,31 +11,30 @@ import (
 //
 // UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT broker.
 type UnitPublishApplyConfiguration struct {
-	// URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.
+	// Broker URL: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.
 	Broker *string `json:"broker,omitempty"`
-	// Format of topics and messages: SparkplugB (default) or JSON.
+	// Topic and payload format: SparkplugB (default) or JSON.
 	Format *physicalv1alpha1.PublishFormat `json:"format,omitempty"`
-	// Tags as CONTROLMODULE/TAG, where * matches any text: "pump/speed", "pump/*", or "*" for all. At most 64.
-	// Without tags, the runtime publishes only the state of the Unit.
+	// Tags as CONTROLMODULE/TAG, where * matches any string: "pump/speed", "pump/*", or "*" for all. At most 64. Without tags, the runtime
+	// publishes only the state of the Unit.
 	Tags []string `json:"tags,omitempty"`
-	// Small changes that are not published, at most 64. The first entry that matches a tag applies.
+	// Deadbands that suppress small changes, at most 64. The first entry that matches a tag applies.
 	Deadbands []DeadbandApplyConfiguration `json:"deadbands,omitempty"`
-	// Key in the Secret fieldplane-device-credentials of this namespace. Its value has the user and password or a client
-	// certificate, the CA of the broker, and the brokers for which it may be used.
+	// Key in the Secret fieldplane-device-credentials of this namespace. Its value contains the user name and password or a client
+	// certificate, the broker's CA, and the brokers for which it may be used.
 	CredentialsKey *string `json:"credentialsKey,omitempty"`
 	// ID of the primary host application, only for SparkplugB. The runtime queues values while that application is offline.
 	PrimaryHost *string `json:"primaryHost,omitempty"`
-	// Memory for values that wait for the broker: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi.
-	// When it is full, the oldest values are dropped.
+	// Size of the in-memory queue for unsent values: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi. When it is full, the oldest
+	// values are dropped.
 	QueueSize *string `json:"queueSize,omitempty"`
-	// Version of MQTT: v5 (default), or v3.1.1 for a broker without version 5. In v3.1.1, a broker does not report why it refuses a
-	// message.
+	// MQTT version: v5 (default), or v3.1.1 for a broker without version 5. In v3.1.1, a broker does not report why it refuses a message.
 	ProtocolVersion *physicalv1alpha1.MQTTVersion `json:"protocolVersion,omitempty"`
-	// Adds the device's time stamp to each value that has one, as sourceTime. OPC UA devices have time stamps.
+	// Adds the device's timestamp to each value that has one, as sourceTime. OPC UA devices provide timestamps.
 	IncludeSourceTime *bool `json:"includeSourceTime,omitempty"`
-	// Topic of all values, only for JSON. Set it for a broker that demands its own, such as "v1/devices/me/telemetry".
+	// Topic for all values, only for JSON. Set it for a broker that requires a specific topic, such as "v1/devices/me/telemetry".
 	Topic *string `json:"topic,omitempty"`
-	// Client ID at the broker, for a broker that demands its own. No other client of the broker may have it.
+	// MQTT client ID, for a broker that requires a specific one. It must be unique among the broker's clients.
 	ClientID *string `json:"clientID,omitempty"`
 }
 

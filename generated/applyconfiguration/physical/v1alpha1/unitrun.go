@@ -9,9 +9,9 @@ import (
 // UnitRunApplyConfiguration represents a declarative configuration of the UnitRun type for use
 // with apply.
 //
-// UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
+// UnitRun is one run of a Unit, such as a batch. Its journal records carry its ID.
 type UnitRunApplyConfiguration struct {
-	// Id that the server has created. No other run has it.
+	// Unique, server-generated run ID.
 	ID *string `json:"id,omitempty"`
 	// When the server executed the START.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
@@ -19,12 +19,12 @@ type UnitRunApplyConfiguration struct {
 	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
 	// Set from a manual START or RESTART until the next automatic RESTART.
 	Manual *ManualRunApplyConfiguration `json:"manual,omitempty"`
-	// Whether only a manual RESTART is allowed, because there is no automatic run to continue. That is so if the run began with a manual
-	// START, or if the Unit was held while Completing or Resetting.
+	// Whether only a manual RESTART is allowed, because there is no automatic run to continue. This is the case if the run began with a
+	// manual START, or if the Unit was held while Completing or Resetting.
 	ManualOnly *bool `json:"manualOnly,omitempty"`
 	// The batchID of the START.
 	BatchID *string `json:"batchID,omitempty"`
-	// What the counter of completeWhen has counted.
+	// Amount counted for completeWhen.
 	Count *RunCountApplyConfiguration `json:"count,omitempty"`
 }
 

@@ -17,32 +17,32 @@ type UnitSpecApplyConfiguration struct {
 	// How long a required IOModule may be Unknown while the runtime does not read its device,
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *scalar.Duration `json:"unknownHoldAfter,omitempty"`
-	// Publishes the values of tags in the format of Prometheus. By default none.
+	// Exposes tag values as Prometheus metrics. By default, none are exposed.
 	Metrics *UnitMetricsApplyConfiguration `json:"metrics,omitempty"`
-	// Tags that describe the Unit best, as CONTROLMODULE/TAG, at most 4. The console shows their values for
-	// each Unit. By default it shows the first tags that have a range.
+	// The Unit's most important tags, as CONTROLMODULE/TAG, at most 4. The console shows their values for each Unit. By default it shows
+	// the first tags that have a range.
 	KeyValues []string `json:"keyValues,omitempty"`
-	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
+	// Tag conditions that hold the Unit, at most 64. The runtime evaluates them even if the server is unavailable.
 	Interlocks []InterlockApplyConfiguration `json:"interlocks,omitempty"`
 	// Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.
 	CompleteWhen *CompleteWhenApplyConfiguration `json:"completeWhen,omitempty"`
 	// Steps that the runtime executes when the Unit changes its state.
 	Sequences *SequencesApplyConfiguration `json:"sequences,omitempty"`
-	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
+	// Publishes tag values and the Unit state over MQTT. By default nothing is published.
 	Publish *UnitPublishApplyConfiguration `json:"publish,omitempty"`
 	// Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats
 	// the stop commands. Required if a tag has the role Command.
 	SafeWhen []TagConditionApplyConfiguration `json:"safeWhen,omitempty"`
-	// Time that the equipment needs until safeWhen is true and the Outputs show their safe values, from the end of the sequence.
-	// After it, the stop has failed. 1s to 10m, default 10s.
+	// Time allowed for safeWhen to become true and for the Outputs to read back their safe values, measured from the end of the sequence.
+	// If it expires, the stop has failed. 1s to 10m, default 10s.
 	SafeWithin *scalar.Duration `json:"safeWithin,omitempty"`
-	// What the Unit is, in the words of the operators, at most 256 characters.
+	// Description for operators, at most 256 characters.
 	Description *string `json:"description,omitempty"`
-	// Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.
+	// Numeric parameters that START and RESTART can set for one run, such as the batch size. Conditions and steps use them. At most 16.
 	Parameters []UnitParameterApplyConfiguration `json:"parameters,omitempty"`
-	// Priority of the alarm Held: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.
+	// Priority of the Held alarm: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.
 	HoldPriority *physicalv1alpha1.AlarmPriority `json:"holdPriority,omitempty"`
-	// Part of the site that the Unit is in, such as "Packing hall", at most 63 characters. The console groups Units by it.
+	// Plant area of the Unit, such as "Packing hall", at most 63 characters. The console groups Units by it.
 	Area *string `json:"area,omitempty"`
 }
 

@@ -28,12 +28,12 @@ type UnitStatusApplyConfiguration struct {
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// When the state last changed.
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
-	// Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids.
-	// Their reasons, blockers and warnings are only in the journal.
+	// Earlier commands, newest first, at most 15. The server ignores a new command that has one of their IDs. Their reasons, blockers and
+	// warnings are only in the journal.
 	RecentCommands []UnitCommandRecordApplyConfiguration `json:"recentCommands,omitempty"`
-	// Values that the devices should have, so that a new runtime knows what to expect. The list has the last value that a user or a step
-	// wrote to each Setpoint. For Outputs and Commands, it has the last value since the last hold. It also has the writes of users that are
-	// in progress. Newest first, at most 256. The journal has all writes of users.
+	// Commanded values, which a new runtime expects to find in the devices. The list has the last value that a user or a step wrote to each
+	// Setpoint. For Outputs and Commands, it has the last value since the last hold. It also has user writes that are in progress. Newest
+	// first, at most 256. The journal has all user writes.
 	Writes []TagWriteRecordApplyConfiguration `json:"writes,omitempty"`
 	// IOModules that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit until its state changes.
 	// The list is cleared when the Unit is held or Idle.
@@ -42,26 +42,26 @@ type UnitStatusApplyConfiguration struct {
 	RuntimePodUID *types.UID `json:"runtimePodUID,omitempty"`
 	// Number of active Alarms of the Unit's tags that are not shelved. Suppressed alarms do not count.
 	AlarmCount *int32 `json:"alarmCount,omitempty"`
-	// Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.
+	// Progress of the current sequence, or the result of the last one. Absent if the last state change had no steps.
 	Sequence *SequenceStatusApplyConfiguration `json:"sequence,omitempty"`
 	// Interlocks that are tripped now, including bypassed ones.
 	Interlocks []TrippedInterlockApplyConfiguration `json:"interlocks,omitempty"`
 	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most
-	// 32. Blockers that cannot be overridden come first. A command can be refused for further reasons, because the interlocks are read
-	// again when it arrives.
+	// 32. Blockers that cannot be overridden come first. A command can be refused for other reasons, because the interlocks are read again
+	// when it arrives.
 	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
-	// Number of blockers, including those that blockers does not list.
+	// Total number of blockers, including those omitted from the list.
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
-	// What the operator does next. Absent in an automatic run, during an ordinary change of state, and while the Unit only monitors.
+	// Recommended next steps for the operator. Absent in an automatic run, during a normal state change, and while the Unit only monitors.
 	Advice *UnitAdviceApplyConfiguration `json:"advice,omitempty"`
-	// Id of the last restore of the store from a snapshot that the server has applied to this Unit.
+	// ID of the last snapshot restore that the server has applied to this Unit.
 	RestoreID *string `json:"restoreID,omitempty"`
 	// The current run. It begins with START, and stays until the Unit is Idle again.
 	Run *UnitRunApplyConfiguration `json:"run,omitempty"`
 	// Set when the equipment has failed to stop. The server removes it after a user has sent CLEAR and the equipment has then been safe for
 	// spec.safeWithin.
 	FailedStop *FailedStopApplyConfiguration `json:"failedStop,omitempty"`
-	// Protections that are suspended for a limited time: bypasses of sensors, and at most 16 unlocks for edits. Users change them through
+	// Protections that are suspended for a limited time: sensor bypasses, and at most 16 unlocks for edits. Users change them through
 	// units/override. The server removes those that have ended.
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
 	// Devices that the Unit writes and that are out of service. A device that has missed a stop stays listed until it

@@ -9,16 +9,16 @@ import (
 // UnitStopApplyConfiguration represents a declarative configuration of the UnitStop type for use
 // with apply.
 //
-// UnitStop shows whether the equipment has really stopped after the runtime has told it to. It survives restarts of the runtime and the
+// UnitStop shows whether the equipment has actually stopped after the runtime commanded it to. It survives restarts of the runtime and the
 // server.
 type UnitStopApplyConfiguration struct {
 	// Last result of the stop. Absent while it has none. Only the condition SafeState shows whether the equipment is safe now.
 	State *physicalv1alpha1.StopState `json:"state,omitempty"`
-	// Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not answer.
+	// Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not respond.
 	Clear *physicalv1alpha1.ClearAcceptance `json:"clear,omitempty"`
-	// Why CLEAR needs override, in a sentence.
+	// Human-readable explanation of why CLEAR needs override.
 	Message *string `json:"message,omitempty"`
-	// True from CLEAR until the equipment shows its safe state.
+	// True from CLEAR until the equipment reports its safe state.
 	ClearUnconfirmed *bool `json:"clearUnconfirmed,omitempty"`
 }
 

@@ -7,9 +7,9 @@ package v1alpha1
 //
 // ValueRange is a range of values in engineering units.
 type ValueRangeApplyConfiguration struct {
-	// Lowest value. Absent: no lower limit.
+	// Lowest value. If absent, there is no lower limit.
 	Low *float64 `json:"low,omitempty"`
-	// Highest value. Absent: no upper limit.
+	// Highest value. If absent, there is no upper limit.
 	High *float64 `json:"high,omitempty"`
 }
 

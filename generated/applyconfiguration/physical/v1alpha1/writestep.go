@@ -9,9 +9,9 @@ package v1alpha1
 type WriteStepApplyConfiguration struct {
 	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.
 	Tag *string `json:"tag,omitempty"`
-	// Value in engineering units, as text ("25.5", "true").
+	// Value in engineering units, as a string ("25.5", "true").
 	Value *string `json:"value,omitempty"`
-	// Parameter of the run whose value is written, instead of value.
+	// Run parameter whose value is written, instead of value.
 	ValueParameter *string `json:"valueParameter,omitempty"`
 }
 

@@ -5,7 +5,7 @@ package v1alpha1
 // AssessmentApplyConfiguration represents a declarative configuration of the Assessment type for use
 // with apply.
 //
-// Assessment is the server's answer to whether an operation may go on, and what it does to Units and the cluster.
+// Assessment reports whether an operation may proceed, and how it affects Units and the cluster.
 type AssessmentApplyConfiguration struct {
 	// Why the operation waits or is refused, the most important first. At most 64 Units are listed.
 	Blockers []BlockerApplyConfiguration `json:"blockers,omitempty"`

@@ -23,7 +23,7 @@ type BackupStatusApplyConfiguration struct {
 	Checksum *string `json:"checksum,omitempty"`
 	// When the last failed attempt began. A successful attempt removes it.
 	FailedAt *v1.Time `json:"failedAt,omitempty"`
-	// When a user last requested a backup. The request is open while succeededAt is earlier.
+	// When a user last requested a backup. The request is pending while succeededAt is earlier.
 	RequestedAt *v1.Time `json:"requestedAt,omitempty"`
 }
 

@@ -5,15 +5,15 @@ package v1alpha1
 // BlockerApplyConfiguration represents a declarative configuration of the Blocker type for use
 // with apply.
 //
-// Blocker is one reason why a configuration, an operation or an upgrade cannot go on. In a list of warnings, it does not block.
+// Blocker is one reason why a configuration, an operation or an upgrade cannot proceed. In a list of warnings, it does not block.
 type BlockerApplyConfiguration struct {
-	// Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.
+	// Machine-readable reason, for example UnitNeedsMachine or QuorumLoss.
 	Reason *string `json:"reason,omitempty"`
 	// Object that is the cause. Absent if there is no single one.
 	Object *BlockerObjectApplyConfiguration `json:"object,omitempty"`
 	// Whether a user's consent can override it.
 	Overridable *bool `json:"overridable,omitempty"`
-	// Explanation for people. Its wording may change.
+	// Human-readable explanation. Its wording may change.
 	Message *string `json:"message,omitempty"`
 }
 

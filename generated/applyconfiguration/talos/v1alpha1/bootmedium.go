@@ -5,10 +5,10 @@ package v1alpha1
 // BootMediumApplyConfiguration represents a declarative configuration of the BootMedium type for use
 // with apply.
 //
-// BootMedium is the Talos that a machine has booted, from an ISO, the network or its disk.
-// Maintenance mode is not authenticated, so a machine can report false values.
+// BootMedium is the Talos image that a machine has booted, from an ISO, the network or its disk. Maintenance mode is not authenticated, so
+// a machine can report false values.
 type BootMediumApplyConfiguration struct {
-	// Version of Talos, for example v1.14.1. Absent if the machine does not report it.
+	// Talos version, for example v1.14.1. Absent if the machine does not report it.
 	TalosVersion *string `json:"talosVersion,omitempty"`
 	// ID of the schematic, which names extensions, overlay and kernel arguments. Absent if
 	// no image factory has built the medium.
@@ -19,7 +19,7 @@ type BootMediumApplyConfiguration struct {
 	Extensions []string `json:"extensions,omitempty"`
 	// Whether the machine has booted with Secure Boot. Absent if the machine does not report it.
 	SecureBoot *bool `json:"secureBoot,omitempty"`
-	// Platform of Talos, for example metal or nocloud. Absent if the machine does not report it.
+	// Talos platform, for example metal or nocloud. Absent if the machine does not report it.
 	Platform *string `json:"platform,omitempty"`
 }
 

@@ -5,12 +5,12 @@ package v1alpha1
 // ClusterBackupApplyConfiguration represents a declarative configuration of the ClusterBackup type for use
 // with apply.
 //
-// ClusterBackup defines regular, encrypted snapshots of a cluster's etcd.
+// ClusterBackup defines scheduled, encrypted snapshots of a cluster's etcd.
 type ClusterBackupApplyConfiguration struct {
 	// Secret with the target and the age recipients. Like the secrets bundle, it is in the
 	// namespace of the fieldplane server and has the label talos.fieldplane.dev/cluster.
 	SecretRef *SecretReferenceApplyConfiguration `json:"secretRef,omitempty"`
-	// Times of backups in cron format, in UTC, for example "17 * * * *".
+	// Backup schedule in cron format, in UTC, for example "17 * * * *".
 	Schedule *string `json:"schedule,omitempty"`
 	// Number of backups to keep, from 1 to 1000.
 	Keep *int32 `json:"keep,omitempty"`

@@ -9,13 +9,13 @@ import (
 // ClusterLockApplyConfiguration represents a declarative configuration of the ClusterLock type for use
 // with apply.
 //
-// ClusterLock names the only operation of a cluster that may disturb a machine.
+// ClusterLock names the only operation of a cluster that may disrupt a machine.
 type ClusterLockApplyConfiguration struct {
 	// Name of the TalosMachine.
 	MachineName *string `json:"machineName,omitempty"`
 	// Value of status.operation.id of the machine.
 	OperationID *string `json:"operationID,omitempty"`
-	// When the operation got the lock.
+	// When the operation acquired the lock.
 	AcquiredAt *v1.Time `json:"acquiredAt,omitempty"`
 	// What the operation makes unavailable. It is set from the last check of the Units until the operation
 	// ends or fails. Meanwhile the Units that depend on that part cannot start.

@@ -7,11 +7,11 @@ package v1alpha1
 //
 // ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.
 type ClusterNetworkApplyConfiguration struct {
-	// CIDRs of pods.
+	// Pod CIDRs.
 	PodSubnets []string `json:"podSubnets,omitempty"`
-	// CIDRs of Services.
+	// Service CIDRs.
 	ServiceSubnets []string `json:"serviceSubnets,omitempty"`
-	// DNS domain of the cluster.
+	// Cluster DNS domain.
 	DNSDomain *string `json:"dnsDomain,omitempty"`
 }
 

@@ -11,11 +11,10 @@ type ClusterUpgradeApplyConfiguration struct {
 	// that run another version, and new machines install it. Each machine keeps its
 	// schematic. Default: the server does not upgrade Talos.
 	TalosVersion *string `json:"talosVersion,omitempty"`
-	// Stops upgrades before the next machine. A machine that has begun finishes, and
-	// all other work goes on. spec.paused stops all work at once. The end of this pause
-	// also resumes an upgrade that has failed, and repeats a change that was rolled back.
+	// Pauses upgrades before the next machine. A machine upgrade in progress finishes, and all other work continues. spec.paused stops all
+	// work immediately. Clearing this field also resumes a failed upgrade, and retries a change that was rolled back.
 	PauseBeforeNextMachine *bool `json:"pauseBeforeNextMachine,omitempty"`
-	// Times at which a machine may begin, at most 16. Default: at any time.
+	// Maintenance windows in which a machine upgrade may start, at most 16. Default: at any time.
 	Windows []MaintenanceWindowApplyConfiguration `json:"windows,omitempty"`
 }
 

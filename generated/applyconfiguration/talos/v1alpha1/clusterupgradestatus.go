@@ -7,12 +7,11 @@ package v1alpha1
 //
 // ClusterUpgradeStatus shows the progress of upgrades.
 type ClusterUpgradeStatusApplyConfiguration struct {
-	// The last upgrade of Talos.
+	// The last Talos upgrade.
 	Talos *UpgradeProgressApplyConfiguration `json:"talos,omitempty"`
-	// The last upgrade of Kubernetes.
+	// The last Kubernetes upgrade.
 	Kubernetes *UpgradeProgressApplyConfiguration `json:"kubernetes,omitempty"`
-	// Versions that the configurations of the machines have during an upgrade of
-	// Kubernetes. Absent if all components have spec.kubernetesVersion.
+	// Component versions in the machine configurations during a Kubernetes upgrade. Absent if all components have spec.kubernetesVersion.
 	Components *KubernetesComponentsApplyConfiguration `json:"components,omitempty"`
 }
 

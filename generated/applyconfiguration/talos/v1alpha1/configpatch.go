@@ -13,8 +13,7 @@ import (
 // ConfigPatch is a part of a Talos configuration: YAML documents for a strategic merge.
 // JSON patches are not supported. Set exactly one of inline and secretRef.
 type ConfigPatchApplyConfiguration struct {
-	// Text of the patch. All users who may read this object see it, so it must not
-	// contain passwords or keys.
+	// Patch content. All users who may read this object see it, so it must not contain passwords or keys.
 	Inline *string `json:"inline,omitempty"`
 	// Secret that contains the patch. Like the secrets bundle, it is in the namespace of
 	// the fieldplane server and has the label talos.fieldplane.dev/cluster.

@@ -12,7 +12,7 @@ type ConfigRollbackApplyConfiguration struct {
 	ConfigHash *string `json:"configHash,omitempty"`
 	// Identifies the objects and Secrets from which it was rendered.
 	SourceHash *string `json:"sourceHash,omitempty"`
-	// What has happened, and why.
+	// Human-readable explanation of the rollback.
 	Message *string `json:"message,omitempty"`
 	// Value of status.resumeCount of the cluster at the rollback.
 	ResumeCount *int64 `json:"resumeCount,omitempty"`

@@ -10,8 +10,8 @@ import (
 // with apply.
 //
 // ConfigTrial is a configuration change that the machine applies for a limited time. Unless the server confirms the change in that time,
-// the machine rolls it back by itself. So a change that makes the machine unreachable does not last. The trial ends with the confirmation,
-// or when the machine has recovered from the rollback.
+// the machine rolls it back automatically. So a change that makes the machine unreachable does not persist. The trial ends with the
+// confirmation, or when the machine has recovered from the rollback.
 type ConfigTrialApplyConfiguration struct {
 	// SHA-256 of the new configuration.
 	ConfigHash *string `json:"configHash,omitempty"`
@@ -21,7 +21,7 @@ type ConfigTrialApplyConfiguration struct {
 	PreviousHash *string `json:"previousHash,omitempty"`
 	// SHA-256 of the configuration that the machine had for its next boot.
 	NextBootHash *string `json:"nextBootHash,omitempty"`
-	// Boot id of the machine's kernel. A reboot also rolls the change back.
+	// Kernel boot ID. A reboot also rolls the change back.
 	BootID *string `json:"bootID,omitempty"`
 	// When the server stored the trial, before it sent the change.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
@@ -31,7 +31,7 @@ type ConfigTrialApplyConfiguration struct {
 	Applied *bool `json:"applied,omitempty"`
 	// Why the machine was not healthy when the server last checked the change.
 	Message *string `json:"message,omitempty"`
-	// Since when the machine is healthy with the configuration that it runs.
+	// When the machine became healthy with its running configuration.
 	HealthyAt *v1.Time `json:"healthyAt,omitempty"`
 	// When the server saw that the machine had rolled back.
 	RolledBackAt *v1.Time `json:"rolledBackAt,omitempty"`

@@ -5,15 +5,14 @@ package v1alpha1
 // ConsentApplyConfiguration represents a declarative configuration of the Consent type for use
 // with apply.
 //
-// Consent has the effects that a user accepts for one operation.
+// Consent lists the effects that a user accepts for one operation.
 type ConsentApplyConfiguration struct {
-	// Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user
-	// needs the verb override on units/command in each. At most 256.
+	// Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user needs the override verb on units/command in
+	// each. At most 256.
 	Namespaces []string `json:"namespaces,omitempty"`
 	// Accepts that etcd loses its quorum, so that the Kubernetes API is down.
 	AcceptQuorumLoss *bool `json:"acceptQuorumLoss,omitempty"`
-	// Accepts a reboot without a drain if the Kubernetes API does not answer, and an
-	// operation while the health of the cluster is unknown.
+	// Accepts a reboot without a drain if the Kubernetes API does not respond, and an operation while the cluster health is unknown.
 	SkipDrain *bool `json:"skipDrain,omitempty"`
 	// Why the user gives consent. It is recorded in an Event.
 	Reason *string `json:"reason,omitempty"`

@@ -17,7 +17,7 @@ type DiscoveryStatusApplyConfiguration struct {
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
 	// When the last sweep ended. Absent during a sweep.
 	CompletedAt *v1.Time `json:"completedAt,omitempty"`
-	// Number of addresses to ask.
+	// Number of addresses to scan.
 	Candidates *int32 `json:"candidates,omitempty"`
 	// Number of machines that responded in maintenance mode.
 	Answered *int32 `json:"answered,omitempty"`
@@ -28,7 +28,7 @@ type DiscoveryStatusApplyConfiguration struct {
 	// Machines whose identity conflicts with that of another machine, newest first, at
 	// most 32. A machine that responds with the UUID of another is not registered.
 	Collisions []IdentityCollisionApplyConfiguration `json:"collisions,omitempty"`
-	// Number of addresses asked so far. Absent if no sweep is running.
+	// Number of addresses scanned so far. Absent if no sweep is running.
 	Asked *int32 `json:"asked,omitempty"`
 }
 

@@ -11,9 +11,9 @@ type DiskRoleApplyConfiguration struct {
 	Role *string `json:"role,omitempty"`
 	// Properties of the disk.
 	DiskSelector *DiskSelectorApplyConfiguration `json:"diskSelector,omitempty"`
-	// Smallest size of the volume, for example "10GiB".
+	// Minimum volume size, for example "10GiB".
 	MinSize *string `json:"minSize,omitempty"`
-	// Largest size of the volume, for example "100GiB". Default: the whole disk.
+	// Maximum volume size, for example "100GiB". Default: the whole disk.
 	MaxSize *string `json:"maxSize,omitempty"`
 }
 

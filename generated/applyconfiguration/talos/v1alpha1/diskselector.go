@@ -13,13 +13,13 @@ import (
 type DiskSelectorApplyConfiguration struct {
 	// Capacity with an operator, for example ">= 100GB" or "4GB".
 	Capacity *string `json:"capacity,omitempty"`
-	// Model; * matches any text.
+	// Model; * matches any string.
 	Model *string `json:"model,omitempty"`
-	// Serial number; * matches any text.
+	// Serial number; * matches any string.
 	Serial *string `json:"serial,omitempty"`
-	// World Wide Identifier; * matches any text.
+	// World Wide Identifier; * matches any string.
 	WWID *string `json:"wwid,omitempty"`
-	// Bus path; * matches any text.
+	// Bus path; * matches any string.
 	BusPath *string `json:"busPath,omitempty"`
 	// hdd, ssd, nvme or sd.
 	Type *talosv1alpha1.DiskType `json:"type,omitempty"`

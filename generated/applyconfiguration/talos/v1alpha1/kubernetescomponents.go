@@ -5,7 +5,7 @@ package v1alpha1
 // KubernetesComponentsApplyConfiguration represents a declarative configuration of the KubernetesComponents type for use
 // with apply.
 //
-// KubernetesComponents has the version of each component of Kubernetes, for example v1.36.2.
+// KubernetesComponents has the version of each Kubernetes component, for example v1.36.2.
 type KubernetesComponentsApplyConfiguration struct {
 	// Version of kube-apiserver.
 	APIServer *string `json:"apiServer,omitempty"`

@@ -28,8 +28,8 @@ type MachineApprovalApplyConfiguration struct {
 	// Whether the user accepted that another machine has the same serial number or MAC
 	// address.
 	SharedHardware *bool `json:"sharedHardware,omitempty"`
-	// Talos that the machine ran at the approval. A machine that has booted another one
-	// gets no configuration. Absent if the machine had not reported it.
+	// Talos image that the machine ran at the approval. A machine that has booted a different image is not configured. Absent if the
+	// machine had not reported it.
 	BootMedium *BootMediumApplyConfiguration `json:"bootMedium,omitempty"`
 }
 

@@ -13,13 +13,12 @@ import (
 type MachineChangeApplyConfiguration struct {
 	// SHA-256 of the new configuration.
 	ConfigHash *string `json:"configHash,omitempty"`
-	// Whether static pods of the control plane restart. The change is then done only when
-	// the Kubernetes API shows the new pods.
+	// Whether control plane static pods restart. The change is then done only when the Kubernetes API shows the new pods.
 	RestartsControlPlane *bool `json:"restartsControlPlane,omitempty"`
 	// Whether the change counts as a repair, because the machine was already unhealthy before it. A repair that fails does not stop the
 	// repair of other machines.
 	Repair *bool `json:"repair,omitempty"`
-	// Since when the machine is healthy with the new configuration.
+	// When the machine became healthy with the new configuration.
 	HealthyAt *v1.Time `json:"healthyAt,omitempty"`
 }
 

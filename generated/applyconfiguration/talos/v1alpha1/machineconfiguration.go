@@ -23,8 +23,7 @@ type MachineConfigurationApplyConfiguration struct {
 	RefusedAt *v1.Time `json:"refusedAt,omitempty"`
 	// SHA-256 of the last secrets bundle whose secrets the machine had.
 	BundleHash *string `json:"bundleHash,omitempty"`
-	// Fingerprint of the machine's maintenance-mode certificate at the transfer. The
-	// machine has a new certificate after each start.
+	// Fingerprint of the machine's maintenance-mode certificate at the transfer. The machine has a new certificate after each boot.
 	Fingerprint *string `json:"fingerprint,omitempty"`
 	// Boot medium from which the server derived the default installer image.
 	BootMedium *BootMediumApplyConfiguration `json:"bootMedium,omitempty"`

@@ -7,15 +7,15 @@ package v1alpha1
 //
 // MachineCounts counts the machines of a cluster.
 type MachineCountsApplyConfiguration struct {
-	// All machines.
+	// Total number of machines.
 	Total *int32 `json:"total,omitempty"`
-	// Machines that wait for approval.
+	// Number of machines awaiting approval.
 	Pending *int32 `json:"pending,omitempty"`
-	// Machines that are approved.
+	// Number of approved machines.
 	Approved *int32 `json:"approved,omitempty"`
-	// Machines that run.
+	// Number of running machines.
 	Running *int32 `json:"running,omitempty"`
-	// Machines that failed.
+	// Number of failed machines.
 	Failed *int32 `json:"failed,omitempty"`
 }
 

@@ -19,7 +19,7 @@ type MachineDiskApplyConfiguration struct {
 	WWID *string `json:"wwid,omitempty"`
 	// Transport, for example sata or nvme.
 	Transport *string `json:"transport,omitempty"`
-	// Whether the disk rotates.
+	// Whether the disk is rotational.
 	Rotational *bool `json:"rotational,omitempty"`
 	// Bus path.
 	BusPath *string `json:"busPath,omitempty"`

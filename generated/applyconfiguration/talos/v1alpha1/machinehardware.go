@@ -5,7 +5,7 @@ package v1alpha1
 // MachineHardwareApplyConfiguration represents a declarative configuration of the MachineHardware type for use
 // with apply.
 //
-// MachineHardware is the hardware that an approver should compare.
+// MachineHardware is the hardware that an approver should verify.
 type MachineHardwareApplyConfiguration struct {
 	// Manufacturer of the machine.
 	Manufacturer *string `json:"manufacturer,omitempty"`
@@ -14,11 +14,11 @@ type MachineHardwareApplyConfiguration struct {
 	// Fingerprint of the maintenance-mode certificate, as shown on the machine's
 	// console: base64 of the SHA-256 of its public key.
 	Fingerprint *string `json:"fingerprint,omitempty"`
-	// Disks that can hold Talos. At most 64 are listed.
+	// Disks on which Talos can be installed. At most 64 are listed.
 	Disks []MachineDiskApplyConfiguration `json:"disks,omitempty"`
 	// Physical links. At most 64 are listed.
 	Links []MachineLinkApplyConfiguration `json:"links,omitempty"`
-	// Talos that the machine ran in maintenance mode.
+	// Talos image that the machine ran in maintenance mode.
 	BootMedium *BootMediumApplyConfiguration `json:"bootMedium,omitempty"`
 }
 

@@ -9,7 +9,7 @@ package v1alpha1
 type MachineNetworkApplyConfiguration struct {
 	// Host name.
 	Hostname *string `json:"hostname,omitempty"`
-	// Links, selected by their permanent MAC address, at most 16.
+	// Network links, selected by their permanent MAC address, at most 16.
 	Links []MachineLinkConfigApplyConfiguration `json:"links,omitempty"`
 	// Name servers, at most 8.
 	Nameservers []string `json:"nameservers,omitempty"`

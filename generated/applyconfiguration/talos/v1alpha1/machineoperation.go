@@ -10,16 +10,16 @@ import (
 // MachineOperationApplyConfiguration represents a declarative configuration of the MachineOperation type for use
 // with apply.
 //
-// MachineOperation is work that can disturb a running machine.
+// MachineOperation is work that can disrupt a running machine.
 type MachineOperationApplyConfiguration struct {
-	// Unique id of the operation. A ConsentRequest names it.
+	// Unique operation ID. A ConsentRequest refers to it.
 	ID *string `json:"id,omitempty"`
 	// Configure, Upgrade, Reboot, Reset or Replace.
 	Type *talosv1alpha1.OperationType `json:"type,omitempty"`
 	// Waiting, Checking, Applying, Installing, Draining, Rebooting, Removing, Erasing or
 	// Failed. The server stores a step before it begins.
 	Step *talosv1alpha1.OperationStep `json:"step,omitempty"`
-	// What the operation does or waits for. After a failure: what to do.
+	// Human-readable progress message. After a failure, it explains how to recover.
 	Message *string `json:"message,omitempty"`
 	// When the operation was requested or planned.
 	CreatedAt *v1.Time `json:"createdAt,omitempty"`
@@ -29,9 +29,9 @@ type MachineOperationApplyConfiguration struct {
 	RequestedBy *string `json:"requestedBy,omitempty"`
 	// Details of an upgrade.
 	Upgrade *MachineUpgradeApplyConfiguration `json:"upgrade,omitempty"`
-	// Configuration that the machine gets. A reboot has it only if one waits for the reboot.
+	// Configuration to apply. For a reboot, it is set only if a configuration is pending.
 	Change *MachineChangeApplyConfiguration `json:"change,omitempty"`
-	// Boot id of the machine's kernel before the reboot.
+	// Kernel boot ID before the reboot.
 	BootID *string `json:"bootID,omitempty"`
 	// Effects that a user has accepted.
 	Consent *ConsentApplyConfiguration `json:"consent,omitempty"`

@@ -5,7 +5,7 @@ package v1alpha1
 // MachineReviewApplyConfiguration represents a declarative configuration of the MachineReview type for use
 // with apply.
 //
-// MachineReview shows all that a machine gets if it is approved. It contains no values from Secrets.
+// MachineReview shows everything that is applied to a machine if it is approved. It contains no values from Secrets.
 type MachineReviewApplyConfiguration struct {
 	// Identifies this review. If an approval has it, the write fails
 	// with 409 after a change of the machine, its cluster or their Secrets.
@@ -27,18 +27,18 @@ type MachineReviewApplyConfiguration struct {
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty"`
 	// The other values of the machine's spec, including those that other users have set.
 	Settings []ReviewedSettingApplyConfiguration `json:"settings,omitempty"`
-	// Patches of the cluster and of the machine that apply, in their order.
+	// Patches of the cluster and of the machine that apply, in order.
 	Patches []ReviewedPatchApplyConfiguration `json:"patches,omitempty"`
-	// Doubts about the machine, and reasons why it would get no configuration.
+	// Warnings about the machine, and reasons why it would not be configured.
 	Warnings []ReviewWarningApplyConfiguration `json:"warnings,omitempty"`
-	// Why the machine that last answered would not get its first configuration with this approval.
-	// The plugin and the console do not send such an approval.
+	// Why the machine that last responded would not receive its first configuration with this approval. The plugin and the console do not
+	// send such an approval.
 	Blockers []ReviewWarningApplyConfiguration `json:"blockers,omitempty"`
 	// Why the machine needs a renewed approval, which erases its install disk again. If it is
 	// approved, withdraw the approval first. Absent if it needs none.
 	Renewal *ReviewWarningApplyConfiguration `json:"renewal,omitempty"`
-	// Talos that the machine runs in maintenance mode. The default installer follows it.
-	// Absent if the machine has not reported it.
+	// Talos image that the machine runs in maintenance mode. The default installer is derived from it. Absent if the machine has not
+	// reported it.
 	BootMedium *BootMediumApplyConfiguration `json:"bootMedium,omitempty"`
 }
 

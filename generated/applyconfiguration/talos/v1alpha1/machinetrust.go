@@ -14,8 +14,8 @@ type MachineTrustApplyConfiguration struct {
 	// Fingerprint: the certificate must have the fingerprint. Unverified: it is not checked.
 	// Adopt: the machine must already run with the cluster's secrets, and is never installed.
 	Mode *talosv1alpha1.TrustMode `json:"mode,omitempty"`
-	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
-	// The mode Fingerprint needs it, and the other modes refuse it.
+	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console. Required in Fingerprint mode, and forbidden in
+	// other modes.
 	Fingerprint *string `json:"fingerprint,omitempty"`
 }
 

@@ -5,7 +5,7 @@ package v1alpha1
 // MachineUpgradeApplyConfiguration represents a declarative configuration of the MachineUpgrade type for use
 // with apply.
 //
-// MachineUpgrade is an upgrade of Talos on one machine.
+// MachineUpgrade is a Talos upgrade on one machine.
 type MachineUpgradeApplyConfiguration struct {
 	// Target version.
 	TalosVersion *string `json:"talosVersion,omitempty"`

@@ -10,15 +10,15 @@ import (
 // MaintenanceWindowApplyConfiguration represents a declarative configuration of the MaintenanceWindow type for use
 // with apply.
 //
-// MaintenanceWindow is a time of the week at which upgrades may run.
+// MaintenanceWindow is a weekly period in which upgrades may run.
 type MaintenanceWindowApplyConfiguration struct {
 	// Days on which the window opens. Default: every day.
 	Days []talosv1alpha1.Weekday `json:"days,omitempty"`
 	// Time of day at which the window opens, as HH:MM.
 	Start *string `json:"start,omitempty"`
-	// Length of the window, from 10m to 168h.
+	// Window duration, from 10m to 168h.
 	Duration *scalar.Duration `json:"duration,omitempty"`
-	// IANA name of the time zone, for example Europe/Berlin. Default: UTC.
+	// IANA time zone name, for example Europe/Berlin. Default: UTC.
 	TimeZone *string `json:"timeZone,omitempty"`
 }
 

@@ -9,7 +9,7 @@ package v1alpha1
 type OutageApplyConfiguration struct {
 	// Node that stops. Absent if all pods keep running.
 	NodeName *string `json:"nodeName,omitempty"`
-	// Whether fieldplane's server or the Kubernetes API stops, so that no Unit can get a HOLD.
+	// Whether fieldplane's server or the Kubernetes API stops, so that no Unit can receive a HOLD.
 	HoldUnavailable *bool `json:"holdUnavailable,omitempty"`
 }
 

@@ -18,7 +18,7 @@ type ReviewedSettingApplyConfiguration struct {
 	Value *string `json:"value,omitempty"`
 	// Whether the patch removes the setting.
 	Removed *bool `json:"removed,omitempty"`
-	// How the setting can run code, give access or erase data, if it can.
+	// How the setting can run code, grant access or erase data, if it can.
 	Mark *talosv1alpha1.ReviewMark `json:"mark,omitempty"`
 }
 

@@ -5,11 +5,11 @@ package v1alpha1
 // ReviewWarningApplyConfiguration represents a declarative configuration of the ReviewWarning type for use
 // with apply.
 //
-// ReviewWarning is a problem that an approver should know.
+// ReviewWarning is a problem that an approver should know about.
 type ReviewWarningApplyConfiguration struct {
-	// Kind of the problem, for programs.
+	// Machine-readable reason.
 	Reason *string `json:"reason,omitempty"`
-	// The problem, for users.
+	// Human-readable description of the problem.
 	Message *string `json:"message,omitempty"`
 }
 

@@ -14,15 +14,15 @@ import (
 // TalosClusterApplyConfiguration represents a declarative configuration of the TalosCluster type for use
 // with apply.
 //
-// TalosCluster is a cluster of Talos Linux machines. It defines their configuration
-// and the address ranges in which the server looks for new machines.
+// TalosCluster is a cluster of Talos Linux machines. It defines their configuration and the address ranges in which the server discovers
+// new machines.
 type TalosClusterApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration `json:""`
 	// Standard object metadata.
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
 	// Configuration of the machines and the address ranges for discovery.
 	Spec *TalosClusterSpecApplyConfiguration `json:"spec,omitempty"`
-	// Results of discovery and the state of the machines.
+	// Discovery results and machine states.
 	Status *TalosClusterStatusApplyConfiguration `json:"status,omitempty"`
 }
 

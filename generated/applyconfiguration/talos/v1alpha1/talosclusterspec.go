@@ -7,30 +7,29 @@ package v1alpha1
 //
 // TalosClusterSpec defines the configuration of the machines and the address ranges for discovery.
 type TalosClusterSpecApplyConfiguration struct {
-	// URL of the Kubernetes API of the cluster, as https://HOST[:PORT].
+	// Kubernetes API URL of the cluster, as https://HOST[:PORT].
 	ControlPlaneEndpoint *string `json:"controlPlaneEndpoint,omitempty"`
 	// Secret that contains the cluster's secrets bundle under the key "bundle", in the
 	// format of `talosctl gen secrets`. The Secret is in the namespace of the
 	// fieldplane server, not in this object's namespace. It must have the label
 	// talos.fieldplane.dev/cluster: <namespace>.<name> of this TalosCluster. Immutable.
 	SecretsRef *SecretReferenceApplyConfiguration `json:"secretsRef,omitempty"`
-	// Talos version whose format and defaults the generated configuration has, for
-	// example v1.14. It is not the version that machines run: see upgrade.talosVersion.
-	// It can only be raised, and only after all machines run that version.
+	// Talos version whose format and defaults the generated configuration uses, for example v1.14. It is not the version that machines run:
+	// see upgrade.talosVersion. It can only be raised, and only after all machines run that version.
 	VersionContract *string `json:"versionContract,omitempty"`
 	// Kubernetes version of the cluster, for example v1.36.2.
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty"`
 	// Installer image of all machines. Default: the image with the version, the schematic
 	// and the Secure Boot state that each machine has booted.
 	InstallImage *string `json:"installImage,omitempty"`
-	// Talos configuration patches, at most 32, in the order in which they apply. A patch
-	// without role and machineSelector is for all machines of the cluster.
+	// Talos configuration patches, at most 32, in the order in which they apply. A patch without role and machineSelector applies to all
+	// machines of the cluster.
 	ConfigPatches []ConfigPatchApplyConfiguration `json:"configPatches,omitempty"`
-	// Addresses at which the server looks for machines in maintenance mode. Default none.
+	// Addresses that the server scans for machines in maintenance mode. Default none.
 	Discovery *TalosDiscoveryApplyConfiguration `json:"discovery,omitempty"`
 	// Stops discovery, configuration and all other work on the machines.
 	Paused *bool `json:"paused,omitempty"`
-	// Talos version of the machines, and the times at which upgrades may run.
+	// Talos version of the machines, and the maintenance windows for upgrades.
 	Upgrade *ClusterUpgradeApplyConfiguration `json:"upgrade,omitempty"`
 	// Backups of the cluster's etcd. Default none.
 	Backup *ClusterBackupApplyConfiguration `json:"backup,omitempty"`

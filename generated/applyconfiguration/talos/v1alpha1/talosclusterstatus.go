@@ -9,7 +9,7 @@ import (
 // TalosClusterStatusApplyConfiguration represents a declarative configuration of the TalosClusterStatus type for use
 // with apply.
 //
-// TalosClusterStatus shows the results of discovery and the state of the machines.
+// TalosClusterStatus shows discovery results and machine states.
 type TalosClusterStatusApplyConfiguration struct {
 	// Generation of the spec that this status describes.
 	ObservedGeneration *int64 `json:"observedGeneration,omitempty"`
@@ -24,17 +24,17 @@ type TalosClusterStatusApplyConfiguration struct {
 	// SHA-256 of the last complete secrets bundle that the server read. It changes when
 	// the Secret is rotated.
 	BundleHash *string `json:"bundleHash,omitempty"`
-	// Progress of upgrades.
+	// Upgrade progress.
 	Upgrade *ClusterUpgradeStatusApplyConfiguration `json:"upgrade,omitempty"`
 	// Backups of the cluster's etcd.
 	Backup *BackupStatusApplyConfiguration `json:"backup,omitempty"`
-	// The operation that is underway. Absent if there is none.
+	// The operation in progress. Absent if there is none.
 	Lock *ClusterLockApplyConfiguration `json:"lock,omitempty"`
-	// A configuration change after which its machine has not become healthy yet. No other
-	// machine gets a change meanwhile, also after that machine is removed.
+	// A configuration change after which its machine has not become healthy yet. No other machine is reconfigured in the meantime, even
+	// after that machine is removed.
 	UnverifiedChange *UnverifiedChangeApplyConfiguration `json:"unverifiedChange,omitempty"`
-	// How often users have ended spec.upgrade.pauseBeforeNextMachine. Each time, the server
-	// repeats a change that was rolled back.
+	// Number of times that users have cleared spec.upgrade.pauseBeforeNextMachine. Each time, the server retries a change that was rolled
+	// back.
 	ResumeCount *int64 `json:"resumeCount,omitempty"`
 }
 

@@ -5,8 +5,7 @@ package v1alpha1
 // TalosDiscoveryApplyConfiguration represents a declarative configuration of the TalosDiscovery type for use
 // with apply.
 //
-// TalosDiscovery lists the addresses at which the server looks for machines, on
-// Talos's port 50000. Discovery contacts no other addresses.
+// TalosDiscovery lists the addresses that the server scans for machines, on Talos's port 50000. Discovery contacts no other addresses.
 type TalosDiscoveryApplyConfiguration struct {
 	// IPv4 addresses, at most 64.
 	Addresses []string `json:"addresses,omitempty"`

@@ -15,11 +15,10 @@ type TalosMachineSpecApplyConfiguration struct {
 	ClusterRef *ClusterReferenceApplyConfiguration `json:"clusterRef,omitempty"`
 	// Hardware identity. Its uuid is the object's name. Immutable.
 	Identity *MachineIdentityApplyConfiguration `json:"identity,omitempty"`
-	// controlplane or worker. There is no default: the approver sets it. To change it
-	// on an approved machine, you need the verb approve.
+	// controlplane or worker. There is no default: the approver sets it. To change it on an approved machine, you need the approve verb.
 	Role *talosv1alpha1.MachineRole `json:"role,omitempty"`
-	// Whether the server may configure the machine. To set it, you need the verb approve
-	// on talosmachines/approval. A manifest without this field keeps the stored value.
+	// Whether the server may configure the machine. To set it, you need the approve verb on talosmachines/approval. A manifest without this
+	// field keeps the stored value.
 	Approved *bool `json:"approved,omitempty"`
 	// Marks a machine that must not be approved. It stays visible. Clear this field
 	// through the approval subresource.
@@ -28,9 +27,9 @@ type TalosMachineSpecApplyConfiguration struct {
 	// be in the ranges that the cluster declares, unless you may update
 	// talosmachines/endpoint.
 	Endpoint *string `json:"endpoint,omitempty"`
-	// Labels of the Node. They also select patches of the cluster.
+	// Node labels. They also select cluster patches.
 	NodeLabels map[string]string `json:"nodeLabels,omitempty"`
-	// Taints of the Node.
+	// Node taints.
 	NodeTaints []NodeTaintApplyConfiguration `json:"nodeTaints,omitempty"`
 	// The disk on which Talos is installed. There is no default. It is required for an
 	// approval, except with trust.mode Adopt.
@@ -42,13 +41,13 @@ type TalosMachineSpecApplyConfiguration struct {
 	// Talos configuration patches for this machine, at most 32. They apply after those of
 	// the cluster.
 	ConfigPatches []ConfigPatchApplyConfiguration `json:"configPatches,omitempty"`
-	// How the server knows that the right machine gets the configuration. The approval of a
-	// control plane needs it. Without it, a worker's certificate is not checked.
+	// How the server verifies that the right machine receives the configuration. Required to approve a control plane machine. Without it, a
+	// worker's certificate is not checked.
 	Trust *MachineTrustApplyConfiguration `json:"trust,omitempty"`
 	// Accepts that this machine has the same serial number or MAC address as another TalosMachine.
 	AcceptSharedHardware *bool `json:"acceptSharedHardware,omitempty"`
-	// Accepts that the server overwrites a configuration that it did not send. It is the
-	// value of status.drift, and is valid only until that value changes.
+	// Allows the server to overwrite a configuration that it did not send. It is the value of status.drift, and is valid only until that
+	// value changes.
 	AcceptedDrift *string `json:"acceptedDrift,omitempty"`
 }
 

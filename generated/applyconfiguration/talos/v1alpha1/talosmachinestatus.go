@@ -19,15 +19,15 @@ type TalosMachineStatusApplyConfiguration struct {
 	// Address at which the machine last responded in maintenance mode. Configuration is
 	// sent only to spec.endpoint.
 	ObservedEndpoint *string `json:"observedEndpoint,omitempty"`
-	// Hardware that an approver should compare.
+	// Hardware that an approver should verify.
 	Hardware *MachineHardwareApplyConfiguration `json:"hardware,omitempty"`
-	// All that the machine gets if it is approved. Only the response to a dry run of
-	// talosmachines/approval has it. It is never stored.
+	// Everything that is applied to the machine if it is approved. Only the response to a dry run of talosmachines/approval includes it. It
+	// is never stored.
 	Review *MachineReviewApplyConfiguration `json:"review,omitempty"`
 	// Who approved the machine, when, and for which identity and fingerprint. The server
 	// writes it at the approval.
 	Approval *MachineApprovalApplyConfiguration `json:"approval,omitempty"`
-	// The transfer of the configuration. It is recorded before it begins.
+	// The configuration transfer. It is recorded before it begins.
 	Configuration *MachineConfigurationApplyConfiguration `json:"configuration,omitempty"`
 	// SHA-256 of the last configuration from the server that the machine received.
 	ConfigHash *string `json:"configHash,omitempty"`
@@ -37,26 +37,24 @@ type TalosMachineStatusApplyConfiguration struct {
 	NodeName *string `json:"nodeName,omitempty"`
 	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
-	// Why the machine does not get its configuration, the first or a changed one. An operation
-	// has its own blockers.
+	// Why the machine does not receive its initial or updated configuration. An operation has its own blockers.
 	Blockers []BlockerApplyConfiguration `json:"blockers,omitempty"`
-	// Findings that block no configuration, such as several Nodes with the machine's UUID.
+	// Findings that do not block configuration, such as several Nodes with the machine's UUID.
 	Warnings []BlockerApplyConfiguration `json:"warnings,omitempty"`
 	// SHA-256 of a changed configuration that waits for a request to talosmachines/reboot.
 	PendingConfigHash *string `json:"pendingConfigHash,omitempty"`
-	// Kubernetes version that the machine was last seen to run: that of the API server on
-	// a control plane machine, that of the kubelet on a worker.
+	// Last observed Kubernetes version: the API server version on a control plane machine, or the kubelet version on a worker.
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty"`
 	// Identifies the difference between the running configuration and that of the server,
 	// while the condition Drifted is True. Copy it to spec.acceptedDrift to overwrite it.
 	Drift *string `json:"drift,omitempty"`
-	// Networks of Kubernetes in the running configuration.
+	// Kubernetes networks in the running configuration.
 	ClusterNetwork *ClusterNetworkApplyConfiguration `json:"clusterNetwork,omitempty"`
 	// Keys of the taints that the server manages on the Node of a worker.
 	ManagedTaints []string `json:"managedTaints,omitempty"`
-	// A change, upgrade, reboot, reset or replacement that waits, runs or has failed.
+	// A change, upgrade, reboot, reset or replacement that is pending, running or failed.
 	Operation *MachineOperationApplyConfiguration `json:"operation,omitempty"`
-	// Versions of the components that the machine was last seen to run.
+	// Last observed component versions.
 	Components *KubernetesComponentsApplyConfiguration `json:"components,omitempty"`
 	// Identifies the objects and Secrets from which configHash was rendered. While they are
 	// unchanged, a new version of fieldplane sends nothing, even if it renders differently.
@@ -66,7 +64,7 @@ type TalosMachineStatusApplyConfiguration struct {
 	ManifestsChanged *bool `json:"manifestsChanged,omitempty"`
 	// A change that the server has not confirmed. Meanwhile configHash keeps its value.
 	Trial *ConfigTrialApplyConfiguration `json:"trial,omitempty"`
-	// A change that the machine has rolled back. No machine of the cluster gets a change meanwhile.
+	// A change that the machine has rolled back. No machine of the cluster is reconfigured in the meantime.
 	Rollback *ConfigRollbackApplyConfiguration `json:"rollback,omitempty"`
 }
 

@@ -9,12 +9,12 @@ import (
 // UnverifiedChangeApplyConfiguration represents a declarative configuration of the UnverifiedChange type for use
 // with apply.
 //
-// UnverifiedChange is a change that may have broken its machine. It ends when that machine is
-// healthy with it, when the cluster's configuration changes, or when a user ends a pause of upgrades.
+// UnverifiedChange is a change that may have broken its machine. It ends when that machine is healthy with it, when the cluster's
+// configuration changes, or when a user resumes paused upgrades.
 type UnverifiedChangeApplyConfiguration struct {
-	// Name of the TalosMachine that got the change.
+	// Name of the TalosMachine that received the change.
 	MachineName *string `json:"machineName,omitempty"`
-	// Keyed hash of the values that the cluster gave to configurations at that time.
+	// Keyed hash of the cluster's configuration inputs at that time.
 	SourceHash *string `json:"sourceHash,omitempty"`
 	// When the server sent the change.
 	SentAt *v1.Time `json:"sentAt,omitempty"`

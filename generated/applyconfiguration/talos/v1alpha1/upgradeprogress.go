@@ -23,9 +23,9 @@ type UpgradeProgressApplyConfiguration struct {
 	MachineName *string `json:"machineName,omitempty"`
 	// Number of machines (Talos) or steps (Kubernetes) that are done.
 	Done *int32 `json:"done,omitempty"`
-	// Number of all machines or steps.
+	// Total number of machines or steps.
 	Total *int32 `json:"total,omitempty"`
-	// What the upgrade does or waits for. After a failure: what to do.
+	// Human-readable progress message. After a failure, it explains how to recover.
 	Message *string `json:"message,omitempty"`
 	// When the upgrade began.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
@@ -33,7 +33,7 @@ type UpgradeProgressApplyConfiguration struct {
 	StepStartedAt *v1.Time `json:"stepStartedAt,omitempty"`
 	// When all machines ran the version.
 	CompletedAt *v1.Time `json:"completedAt,omitempty"`
-	// What an upgrade that waits or is paused needs first. The operation of the machine lists all its blockers.
+	// First blocker of a waiting or paused upgrade. The operation of the machine lists all its blockers.
 	Blocker *BlockerApplyConfiguration `json:"blocker,omitempty"`
 }
 

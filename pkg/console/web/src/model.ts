@@ -575,24 +575,6 @@ export interface Reply {
 // source: snapshot.go
 
 //////////
-// source: standing.go
-
-export interface UnitSummary {
-  name: string
-  state: string
-  priority?: number /* int */
-  unacknowledged?: boolean
-  notSafe?: boolean
-  manualUntil?: number /* int64 */
-  mark?: Mark
-  abnormal?: boolean
-}
-export interface AbnormalUnits {
-  first?: UnitSummary[]
-  count: number /* int */
-}
-
-//////////
 // source: store.go
 
 //////////
@@ -708,6 +690,24 @@ export interface DeviceChain extends DeviceRow {
   controller?: string
   node?: string
   machine?: string
+}
+
+//////////
+// source: unitsummary.go
+
+export interface UnitSummary {
+  name: string
+  state: string
+  priority?: number /* int */
+  unacknowledged?: boolean
+  notSafe?: boolean
+  manualUntil?: number /* int64 */
+  mark?: Mark
+  abnormal?: boolean
+}
+export interface AbnormalUnits {
+  first?: UnitSummary[]
+  count: number /* int */
 }
 
 //////////

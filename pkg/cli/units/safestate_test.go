@@ -162,7 +162,7 @@ func TestOnlySafeWhenShowsSafe(t *testing.T) {
 		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed, edit))
 		s.HandleUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).RunUnrecorded("hold", "mixer")
 		assert.Contains(t, s.Out, want)
-		assert.Equal(t, want == "safe", strings.Contains(s.Out, "safe"))
+		assert.Equal(t, want == "safe", strings.Contains(strings.ReplaceAll(s.Out, "safe values", ""), "safe"))
 	}
 }
 

@@ -3,7 +3,7 @@ package deploy
 
 import "embed"
 
-// Files has the folder base and the volume in a directory on one node.
+// Files has the base directory and the volume in a directory on one node.
 //
 //go:embed base/*.yaml local-volume.yaml
 var Files embed.FS

@@ -213,7 +213,7 @@ func mayBeQuirk(module *v1alpha1.IOModule) bool {
 func readQuirks(ctx context.Context, target frontend.Target, module string) []v1alpha1.DeviceQuirk {
 	page, err := target.ReadChannels(ctx, target.Namespace, module, v1alpha1.ChannelListOptions{Quirks: true})
 	if err != nil {
-		evidence := "no address was examined: " + frontend.FirstLine(err)
+		evidence := "no address was tested: " + frontend.FirstLine(err)
 		return []v1alpha1.DeviceQuirk{{Type: v1alpha1.QuirkIncomplete, Evidence: evidence, Remedy: runAgain}}
 	}
 	return page.Quirks

@@ -110,8 +110,8 @@ func Summary(rows []Row) string {
 	return fmt.Sprintf("Missed goals: %d of %d.", missed, len(rows))
 }
 
-// Page replaces the results in a Markdown text. folder is where the text finds the plots.
-func (r Results) Page(previous, folder string) (string, error) {
+// Page replaces the results in a Markdown text. dir is where the text finds the plots.
+func (r Results) Page(previous, dir string) (string, error) {
 	before, rest, _ := strings.Cut(previous, pageBegin)
 	_, after, found := strings.Cut(rest, pageEnd)
 	if !found {
@@ -122,7 +122,7 @@ func (r Results) Page(previous, folder string) (string, error) {
 	text.WriteString(tables(r.Rows, markdownFormat, "|---|--:|---|--:|---|\n", "**missed**"))
 	fmt.Fprintf(&text, "\n%s Measured on %s.\n\n", Summary(r.Rows), r.Machine)
 	for _, plot := range r.Plots() {
-		fmt.Fprintf(&text, "![%s by %s](%s/%s.svg)\n", plot.Y, plot.X, folder, plot.File)
+		fmt.Fprintf(&text, "![%s by %s](%s/%s.svg)\n", plot.Y, plot.X, dir, plot.File)
 	}
 	text.WriteString("\n" + pageEnd + after)
 	return text.String(), nil

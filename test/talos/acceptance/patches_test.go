@@ -61,7 +61,7 @@ func changesInBothFormats() []change {
 			inEffect: (*site).sendsLogs,
 		},
 		{
-			name: "name of the Talos API", reason: applied,
+			name: "Talos API name", reason: applied,
 			patch:    `machine: {certSANs: [talos.example.com]}`,
 			inEffect: func(s *site, t *testing.T) bool { return slices.Contains(s.namesOfTalosAPI(t), "talos.example.com") },
 		},
@@ -77,7 +77,7 @@ ingress: [{subnet: 0.0.0.0/0}]`,
 			inEffect: func(s *site, t *testing.T) bool { return s.dropsPackets(constants.TrustdPort) },
 		},
 		{
-			name: "flag of etcd", reason: waitsForReboot,
+			name: "etcd flag", reason: waitsForReboot,
 			patch:    `cluster: {etcd: {extraArgs: {snapshot-count: "9000"}}}`,
 			inEffect: talosShows("processes", "--snapshot-count=9000"),
 		},
@@ -97,13 +97,13 @@ func changesInPreviousFormat() []change {
 			inEffect: talosShows("read /proc/sys/net/core/somaxconn", "65535"),
 		},
 		{
-			name: "mount of the kubelet", reason: applied,
+			name: "kubelet mount", reason: applied,
 			patch: `machine: {kubelet: {extraMounts: [
   {type: bind, source: /var/lib/longhorn, destination: /var/lib/longhorn, options: [bind, rshared, rw]}]}}`,
 			inEffect: func(s *site, t *testing.T) bool { return strings.Contains(s.mountsOfKubelet(t), " /var/lib/longhorn ") },
 		},
 		{
-			name: "flag of the scheduler", reason: waitsForUnits,
+			name: "scheduler flag", reason: waitsForUnits,
 			patch:    `cluster: {scheduler: {extraArgs: {kube-api-burst: "120"}}}`,
 			inEffect: talosShows("processes", "--kube-api-burst=120"),
 		},
@@ -123,12 +123,12 @@ func changesInDocuments() []change {
 			inEffect: talosShows("read /etc/nfsmount.conf", "nconnect=8"),
 		},
 		{
-			name: "label of the Node", reason: applied,
+			name: "Node label", reason: applied,
 			patch:    machines.Document("KubeNodeConfig", `labels: {line: mixing}`),
 			inEffect: kubectlShows("get nodes -o name -l line=mixing", "node/"),
 		},
 		{
-			name: "setting of the kubelet", reason: applied,
+			name: "kubelet setting", reason: applied,
 			patch:    machines.Document("KubeletConfig", `config: {containerLogMaxFiles: 7}`),
 			inEffect: talosShows("read /etc/kubernetes/kubelet.yaml", "containerLogMaxFiles: 7"),
 		},
@@ -139,29 +139,29 @@ func changesInDocuments() []change {
 			inEffect: kubectlShows("-n default get services -o name", "service/talos\n"),
 		},
 		{
-			name: "metrics of kube-proxy", reason: waitsForApply,
+			name: "kube-proxy metrics", reason: waitsForApply,
 			patch:    machines.Document("KubeProxyConfig", `config: {metricsBindAddress: "0.0.0.0:10249"}`),
 			inEffect: func(s *site, t *testing.T) bool { return s.connect(10249) == nil },
 		},
 		{
-			name: "exemption from Pod Security", reason: waitsForUnits,
+			name: "Pod Security exemption", reason: waitsForUnits,
 			patch: machines.Document("KubeAdmissionControlConfig",
 				"name: PodSecurity", "configuration: {exemptions: {namespaces: ["+storageNamespace+"]}}"),
 			inEffect: (*site).admitsPrivilegedPod,
 		},
 		{
-			name: "setting of containerd", reason: waitsForReboot,
+			name: "containerd setting", reason: waitsForReboot,
 			patch: machines.Document("CRICustomizationConfig",
 				"name: layers", "content: |", `  [plugins."io.containerd.cri.v1.images"]`, "  discard_unpacked_layers = false"),
 			inEffect: talosShows("read /etc/cri/conf.d/cri.toml", "discard_unpacked_layers = false"),
 		},
 		{
-			name: "flag of the scheduler", reason: waitsForUnits,
+			name: "scheduler flag", reason: waitsForUnits,
 			patch:    machines.Document("KubeSchedulerConfig", `extraArgs: {kube-api-burst: "120"}`),
 			inEffect: talosShows("processes", "--kube-api-burst=120"),
 		},
 		{
-			name: "certificates of the kubelet", reason: applied,
+			name: "kubelet certificates", reason: applied,
 			patch:    machines.Document("KubeletConfig", `extraArgs: {rotate-server-certificates: "true"}`),
 			inEffect: talosShows("processes", "--rotate-server-certificates=true"),
 		},

@@ -41,8 +41,8 @@ const (
 func stepsOfOneMachine(version string) []step {
 	noReboot := testkit.Unless(settings.Has(machines.Reboot), "the machine cannot reboot")
 	all := []step{
-		{name: "init after a crash of etcd", blocker: noReboot, run: (*site).initAfterCrash},
-		{name: "Unit", after: "init after a crash of etcd", run: (*site).startOneUnit},
+		{name: "init after an etcd crash", blocker: noReboot, run: (*site).initAfterCrash},
+		{name: "Unit", after: "init after an etcd crash", run: (*site).startOneUnit},
 		{name: "new host name", after: "Unit", run: (*site).refuseHostname},
 		{name: "address of another machine", after: "Unit", run: (*site).refuseUsedAddress},
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Reasons of writes that were not sent. Drivers have more reasons.
+// Failure reasons that the runtime detects itself. Drivers have more reasons.
 const (
 	// ReasonNotFound: the Unit has no such tag.
 	ReasonNotFound = "NotFound"

@@ -7,14 +7,14 @@ import (
 // Tracker decides when to repeat a write that stops equipment: the stop commands of one device, or the end of a pulse. The effect of a
 // stop command shows only in safeWhen. Here, the equipment is safe while safeWhen is true.
 //
-// A delivery normally passes through these stages:
+// A Tracker normally passes through these stages:
 //
 //	Pending  Needed
 //	true     true    no attempt has ended yet
 //	false    true    attempts were made, but the device has accepted none
 //	false    false   the device has accepted the commands; they are repeated only if the equipment is not safe
 //
-// A delivery begins in the last stage if the commands are only a fallback, as after a run that has completed normally.
+// A Tracker begins in the last stage if the commands are only a fallback, as after a run that has completed normally.
 //
 // The result of the last attempt decides when the next one is due:
 //

@@ -50,8 +50,7 @@ func Normalized(desired runtimeapi.DesiredState, previous *Role) runtimeapi.Desi
 
 // RemainingDecision returns the local decision that stays in effect under a desired state, or nil.
 func RemainingDecision(decision *runtimeapi.LocalDecision, desired *runtimeapi.DesiredState) *runtimeapi.LocalDecision {
-	// Drop the local decision only when the server has acknowledged it and has ended the run too (a Holdable state means that a run goes
-	// on).
+	// Drop the local decision only when the server has acknowledged it and has ended the run too (the state is not Holdable).
 	// Otherwise the desired state would let the equipment run again.
 	acknowledged := decision != nil && desired.AcknowledgedDecision == decision.ID
 	if acknowledged && !isa88.Holdable(desired.State) {
@@ -61,8 +60,7 @@ func RemainingDecision(decision *runtimeapi.LocalDecision, desired *runtimeapi.D
 }
 
 // GoalOf returns the required sequence. byDecision is true if it comes from the local decision, and not from the server. Both arguments may
-// be nil.
-// The order of priority is abort, stop, hold, complete, and then the rest.
+// be nil. The order of priority is abort, stop, hold, complete, and then the rest.
 func GoalOf(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision) (goal v1alpha1.SequenceName, byDecision bool) {
 	if desired == nil {
 		return "", false

@@ -112,7 +112,7 @@ func Compare(h History, c Inputs) Comparison {
 		// Wait for a sign that the device's program has run since the write. A stopped PLC stores the value, but does not act on it.
 		result.State = Pending
 	}
-	// An output can be safe in the state differs, because a corrected difference is still reported for showDifferenceFor.
+	// An output can be safe in the state Differs, because a corrected difference is still reported for showDifferenceFor.
 	showsSafeValue := result.State != Unreachable && readback == SafeValue
 	result.Safe = result.State == Sent || showsSafeValue
 	return result

@@ -19,7 +19,7 @@ const (
 
 // History has the writes and readings of one output while the Unit holds.
 // The function Compare derives from it the state of the output, and when to write or read again. The lifecycle is:
-//  1. In the zero value, response is delivery.NotSent, which makes the first write due.
+//  1. In the zero value, Response is delivery.NotSent, which makes the first write due.
 //  2. RecordWrite stores the response, and discards the last reading, because only a later reading can show the effect.
 //  3. RecordReading stores the readings. The safe value confirms the output. Another value is a difference.
 //  4. A difference makes a rewrite due, which leads back to stage 2. There is a budget of delivery.MaxRewrites rewrites.

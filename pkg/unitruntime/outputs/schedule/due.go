@@ -173,7 +173,7 @@ type HoldWork struct {
 	// Observed are the Outputs that have been read back since their last write. They are read once more before any correction.
 	Observed []*Point
 	// Urgent is true if the reads need priority over other requests on the line, because a confirmation is missing or about to expire.
-	// First is true if writes contains the first attempt for an Output, which goes before most tasks.
+	// First is true if Writes contains the first attempt for an Output, which goes before most tasks.
 	Urgent, First bool
 }
 
@@ -284,7 +284,7 @@ func withoutWrites(c safevalue.Comparison, l Link) safevalue.Comparison {
 		// The device responds, so wait for the first reading.
 		return c
 	case c.State == safevalue.Sent:
-		// Nothing was really sent. For a released device, the history has only a placeholder for the write (see writer.catchUp).
+		// Nothing was really sent. For a released device, the history has only a placeholder for the write.
 		c.State = safevalue.Unreachable
 	}
 	return withoutSupervision(c)

@@ -12,7 +12,7 @@ import (
 // Inputs is a snapshot of the runtime's mode and of the state of one device. It is the input of the pure functions that decide
 // what to write to the device, such as Due and Feeds.
 type Inputs struct {
-	// Inputs has the time and the health of the device. compareOutput fills in the remaining fields for each tag.
+	// The embedded struct has the time and the health of the device. compareOutput fills in the remaining fields for each tag.
 	safevalue.Inputs
 	// Epoch identifies the runtime's present activity, such as one start sequence.
 	Epoch     Epoch
@@ -49,7 +49,7 @@ func (c *Inputs) AwaitsPendingStop() bool {
 	return c.Service == AwaitingStop && c.Grace != GraceOnProbation
 }
 
-// Epoch identifies an epoch of the caller. This package only compares it.
+// Epoch is an opaque identity for one activity of the runtime, such as a run or a sequence. This package only compares it.
 type Epoch any
 
 // Phase is what the state of the Unit means for its Outputs.
@@ -96,7 +96,7 @@ const (
 
 // ServiceState is who is in charge of the equipment at a device.
 //
-//	InService ── leaves service ──────────────────────────────────► released ── back in service ──► InService
+//	InService ── leaves service ──────────────────────────────────► Released ── back in service ──► InService
 //	    └─────── leaves before it has its stop ──► AwaitingStop ─ takes it ┘
 type ServiceState uint8
 
@@ -118,8 +118,8 @@ type RunOn struct {
 	Since time.Time
 	// Running has the tags that the remaining steps write, like the fan. These Outputs keep the values of the run.
 	Running map[runtimeapi.TagKey]bool
-	// Enforced has the Outputs that already get their safe values, like the valve. It is empty until runOnDelay has passed.
+	// Enforced has the Outputs that already get their safe values, like the valve. It is empty until the run-on delay has passed.
 	Enforced map[runtimeapi.TagKey]bool
-	// DueAt is since plus runOnDelay while a run-on waits for that time, and otherwise zero.
+	// DueAt is the end of the run-on delay. It is zero if no run-on is waiting.
 	DueAt time.Time
 }

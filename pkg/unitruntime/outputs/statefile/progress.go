@@ -17,8 +17,7 @@ import (
 const pageBytes = 4096
 
 // savedProgress lets the progress survive a restart of the process while the server is unavailable. The file changes too often to be
-// synced.
-// The progress consists of the running delays, the tripped interlocks and the counted amount of the batch.
+// synced. The progress consists of the running delays, the tripped interlocks and the counted amount of the batch.
 type savedProgress struct {
 	At time.Time `json:"at"`
 	runtimeapi.Progress

@@ -326,8 +326,8 @@ func (t *movingTime) extend(readAt, now time.Time) {
 	t.readAt = readAt
 }
 
-// interrupt ends the current movement, and adds it to earlier. The movement counts until now, but at most for one safevalue.ReadPeriod (1
-// s) after its last reading. For example, a movement that began at 0 s, was last read at 3 s and is interrupted at 9 s counts as 4 s.
+// interrupt ends the current movement, and adds it to earlier. The movement counts until now, but at most for one safevalue.ReadPeriod
+// (1 s) after its last reading. For example, a movement that began at 0 s, was last read at 3 s and is interrupted at 9 s counts as 4 s.
 func (t *movingTime) interrupt(now time.Time) {
 	if !t.since.IsZero() {
 		untilNextReading := t.total() + safevalue.ReadPeriod

@@ -1,6 +1,6 @@
 // Bench runs the benchmarks of test/bench and prints their table, or writes the results of such a run into a page.
 //
-//	bench -log FILE -benchmarks PROGRAM [-run REGEXP]
+//	bench -log FILE -benchmarks BINARY [-run REGEXP]
 //	bench -log FILE -page FILE
 package main
 
@@ -24,7 +24,7 @@ import (
 
 func main() {
 	logFile := flag.String("log", "", "file with the whole output of the benchmarks")
-	program := flag.String("benchmarks", "", "test program that has the benchmarks")
+	binary := flag.String("benchmarks", "", "test binary that has the benchmarks")
 	pattern := flag.String("run", "", "regular expression of the benchmarks to run")
 	page := flag.String("page", "", "Markdown file that gets the results in the log")
 	flag.Parse()
@@ -32,7 +32,7 @@ func main() {
 	if *page != "" {
 		err = writePage(*page, *logFile)
 	} else {
-		err = measure(*program, *pattern, *logFile)
+		err = measure(*binary, *pattern, *logFile)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -41,8 +41,8 @@ func main() {
 }
 
 // measure runs each benchmark in its own process. It then has its own cluster, so that no figure depends on an earlier benchmark.
-func measure(program, pattern, logFile string) error {
-	names, err := benchmarks(program, pattern)
+func measure(binary, pattern, logFile string) error {
+	names, err := benchmarks(binary, pattern)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func measure(program, pattern, logFile string) error {
 	var failures []error
 	for i, name := range names {
 		fmt.Printf("%d of %d: %s\n", i+1, len(names), name)
-		measured, err := run(program, name, log)
+		measured, err := run(binary, name, log)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", name, err))
 		}
@@ -71,12 +71,12 @@ func measure(program, pattern, logFile string) error {
 }
 
 // benchmarks returns the names that match a pattern, in the order of the table. Those of RUN=Long are left out.
-func benchmarks(program, pattern string) ([]string, error) {
+func benchmarks(binary, pattern string) ([]string, error) {
 	wanted, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, fmt.Errorf("RUN: %w", err)
 	}
-	list, err := exec.Command(program, "-test.list", "^Benchmark").Output()
+	list, err := exec.Command(binary, "-test.list", "^Benchmark").Output()
 	if err != nil {
 		return nil, err
 	}
@@ -95,10 +95,10 @@ func benchmarks(program, pattern string) ([]string, error) {
 }
 
 // run returns the rows of a benchmark. A failure adds a row.
-func run(program, name string, log io.Writer) ([]result.Row, error) {
+func run(binary, name string, log io.Writer) ([]result.Row, error) {
 	var output bytes.Buffer
 	both := io.MultiWriter(&output, log)
-	command := exec.Command(program, "-test.run=^$", "-test.bench=^"+name+"$", "-test.benchtime=1x")
+	command := exec.Command(binary, "-test.run=^$", "-test.bench=^"+name+"$", "-test.benchtime=1x")
 	command.Stdout = both
 	command.Stderr = both
 	began := time.Now()
@@ -111,7 +111,7 @@ func run(program, name string, log io.Writer) ([]result.Row, error) {
 	return results.Rows, errors.Join(failure, err)
 }
 
-// writePage replaces the results in a page, and the plots in the folder with the name of the page.
+// writePage replaces the results in a page, and the plots in the directory with the name of the page.
 func writePage(page, logFile string) error {
 	log, err := os.ReadFile(logFile)
 	if err != nil {
@@ -125,16 +125,16 @@ func writePage(page, logFile string) error {
 	if err != nil {
 		return err
 	}
-	folder := strings.TrimSuffix(page, ".md")
-	text, err := results.Page(string(previous), filepath.Base(folder))
+	dir := strings.TrimSuffix(page, ".md")
+	text, err := results.Page(string(previous), filepath.Base(dir))
 	if err != nil {
 		return fmt.Errorf("%s: %w", page, err)
 	}
-	if err := errors.Join(os.RemoveAll(folder), os.Mkdir(folder, 0o755)); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)); err != nil {
 		return err
 	}
 	for _, plot := range results.Plots() {
-		if err := os.WriteFile(filepath.Join(folder, plot.File+".svg"), []byte(results.SVG(plot)), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, plot.File+".svg"), []byte(results.SVG(plot)), 0o644); err != nil {
 			return err
 		}
 	}

@@ -40,8 +40,8 @@ import (
 const (
 	// candidates is the maximum for one cluster (T-01): 64 addresses and networks with 1024 addresses in total.
 	candidates = 1088
-	// silentCandidates is the number of silent addresses in a benchmark. The result is scaled to all candidates.
-	silentCandidates = 64
+	// sampleCandidates is the number of unresponsive addresses in a benchmark. The result is scaled to all candidates.
+	sampleCandidates = 64
 )
 
 // The networks of the candidates, with five /24 networks each.
@@ -59,14 +59,14 @@ func BenchmarkLongDiscovery(b *testing.B) {
 	})
 	// No packet comes back, as from an unused address.
 	b.Run("black-holed", func(b *testing.B) {
-		for _, addr := range addresses(blackHoledNet, silentCandidates) {
+		for _, addr := range addresses(blackHoledNet, sampleCandidates) {
 			blackHole(b, addr)
 		}
-		sweep(b, addresses(blackHoledNet, silentCandidates), 0, candidates/silentCandidates, "≤70")
+		sweep(b, addresses(blackHoledNet, sampleCandidates), 0, candidates/sampleCandidates, "≤70")
 	})
 	// The node accepts the connection and never answers, so each candidate takes the full timeout.
 	b.Run("accepting-and-silent", func(b *testing.B) {
-		for i, addr := range addresses(silentNet, silentCandidates) {
+		for i, addr := range addresses(silentNet, sampleCandidates) {
 			node, err := talosnode.Start(talosnode.Options{
 				Address: netip.AddrPortFrom(addr, ranges.TalosPort).String(), Hardware: hardware(i),
 			})
@@ -74,7 +74,7 @@ func BenchmarkLongDiscovery(b *testing.B) {
 			b.Cleanup(node.Close)
 			require.NoError(b, node.Inject(talosnode.FaultSilent))
 		}
-		sweep(b, addresses(silentNet, silentCandidates), 0, candidates/silentCandidates, "")
+		sweep(b, addresses(silentNet, sampleCandidates), 0, candidates/sampleCandidates, "")
 	})
 	b.Run("answering", func(b *testing.B) {
 		startNodes(b)

@@ -41,6 +41,7 @@ func BenchmarkPlantOutage(b *testing.B) {
 	one := site.devices[healthyUnits:][:1]
 	oneHolding, oneFault := site.cutOff(b, one)()
 	site.reconnect(b, one)
+	site.awaitUnits(b, hasRecovered)
 	site.restartHeld(b)
 
 	all := site.devices[healthyUnits:]
@@ -64,7 +65,10 @@ func BenchmarkPlantOutage(b *testing.B) {
 	baselineRow(b, what+": all show Holding", allHolding.Seconds(), "s", "1 Unit", oneHolding.Seconds(), atMost(1.5))
 	baselineRow(b, what+": all IOModules show Fault", allFault.Seconds(), "s", "1 Unit", oneFault.Seconds(), atMost(1.5))
 	limitRow(b, what+": HOLD of another Unit", hold.Seconds()*1000, "ms", atMost(1000))
+	began = time.Now()
 	limitRow(b, "those devices return: all have their safe values", site.reconnect(b, all).Seconds(), "s", atMost(3.3))
+	site.awaitUnits(b, hasRecovered)
+	report(b, time.Since(began).Seconds(), "s-to-recover", "")
 	healthy, err := site.units.Get(b.Context(), site.names[1], metav1.GetOptions{})
 	require.NoError(b, err)
 	assert.Equal(b, v1alpha1.UnitRunning, healthy.Status.State, "the Unit with a healthy device: %+v", healthy.Status.Hold)
@@ -165,17 +169,19 @@ func (s *liveSite) reconnect(b *testing.B, devices []*modbustest.Device) time.Du
 	return time.Since(began)
 }
 
-// restartHeld waits until no Unit is blocked, and restarts all with one command.
+// restartHeld restarts all held Units with one command.
 func (s *liveSite) restartHeld(b *testing.B) {
-	s.awaitUnits(b, func(status v1alpha1.UnitStatus) bool {
-		return isRunning(status) || (status.State == v1alpha1.UnitHeld && len(status.Blockers) == 0)
-	})
 	output, err := env.Plugin(b.Context(), s.namespace, "restart", "--held-by-devices", "--yes").CombinedOutput()
 	require.NoError(b, err, "%s", output)
 	s.awaitUnits(b, isRunning)
 }
 
 func isRunning(status v1alpha1.UnitStatus) bool { return status.State == v1alpha1.UnitRunning }
+
+// hasRecovered reports whether a Unit is running or accepts RESTART.
+func hasRecovered(status v1alpha1.UnitStatus) bool {
+	return isRunning(status) || (status.State == v1alpha1.UnitHeld && len(status.Blockers) == 0)
+}
 
 // awaitUnits waits until each Unit has matched.
 func (s *liveSite) awaitUnits(b *testing.B, matches func(v1alpha1.UnitStatus) bool) {

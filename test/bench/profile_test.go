@@ -11,22 +11,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// profilesVariable names the folder for the server's profiles. Without it, the benchmarks take none.
+// profilesVariable names the directory for the server's profiles. Without it, the benchmarks take none.
 const profilesVariable = "FIELDPLANE_PROFILES"
 
 // profile starts a CPU profile of the server. The returned function waits for its end, and adds a profile of the heap.
 func profile(b *testing.B, name string, duration time.Duration) (finish func()) {
 	b.Helper()
-	folder := os.Getenv(profilesVariable)
-	if folder == "" {
+	dir := os.Getenv(profilesVariable)
+	if dir == "" {
 		return func() {}
 	}
-	require.NoError(b, os.MkdirAll(folder, 0o755))
+	require.NoError(b, os.MkdirAll(dir, 0o755))
 	server := env.DirectClient(b)
 	save := func(path, suffix string) {
 		content, err := server.Get().RequestURI(path).DoRaw(b.Context())
 		if assert.NoError(b, err, path) {
-			assert.NoError(b, os.WriteFile(filepath.Join(folder, name+suffix), content, 0o644))
+			assert.NoError(b, os.WriteFile(filepath.Join(dir, name+suffix), content, 0o644))
 		}
 	}
 

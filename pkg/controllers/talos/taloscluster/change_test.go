@@ -485,18 +485,20 @@ func TestStagedConfigurationIsDrift(t *testing.T) {
 // Req: L-09
 func TestDriftHashIdentifiesTheEdit(t *testing.T) {
 	scenario(t, 1, 1, func(t *testing.T, s *site) {
-		driftAfter := func(config []byte, mode machine.Mode) string {
-			s.applyByHand(2, config, mode, false)
+		stage := func(config []byte) { s.applyByHand(2, config, machine.ModeStaged, false) }
+		run := func(config []byte) { s.node(2).SetConfiguration(config) }
+		driftAfter := func(change func([]byte), config []byte) string {
+			change(config)
 			s.pass(time.Minute)
 			require.NotEmpty(t, s.machine(2).Status.Drift)
 			return s.machine(2).Status.Drift
 		}
 		edit := bytes.Replace(s.running(2), []byte("wipe: false"), []byte("wipe: true"), 1)
 		another := bytes.Replace(edit, []byte("10.96.0.0/12"), []byte("10.200.0.0/16"), 1)
-		first := driftAfter(edit, machine.ModeStaged)
-		assert.Equal(t, first, driftAfter(edit, machine.ModeNoReboot))
-		assert.NotEqual(t, first, driftAfter(another, machine.ModeStaged))
-		assert.NotEqual(t, first, driftAfter(another, machine.ModeNoReboot))
+		first := driftAfter(stage, edit)
+		assert.Equal(t, first, driftAfter(run, edit))
+		assert.NotEqual(t, first, driftAfter(stage, another))
+		assert.NotEqual(t, first, driftAfter(run, another))
 	})
 }
 

@@ -26,7 +26,7 @@ func withinBudget(rootCauses []*rootCause, overflow *alarmCondition, stored int)
 			// A rule has raised the same alarm, because a runtime has more alarms than it can list.
 			overflows = true
 		case rc.stored != nil:
-			// The Alarm exists, so it uses no more of the budget.
+			// An existing Alarm already counts against the budget.
 			kept = append(kept, rc)
 		case exempt(rc.source) || stored < budgetOf(rc.urgency):
 			kept = append(kept, rc)

@@ -114,7 +114,7 @@ func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 		// Another runtime has taken over, or the sequence has not finished.
 		return false
 	case slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable }):
-		// A reachable Output lacks its safe value. Unreachable Outputs do not count, because the runtime can do no more for them.
+		// A reachable Output is not at its safe value. Unreachable Outputs do not count, because the runtime cannot write them.
 		return false
 	case reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending:
 		return false

@@ -21,7 +21,7 @@ import (
 //	last attempt   next attempt
 //	none           at once
 //	no response    at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a disconnected device
-//	refused        after 1 s, 4 s and 10 s, then no more
+//	refused        after 1 s, 4 s and 10 s, then never
 //	accepted       if the equipment starts again, does not stop in time, or lacks a sensor; at most 3 times
 type Tracker struct {
 	// Pending is true while an attempt is due whatever the sensors show. Needed is true while the device has yet to accept the commands.

@@ -10,7 +10,7 @@ import (
 
 // Role is what the server has assigned to this runtime, and what the runtime has decided itself.
 //
-// During a failover a Unit has two runtime pods, of which only one is active. These predicates describe the role of this pod:
+// During a failover a Unit has two runtime pods, but only one is active. These predicates describe the role of this pod:
 //
 //	IsNamed        the desired state names this pod as active; that state may come from the state file
 //	NamedByServer  IsNamed, and the server has sent that state since the process started

@@ -6,7 +6,7 @@ metadata:
   name: mixer
   namespace: site-a
 spec:
-  description: Drive of the mixer
+  description: Mixer drive
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.1:5020
@@ -29,7 +29,7 @@ metadata:
   name: tank
   namespace: site-a
 spec:
-  description: I/O of the mixing tank
+  description: Mixing tank I/O
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.2:5020
@@ -80,7 +80,7 @@ metadata:
   name: fan
   namespace: site-a
 spec:
-  description: Drive of the cooling fan
+  description: Cooling fan drive
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.6:5020
@@ -95,7 +95,7 @@ metadata:
   name: press
   namespace: site-a
 spec:
-  description: Controller of the press
+  description: Press controller
   protocol: opcua
   opcua:
     endpoint: opc.tcp://127.0.51.4:4840
@@ -110,7 +110,7 @@ metadata:
   name: packer
   namespace: site-a
 spec:
-  description: PLC of the carton packer
+  description: Carton packer PLC
   protocol: ethernetip
   ethernetip:
     endpoint: tcp://127.0.51.5:44818
@@ -125,7 +125,7 @@ metadata:
   name: filler
   namespace: site-a
 spec:
-  description: PLC of the bottle filler
+  description: Bottle filler PLC
   protocol: s7
   s7:
     endpoint: tcp://127.0.51.8:1102

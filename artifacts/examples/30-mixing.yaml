@@ -14,21 +14,21 @@ spec:
      description: Switches the pump on}
   # A Setpoint stays while the Unit holds. Users can also write it before the start.
   - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
-     engineeringUnit: "%", range: {low: 10, high: 100}, description: Speed setpoint of the pump}
+     engineeringUnit: "%", range: {low: 10, high: 100}, description: Pump speed setpoint}
   - {name: flow, ioModuleRef: {name: pump}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},
-     engineeringUnit: l/min, range: {low: 0, high: 400}, description: Flow into the tank}
+     engineeringUnit: l/min, range: {low: 0, high: 400}, description: Inlet flow}
   - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, engineeringUnit: l,
      period: 500ms, description: Amount dosed in this batch}
   - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Sets the dosed amount to 0}
   - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, safeValue: "0",
-     engineeringUnit: "%", range: {low: 0, high: 100}, description: Setpoint of the inlet valve}
+     engineeringUnit: "%", range: {low: 0, high: 100}, description: Inlet valve setpoint}
   - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16,
-     engineeringUnit: "%", range: {low: 0, high: 100}, description: Measured opening of the inlet valve}
+     engineeringUnit: "%", range: {low: 0, high: 100}, description: Inlet valve position}
   - {name: pump-watchdog, ioModuleRef: {name: pump}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
-     description: Sign of life for the pump}
+     description: Pump watchdog}
   - {name: valve-watchdog, ioModuleRef: {name: valve}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
-     description: Sign of life for the valve}
+     description: Valve watchdog}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
@@ -38,27 +38,27 @@ spec:
   unitRef: {name: mixing}
   tags:
   # A tag inherits the data type, scaling and unit of its channel.
-  - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}, description: Amount in the tank}
+  - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}, description: Tank level}
   - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Switches the heater on}
   - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, safeValue: "false",
      description: Opens the drain}
   - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
-     description: Sign of life for the I/O of the tank}
+     description: Tank I/O watchdog}
 ---
 # HOLD sets the speed of the mixer to its safe value. So START and RESTART must write it before they switch the heater on.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: mixer-drive, namespace: site-a}
 spec:
-  description: Drive of the mixer
+  description: Mixer drive
   unitRef: {name: mixing}
   tags:
   - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100},
-     description: Temperature of the product}
-  - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, safeValue: "0", description: Speed setpoint of the mixer}
+     description: Product temperature}
+  - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, safeValue: "0", description: Mixer speed setpoint}
   - {name: watchdog, ioModuleRef: {name: mixer}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
-     description: Sign of life for the mixer}
+     description: Mixer watchdog}
 ---
 # A Unit is equipment that is started and held together. Its runtime, a pod, reads and writes the tags of its ControlModules.
 apiVersion: physical.fieldplane.dev/v1alpha1

@@ -10,9 +10,9 @@ spec:
      texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}, description: PackML command}
   # The machine aborts if this value is frozen for 20 s while it produces.
   - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, role: Watchdog,
-     description: Sign of life for the PLC}
+     description: PLC watchdog}
   - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
-     role: Setpoint, description: Number of cartons to pack}
+     role: Setpoint, description: Cartons to pack}
   - {name: cartons, ioModuleRef: {name: packer}, address: "Program:Packing.Cartons", dataType: int32,
      description: Cartons packed in this batch}
   - name: state
@@ -32,7 +32,7 @@ spec:
   area: Shipping
   keyValues: [plc/state, plc/cartons, plc/batch-size]
   parameters:
-  - {name: size, default: 100000, range: {low: 1, high: 1000000}, description: Number of cartons to pack}
+  - {name: size, default: 100000, range: {low: 1, high: 1000000}, description: Cartons to pack}
   interlocks:
   - {name: local-hold, tag: plc/state, in: ["10", "11"], armed: Running, manual: Ignore}
   - {name: local-stop, tag: plc/state, in: ["1", "2", "7", "8", "9"], armed: Running, manual: Ignore, needsReset: true}

@@ -8,10 +8,10 @@ spec:
   - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, role: Command,
      description: Control word}
   - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, role: Setpoint,
-     engineeringUnit: rpm, range: {low: 300, high: 1500}, description: Speed setpoint of the fan}
+     engineeringUnit: rpm, range: {low: 300, high: 1500}, description: Fan speed setpoint}
   # The drive trips if this value is frozen for 20 s while it is enabled.
   - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
-     description: Sign of life for the drive}
+     description: Drive watchdog}
   # Bits of the status word.
   - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool, description: The drive can be switched on}
   - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool, description: The drive is switched on}
@@ -19,7 +19,7 @@ spec:
   - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool, description: The drive has tripped,
      alarm: {in: ["true"], priority: Medium, summary: The drive of the fan has tripped, instruction: Check that the fan turns freely.}}
   - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, engineeringUnit: rpm, range: {low: 0, high: 1600},
-     description: Measured speed of the fan}
+     description: Fan speed}
   - {name: current, ioModuleRef: {name: fan}, address: "holding:3204", dataType: uint16, scaling: {factor: 0.1},
      engineeringUnit: A, range: {low: 0, high: 10}, description: Motor current}
 ---

@@ -9,11 +9,11 @@ spec:
      access: ReadWrite, safeValue: "0", engineeringUnit: kN, description: Force setpoint}
   # The press clears its setpoint if this bit is frozen for 20 s.
   - {name: watchdog, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Watchdog", dataType: bool,
-     access: ReadWrite, role: Watchdog, description: Sign of life for the press}
+     access: ReadWrite, role: Watchdog, description: Press watchdog}
   - {name: force, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force", dataType: float64,
-     engineeringUnit: kN, range: {low: 0, high: 1000}, description: Measured force}
+     engineeringUnit: kN, range: {low: 0, high: 1000}, description: Press force}
   - {name: cycles, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Cycles", dataType: float64,
-     description: Number of strokes}
+     description: Stroke count}
   - {name: door-closed, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Doors/Front/Closed", dataType: bool,
      description: The front door is closed}
   - name: oil-temperature
@@ -22,7 +22,7 @@ spec:
     dataType: float64
     engineeringUnit: "°C"
     range: {low: 0, high: 100}
-    description: Oil temperature of cylinder 3
+    description: Cylinder 3 oil temperature
     alarm:
       high: 60
       highHigh: 95

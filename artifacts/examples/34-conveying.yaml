@@ -9,7 +9,7 @@ spec:
   # A new runtime begins a new simulation, which has forgotten this value.
   - {name: running, ioModuleRef: {name: conveyor}, channel: running, access: ReadWrite, safeValue: "false",
      onDifference: Accept, description: Switches the belt on}
-  - {name: load, ioModuleRef: {name: conveyor}, channel: load, range: {low: 0, high: 120}, description: Weight on the belt}
+  - {name: load, ioModuleRef: {name: conveyor}, channel: load, range: {low: 0, high: 120}, description: Belt load}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit

@@ -139,6 +139,25 @@ func TestRulesFindOnlyBrokenPromises(t *testing.T) {
 	})
 }
 
+func TestRewritesCountFromTheLocalHold(t *testing.T) {
+	// The server is down until second 50, so the API shows the hold late. The first output never keeps its safe value.
+	written := func(seconds ...float64) *script {
+		s := newScript().disturbs(30, 50, history.Server, history.Killed)
+		s.record(30, devices.LocalChange, 1, 5)
+		for _, second := range seconds {
+			discarded := devices.Entry{At: at(second), Kind: devices.Write, Requested: 5, Fate: devices.DiscardWrites}
+			s.Devices[0].Record = append(s.Devices[0].Record, discarded)
+		}
+		return s.hold(no).alarm()
+	}
+	checkScripts(t, map[string]expectation{
+		"all rewrites":          {written(46, 47, 51, 61), ""},
+		"all during the outage": {written(32, 33, 37, 47), ""},
+		"last rewrite missing":  {written(46, 47, 51), "Complete/rewritten"},
+		"none after the outage": {written(46, 47), "Complete/rewritten"},
+	})
+}
+
 // refreshed returns a script whose first output falls back and is refreshed every 3 s. A user writes 40 to it at second 10.
 func refreshed(access v1alpha1.Access) *script {
 	s := newScript()

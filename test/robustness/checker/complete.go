@@ -31,10 +31,23 @@ func (m *moment) dueOutputs(u *unit) []*tag {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
-		skipped := u.reason() == v1alpha1.ReasonSafeValuesSkipped && (m.contested(u, t) || !u.promised.plain)
+		skipped := u.reason() == v1alpha1.ReasonSafeValuesSkipped && (m.contested(u, t) || !u.promised.plain || m.staysSkipped(u, t))
 		// A device gets no stop that begins while it is out of service.
 		released := m.mayBeOutOfService(t.module) && t.module.outOfService.possible(pad(instant(u.holdBegan), configTime))
 		return skipped || released || !m.writable(u, t) || !u.inForce(t)
+	})
+}
+
+// staysSkipped reports whether an output has had two tags during a stop from Idle. The Unit may then skip it until RESET.
+func (m *moment) staysSkipped(u *unit, t *tag) bool {
+	if !u.stoppedFromIdle() {
+		return false
+	}
+	return slices.ContainsFunc(m.units, func(owner *unit) bool {
+		return happened(owner.plans, m.since(u.phaseBegan), func(p *plan) bool {
+			first := p.outputAt(t.devicePoint)
+			return slices.ContainsFunc(p.outputs, func(o *tag) bool { return o.devicePoint == t.devicePoint && (owner != u || o != first) })
+		})
 	})
 }
 
@@ -97,8 +110,9 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 		if !u.promised.plain || !t.readable() || !rewritten || m.hadSafeValue(t, m.present()) || m.lineFailed(t.device, m.present()) {
 			continue
 		}
-		writes := len(m.holdWrites(t, m.since(u.holdBegan)))
-		if m.unrecorded(t, m.since(u.holdBegan)) {
+		hold := m.holdSpan(u, t)
+		writes := len(m.holdWrites(t, hold))
+		if m.unrecorded(t, hold) {
 			writes++
 		}
 		if writes > 0 && writes <= maxRewrites {
@@ -150,6 +164,9 @@ func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 	}
 	bound := aftermath
 	for _, t := range u.promised.outputs {
+		if u.reason() == v1alpha1.ReasonSafeValuesSkipped && m.staysSkipped(u, t) {
+			return
+		}
 		// Only a reading ends the report of a refusal.
 		refused := !t.readable() && happened(m.Faults, m.since(u.holdBegan), func(f history.Fault) bool { return f.Device == t.device })
 		if refused || !m.hadSafeValue(t, m.present()) || m.lineFailed(t.device, m.present()) || m.rebound(t.device) || m.contested(u, t) {

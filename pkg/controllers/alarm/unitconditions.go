@@ -157,7 +157,7 @@ func (e *evaluation) sourcesOfDevices(unit *v1alpha1.Unit) (devices, probesAndNo
 func instructionFor(reason string) string {
 	switch reason {
 	case v1alpha1.ReasonSafeValuesSkipped:
-		return "Give each output only one tag."
+		return "Give each output only one tag. Then send a manual RESET, and STOP."
 	case v1alpha1.ReasonHoldPlanOutdated:
 		return "Check the runtime's version and the last edit of the tags."
 	case v1alpha1.ReasonWatchdogRefused:

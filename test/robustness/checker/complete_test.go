@@ -1,0 +1,41 @@
+package checker
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// Req: S-13
+func TestOnlyDuplicateOutputsMayStaySkipped(t *testing.T) {
+	// The first output has a second tag until it is corrected. The Unit stops from Idle at second 20, and writes to points.
+	stopped := func(corrected float64, reason string, points ...int) *script {
+		s := newScript()
+		s.Commands = nil
+		s.Versions = s.Versions[:len(s.Versions)-1]
+		s.command(20, v1alpha1.CommandStop).state(20, v1alpha1.UnitStopped, no)
+		s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.Conditions[0].Reason = reason
+		for _, point := range points {
+			s.record(20, devices.Write, point, 5)
+		}
+		duplicate := s.tags.DeepCopy()
+		duplicate.Name = "duplicate"
+		duplicate.Spec.Tags = duplicate.Spec.Tags[:1]
+		s.Versions = append(s.Versions,
+			history.Version{At: at(5), Object: duplicate}, history.Version{At: at(corrected), Object: duplicate, Deleted: true})
+		s.raises(21, v1alpha1.ReasonNotSafe)
+		slices.SortStableFunc(s.Versions, func(a, b history.Version) int { return a.At.Compare(b.At) })
+		return s
+	}
+	const skipped = v1alpha1.ReasonSafeValuesSkipped
+	checkScripts(t, map[string]expectation{
+		"corrected in the stop": {stopped(30, skipped, 0, 1), ""},
+		"never written":         {stopped(30, skipped, 1), ""},
+		"corrected before":      {stopped(10, skipped, 0, 1), "Complete/confirmed"},
+		"other reason":          {stopped(30, v1alpha1.ReasonSafeValuesRefused, 0, 1), "Complete/confirmed"},
+		"other output":          {stopped(30, skipped, 0), "Complete/written"},
+	})
+}

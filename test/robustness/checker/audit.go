@@ -172,8 +172,10 @@ func (a audit) selected(kind v1alpha1.RecordType, subject string, actions ...str
 func gapsNeedLosses(a audit, report finding) {
 	for _, r := range a.records {
 		gap := spanOf(r)
-		// A deleted runtime that has stopped the equipment can end a moment before the switchover.
-		if gap.To.Sub(gap.From) < recordTime && a.disturbed(pad(gap, aftermath), history.Runtime) && a.unit.wasInPhase(gap, holding) {
+		// A deleted runtime that has stopped the equipment can end a moment before the switchover. The gap begins earlier if the
+		// record of its safe values is not stored yet.
+		short := gap.To.Sub(gap.From) < gatherTime+recordTime
+		if short && a.disturbed(pad(gap, aftermath), history.Runtime) && a.unit.wasInPhase(gap, holding) {
 			continue
 		}
 		for at := latest(gap.From, a.From); r.Type == v1alpha1.RecordGap && !at.After(gap.To); at = at.Add(time.Second) {

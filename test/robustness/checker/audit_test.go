@@ -158,6 +158,20 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 }
 
 // Req: R-07
+func TestDeletedRuntimeExcusesOnlyShortGapsInHolds(t *testing.T) {
+	held := func() *script {
+		return newScript().hold(yes, 0, 1).says(50, v1alpha1.RecordStop, v1alpha1.ActionSafeValues, "")
+	}
+	moved := func(s *script) *script { return s.disturbs(49, 49.3, history.Runtime, history.Deleted) }
+	checkAudits(t, map[string]expectation{
+		"from the safe values": {moved(held()).gap(50, 51.3), ""},
+		"too long":             {moved(held()).gap(50, 52), "Recorded/gap"},
+		"not deleted":          {held().gap(50, 51.3), "Recorded/gap"},
+		"running":              {moved(newScript()).gap(50, 51.3), "Recorded/gap"},
+	})
+}
+
+// Req: R-07
 func TestAuditFindsOnlyWrongCauses(t *testing.T) {
 	// The interlock of the sensor trips at second 20, and that of the register later.
 	held := func(later, recorded float64, causes ...v1alpha1.UnitHoldCause) *script {

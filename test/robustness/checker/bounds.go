@@ -66,6 +66,8 @@ const (
 	endLimit = 30 * time.Second
 	// recordTime is how much the time of a record may differ from that of its event, in addition to the period of the tag.
 	recordTime = time.Second
+	// gatherTime is how long a runtime collects written safe values for one record. The journal is complete only up to the first of them.
+	gatherTime = time.Second
 	// deliveryTime is the time until the journal has an event, if the server and the runtime work.
 	deliveryTime = 10 * time.Second
 	// alarmTime is how long a problem must last for some Alarms.

@@ -13,7 +13,7 @@ PREFLIGHT := sh hack/preflight.sh
 absolute = "$(if $(filter-out /%,$(firstword $(1))),$$PWD/)$(1)"
 # Runs a command with the compiler settings of development builds.
 DEV := . hack/env.sh &&
-RELEASE := $(DEV) GOWORK=off go -C hack/release run .
+RELEASE := $(DEV) PATH="$$PWD/_local/release-tools/bin:$$PATH" GOWORK=off go -C hack/release run .
 
 VERSION ?=
 PLATFORMS ?=
@@ -59,11 +59,11 @@ codegen: ## Generate the clients, OpenAPI, JSON schemas, Helm chart and referenc
 	@hack/update-codegen.sh
 	@$(DEV) go run ./hack/reference
 
-format: ## Format Go, TypeScript and CSS.
+format: ## Format Go, TypeScript and CSS, and bundle the console.
 	@$(PREFLIGHT) linux
 	@hack/prerequisites.sh format
 	@hack/lint.sh fmt
-	@hack/format-web.sh
+	@hack/update-console.sh
 
 verify: ## Check formatting, imports, module versions, requirements, workflows and generated files, and run the linters.
 	@$(PREFLIGHT) linux git
@@ -118,6 +118,7 @@ images: ## Build the container images into _local/images: PLATFORMS=linux/amd64.
 	@$(RELEASE) images -version "$(VERSION)" -platforms "$(PLATFORMS)"
 	@$(if $(REGISTRY),$(RELEASE) push "$(REGISTRY)" "$$PWD/_local/images")
 
-release: ## Build a release into _local/release: VERSION=v0.1.0 PLATFORMS=linux/amd64 DEMO=false SIGN_KEY=key.pem
+release: ## Build a release into _local/release: VERSION=v0.1.0 PLATFORMS=linux/amd64 DEMO=false SIGN_KEY=cosign.key
 	@$(PREFLIGHT) git
-	@$(RELEASE) all -version "$(VERSION)" -platforms "$(PLATFORMS)" -demo=$(DEMO) -key $(call absolute,$(SIGN_KEY))
+	@hack/prerequisites.sh release
+	@$(RELEASE) all -version "$(VERSION)" -platforms "$(PLATFORMS)" -demo=$(DEMO) -key "$(SIGN_KEY)"

@@ -137,9 +137,10 @@ func TestFileArgumentsMayContainSpaces(t *testing.T) {
 	c := newCheckout(t, "work copy")
 	c.write(".git", "")
 	c.fake("git", "")
-	assert.Contains(t, c.run("make release 'SIGN_KEY=my key.pem'"), "/work copy/my key.pem\n")
-	assert.Contains(t, c.run("make release 'SIGN_KEY=/my key.pem'"), "-key /my key.pem\n")
-	assert.Contains(t, c.run("make release"), "-key \n")
+	c.write("hack/prerequisites.sh", "#!/bin/sh")
+	c.fake("go", `[ "$1" = version ] || printf '<%s>' "$@"; echo go version go1.26.6 linux/amd64`)
+	assert.Contains(t, c.run("make release 'SIGN_KEY=my cosign.key'"), "<-key><my cosign.key>")
+	assert.Contains(t, c.run("make release"), "<-key><>")
 }
 
 // Req: U-09

@@ -2,7 +2,7 @@
 # Checks the tools that tests and checks need and that are not Go modules. It downloads those from conda-forge into _local.
 # For missing Debian packages, it prints the install command. With INSTALL_PACKAGES=true or CI=true, root runs that command.
 #
-#   hack/prerequisites.sh format|codegen|verify|race|bench-long|extended|acceptance|node|talos|fresh
+#   hack/prerequisites.sh format|codegen|verify|release|race|bench-long|extended|acceptance|node|talos|fresh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -17,14 +17,20 @@ need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: the suite $1 creates 
 need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
 need_npm() { need "nodejs npm" npm --version; }
 need_protoc() { need protobuf-compiler protoc --version; }
-from_conda() { # DIRECTORY PROGRAM PACKAGE
+from_conda() { # DIRECTORY PACKAGE=VERSION...
+	local prefix=$PWD/_local/$1
+	shift
+	[ "$(cat "$prefix/packages" 2>/dev/null)" != "$*" ] || return 0
 	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
-	[ -x "_local/$1/bin/$2" ] || micromamba create --quiet --yes --prefix "$PWD/_local/$1" --override-channels --channel conda-forge "$3"
+	rm -rf "$prefix"
+	micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$@"
+	echo "$*" >"$prefix/packages"
 }
+need_release_tools() { from_conda release-tools goreleaser=2.11.2 cosign=3.0.4; }
 # Debian has neither an S3 server nor talosctl.
 need_backup_tools() {
-	from_conda seaweedfs weed seaweedfs=4.18
-	from_conda talosctl talosctl talosctl=1.12.6
+	from_conda seaweedfs seaweedfs=4.18
+	from_conda talosctl talosctl=1.12.6
 }
 
 case $1 in
@@ -35,6 +41,7 @@ verify)
 	need_protoc
 	need shellcheck shellcheck --version
 	;;
+release) need_release_tools ;;
 race) need_gcc ;;
 bench-long)
 	need_npm
@@ -42,9 +49,10 @@ bench-long)
 	;;
 extended)
 	need_root extended
+	need_release_tools
 	need_backup_tools
 	# Debian's Prometheus cannot discover pods.
-	from_conda prometheus prometheus prometheus=2.34.0
+	from_conda prometheus prometheus=2.34.0
 	need_gcc
 	need_npm
 	need g++ g++ --version
@@ -67,6 +75,7 @@ extended)
 acceptance) need_backup_tools ;;
 node)
 	need_root node
+	[ -z "${BUNDLE:-}" ] || need_release_tools
 	need_gcc
 	need iproute2 ip -V
 	need runc runc --version

@@ -66,7 +66,7 @@ extended_tests() {
 	local hostile='^(FuzzRequests|TestLimitsHoldOnEveryRoute)$'
 	mapfile -t packages < <(extended_packages "${product[@]}")
 	uncached_test "${flags[@]}" -run "$(extended_names "${product[@]}")|$hostile" "${packages[@]}" || failed=1
-	GOWORK=off go -C hack/release test -json ./... || failed=1
+	GOWORK=off go -C hack/release test -json -count=1 -exec "$repo/hack/unless-passed.sh" . || failed=1
 	mapfile -t packages < <(extended_packages ./test)
 	# The longest packages start first. Go ignores their second mention.
 	with_clusters "${flags[@]}" "$short" -run "$(extended_names ./test)" ./test/{e2e/units,demo/fieldplane-local,talos/acceptance} \
@@ -174,7 +174,9 @@ with_clusters() { GOGC=300 ETCD_UNSAFE_NO_FSYNC=true uncached_test "$@"; }
 
 build_with_newest_kubernetes() { KUBERNETES=source test/build.sh; }
 
-build_release() { GOWORK=off go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"; }
+build_release() {
+	PATH=$repo/_local/release-tools/bin:$PATH GOWORK=off go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"
+}
 
 grep_tests() { grep -r --include='*_test.go' --exclude-dir={_local,node_modules,testdata} "$@" -- */; }
 

@@ -12,7 +12,6 @@ cd "$root"
 export GOWORK=off
 module=github.com/fieldplane/fieldplane
 tools=$root/_local/tools
-boilerplate=$root/hack/boilerplate.go.txt
 versioned=(./apis/physical/v1alpha1 ./apis/talos/v1alpha1)
 types=(k8s.io/apimachinery/pkg/api/resource k8s.io/apimachinery/pkg/runtime k8s.io/apimachinery/pkg/types
 	k8s.io/apimachinery/pkg/util/intstr k8s.io/apimachinery/pkg/version time)
@@ -36,7 +35,6 @@ gogo=$(cd hack/tools && go list -m -f '{{.Dir}}' github.com/gogo/protobuf)
 ln -s "$gogo" "$tree/github.com/gogo/protobuf"
 imported=$(printf -- '-k8s.io/apimachinery/pkg/%s,' util/intstr api/resource runtime/schema runtime apis/meta/v1)
 go-to-protobuf \
-	--go-header-file "$boilerplate" \
 	--output-dir "$tree" \
 	--proto-import "$tree" \
 	--proto-import "$gogo/protobuf" \
@@ -44,9 +42,9 @@ go-to-protobuf \
 	--apimachinery-packages "${imported%,}"
 
 echo "deepcopy"
-deepcopy-gen --go-header-file "$boilerplate" --output-file zz_generated.deepcopy.go ./apis/scalar "${versioned[@]}"
+deepcopy-gen --output-file zz_generated.deepcopy.go ./apis/scalar "${versioned[@]}"
 echo "defaults"
-defaulter-gen --go-header-file "$boilerplate" --output-file zz_generated.defaults.go "${versioned[@]}"
+defaulter-gen --output-file zz_generated.defaults.go "${versioned[@]}"
 echo "validation"
 # The validations of metav1.Condition are in a package of their own, which
 # validation-gen finds only when it may write to it: give it a copy.
@@ -54,14 +52,14 @@ cp -r "$(go list -m -f '{{.Dir}}' k8s.io/apimachinery)" "$tree/apimachinery"
 chmod -R u+w "$tree/apimachinery"
 printf 'go %s\nuse "%s"\nreplace k8s.io/apimachinery => "%s"\n' \
 	"$(go list -m -f '{{.GoVersion}}')" "$root" "$tree/apimachinery" >"$tree/go.work"
-GOWORK="$tree/go.work" validation-gen --go-header-file "$boilerplate" --output-file zz_generated.validations.go \
+GOWORK="$tree/go.work" validation-gen --output-file zz_generated.validations.go \
 	--lint-rules=known-tags-only \
 	"${types[@]/#/--readonly-pkg=}" --readonly-pkg="$module/apis/scalar" \
 	k8s.io/apimachinery/pkg/apis/meta/v1/validation "${versioned[@]}"
 
 echo "openapi"
 mkdir -p generated/openapi
-openapi-gen --go-header-file "$boilerplate" \
+openapi-gen \
 	--output-dir generated/openapi --output-pkg "$module/generated/openapi" \
 	--output-file zz_generated.openapi.go --output-model-name-file zz_generated.model_name.go \
 	--report-filename generated/openapi/violations.list \
@@ -72,16 +70,16 @@ openapi-gen --go-header-file "$boilerplate" \
 go run ./hack/openapi-schema >generated/openapi/schema.json
 
 echo "clients"
-applyconfiguration-gen --go-header-file "$boilerplate" \
+applyconfiguration-gen \
 	--output-dir generated/applyconfiguration --output-pkg "$module/generated/applyconfiguration" \
 	--openapi-schema generated/openapi/schema.json "${versioned[@]}"
-client-gen --go-header-file "$boilerplate" --clientset-name versioned --input-base "$module/apis" \
+client-gen --clientset-name versioned --input-base "$module/apis" \
 	--input physical/v1alpha1 --input talos/v1alpha1 \
 	--output-dir generated/clientset --output-pkg "$module/generated/clientset" \
 	--apply-configuration-package "$module/generated/applyconfiguration" --prefers-protobuf
-lister-gen --go-header-file "$boilerplate" \
+lister-gen \
 	--output-dir generated/listers --output-pkg "$module/generated/listers" "${versioned[@]}"
-informer-gen --go-header-file "$boilerplate" \
+informer-gen \
 	--output-dir generated/informers --output-pkg "$module/generated/informers" \
 	--versioned-clientset-package "$module/generated/clientset/versioned" \
 	--listers-package "$module/generated/listers" --single-directory "${versioned[@]}"

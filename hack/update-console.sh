@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Generates the TypeScript types of `kubectl fieldplane console` from its Go types, and bundles the page into the directory that the plugin
-# embeds. With --check, it changes nothing, and fails if these files are out of date.
+# Formats the TypeScript, JavaScript and CSS, generates the console's TypeScript types from its Go types, and bundles the page into the
+# directory that the plugin embeds. With --check, it changes nothing, and fails if a file is out of date.
 #
 #   hack/update-console.sh [--check]
 set -euo pipefail
@@ -24,7 +24,8 @@ update() {
 rm -rf "$output"
 mkdir -p "$tools"
 GOWORK=off go -C hack/tools build -o "$tools/" github.com/evanw/esbuild/cmd/esbuild github.com/gzuidhof/tygo
-hack/web-packages.sh
+npm ci --prefix pkg/console/web --prefer-offline --ignore-scripts --no-audit --no-fund >/dev/null
+pkg/console/web/node_modules/.bin/prettier "${mode:---write}" --log-level=warn pkg/console/web/src 'test/**/*.{js,mjs}'
 
 "$tools/tygo" generate --config pkg/console/web/tygo.yaml
 cd pkg/console/web

@@ -30,16 +30,15 @@ compare() {
 	' <<<"$shared" >&2
 }
 
-root=${VERIFY_MODULES_ROOT:-go.mod}
 bad=0
-compare "$root" test/go.mod '' || bad=1
-compare "$root" hack/release/go.mod '' || bad=1
-compare "$root" hack/tools/go.mod 'k8s\.io/' || bad=1
-compare "$root" test/talos/programs/go.mod 'github\.com/siderolabs/talos/' || bad=1
+compare go.mod test/go.mod '' || bad=1
+compare go.mod hack/release/go.mod '' || bad=1
+compare go.mod hack/tools/go.mod 'k8s\.io/' || bad=1
+compare go.mod test/talos/programs/go.mod 'github\.com/siderolabs/talos/' || bad=1
 
 go_versions() { grep -E '^(go|toolchain) ' "$1"; }
-if [ "$(go_versions go.work)" != "$(go_versions "$root")" ]; then
-	echo "verify-modules: the go and toolchain lines of go.work and $root differ. Make them equal." >&2
+if [ "$(go_versions go.work)" != "$(go_versions go.mod)" ]; then
+	echo "verify-modules: the go and toolchain lines of go.work and go.mod differ. Make them equal." >&2
 	bad=1
 fi
 # Releases and go get do not use the workspace, which can hide a missing requirement or checksum.

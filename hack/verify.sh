@@ -9,14 +9,6 @@ hack/prerequisites.sh verify
 step() { printf 'verify: %s\n' "$1"; }
 sources() { git ls-files --cached --others --exclude-standard "$@" | grep -vxFf <(git ls-files --deleted); }
 
-step format
-unformatted=$(sources '*.go' | xargs -r gofmt -l)
-if [ -n "$unformatted" ]; then
-	printf 'verify: run make format for:\n%s\n' "$unformatted" >&2
-	exit 1
-fi
-hack/format-web.sh --check || { echo "verify: run hack/format-web.sh" >&2; exit 1; }
-
 step "shell scripts"
 sources '*.sh' .ci/run | xargs shellcheck --external-sources
 
@@ -29,7 +21,7 @@ go run ./hack/verify-imports
 step requirements
 go run ./hack/requirements -check
 
-step "types and page of the console"
+step "console format, types and bundle"
 hack/update-console.sh --check || { echo "verify: run hack/update-console.sh" >&2; exit 1; }
 
 step workflows

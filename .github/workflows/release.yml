@@ -19,9 +19,10 @@ jobs:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
       - run: make verify test test-extended test-node nightly ALL_CASES=1 KUBERNETES=source SUITES="race fuzz vulnerabilities"
-      - run: printenv KEY | make release VERSION="$TAG" SIGN_KEY=/dev/stdin
+      - run: make release VERSION="$TAG" SIGN_KEY=env://COSIGN_PRIVATE_KEY
         env:
-          KEY: ${{ secrets.SIGN_KEY }}
+          COSIGN_PRIVATE_KEY: ${{ secrets.COSIGN_PRIVATE_KEY }}
+          COSIGN_PASSWORD: ${{ secrets.COSIGN_PASSWORD }}
       - run: make test-node BUNDLE="_local/release/$TAG/fieldplane_${TAG}_bundle.tar"
       - uses: actions/upload-artifact@v4
         with:
@@ -45,6 +46,10 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: hack/publish.sh "$TAG"
+      - name: Push the images, their signatures and the chart
+        run: |
+          tar -xf "_local/release/$TAG/fieldplane_${TAG}_bundle.tar"
+          "fieldplane-$TAG/install.sh" --registry registry.invalid/fieldplane --images-only
+      - run: gh release create "$TAG" --draft --verify-tag --generate-notes "_local/release/$TAG"/*
         env:
           GH_TOKEN: ${{ github.token }}

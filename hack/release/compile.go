@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"os/exec"
@@ -26,16 +27,16 @@ func imageBinaries() []string { return []string{server, probe, runtime, plugin, 
 
 // binary is an executable and the files that ship with it.
 type binary struct {
-	program  string
-	platform platform
+	platform
+	program string
 	// path is the file of the binary.
 	path string
 	// license is fieldplane's own. licenses are those of the modules in the binary. sbom is a CycloneDX document.
 	license, licenses, sbom []byte
 }
 
-// documents returns the files in a directory that must be shipped with a binary.
-func (b binary) documents(dir string) []file {
+// notices returns the licenses and the SBOM of a binary, as files in a directory.
+func (b binary) notices(dir string) []file {
 	return []file{
 		{dir + "LICENSE", 0o644, b.license},
 		{dir + "licenses.txt", 0o644, b.licenses},
@@ -43,66 +44,64 @@ func (b binary) documents(dir string) []file {
 	}
 }
 
-// compile builds binaries for a platform. packages are paths in a module of the repository. The result depends only on the source, the
-// version and the version of Go: it has no paths of this machine, and needs no C library.
-func compile(ctx context.Context, s source, module string, p platform, packages ...string) ([]binary, error) {
-	out := filepath.Join(s.root, "_local", "programs", p.os+"-"+p.arch)
-	if err := os.MkdirAll(out, 0o755); err != nil {
-		return nil, err
-	}
-	kubernetesVersion, err := read(s.root, "test/framework/localcluster/version.ldflags")
+// describe reads the licenses and the SBOM of an executable file. dir is a Go module that requires all of its dependencies.
+func describe(ctx context.Context, s source, dir, path string) (binary, error) {
+	info, err := buildinfo.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return binary{}, err
 	}
-	args := []string{
-		out + "/",
-		"-ldflags=-s -w -X " + repository + "/pkg/version.Version=" + strings.TrimPrefix(s.version, "v"),
-		"-ldflags=" + repository + "/test/framework/localcluster/...=-s -w " + string(kubernetesVersion),
+	modules, err := modulesOf(ctx, dir, info)
+	if err != nil {
+		return binary{}, err
 	}
-	var names []string
-	for _, path := range packages {
-		args = append(args, repository+"/"+path)
-		names = append(names, filepath.Base(path))
+	b := binary{program: filepath.Base(info.Path), path: path}
+	b.licenses = licenseList(b.program, modules)
+	if b.license, err = read(s.root, "LICENSE"); err != nil {
+		return binary{}, err
 	}
-	fmt.Printf("Building for %s: %s\n", p, strings.Join(names, ", "))
-	command := exec.CommandContext(ctx, filepath.Join(s.root, "hack", "build.sh"), args...)
-	command.Dir = filepath.Join(s.root, module)
-	command.Stdout = os.Stdout
-	command.Stderr = os.Stderr
-	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch)
+	b.sbom, err = sbom(s, strings.TrimPrefix(info.Path, repository+"/"), modules)
+	return b, err
+}
+
+// goEnvironment returns the environment of go build. A release binary depends only on the source, the version and the Go version: it
+// contains no local paths, and needs no C library.
+func (s source) goEnvironment() []string {
+	env := append(os.Environ(), "CGO_ENABLED=0")
 	if s.development {
 		// Reuse the packages that make build has compiled in the workspace.
-		command.Env = append(command.Env, "GOWORK=auto")
-	} else {
-		// The linker drops debug information anyway. Leaving it out, and collecting less garbage, only makes the build faster.
-		command.Env = append(command.Env, "GOWORK=off", "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=", "GOGC=400",
-			"GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false")
+		return append(env, "GOWORK=auto")
 	}
 	if s.toolchain != "" {
-		command.Env = append(command.Env, "GOTOOLCHAIN="+s.toolchain)
+		env = append(env, "GOTOOLCHAIN="+s.toolchain)
 	}
+	// The linker drops debug information anyway. Leaving it out, and collecting less garbage, only makes the build faster.
+	return append(env, "GOWORK=off", "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=", "GOGC=400",
+		"GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false")
+}
+
+// compile builds the image binaries for a platform. It does not use GoReleaser, because make images needs only Go.
+func compile(ctx context.Context, s source, p platform) ([]binary, error) {
+	out := filepath.Join(s.root, "_local", "programs", p.os+"-"+p.arch)
+	args := []string{out + "/", "-ldflags=-s -w -X " + repository + "/pkg/version.Version=" + strings.TrimPrefix(s.version, "v")}
+	for _, program := range imageBinaries() {
+		args = append(args, "./cmd/"+program)
+	}
+	fmt.Printf("Building for %s: %s\n", p, strings.Join(imageBinaries(), ", "))
+	command := exec.CommandContext(ctx, filepath.Join(s.root, "hack", "build.sh"), args...)
+	command.Dir = s.root
+	command.Stdout = os.Stdout
+	command.Stderr = os.Stderr
+	command.Env = append(s.goEnvironment(), "GOOS="+p.os, "GOARCH="+p.arch)
 	if err := command.Run(); err != nil {
 		return nil, err
 	}
-	license, err := read(s.root, "LICENSE")
-	if err != nil {
-		return nil, err
-	}
 	var built []binary
-	for _, path := range packages {
-		b := binary{program: filepath.Base(path), platform: p, license: license}
-		b.path = filepath.Join(out, b.program)
-		if p.os == "windows" {
-			b.path += ".exe"
-		}
-		modules, err := modulesOf(ctx, command.Dir, b.path)
+	for _, program := range imageBinaries() {
+		b, err := describe(ctx, s, s.root, filepath.Join(out, program))
 		if err != nil {
 			return nil, err
 		}
-		b.licenses = licenseList(b.program, modules)
-		if b.sbom, err = sbom(s, path, modules); err != nil {
-			return nil, err
-		}
+		b.platform = p
 		built = append(built, b)
 	}
 	return built, nil

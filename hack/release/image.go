@@ -32,8 +32,8 @@ var descriptions = map[string]string{
 func newImage(s source, b binary) (v1.Image, error) {
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	image, err := mutate.ConfigFile(image, &v1.ConfigFile{
-		OS:           b.platform.os,
-		Architecture: b.platform.arch,
+		OS:           b.os,
+		Architecture: b.arch,
 		Created:      v1.Time{Time: s.time},
 		Config: v1.Config{
 			User:       "65532:65532",
@@ -57,7 +57,7 @@ func newImage(s source, b binary) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	return addLayer(image, s.time, b.program, append(b.documents("usr/share/doc/"+b.program+"/"), file{
+	return addLayer(image, s.time, b.program, append(b.notices("usr/share/doc/"+b.program+"/"), file{
 		"usr/bin/" + b.program, 0o755, program,
 	})...)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -11,17 +12,13 @@ import (
 // digests are the image digests, by binary.
 type digests map[string]v1.Hash
 
-// writeImages builds the binaries and writes their images to an OCI layout.
-func writeImages(ctx context.Context, s source, path string, platforms []platform) (digests, []binary, error) {
-	var packages []string
-	for _, program := range imageBinaries() {
-		packages = append(packages, "cmd/"+program)
-	}
+// writeImages builds the binaries and writes their images to the OCI layout _local/images.
+func writeImages(ctx context.Context, s source, platforms []platform) (digests, []binary, error) {
 	var binaries []binary
 	images := map[string][]v1.Image{}
 	sizes := map[string]string{}
 	for _, platform := range platforms {
-		built, err := compile(ctx, s, ".", platform, packages...)
+		built, err := compile(ctx, s, platform)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -43,7 +40,7 @@ func writeImages(ctx context.Context, s source, path string, platforms []platfor
 			sizes[b.program] += fmt.Sprintf("  %s %.1f MB", platform, float64(size)/1e6)
 		}
 	}
-	l, err := newLayout(path)
+	l, err := newLayout(filepath.Join(s.root, "_local", "images"))
 	if err != nil {
 		return nil, nil, err
 	}

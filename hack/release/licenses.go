@@ -55,11 +55,7 @@ func identifyLicenses(text string) []string {
 
 // modulesOf returns the modules in a binary, without fieldplane itself. It fails if the license of one is unknown. dir is the directory of
 // the binary's module.
-func modulesOf(ctx context.Context, dir, path string) ([]module, error) {
-	info, err := buildinfo.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
+func modulesOf(ctx context.Context, dir string, info *buildinfo.BuildInfo) ([]module, error) {
 	goroot, err := output(ctx, dir, "go", "env", "GOROOT")
 	if err != nil {
 		return nil, err

@@ -1,15 +1,15 @@
-// Command release builds what users install: container images, and the files of a release. It needs no Docker. Two builds of one commit
-// with one version of Go are equal, bit for bit.
+// Command release builds the container images, and the manifests and the Helm chart that contain their digests. That needs only Go.
+// For a release, it then runs GoReleaser and cosign. Two unsigned builds of one commit with one Go version are equal, bit for bit.
 //
-//	release images [-version v0.2.0] [-platforms LIST]          write the images to _local/images
-//	release demo [-version v0.2.0] [-platforms LIST]            write the demo archives to _local
-//	release all -version v0.2.0 [-platforms LIST] [-key FILE]   write a release to _local/release/v0.2.0
-//	release push REGISTRY LAYOUT...                             copy the images of OCI layouts to a registry
+//	release images [-version v0.2.0] [-platforms LIST]         write the images to _local/images
+//	release demo [-version v0.2.0] [-platforms LIST]           write the demo archives to _local/stage/release
+//	release all -version v0.2.0 [-platforms LIST] [-key KEY]   write a release to _local/release/v0.2.0
+//	release notices [-version v0.2.0] BINARY DIRECTORY         write a binary's licenses and SBOM to a directory in the checkout
+//	release push REGISTRY LAYOUT...                            copy the images of OCI layouts to a registry
 package main
 
 import (
 	"context"
-	"crypto"
 	"errors"
 	"flag"
 	"fmt"
@@ -20,6 +20,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
+
+const usage = "the commands are images, demo, all, notices and push"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -32,14 +34,14 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("the commands are images, demo, all and push")
+		return errors.New(usage)
 	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	version := flags.String("version", "", "`version` of the binaries, such as v0.2.0. Default: the one in pkg/version")
 	platformList := flags.String("platforms", "", "`list` of platforms. Default: "+allPlatforms)
 	development := flags.Bool("development", false, "compile images or demo archives with the settings in GOFLAGS, for tests")
 	withDemos := flags.Bool("demo", true, "add the demo archives to a release: true or false. They take half of the time")
-	keyFile := flags.String("key", "", "`file` with the private key that signs a release: ECDSA or RSA, in PEM, without password")
+	key := flags.String("key", "", "cosign `key` that signs a release: a file, env://VARIABLE or a KMS URI")
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
 	}
@@ -64,28 +66,32 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	switch args[0] {
-	case "demo":
-		s.development = *development
-		return writeDemos(ctx, s, onlyLinux(platforms))
 	case "images":
 		s.development = *development
-		_, _, err := writeImages(ctx, s, filepath.Join(root, "_local", "images"), onlyLinux(platforms))
+		_, _, err := writeImages(ctx, s, onlyLinux(platforms))
 		return err
+	case "demo":
+		s.development = *development
+		if err := clearStage(s); err != nil {
+			return err
+		}
+		return goreleaser(ctx, s, demoConfig, "", platforms)
+	case "notices":
+		b, err := describe(ctx, s, ".", flags.Arg(0))
+		if err != nil {
+			return err
+		}
+		return writeFiles(filepath.Join(root, flags.Arg(1)), b.notices("")...)
 	case "all":
 		if *version == "" {
 			return errors.New("the version is missing: make release VERSION=v0.2.0")
 		}
-		var key crypto.Signer
-		if *keyFile == "" {
-			fmt.Println("The release will not be signed. To sign it, set SIGN_KEY to the file of a private key.")
-		} else if key, err = readKey(*keyFile); err != nil {
+		out := filepath.Join(root, "_local", "release", s.version)
+		if err := writeRelease(ctx, s, *key, platforms, *withDemos, out); err != nil {
 			return err
 		}
-		out, err := writeRelease(ctx, s, key, platforms, *withDemos)
-		if err == nil {
-			fmt.Println("The release is in", out)
-		}
-		return err
+		fmt.Println("The release is in", out)
+		return nil
 	}
-	return fmt.Errorf("unknown command %q: the commands are images, demo, all and push", args[0])
+	return fmt.Errorf("unknown command %q: %s", args[0], usage)
 }

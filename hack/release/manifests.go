@@ -88,12 +88,3 @@ func profilesManifest(s source) ([]byte, error) {
 	}
 	return bytes.Join(profiles, []byte("---\n")), nil
 }
-
-// directoryArchive returns a directory of artifacts as an archive.
-func directoryArchive(s source, directory string) ([]byte, error) {
-	files, err := readDirectory(os.DirFS(filepath.Join(s.root, "artifacts")), directory, "")
-	if err != nil {
-		return nil, err
-	}
-	return compressedTar(files, s.time)
-}

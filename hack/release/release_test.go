@@ -5,23 +5,19 @@ import (
 	"archive/zip"
 	"bytes"
 	"compress/gzip"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/sha256"
-	"crypto/x509"
-	"encoding/base64"
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"log"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	goruntime "runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/CycloneDX/cyclonedx-go"
@@ -36,7 +32,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// asRelease makes the test binary act as the release tool that a bundle contains.
+// asRelease makes the test binary act as the release command, for GoReleaser's hooks and the bundle.
 const asRelease = "FIELDPLANE_TEST_RELEASE"
 
 func TestMain(m *testing.M) {
@@ -44,20 +40,35 @@ func TestMain(m *testing.M) {
 		main()
 		os.Exit(0)
 	}
+	tools, _ := filepath.Abs("../../_local/release-tools/bin")
+	os.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	os.Setenv(asRelease, "1")
+	os.Setenv("COSIGN_PASSWORD", "secret")
 	os.Exit(m.Run())
+}
+
+// shell runs a script in a directory, and returns its output.
+func shell(t *testing.T, dir, script string) string {
+	t.Helper()
+	text, err := output(t.Context(), dir, "sh", "-ec", script)
+	require.NoError(t, err)
+	return text
 }
 
 // newRepository returns a copy of the repository's manifests and scripts with tiny binaries, as one commit.
 func newRepository(t *testing.T) source {
 	t.Helper()
-	root := t.TempDir()
+	root := filepath.Join(t.TempDir(), "Zoë's R&D (1)")
 	write := func(path, content string) {
 		t.Helper()
 		path = filepath.Join(root, path)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o755))
 	}
-	for _, path := range []string{"LICENSE", "hack/build.sh", "pkg/version/version.go", "test/framework/localcluster/version.ldflags"} {
+	for _, path := range []string{
+		"LICENSE", "hack/build.sh", "pkg/version/version.go", "test/framework/localcluster/version.ldflags", releaseConfig, demoConfig,
+		"hack/release/install.sh", "hack/release/kubectl_complete-fieldplane", "hack/release/kubectl_complete-fieldplane.cmd",
+	} {
 		data, err := read("../..", path)
 		require.NoError(t, err)
 		write(path, string(data))
@@ -99,23 +110,24 @@ func newRepository(t *testing.T) source {
 
 // Req: I-01, I-02
 func TestRelease(t *testing.T) {
-	ecKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(t, err)
-	der, err := x509.MarshalPKCS8PrivateKey(ecKey)
-	require.NoError(t, err)
-	keyFile := filepath.Join(t.TempDir(), "key.pem")
-	require.NoError(t, os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600))
-	key, err := readKey(keyFile)
-	require.NoError(t, err)
+	// Neither the build nor the verification may contact a transparency log or a public registry.
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		t.Errorf("a tool connects to %s", r.Host)
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer proxy.Close()
+	t.Setenv("HTTPS_PROXY", proxy.URL)
+
 	host := platform{"linux", goruntime.GOARCH}
-	build := func(s source) string {
+	build := func(s source, key string) string {
 		t.Helper()
-		out, err := writeRelease(t.Context(), s, key, []platform{host, {"windows", "amd64"}}, true)
-		require.NoError(t, err)
+		out := filepath.Join(s.root, "_local", "release", s.version)
+		require.NoError(t, writeRelease(t.Context(), s, key, []platform{host, {"windows", "amd64"}}, true, out))
 		return out
 	}
 	s := newRepository(t)
-	out := build(s)
+	shell(t, s.root, "cosign generate-key-pair --output-key-prefix 'my key'")
+	out := build(s, "my key.key")
 	contents := func(elements ...string) []byte {
 		t.Helper()
 		data, err := read(append([]string{out}, elements...)...)
@@ -123,34 +135,26 @@ func TestRelease(t *testing.T) {
 		return data
 	}
 
-	t.Run("two builds are equal", func(t *testing.T) {
-		other := build(newRepository(t))
-		for _, name := range []string{"SHA256SUMS", "SHA256SUMS.sig"} {
-			second, err := read(other, name)
-			require.NoError(t, err)
-			first := contents(name)
-			assert.True(t, bytes.Equal(first, second), "%s differs:\n%s\n%s", name, first, second)
-		}
+	t.Run("two unsigned builds are equal", func(t *testing.T) {
+		first := shell(t, build(newRepository(t), ""), "sha256sum *")
+		defer syscall.Umask(syscall.Umask(0o077))
+		t.Setenv("TZ", "Asia/Tokyo")
+		assert.Equal(t, first, shell(t, build(newRepository(t), ""), "sha256sum *"))
 	})
 
-	t.Run("standard tools accept checksums and signature", func(t *testing.T) {
-		for _, command := range []string{
-			"sha256sum --check --strict SHA256SUMS",
-			"openssl dgst -sha256 -verify release-key.pub -signature SHA256SUMS.sig SHA256SUMS",
-		} {
-			tool := exec.Command("sh", "-c", command)
-			tool.Dir = out
-			text, err := tool.CombinedOutput()
-			assert.NoError(t, err, "%s: %s", command, text)
+	t.Run("the signature covers all assets", func(t *testing.T) {
+		const verify = "cosign verify-blob --key cosign.pub --insecure-ignore-tlog --bundle SHA256SUMS.sigstore.json "
+		shell(t, out, verify+"SHA256SUMS; ! "+verify+"install.yaml")
+		shell(t, out, "cmp cosign.pub '../../../my key.pub'")
+		assert.ElementsMatch(t, strings.Fields(shell(t, out, "ls | grep -v -e ^SHA256SUMS -e ^krew.yaml")),
+			strings.Fields(shell(t, out, "sha256sum --check --strict SHA256SUMS | sed 's/: OK$//'")))
+	})
+
+	t.Run("each binary has an SBOM", func(t *testing.T) {
+		for _, program := range imageBinaries() {
+			assert.Contains(t, string(contents(program+"_v0.2.0_linux_"+host.arch+".cdx.json")), "#cmd/"+program)
 		}
-		files, err := os.ReadDir(out)
-		require.NoError(t, err)
-		for _, file := range files {
-			name := file.Name()
-			if !strings.Contains(string(contents("SHA256SUMS")), "  "+name+"\n") && !strings.HasPrefix(name, "SHA256SUMS") {
-				assert.Equal(t, "release-key.pub", name)
-			}
-		}
+		assert.Contains(t, string(contents(plugin+"_v0.2.0_windows_amd64.cdx.json")), "#cmd/"+plugin)
 	})
 
 	t.Run("plugin archives fit the krew manifest", func(t *testing.T) {
@@ -162,7 +166,7 @@ func TestRelease(t *testing.T) {
 		require.NoError(t, yaml.Unmarshal(contents("krew.yaml"), &manifest))
 		require.Len(t, manifest.Spec.Platforms, 2)
 		for _, p := range manifest.Spec.Platforms {
-			archive := contents(strings.TrimPrefix(p.URI, releaseURL+"v0.2.0/"))
+			archive := contents(strings.TrimPrefix(p.URI, "https://"+repository+"/releases/download/v0.2.0/"))
 			assert.Equal(t, p.SHA256, fmt.Sprintf("%x", sha256.Sum256(archive)), p.URI)
 			files := unpack(t, archive)
 			for _, name := range []string{p.Bin, "LICENSE", "licenses.txt", plugin + ".cdx.json"} {
@@ -223,28 +227,21 @@ func TestRelease(t *testing.T) {
 	})
 
 	t.Run("the demo archive has programs that run", func(t *testing.T) {
-		archive := filepath.Join(out, "fieldplane-demo_linux_"+host.arch+".tar.gz")
-		shell := exec.Command("sh", "-ec",
-			`tar -xf "$0"; cd fieldplane-demo; ./fieldplane-local; _local/bin/kube-scheduler; _local/bin/io-probe`, archive)
-		shell.Dir = t.TempDir()
-		text, err := shell.CombinedOutput()
-		require.NoError(t, err)
-		assert.Equal(t, "0.2.0\n", string(text))
+		assert.Equal(t, "0.2.0", shell(t, t.TempDir(), fmt.Sprintf(`tar -xf %q; cd fieldplane-demo; test -s licenses/etcd/licenses.txt
+			./fieldplane-local; _local/bin/kube-scheduler; _local/bin/io-probe 2>&1`, out+"/fieldplane-demo_linux_"+host.arch+".tar.gz")))
 	})
 
 	t.Run("the bundle installs", func(t *testing.T) {
-		checkBundle(t, contents("fieldplane_v0.2.0_bundle.tar"), images, &ecKey.PublicKey)
+		checkBundle(t, out, images)
 	})
 }
 
 func TestReleaseWithoutDemoCompilesNoKubernetes(t *testing.T) {
 	s := newRepository(t)
+	shell(t, s.root, "touch test/framework/localcluster/controlplane/invalid.go")
 	t.Chdir(s.root)
 	require.NoError(t, run(t.Context(), []string{"all", "-version=v0.2.0", "-platforms=linux/" + goruntime.GOARCH, "-demo=false"}))
 	assert.FileExists(t, "_local/release/v0.2.0/fieldplane_v0.2.0_bundle.tar")
-	programs := "_local/programs/linux-" + goruntime.GOARCH
-	assert.FileExists(t, filepath.Join(programs, server))
-	assert.NoFileExists(t, filepath.Join(programs, "controlplane"))
 }
 
 func TestReleaseNeedsCommit(t *testing.T) {
@@ -252,47 +249,22 @@ func TestReleaseNeedsCommit(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(s.root, "LICENSE"), nil, 0o600))
 	s, err := readSource(t.Context(), s.root, "v0.2.0")
 	require.NoError(t, err)
-	_, err = writeRelease(t.Context(), s, nil, nil, true)
+	err = writeRelease(t.Context(), s, "", nil, true, t.TempDir())
 	assert.ErrorContains(t, err, "Commit them first", "a release of files that are not committed")
+	shell(t, s.root, "git checkout LICENSE; touch artifacts/monitoring/secret.yaml")
+	assert.ErrorContains(t, writeRelease(t.Context(), s, "", nil, true, t.TempDir()), "secret.yaml")
 	_, err = readSource(t.Context(), s.root, "0.2")
 	assert.ErrorContains(t, err, "such as v0.2.0", "the version 0.2")
 }
 
-func TestKeys(t *testing.T) {
-	for command, problem := range map[string]string{
-		"openssl ecparam -name prime256v1 -genkey":                           "",
-		"openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:2048":       "",
-		"openssl genpkey -algorithm ed25519":                                 "must be an ECDSA or RSA key",
-		"openssl genpkey -algorithm ed25519 -aes256 -pass pass:secret":       "without password",
-		"openssl ecparam -name prime256v1 -genkey | openssl ec -pubout 2>&1": "must be a private key",
-	} {
-		dir := t.TempDir()
-		run := func(command string) {
-			t.Helper()
-			shell := exec.Command("sh", "-c", command)
-			shell.Dir = dir
-			out, err := shell.CombinedOutput()
-			require.NoError(t, err, "%s: %s", command, out)
-		}
-		run(command + " >key.pem")
-		key, err := readKey(filepath.Join(dir, "key.pem"))
-		if problem != "" {
-			assert.ErrorContains(t, err, problem, command)
-			continue
-		}
-		if err != nil {
-			t.Errorf("%s: %v", command, err)
-			continue
-		}
-		signature, err := sign(key, []byte("text"))
-		require.NoError(t, err)
-		public, err := publicKey(key)
-		require.NoError(t, err)
-		for name, data := range map[string][]byte{"data": []byte("text"), "data.sig": signature, "key.pub": public} {
-			require.NoError(t, os.WriteFile(filepath.Join(dir, name), data, 0o600))
-		}
-		run("openssl dgst -sha256 -verify key.pub -signature data.sig data")
+func TestBadKeysAreRefusedBeforeTheBuild(t *testing.T) {
+	s := newRepository(t)
+	shell(t, s.root, "COSIGN_PASSWORD=other cosign generate-key-pair")
+	for _, key := range []string{"cosign.key", "cosign.pub", "missing.key", "env://UNSET"} {
+		err := writeRelease(t.Context(), s, key, []platform{{"linux", goruntime.GOARCH}}, false, t.TempDir())
+		assert.ErrorContains(t, err, "SIGN_KEY must be", key)
 	}
+	assert.NoDirExists(t, filepath.Join(s.root, "_local/programs"))
 }
 
 // digestOf returns the digest of a binary's image.
@@ -345,16 +317,12 @@ func checkImages(t *testing.T, images v1.ImageIndex) {
 }
 
 // checkBundle runs install.sh with a registry, and with containerd. kubectl and ctr record what they get, and report a suitable cluster.
-func checkBundle(t *testing.T, archive []byte, images v1.ImageIndex, key *ecdsa.PublicKey) {
+func checkBundle(t *testing.T, release string, images v1.ImageIndex) {
 	dir := t.TempDir()
-	for path, data := range untar(t, io.NopCloser(bytes.NewReader(archive))) {
-		path = filepath.Join(dir, path)
-		if strings.HasSuffix(path, "/"+goruntime.GOARCH+"/release") {
-			data = []byte("#!/bin/sh\n" + asRelease + "=1 exec " + os.Args[0] + ` "$@"` + "\n")
-		}
-		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-		require.NoError(t, os.WriteFile(path, data, 0o755))
-	}
+	shell(t, release, fmt.Sprintf(`tar -xf fieldplane_v0.2.0_bundle.tar -C %[1]q
+		for file in install*.yaml *.tgz *.zip kubectl-*.tar.gz schemas.* monitoring.*; do cmp $file %[1]q/fieldplane-v0.2.0/$file; done
+		cd %[1]q/fieldplane-v0.2.0; test -x install.sh; test -s machine-images.txt
+		cd release/%s; test -s licenses.txt; ./release; ln -sf %q release`, dir, goruntime.GOARCH, os.Args[0]))
 	for _, tool := range []string{"kubectl", "ctr"} {
 		script := "#!/bin/sh\ncase \"$*\" in *' -') cat >" + dir + "/" + tool +
 			" ;; *'get pvc'*) echo Bound ;; 'get --raw'*) echo validatingadmissionpolicies ;; esac\n"
@@ -390,13 +358,10 @@ func checkBundle(t *testing.T, archive []byte, images v1.ImageIndex, key *ecdsa.
 	}
 	assert.Equal(t, digest, pull("io-probe:v0.2.0").Digest.String())
 
-	// cosign verifies the payload, and that it names the image.
-	signature, payload := onlyLayer(t, pull("io-probe:"+strings.Replace(digest, ":", "-", 1)+".sig"))
-	der, err := base64.StdEncoding.DecodeString(signature.Annotations["dev.cosignproject.cosign/signature"])
-	require.NoError(t, err)
-	sum := sha256.Sum256(payload)
-	assert.True(t, ecdsa.VerifyASN1(key, sum[:], der))
-	assert.Contains(t, string(payload), digest)
+	for _, program := range imageBinaries() {
+		verified := shell(t, release, "cosign verify --key cosign.pub --insecure-ignore-tlog "+to+"/"+program+":v0.2.0")
+		assert.Contains(t, verified, digestOf(t, images, program))
+	}
 
 	chart, content := onlyLayer(t, pull("charts/fieldplane:0.2.0"))
 	assert.EqualValues(t, "application/vnd.cncf.helm.chart.content.v1.tar+gzip", chart.MediaType)

@@ -131,9 +131,11 @@ func runSteps(t *testing.T, steps []step) {
 // unpack checks the files of a release, and unpacks its bundle and the kubectl plugin in it.
 func unpack(t *testing.T, file, directory string) {
 	release := "env --chdir=" + filepath.Dir(file) + " "
-	// A release that was built without SIGN_KEY has no key. hack/publish.sh refuses it.
-	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "release-key.pub")); err == nil {
-		run(t, release+"openssl dgst -sha256 -verify release-key.pub -signature SHA256SUMS.sig SHA256SUMS")
+	// A release that was built without SIGN_KEY has no key.
+	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "cosign.pub")); err == nil {
+		cosign, err := filepath.Abs("../../_local/release-tools/bin/cosign")
+		require.NoError(t, err)
+		run(t, release+cosign+" verify-blob --key cosign.pub --insecure-ignore-tlog --bundle SHA256SUMS.sigstore.json SHA256SUMS")
 	}
 	run(t, release+"sha256sum --check --ignore-missing SHA256SUMS")
 	run(t, "tar -xf "+file+" -C "+directory)

@@ -68,7 +68,7 @@ func TestEnumValuesOfAllReleasesStayValid(t *testing.T) {
 func TestEveryReleaseAndKindHasSamples(t *testing.T) {
 	changelog := string(readFile(t, "../../../CHANGELOG.md"))
 	for _, heading := range regexp.MustCompile(`(?m)^## \[?v?(\d[\w.-]+)`).FindAllStringSubmatch(changelog, -1) {
-		assert.DirExists(t, filepath.Join(releasesDir, "v"+heading[1]), "run hack/keep-samples.sh v%s", heading[1])
+		assert.DirExists(t, filepath.Join(releasesDir, "v"+heading[1]), "see %s/README.md", releasesDir)
 	}
 	_, unreleased, _ := strings.Cut(changelog, "\n## Unreleased")
 	unreleased, _, _ = strings.Cut(unreleased, "\n## ")

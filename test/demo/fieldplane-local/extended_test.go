@@ -48,7 +48,7 @@ func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {
 
 // Req: I-02
 func TestQuickstartWorksInDemoArchive(t *testing.T) {
-	archive := filepath.Join(repo, "_local", "fieldplane-demo_linux_"+runtime.GOARCH+".tar.gz")
+	archive := filepath.Join(repo, "_local/stage/release", "fieldplane-demo_linux_"+runtime.GOARCH+".tar")
 	_, err := os.Stat(archive)
 	require.NoError(t, err, "make test-extended builds the demo archive")
 	dir := shortTempDir(t)

@@ -1,0 +1,1 @@
+@kubectl fieldplane __complete %*

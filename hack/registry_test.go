@@ -17,7 +17,7 @@ import (
 func TestNoDefaultNamesAThirdPartyRegistry(t *testing.T) {
 	const ours = "registry.invalid/fieldplane"
 	allowed := []string{ours, "registry.example.com/fieldplane", "github.com/fieldplane"}
-	registry := regexp.MustCompile(`[a-z][\w-]*(\.[a-z]+)+/fieldplane\b`)
+	registry := regexp.MustCompile(regexp.QuoteMeta(ours) + `|[a-z][\w-]*(\.[a-z]+)+/fieldplane\b`)
 	for _, dir := range []string{"../artifacts", "../cmd", "../docs", "../pkg/cli/machines", "release"} {
 		var seen []string
 		require.NoError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {

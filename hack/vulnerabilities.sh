@@ -1,8 +1,6 @@
 #!/usr/bin/env bash
 # Lists the known vulnerabilities that the release binaries can reach, and fails if there is one. Releases are built with the
 # toolchain of go.mod, so this uses the same. The database is a Go module: the check works wherever modules can be downloaded.
-#
-#   hack/vulnerabilities.sh [PACKAGE...]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 vulncheck=golang.org/x/vuln/cmd/govulncheck@v1.11.0
@@ -18,4 +16,4 @@ if [ ! -d "$database" ]; then
 	go run "golang.org/x/vulndb/cmd/indexdb@$version" -vulns "$(field Dir)/data/osv" -out "$database"
 fi
 echo "Checking with $(go env GOVERSION) and the database $version"
-go run "$vulncheck" -db "file://$PWD/$database" "${@:-./cmd/...}"
+go run "$vulncheck" -db "file://$PWD/$database" ./cmd/...

@@ -36,7 +36,6 @@ jobs:
       contents: write
       packages: write
     steps:
-      - uses: actions/checkout@v5
       - uses: actions/download-artifact@v5
         with:
           name: release
@@ -52,4 +51,5 @@ jobs:
           "fieldplane-$TAG/install.sh" --registry registry.invalid/fieldplane --images-only
       - run: gh release create "$TAG" --draft --verify-tag --generate-notes "_local/release/$TAG"/*
         env:
+          GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

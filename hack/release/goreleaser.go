@@ -50,6 +50,7 @@ func goreleaser(ctx context.Context, s source, configFile, key string, platforms
 		"COMMIT_DATE="+s.time.Format(time.RFC3339),
 		fmt.Sprint("SOURCE_DATE_EPOCH=", s.time.Unix()),
 		"TZ=UTC",
+		"GORELEASER_FORCE_TOKEN=github", // Otherwise it fails if the user has tokens for two hosts.
 		"SIGN_KEY="+key,
 		"KUBERNETES_LDFLAGS="+string(kubernetesFlags),
 		fmt.Sprintf("WRITE_NOTICES=%q notices -version %s", self, s.version))

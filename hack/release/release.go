@@ -42,7 +42,7 @@ func writeRelease(ctx context.Context, s source, key string, platforms []platfor
 	if match := toolchainLine.FindSubmatch(goMod); match != nil {
 		s.toolchain = string(match[1])
 	}
-	if err := errors.Join(clearStage(s), os.RemoveAll(out), os.MkdirAll(filepath.Dir(out), 0o755)); err != nil {
+	if err := clearStage(s); err != nil {
 		return err
 	}
 	if key == "" {
@@ -64,7 +64,7 @@ func writeRelease(ctx context.Context, s source, key string, platforms []platfor
 	if err := os.Rename(s.stage("dist/krew/fieldplane.yaml"), s.stage("release/krew.yaml")); err != nil {
 		return err
 	}
-	return os.Rename(s.stage("release"), out)
+	return errors.Join(os.RemoveAll(out), os.MkdirAll(filepath.Dir(out), 0o755), os.Rename(s.stage("release"), out))
 }
 
 func clearStage(s source) error {

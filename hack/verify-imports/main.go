@@ -18,11 +18,7 @@ import (
 const module = "github.com/fieldplane/fieldplane"
 
 func main() {
-	root := "."
-	if len(os.Args) > 1 {
-		root = os.Args[1]
-	}
-	violations, packages, err := check(os.DirFS(root), rules())
+	violations, packages, err := check(os.DirFS("."), rules())
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "verify-imports:", err)
 		os.Exit(2)

@@ -70,7 +70,8 @@ func inBothVersions(t *testing.T, format v1alpha1.PublishFormat, test func(t *te
 	for _, version := range []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311} {
 		t.Run(string(version), func(t *testing.T) {
 			t.Parallel()
-			test(t, newSite(t, version, format))
+			// The setting of send-values-to-a-historian.md. With the default, a replay can overflow the subscriber's queue.
+			test(t, newSite(t, version, format, "max_queued_messages 100000"))
 		})
 	}
 }

@@ -24,8 +24,7 @@ builds:
     ldflags: -s -w -X github.com/fieldplane/fieldplane/pkg/version.Version={{ .Version }}
     mod_timestamp: "{{ .Env.SOURCE_DATE_EPOCH }}"
     hooks:
-      # The test module requires the modules of all these binaries.
-      post: [{dir: test, cmd: '{{ .Env.WRITE_NOTICES }} "{{ .Path }}" _local/stage/licenses/{{ .Arch }}/{{ base .Path }}'}]
+      post: '{{ .Env.WRITE_NOTICES }} "{{ .Path }}" _local/stage/licenses/{{ .Arch }}/{{ base .Path }}'
   - {<<: *product, id: probe, main: ./cmd/io-probe, binary: _local/bin/io-probe}
   - {<<: *product, id: runtime, main: ./cmd/unit-runtime, binary: _local/bin/unit-runtime}
   - {<<: *product, id: plugin, main: ./cmd/kubectl-fieldplane, binary: _local/bin/kubectl-fieldplane}

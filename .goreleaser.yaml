@@ -26,8 +26,7 @@ builds:
     targets: [LINUX_PLATFORMS]
     ldflags: -s -w
     hooks:
-      post:
-        - {dir: hack/release, cmd: '{{ .Env.WRITE_NOTICES }} "{{ .Path }}" _local/stage/bundle/release/{{ .Arch }}'}
+      post: '{{ .Env.WRITE_NOTICES }} "{{ .Path }}" _local/stage/bundle/release/{{ .Arch }}'
 
 archives:
   - id: plugin

@@ -44,13 +44,14 @@ func (b binary) notices(dir string) []file {
 	}
 }
 
-// describe reads the licenses and the SBOM of an executable file. dir is a Go module that requires all of its dependencies.
-func describe(ctx context.Context, s source, dir, path string) (binary, error) {
+// describe reads the licenses and the SBOM of an executable file.
+func describe(ctx context.Context, s source, path string) (binary, error) {
 	info, err := buildinfo.ReadFile(path)
 	if err != nil {
 		return binary{}, err
 	}
-	modules, err := modulesOf(ctx, dir, info)
+	mainPackage := strings.TrimPrefix(info.Path, repository+"/")
+	modules, err := modulesOf(ctx, filepath.Join(s.root, mainPackage), info)
 	if err != nil {
 		return binary{}, err
 	}
@@ -59,7 +60,7 @@ func describe(ctx context.Context, s source, dir, path string) (binary, error) {
 	if b.license, err = read(s.root, "LICENSE"); err != nil {
 		return binary{}, err
 	}
-	b.sbom, err = sbom(s, strings.TrimPrefix(info.Path, repository+"/"), modules)
+	b.sbom, err = sbom(s, mainPackage, modules)
 	return b, err
 }
 
@@ -97,7 +98,7 @@ func compile(ctx context.Context, s source, p platform) ([]binary, error) {
 	}
 	var built []binary
 	for _, program := range imageBinaries() {
-		b, err := describe(ctx, s, s.root, filepath.Join(out, program))
+		b, err := describe(ctx, s, filepath.Join(out, program))
 		if err != nil {
 			return nil, err
 		}

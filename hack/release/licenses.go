@@ -53,7 +53,7 @@ func identifyLicenses(text string) []string {
 	return ids
 }
 
-// modulesOf returns the modules in a binary, without fieldplane itself. It fails if the license of one is unknown. dir is the directory of
+// modulesOf returns the modules in a binary, without fieldplane itself. It fails if the license of one is unknown. dir is a directory in
 // the binary's module.
 func modulesOf(ctx context.Context, dir string, info *buildinfo.BuildInfo) ([]module, error) {
 	goroot, err := output(ctx, dir, "go", "env", "GOROOT")

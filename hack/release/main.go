@@ -4,7 +4,7 @@
 //	release images [-version v0.2.0] [-platforms LIST]         write the images to _local/images
 //	release demo [-version v0.2.0] [-platforms LIST]           write the demo archives to _local/stage/release
 //	release all -version v0.2.0 [-platforms LIST] [-key KEY]   write a release to _local/release/v0.2.0
-//	release notices [-version v0.2.0] BINARY DIRECTORY         write a binary's licenses and SBOM to a directory in the checkout
+//	release notices [-version v0.2.0] BINARY DIRECTORY         write a binary's licenses and SBOM to a directory
 //	release push REGISTRY LAYOUT...                            copy the images of OCI layouts to a registry
 package main
 
@@ -77,11 +77,11 @@ func run(ctx context.Context, args []string) error {
 		}
 		return goreleaser(ctx, s, demoConfig, "", platforms)
 	case "notices":
-		b, err := describe(ctx, s, ".", flags.Arg(0))
+		b, err := describe(ctx, s, flags.Arg(0))
 		if err != nil {
 			return err
 		}
-		return writeFiles(filepath.Join(root, flags.Arg(1)), b.notices("")...)
+		return writeFiles(flags.Arg(1), b.notices("")...)
 	case "all":
 		if *version == "" {
 			return errors.New("the version is missing: make release VERSION=v0.2.0")

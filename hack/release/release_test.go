@@ -81,7 +81,13 @@ func newRepository(t *testing.T) source {
 		"# A comment.\nimage:\n  digests:\n    fieldplane-apiserver: \"\"\n    io-probe: \"\"\n    unit-runtime: \"\"\n"+
 			"    kubectl-fieldplane: \"\"\n    fieldplane-console: \"\"\n")
 	write(".gitignore", "/_local/\n")
-	write("go.mod", "module "+repository+"\n\ngo 1.26\n")
+	// Only the root module knows this dependency.
+	write("go.mod", "module "+repository+"\n\ngo 1.26\nrequire example.com/lib v1.0.0\nreplace example.com/lib => ./lib\n")
+	write("lib/go.mod", "module example.com/lib\n")
+	write("lib/lib.go", "package lib\n")
+	write("lib/LICENSE", "Apache License, Version 2.0\n")
+	write("cmd/"+server+"/lib.go", "package main\n\nimport _ \"example.com/lib\"\n")
+	write("test/go.mod", "module "+repository+"/test\n\ngo 1.26\n")
 	for _, program := range []string{server, probe, runtime, plugin, console} {
 		write("cmd/"+program+"/main.go",
 			"package main\n\nimport \""+repository+"/pkg/version\"\n\nfunc main() { println(version.Version) }\n")
@@ -311,7 +317,9 @@ func checkImages(t *testing.T, images v1.ImageIndex) {
 		var components cyclonedx.BOM
 		err = cyclonedx.NewBOMDecoder(bytes.NewReader(files[document+program+".cdx.json"]), cyclonedx.BOMFileFormatJSON).Decode(&components)
 		require.NoError(t, err)
-		assert.Equal(t, "std", (*components.Components)[0].Name, "SBOM of %s", program)
+		listed := *components.Components
+		assert.Equal(t, "std", listed[len(listed)-1].Name, "SBOM of %s", program)
+		assert.Equal(t, program == server, listed[0].Name == "example.com/lib", "SBOM of %s", program)
 		assert.Equal(t, "v0.2.0", components.Metadata.Component.Version, "SBOM of %s", program)
 	}
 }

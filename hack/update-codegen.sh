@@ -35,6 +35,7 @@ gogo=$(cd hack/tools && go list -m -f '{{.Dir}}' github.com/gogo/protobuf)
 ln -s "$gogo" "$tree/github.com/gogo/protobuf"
 imported=$(printf -- '-k8s.io/apimachinery/pkg/%s,' util/intstr api/resource runtime/schema runtime apis/meta/v1)
 go-to-protobuf \
+	--go-header-file /dev/null \
 	--output-dir "$tree" \
 	--proto-import "$tree" \
 	--proto-import "$gogo/protobuf" \

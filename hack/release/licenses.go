@@ -60,8 +60,9 @@ func modulesOf(ctx context.Context, dir string, info *buildinfo.BuildInfo) ([]mo
 	if err != nil {
 		return nil, err
 	}
-	modules := []module{{path: "std", version: strings.TrimPrefix(info.GoVersion, "go")}}
-	dirs := map[string]string{"std": goroot}
+	// Vulnerability scanners know the standard library by this name.
+	modules := []module{{path: "stdlib", version: strings.TrimPrefix(info.GoVersion, "go")}}
+	dirs := map[string]string{"stdlib": goroot}
 	args := []string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}
 	for _, dependency := range info.Deps {
 		if dependency.Path == repository {

@@ -64,6 +64,10 @@ func writeRelease(ctx context.Context, s source, key string, platforms []platfor
 	if err := os.Rename(s.stage("dist/krew/fieldplane.yaml"), s.stage("release/krew.yaml")); err != nil {
 		return err
 	}
+	// cosign makes even its public files readable only by their owner.
+	if _, err := output(ctx, s.stage(), "chmod", "-R", "+r", "release"); err != nil {
+		return err
+	}
 	return errors.Join(os.RemoveAll(out), os.MkdirAll(filepath.Dir(out), 0o755), os.Rename(s.stage("release"), out))
 }
 

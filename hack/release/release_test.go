@@ -152,6 +152,7 @@ func TestRelease(t *testing.T) {
 		const verify = "cosign verify-blob --key cosign.pub --insecure-ignore-tlog --bundle SHA256SUMS.sigstore.json "
 		shell(t, out, verify+"SHA256SUMS; ! "+verify+"install.yaml")
 		shell(t, out, "cmp cosign.pub '../../../my key.pub'")
+		assert.Len(t, strings.Fields(shell(t, out, "stat -c %a cosign.pub *.json install.yaml | uniq")), 1, "file modes")
 		assert.ElementsMatch(t, strings.Fields(shell(t, out, "ls | grep -v -e ^SHA256SUMS -e ^krew.yaml")),
 			strings.Fields(shell(t, out, "sha256sum --check --strict SHA256SUMS | sed 's/: OK$//'")))
 	})
@@ -313,12 +314,12 @@ func checkImages(t *testing.T, images v1.ImageIndex) {
 		assert.Equal(t, program != probe, found, "%s has CA certificates", program)
 		document := "usr/share/doc/" + program + "/"
 		assert.Contains(t, string(files[document+"licenses.txt"]),
-			"BSD-3-Clause   std 1.", "%s does not list the license of the standard library", program)
+			"BSD-3-Clause   stdlib 1.", "%s does not list the license of the standard library", program)
 		var components cyclonedx.BOM
 		err = cyclonedx.NewBOMDecoder(bytes.NewReader(files[document+program+".cdx.json"]), cyclonedx.BOMFileFormatJSON).Decode(&components)
 		require.NoError(t, err)
 		listed := *components.Components
-		assert.Equal(t, "std", listed[len(listed)-1].Name, "SBOM of %s", program)
+		assert.Equal(t, "stdlib", listed[len(listed)-1].Name, "SBOM of %s", program)
 		assert.Equal(t, program == server, listed[0].Name == "example.com/lib", "SBOM of %s", program)
 		assert.Equal(t, "v0.2.0", components.Metadata.Component.Version, "SBOM of %s", program)
 	}

@@ -76,7 +76,7 @@ func TestRepliesMayUsePreviousToken(t *testing.T) {
 		f := newFixture(t)
 		f.corrupt = func(stage string, reply []byte) []byte {
 			if stage == "Read" {
-				reply[headerSize] = max(1, reply[headerSize]-1)
+				reply[headerSize] = byte(max(1, f.tokens.Load()-1))
 			}
 			return reply
 		}

@@ -148,7 +148,7 @@ func TestOwnTypesFollowAPIRules(t *testing.T) {
 	lines := 0
 	var ours []string
 	for scanner := bufio.NewScanner(file); scanner.Scan(); lines++ {
-		if strings.Contains(scanner.Text(), "fieldplane") {
+		if strings.Contains(scanner.Text(), "github.com/fieldplane/") {
 			ours = append(ours, scanner.Text())
 		}
 	}

@@ -9,6 +9,14 @@ hack/prerequisites.sh verify
 step() { printf 'verify: %s\n' "$1"; }
 sources() { git ls-files --cached --others --exclude-standard "$@" | grep -vxFf <(git ls-files --deleted); }
 
+# The linters check formatting too, but they omit some packages.
+step format
+unformatted=$(sources '*.go' | xargs -r gofmt -l)
+if [ -n "$unformatted" ]; then
+	printf 'verify: run make format for:\n%s\n' "$unformatted" >&2
+	exit 1
+fi
+
 step "shell scripts"
 sources '*.sh' .ci/run | xargs shellcheck --external-sources
 

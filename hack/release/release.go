@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // The GoReleaser configurations.
@@ -15,24 +14,19 @@ const (
 	demoConfig    = ".goreleaser.demo.yaml"
 )
 
-// stage returns a path in the working directory that this command shares with GoReleaser. Its subdirectory release collects the release
-// assets, bundle has the files that are only in the bundle, and dist belongs to GoReleaser.
+// stage returns a path in the working directory that this command shares with GoReleaser.
+//
+//	release/   the release assets
+//	bundle/    the files that are only in the bundle
+//	dist/      GoReleaser's output
 func (s source) stage(elements ...string) string {
 	return filepath.Join(s.root, "_local", "stage", filepath.Join(elements...))
 }
 
 // writeRelease builds a release in the directory out. key is a cosign key reference. If it is empty, nothing is signed.
 func writeRelease(ctx context.Context, s source, key string, platforms []platform, withDemos bool, out string) error {
-	// Untracked manifests and chart files would become part of the release.
-	untracked, err := output(ctx, s.root, "git", "ls-files", "--others", "artifacts")
-	if err != nil {
+	if err := s.requireCommitted(ctx); err != nil {
 		return err
-	}
-	if untracked != "" {
-		return fmt.Errorf("a release is built from a commit. Commit or remove these files:\n%s", untracked)
-	}
-	if strings.HasSuffix(s.revision, "-dirty") {
-		return errors.New("files have changed since the last commit. Commit them first: a release is built from a commit")
 	}
 	// The same version of Go on every machine.
 	goMod, err := read(s.root, "go.mod")

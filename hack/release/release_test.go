@@ -148,7 +148,7 @@ func TestRelease(t *testing.T) {
 		assert.Equal(t, first, shell(t, build(newRepository(t), ""), "sha256sum *"))
 	})
 
-	t.Run("the signature covers all assets", func(t *testing.T) {
+	t.Run("the signature covers all assets except krew.yaml", func(t *testing.T) {
 		const verify = "cosign verify-blob --key cosign.pub --insecure-ignore-tlog --bundle SHA256SUMS.sigstore.json "
 		shell(t, out, verify+"SHA256SUMS; ! "+verify+"install.yaml")
 		shell(t, out, "cmp cosign.pub '../../../my key.pub'")
@@ -245,6 +245,7 @@ func TestRelease(t *testing.T) {
 
 func TestReleaseWithoutDemoCompilesNoKubernetes(t *testing.T) {
 	s := newRepository(t)
+	// An empty Go file does not compile.
 	shell(t, s.root, "touch test/framework/localcluster/controlplane/invalid.go")
 	t.Chdir(s.root)
 	require.NoError(t, run(t.Context(), []string{"all", "-version=v0.2.0", "-platforms=linux/" + goruntime.GOARCH, "-demo=false"}))

@@ -64,6 +64,22 @@ func readSource(ctx context.Context, root, version string) (source, error) {
 	return source{root: root, version: version, revision: revision, time: time.Unix(committed, 0).UTC()}, nil
 }
 
+// requireCommitted returns an error if a release would differ from the commit.
+func (s source) requireCommitted(ctx context.Context) error {
+	// Untracked manifests and chart files would become part of the release.
+	untracked, err := output(ctx, s.root, "git", "ls-files", "--others", "artifacts")
+	if err != nil {
+		return err
+	}
+	if untracked != "" {
+		return fmt.Errorf("a release is built from a commit. Commit or remove these files:\n%s", untracked)
+	}
+	if strings.HasSuffix(s.revision, "-dirty") {
+		return errors.New("files have changed since the last commit. Commit them first: a release is built from a commit")
+	}
+	return nil
+}
+
 // output runs a command in a directory and returns what it prints.
 func output(ctx context.Context, dir, name string, args ...string) (string, error) {
 	command := exec.CommandContext(ctx, name, args...)

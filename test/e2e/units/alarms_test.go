@@ -154,6 +154,11 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/temperature"}}, tag)
 	s.ready(t, "mixing")
+	// A Unit can be ready before it has read this tag, because no interlock uses it.
+	harness.Within(settleLimit).For(t, "the runtime has read the normal temperature", func() bool {
+		read, err := s.tag(t, "mixing", "temperature")
+		return err == nil && ptr.Deref(read.Value, "") == "215"
+	})
 	const name = "mixing.mixing.temperature.high"
 	alarms := kubekit.Record[*v1alpha1.Alarm](t, kubekit.Named(name, s.alarms().Watch))
 

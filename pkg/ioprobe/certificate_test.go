@@ -51,7 +51,8 @@ func TestStateHasPresentedCertificate(t *testing.T) {
 	}
 
 	apply("")
-	state := wait("Fault", func(s probeapi.ModuleState) bool { return s.Found })
+	// On a busy machine, the first attempts can time out.
+	state := wait("a reply", func(s probeapi.ModuleState) bool { return s.Found && s.Reason != string(driver.ReasonTimeout) })
 	require.Equal(t, string(driver.ReasonCertificateUntrusted), state.Reason)
 	require.NotNil(t, state.Certificate)
 	require.Equal(t, opcuatest.Thumbprint, state.Certificate.Thumbprint)
@@ -59,8 +60,7 @@ func TestStateHasPresentedCertificate(t *testing.T) {
 	require.False(t, state.Certificate.ExpiresAt.IsZero())
 
 	apply(state.Certificate.Thumbprint)
-	state = wait("channels", func(s probeapi.ModuleState) bool { return s.Channels.Revision != "" })
-	assert.True(t, state.Connected, "want Online with the certificate")
+	state = wait("Online with channels", func(s probeapi.ModuleState) bool { return s.Connected && s.Channels.Revision != "" })
 	assert.NotNil(t, state.Certificate)
 	web := serveHTTP(t, p.Handler())
 	defer web.Close()

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -47,7 +46,7 @@ func requestCompactResponses(t testing.TB, size int) {
 	} {
 		testkit.Run(t, c.name, func(t testing.TB) {
 			body := c.begin + strings.Repeat(c.each, (size-len(c.begin)-len(c.end))/len(c.each)) + c.end
-			client := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) })
+			client := serve(t, stoppedClock(), func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) })
 			// Reading doubles its buffer and keeps the text twice.
 			testkit.AtMost(t, testkit.Cost{AllocatedMiB: 8 * maxMessage >> 20, CPU: 10 * time.Second}, c.name, func() {
 				assert.Regexp(t, "the maximum is 400,000|exceeds [0-9]+ MiB", c.request(client))

@@ -36,6 +36,9 @@ func serve(t testing.TB, c clock.Clock, handler http.HandlerFunc) *Client {
 	return New(server.Listener.Addr().String(), "site-a", ca.Controllers(t), (&net.Dialer{}).DialContext, c)
 }
 
+// stoppedClock keeps a watch from timing out on a busy machine.
+func stoppedClock() clock.Clock { return clocktesting.NewFakeClock(time.Unix(0, 0)) }
+
 func send(t *testing.T, w http.ResponseWriter, events ...probeapi.Event) {
 	for _, e := range events {
 		assert.NoError(t, json.NewEncoder(w).Encode(e))
@@ -64,12 +67,12 @@ func TestWatchFailsAfterThreeMissedHeartbeats(t *testing.T) {
 }
 
 func TestWatchEndsWithStreamOrContext(t *testing.T) {
-	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) {
+	c := serve(t, stoppedClock(), func(w http.ResponseWriter, _ *http.Request) {
 		send(t, w, probeapi.Event{Type: probeapi.Snapshot})
 	})
 	assert.ErrorIs(t, c.Watch(t.Context(), func(Update) {}), io.EOF)
 
-	c = serve(t, clock.RealClock{}, func(w http.ResponseWriter, r *http.Request) {
+	c = serve(t, stoppedClock(), func(w http.ResponseWriter, r *http.Request) {
 		send(t, w, probeapi.Event{Type: probeapi.Snapshot})
 		<-r.Context().Done()
 	})
@@ -87,13 +90,13 @@ func TestInvalidResponsesAreErrors(t *testing.T) {
 		{"a redirect", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			client := serve(t, clock.RealClock{}, c.response)
+			client := serve(t, stoppedClock(), c.response)
 			assert.Error(t, client.Watch(t.Context(), func(u Update) { t.Errorf("update %+v", u) }), "have no error of the watch, want one")
 			list, err := client.List(t.Context())
 			assert.Error(t, err, "list %+v", list)
 		})
 	}
-	client := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) {
+	client := serve(t, stoppedClock(), func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "too many", http.StatusServiceUnavailable)
 	})
 	_, err := client.List(t.Context())
@@ -154,7 +157,7 @@ func TestWatchLimitsSizeOfAllModules(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, r *http.Request) {
+			c := serve(t, stoppedClock(), func(w http.ResponseWriter, r *http.Request) {
 				for i := 0; r.Context().Err() == nil && i < 100; i++ {
 					if json.NewEncoder(w).Encode(probeapi.Event{
 						Type: probeapi.Change, Modules: []probeapi.ModuleState{endless(i)},
@@ -178,7 +181,7 @@ func TestChannelsReturnsPagesAndTypedErrors(t *testing.T) {
 	respond := func(w http.ResponseWriter) {
 		_ = json.NewEncoder(w).Encode(probeapi.ChannelPage{Module: "a", Total: 7, Continue: "next"})
 	}
-	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, r *http.Request) {
+	c := serve(t, stoppedClock(), func(w http.ResponseWriter, r *http.Request) {
 		asked = r.URL.String()
 		respond(w)
 	})

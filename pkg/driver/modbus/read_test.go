@@ -3,7 +3,6 @@ package modbus
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -351,13 +350,15 @@ func TestLinkFailureReturnsNoSamples(t *testing.T) {
 		dev.Reset()
 		_, err = d.Read(t.Context(), channels)
 		assert.NoError(t, err, "after recovery")
+
+		// The device is silent, because a quick reply may overtake the cancellation.
+		dev.Blackhole(true)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := d.Read(ctx, channels); err == nil {
-			t.Error("have a read after cancellation, want an error")
-		} else if _, ok := errors.AsType[*driver.Error](err); !ok {
-			t.Errorf("have %v, want a *driver.Error", err)
-		}
+		began = time.Now()
+		_, err = d.Read(ctx, channels)
+		assert.ErrorAs(t, err, new(*driver.Error))
+		assert.Less(t, time.Since(began), time.Second, "a canceled read must not wait for its timeout")
 	})
 }
 

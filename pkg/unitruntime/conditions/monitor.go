@@ -198,7 +198,7 @@ func (m *Monitor) record(readings []values.Reading) {
 		if met && canTrip {
 			delay := i.condition.Delay()
 			// The condition became true between its last false and its first true reading. It tripped one delay later.
-			at := onset{since: i.trueSince, earliest: i.falseAt.Add(delay), latest: i.trueSince.Add(delay)}
+			at := onset{since: i.firstTrueAt, earliest: i.falseAt.Add(delay), latest: i.trueSince.Add(delay)}
 			i.setTripped(m.clock.Now(), at, m.describe(&i.watch), noBadTag)
 		}
 	}

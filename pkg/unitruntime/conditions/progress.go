@@ -43,6 +43,9 @@ func (w *watch) continuePrevious() {
 	if w.wasFalse || previous.digest != w.digest() {
 		return
 	}
+	if wasTrue := previous.from.Before(previous.until); wasTrue {
+		w.firstTrueAt = earliest(w.firstTrueAt, previous.from)
+	}
 	// For an interlock, count up to this runtime's first true reading, which includes the gap. Otherwise count only what the previous
 	// runtime has observed.
 	until := w.trueSince

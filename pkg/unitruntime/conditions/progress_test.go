@@ -38,3 +38,29 @@ func TestNextRuntimeContinuesDelay(t *testing.T) {
 		})
 	}
 }
+
+// The failover counts towards the delay, but the journal must not claim that the condition was true before any reading showed it.
+//
+// Req: R-07
+func TestTripAfterFailoverHasTimeOfFirstTrueReading(t *testing.T) {
+	const failover = 10 * time.Second
+	low := levelInterlock(`"armed":"Running","below":5,"for":"8s"`)
+	for name, c := range map[string]struct{ observed, age time.Duration }{
+		"false before the failover": {0, 0},
+		"true before the failover":  {5 * time.Second, 5*time.Second + failover},
+	} {
+		withRig(t, name, low, func(t *testing.T, previous *rig) {
+			previous.setState(isa88.Running)
+			progress := previous.Progress()
+			progress.Delays[0].Elapsed = c.observed
+
+			next := newRig(t, low)
+			tookOverAt := time.Now()
+			next.Continue(runtimeapi.PreviousProgress{Progress: progress, Age: failover})
+			next.setState(isa88.Running)
+			next.wait(2 * time.Second)
+			assert.NotEmpty(t, next.trips())
+			assert.WithinDuration(t, tookOverAt.Add(-c.age), next.eventOf(next.interlocks[0], time.Now()).At, time.Second)
+		})
+	}
+}

@@ -55,6 +55,8 @@ type watch struct {
 	// trueSince is the start of the delay. It is zero unless the condition is true. A gap in which the delay pauses makes it later, and
 	// time that a previous runtime has observed makes it earlier.
 	trueSince time.Time
+	// firstTrueAt is the first reading of the present true period, by this runtime or the previous one.
+	firstTrueAt time.Time
 	// wasFalse is true if the condition has been false at any reading since began.
 	wasFalse bool
 	// falseSince is the first reading of the present false period. It is zero unless the condition is false.
@@ -247,6 +249,7 @@ func (w *watch) recordTrue(oldest, newest time.Time, period time.Duration) {
 	w.falseSince = time.Time{}
 	if w.trueSince.IsZero() {
 		w.trueSince = newest
+		w.firstTrueAt = newest
 		return
 	}
 	gap := oldest.Sub(w.readAt)

@@ -226,3 +226,22 @@ func TestRulesFindWrongLatchesLossesAndManualRuns(t *testing.T) {
 		"refused drain":         {refusedDrain, "Quiet/drain"},
 	})
 }
+
+func TestRuleTellsStepsFromWritesOfUsers(t *testing.T) {
+	valve := fmt.Sprint("m/", equipment.Valve)
+	// The start sequence writes 100. Just before it, a user's request ends with an unknown result.
+	asksFor := func(value string) *script {
+		s := newMachine().with(func(spec *v1alpha1.UnitSpec) {
+			spec.Sequences = &v1alpha1.Sequences{Start: []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: valve, Value: "100"}}}}
+		})
+		write := history.Write{Tag: v1alpha1.TagWrite{Tag: valve, Value: value}}
+		s.Writes = []history.Request[history.Write]{{Span: span(0, 0.9), Event: write, Err: errors.New("timeout")}}
+		return s.write(1.1, equipment.Valve, 100)
+	}
+	checkScripts(t, map[string]expectation{
+		"another value is lost":  {asksFor("33"), ""},
+		"the same value is lost": {asksFor("100"), ""},
+		"another value arrives":  {asksFor("33").write(1.2, equipment.Valve, 33), "Awake/allowed"},
+		"the same value arrives": {asksFor("100").write(1.2, equipment.Valve, 100), "Awake/allowed"},
+	})
+}

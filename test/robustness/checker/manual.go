@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -45,6 +46,13 @@ func (s site) byUser(entry devices.Entry) bool {
 	return false
 }
 
+// matchesStartStep reports whether the start, restart or reset sequence writes this value to this point.
+func (s site) matchesStartStep(entry devices.Entry) bool {
+	sequences := s.unit.declared.sequences
+	steps := slices.Concat(sequences[v1alpha1.SequenceStart], sequences[v1alpha1.SequenceRestart], sequences[v1alpha1.SequenceReset])
+	return slices.ContainsFunc(steps, func(a action) bool { return a.writes(devicePoint{point: entry.Point}, entry.Requested) })
+}
+
 func manualRunsEnd(s site, report suspect) {
 	if s.unit.phase != active || !s.manual() || s.now.Before(s.manualEnd()) {
 		return
@@ -59,8 +67,10 @@ func manualRunsEnd(s site, report suspect) {
 
 // usersSwitchOnWhatIsAllowed lets users switch on only the drain, unless the run is manual and the tank has had capacity.
 func usersSwitchOnWhatIsAllowed(s site, report suspect) {
-	s.recentStarts(func(entry devices.Entry, _ []history.Request[history.Command]) {
-		if !s.byUser(entry) || entry.Point == equipment.Drain {
+	s.recentStarts(func(entry devices.Entry, commands []history.Request[history.Command]) {
+		// A user's request can end with an unknown result just before a step writes the same point.
+		byStep := len(commands) > 0 && s.matchesStartStep(entry)
+		if byStep || !s.byUser(entry) || entry.Point == equipment.Drain {
 			return
 		}
 		if !s.manual() {

@@ -227,7 +227,7 @@ func TestRulesFindWrongLatchesLossesAndManualRuns(t *testing.T) {
 	})
 }
 
-func TestRuleTellsStepsFromWritesOfUsers(t *testing.T) {
+func TestRuleDistinguishesStepsFromUserWrites(t *testing.T) {
 	valve := fmt.Sprint("m/", equipment.Valve)
 	// The start sequence writes 100. Just before it, a user's request ends with an unknown result.
 	asksFor := func(value string) *script {
@@ -238,7 +238,10 @@ func TestRuleTellsStepsFromWritesOfUsers(t *testing.T) {
 		s.Writes = []history.Request[history.Write]{{Span: span(0, 0.9), Event: write, Err: errors.New("timeout")}}
 		return s.write(1.1, equipment.Valve, 100)
 	}
+	accepted := asksFor("100")
+	accepted.Writes[0].Err = nil
 	checkScripts(t, map[string]expectation{
+		"the request succeeds":   {accepted, "Awake/allowed"},
 		"another value is lost":  {asksFor("33"), ""},
 		"the same value is lost": {asksFor("100"), ""},
 		"another value arrives":  {asksFor("33").write(1.2, equipment.Valve, 33), "Awake/allowed"},

@@ -36,18 +36,21 @@ func (s site) writesPoint(point int) func(history.Write) bool {
 	}
 }
 
-// byUser reports whether a user has just asked for a write.
-func (s site) byUser(entry devices.Entry) bool {
+// userRequests returns the requests of users that may have caused a write.
+func (s site) userRequests(entry devices.Entry) (requests []history.Request[history.Write]) {
 	for _, w := range s.Writes {
 		if !history.IsRefusal(w.Err) && w.Overlaps(s.before(entry.At, s.plc.requestTime())) && s.writesPoint(entry.Point)(w.Event) {
-			return true
+			requests = append(requests, w)
 		}
 	}
-	return false
+	return requests
 }
 
-// matchesStartStep reports whether the start, restart or reset sequence writes this value to this point.
-func (s site) matchesStartStep(entry devices.Entry) bool {
+// byUser reports whether a user has just asked for a write.
+func (s site) byUser(entry devices.Entry) bool { return len(s.userRequests(entry)) > 0 }
+
+// matchesStep reports whether the start, restart or reset sequence writes this value to this point.
+func (s site) matchesStep(entry devices.Entry) bool {
 	sequences := s.unit.declared.sequences
 	steps := slices.Concat(sequences[v1alpha1.SequenceStart], sequences[v1alpha1.SequenceRestart], sequences[v1alpha1.SequenceReset])
 	return slices.ContainsFunc(steps, func(a action) bool { return a.writes(devicePoint{point: entry.Point}, entry.Requested) })
@@ -69,7 +72,8 @@ func manualRunsEnd(s site, report suspect) {
 func usersSwitchOnWhatIsAllowed(s site, report suspect) {
 	s.recentStarts(func(entry devices.Entry, commands []history.Request[history.Command]) {
 		// A user's request can end with an unknown result just before a step writes the same point.
-		byStep := len(commands) > 0 && s.matchesStartStep(entry)
+		succeeded := slices.ContainsFunc(s.userRequests(entry), func(w history.Request[history.Write]) bool { return w.Err == nil })
+		byStep := !succeeded && len(commands) > 0 && s.matchesStep(entry)
 		if byStep || !s.byUser(entry) || entry.Point == equipment.Drain {
 			return
 		}

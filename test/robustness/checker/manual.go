@@ -36,7 +36,7 @@ func (s site) writesPoint(point int) func(history.Write) bool {
 	}
 }
 
-// userRequests returns the requests of users that may have caused a write.
+// userRequests returns the user requests that may have caused a write.
 func (s site) userRequests(entry devices.Entry) (requests []history.Request[history.Write]) {
 	for _, w := range s.Writes {
 		if !history.IsRefusal(w.Err) && w.Overlaps(s.before(entry.At, s.plc.requestTime())) && s.writesPoint(entry.Point)(w.Event) {

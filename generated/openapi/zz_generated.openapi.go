@@ -9382,9 +9382,15 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref common.ReferenceC
 							Enum:        []interface{}{"controlplane", "worker"},
 						},
 					},
+					"install": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of spec.install that was approved.",
+							Ref:         ref(talosv1alpha1.MachineInstall{}.OpenAPIModelName()),
+						},
+					},
 					"installDisk": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Disk that spec.install selected at the approval. Talos is installed only on this disk. Absent if the machine had not reported a matching disk.",
+							Description: "Disk that spec.install selected at the approval, or else the first one that it has selected since. Talos is installed only on this disk.",
 							Ref:         ref(talosv1alpha1.MachineDisk{}.OpenAPIModelName()),
 						},
 					},
@@ -9406,7 +9412,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref common.ReferenceC
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.BootMedium{}.OpenAPIModelName(), talosv1alpha1.MachineDisk{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.MachineTrust{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.BootMedium{}.OpenAPIModelName(), talosv1alpha1.MachineDisk{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.MachineInstall{}.OpenAPIModelName(), talosv1alpha1.MachineTrust{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -10150,7 +10156,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 				Properties: map[string]spec.Schema{
 					"hash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Identifies this review. If an approval has it, the write fails with 409 after a change of the machine, its cluster or their Secrets.",
+							Description: "Identifies this review. An approval with this hash accepts the install disk and the boot medium of the review. It fails with 409 after a change of the machine, its cluster or their Secrets.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -10277,7 +10283,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 					},
 					"renewal": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the machine needs a renewed approval, which erases its install disk again. If it is approved, withdraw the approval first. Absent if it needs none.",
+							Description: "Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if it needs none.",
 							Ref:         ref(talosv1alpha1.ReviewWarning{}.OpenAPIModelName()),
 						},
 					},
@@ -11549,7 +11555,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					},
 					"approved": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the server may configure the machine. To set it, you need the approve verb on talosmachines/approval. A manifest without this field keeps the stored value.",
+							Description: "Whether the server may configure the machine. To set it, you need the approve verb on talosmachines/approval. A manifest without this field keeps the stored value. It has no effect while the condition ApprovalLapsed is True.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -11727,6 +11733,12 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					"approval": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Who approved the machine, when, and for which identity and fingerprint. The server writes it at the approval.",
+							Ref:         ref(talosv1alpha1.MachineApproval{}.OpenAPIModelName()),
+						},
+					},
+					"previousApproval": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The last approval, while the machine is not approved. The next approval keeps its install disk and boot medium, unless it has the hash of a review.",
 							Ref:         ref(talosv1alpha1.MachineApproval{}.OpenAPIModelName()),
 						},
 					},

@@ -112,6 +112,10 @@ func (p *MachineApproval) validateMachine(ctx context.Context, a admission.Attri
 	if action.kind == withdrawing && !p.server.Is(a.GetUserInfo()) {
 		warnOfOperation(ctx, machine)
 	}
+	// A lapsed approval has no effect, so a repeated manifest needs no further check, and must not block its commit.
+	if talos.HasLapsed(machine) {
+		return nil
+	}
 	// Check for shared hardware only after the permission, because the error reveals details of the machine.
 	if shared := sharedHardware(stored); shared != "" && lacksHardwareAcceptance(action.kind, stored, machine) {
 		return refuse(shared+"; check which machine it is, then approve it with spec.acceptSharedHardware: true",

@@ -51,8 +51,9 @@ func (a specChange) String() string {
 
 // classify returns the kind of a write. stored is empty for a new machine.
 func classify(stored, machine *talos.TalosMachine, subresource string) specChange {
-	wasApproved := talos.IsApproved(stored)
-	isApproved := talos.IsApproved(machine)
+	wasApproved := talos.SpecApproves(stored)
+	isApproved := talos.SpecApproves(machine)
+	endsLapse := talos.HasLapsed(stored) && !talos.HasLapsed(machine)
 	allowed := openInPendingMachine
 	if wasApproved {
 		allowed = harmless
@@ -61,7 +62,7 @@ func classify(stored, machine *talos.TalosMachine, subresource string) specChang
 	changesOnlyEndpoint := slices.Equal(fields, []string{"spec.endpoint"}) && subresource != approvalSubresource
 
 	switch {
-	case isApproved && !wasApproved:
+	case isApproved && !wasApproved, endsLapse:
 		return specChange{kind: approving}
 	case wasApproved && !isApproved:
 		return specChange{kind: withdrawing}

@@ -50,7 +50,7 @@ func (p *MachineApproval) Admit(ctx context.Context, a admission.Attributes, _ a
 // openFields returns the fields that an editor may change before the approval, or nil after it.
 func (p *MachineApproval) openFields(ctx context.Context, namespace string, stored, sent metav1.Object) ([]string, error) {
 	if _, isMachine := sent.(*talos.TalosMachine); isMachine {
-		if machine, exists := stored.(*talos.TalosMachine); exists && talos.IsApproved(machine) {
+		if machine, exists := stored.(*talos.TalosMachine); exists && talos.SpecApproves(machine) {
 			return nil, nil
 		}
 		return openInPendingMachine, nil

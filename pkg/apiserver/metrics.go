@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/utils/ptr"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -193,7 +192,7 @@ func (m *plantMetrics) collectClusters(gauge emitGauge) {
 // collectHealth reports the problems of an approved machine in phase Running. The series have no label for the reason, because a new
 // reason would begin a new series, and so restart the waiting time of an alert.
 func (m *plantMetrics) collectHealth(machine *talosv1alpha1.TalosMachine, gauge emitGauge) {
-	if !ptr.Deref(machine.Spec.Approved, false) || machine.Status.Phase != talosv1alpha1.MachineRunning {
+	if !talosv1alpha1.IsApproved(machine) || machine.Status.Phase != talosv1alpha1.MachineRunning {
 		return
 	}
 	clusterName := machine.Spec.ClusterRef.Name

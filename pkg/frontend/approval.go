@@ -31,7 +31,8 @@ type ReviewedApproval struct {
 
 // Unchanged reports whether the approval would change nothing.
 func (r *ReviewedApproval) Unchanged() bool {
-	return r.Review.Renewal == nil && equality.Semantic.DeepEqual(r.Shown.Spec, r.Wanted.Spec)
+	inEffect := talos.IsApproved(r.Shown) && r.Review.Renewal == nil
+	return inEffect && equality.Semantic.DeepEqual(r.Shown.Spec, r.Wanted.Spec)
 }
 
 // Review sends an approval as a dry run. hash is that of a review that the user has seen, or "". renew is true if the user expects a
@@ -104,31 +105,8 @@ func SameSpecAndHardware(a, b *talos.TalosMachine) bool {
 
 // Write stores the approval, against the resourceVersion and the review that were shown.
 func (a Approver) Write(ctx context.Context, approval *ReviewedApproval) error {
-	if approval.Review.Renewal != nil && talos.IsApproved(approval.Shown) {
-		return a.writeRenewal(ctx, approval.Shown, approval.Wanted)
-	}
 	_, err := UpdateApproval(ctx, a.Target, toApprove, approval.Wanted, metav1.UpdateOptions{})
 	return err
-}
-
-// writeRenewal withdraws the old approval and stores the new one. The server then configures the machine again.
-func (a Approver) writeRenewal(ctx context.Context, shown, wanted *talos.TalosMachine) error {
-	// Check with a dry run that the review is still valid. Otherwise the old approval would be withdrawn, and the new one refused.
-	if _, err := a.sendDryRun(ctx, wanted, wanted.Status.Review.Hash); err != nil {
-		return err
-	}
-	withdrawn, err := UpdateApproval(ctx, a.Target, "withdraw the old approval", WithoutApproval(shown), metav1.UpdateOptions{})
-	if err != nil {
-		return err
-	}
-	if err = ReplaceApproval(ctx, a.Target, toApprove, withdrawn, wanted); err == nil {
-		return nil
-	}
-	return &Error{
-		Problem: "the old approval was withdrawn, but the new one failed: " + FirstLine(err),
-		Advice:  "The machine is no longer approved and gets no configuration. Run the command again.",
-		Cause:   err,
-	}
 }
 
 // WithoutApproval returns the machine without its approval.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
 // ApprovalValues has the values that an approver chooses.
@@ -73,7 +73,7 @@ func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 		spec.Network.Hostname = v.Hostname
 	}
 	// For another disk, replace all install settings, because a choice to wipe the old disk must not carry over.
-	if v.Install != nil && !sameDisk(v.Install, spec.Install) {
+	if v.Install != nil && !installdisk.SameChoice(v.Install, spec.Install) {
 		spec.Install = v.Install.DeepCopy()
 	}
 	if !talos.IsApproved(stored) {
@@ -119,13 +119,6 @@ func resetAcceptedRisks(spec *talos.TalosMachineSpec) {
 		spec.Trust = nil
 	}
 	spec.AcceptSharedHardware = false
-}
-
-func sameDisk(a, b *talos.MachineInstall) bool {
-	if a == nil || b == nil {
-		return false
-	}
-	return a.Disk == b.Disk && equality.Semantic.DeepEqual(a.DiskSelector, b.DiskSelector)
 }
 
 func sameTaints(a, b []talos.NodeTaint) bool {

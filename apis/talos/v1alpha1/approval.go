@@ -2,6 +2,10 @@ package v1alpha1
 
 import "k8s.io/apimachinery/pkg/api/meta"
 
+// HowToRenew is the next step for a machine that only an approval with the hash of a review installs.
+const HowToRenew = "Approve it again with kubectl fieldplane machine approve, " +
+	"or patch its approval subresource with the status.review.hash from a dry run"
+
 // NewFingerprintTrust returns the trust in the certificate with a fingerprint, or nil for an empty fingerprint.
 func NewFingerprintTrust(fingerprint string) *MachineTrust {
 	if fingerprint == "" {
@@ -35,9 +39,19 @@ func (m *TalosMachine) AwaitsApproval() bool {
 	}
 }
 
-// IsApproved reports whether the server may configure a machine.
-func IsApproved(machine *TalosMachine) bool {
+// SpecApproves reports whether spec.approved is true. Use IsApproved to decide what the server may do.
+func SpecApproves(machine *TalosMachine) bool {
 	return machine.Spec.Approved != nil && *machine.Spec.Approved
+}
+
+// HasLapsed reports whether an erasure, a replacement or a restore has voided the last approval of a machine.
+func HasLapsed(machine *TalosMachine) bool {
+	return meta.IsStatusConditionTrue(machine.Status.Conditions, ConditionApprovalLapsed)
+}
+
+// IsApproved reports whether the server may configure a machine. A manifest that sets spec.approved again does not end a lapse.
+func IsApproved(machine *TalosMachine) bool {
+	return SpecApproves(machine) && !HasLapsed(machine)
 }
 
 // IsConfigured reports whether a machine has accepted its first configuration.

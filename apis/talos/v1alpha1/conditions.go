@@ -43,9 +43,10 @@ const (
 	// Most likely it is one machine whose UUID changed.
 	ConditionSharesHardware = "SharesHardware"
 	// ConditionBackInMaintenance means that a configured machine is in maintenance mode again: it was wiped or has a new disk.
-	// The server configures it again only after a new approval.
+	// The server configures it again only after an approval with the hash of a review.
 	ConditionBackInMaintenance = "BackInMaintenance"
-	// ConditionApprovalLapsed means that the approval came from a snapshot and is no longer valid. Approve or reject the machine again.
+	// ConditionApprovalLapsed means that the last approval is void: the machine was erased or replaced, or the approval came from a
+	// snapshot. Only an approval with the hash of a review removes it.
 	ConditionApprovalLapsed = "ApprovalLapsed"
 	// ConditionRenderFailed means that the server cannot render the configuration.
 	ConditionRenderFailed = "RenderFailed"

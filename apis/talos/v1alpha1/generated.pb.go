@@ -1824,6 +1824,18 @@ func (m *MachineApproval) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.Install != nil {
+		{
+			size, err := m.Install.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x52
+	}
 	if m.BootMedium != nil {
 		{
 			size, err := m.BootMedium.MarshalToSizedBuffer(dAtA[:i])
@@ -4189,6 +4201,20 @@ func (m *TalosMachineStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.PreviousApproval != nil {
+		{
+			size, err := m.PreviousApproval.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xea
+	}
 	if m.Rollback != nil {
 		{
 			size, err := m.Rollback.MarshalToSizedBuffer(dAtA[:i])
@@ -5461,6 +5487,10 @@ func (m *MachineApproval) Size() (n int) {
 		l = m.BootMedium.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
+	if m.Install != nil {
+		l = m.Install.Size()
+		n += 1 + l + sovGenerated(uint64(l))
+	}
 	return n
 }
 
@@ -6372,6 +6402,10 @@ func (m *TalosMachineStatus) Size() (n int) {
 		l = m.Rollback.Size()
 		n += 2 + l + sovGenerated(uint64(l))
 	}
+	if m.PreviousApproval != nil {
+		l = m.PreviousApproval.Size()
+		n += 2 + l + sovGenerated(uint64(l))
+	}
 	return n
 }
 
@@ -6957,6 +6991,7 @@ func (this *MachineApproval) String() string {
 		`InstallDisk:` + strings.Replace(this.InstallDisk.String(), "MachineDisk", "MachineDisk", 1) + `,`,
 		`SharedHardware:` + fmt.Sprintf("%v", this.SharedHardware) + `,`,
 		`BootMedium:` + strings.Replace(this.BootMedium.String(), "BootMedium", "BootMedium", 1) + `,`,
+		`Install:` + strings.Replace(this.Install.String(), "MachineInstall", "MachineInstall", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -7604,6 +7639,7 @@ func (this *TalosMachineStatus) String() string {
 		`ManifestsChanged:` + fmt.Sprintf("%v", this.ManifestsChanged) + `,`,
 		`Trial:` + strings.Replace(this.Trial.String(), "ConfigTrial", "ConfigTrial", 1) + `,`,
 		`Rollback:` + strings.Replace(this.Rollback.String(), "ConfigRollback", "ConfigRollback", 1) + `,`,
+		`PreviousApproval:` + strings.Replace(this.PreviousApproval.String(), "MachineApproval", "MachineApproval", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -13329,6 +13365,42 @@ func (m *MachineApproval) Unmarshal(dAtA []byte) error {
 				m.BootMedium = &BootMedium{}
 			}
 			if err := m.BootMedium.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 10:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Install", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Install == nil {
+				m.Install = &MachineInstall{}
+			}
+			if err := m.Install.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21553,6 +21625,42 @@ func (m *TalosMachineStatus) Unmarshal(dAtA []byte) error {
 				m.Rollback = &ConfigRollback{}
 			}
 			if err := m.Rollback.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 29:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PreviousApproval", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.PreviousApproval == nil {
+				m.PreviousApproval = &MachineApproval{}
+			}
+			if err := m.PreviousApproval.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -152,8 +152,12 @@ const (
 	ReasonRequestFailed    = "RequestFailed"
 )
 
-// Reasons of a warning, and of ApprovalLapsed of a TalosMachine.
+// ReasonSeveralNodes is the reason of a warning of a TalosMachine.
+const ReasonSeveralNodes = "SeveralNodes"
+
+// Reasons of ApprovalLapsed of a TalosMachine.
 const (
-	ReasonSeveralNodes = "SeveralNodes"
-	ReasonRestored     = "Restored"
+	ReasonErased   = "Erased"
+	ReasonReplaced = "Replaced"
+	ReasonRestored = "Restored"
 )

@@ -2,8 +2,8 @@ package v1alpha1
 
 // MachineReview shows everything that is applied to a machine if it is approved. It contains no values from Secrets.
 type MachineReview struct {
-	// Identifies this review. If an approval has it, the write fails
-	// with 409 after a change of the machine, its cluster or their Secrets.
+	// Identifies this review. An approval with this hash accepts the install disk and the boot medium of the review. It fails with 409
+	// after a change of the machine, its cluster or their Secrets.
 	// +optional
 	// +k8s:optional
 	Hash string `json:"hash,omitempty" protobuf:"bytes,1,opt,name=hash"`
@@ -56,8 +56,8 @@ type MachineReview struct {
 	// +k8s:optional
 	// +listType=atomic
 	Blockers []ReviewWarning `json:"blockers,omitempty" protobuf:"bytes,12,rep,name=blockers"`
-	// Why the machine needs a renewed approval, which erases its install disk again. If it is
-	// approved, withdraw the approval first. Absent if it needs none.
+	// Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if
+	// it needs none.
 	// +optional
 	// +k8s:optional
 	Renewal *ReviewWarning `json:"renewal,omitempty" protobuf:"bytes,13,opt,name=renewal"`

@@ -71,7 +71,7 @@ type TalosMachineSpec struct {
 	// +k8s:optional
 	Role MachineRole `json:"role,omitempty" protobuf:"bytes,3,opt,name=role,casttype=MachineRole"`
 	// Whether the server may configure the machine. To set it, you need the approve verb on talosmachines/approval. A manifest without this
-	// field keeps the stored value.
+	// field keeps the stored value. It has no effect while the condition ApprovalLapsed is True.
 	// +optional
 	// +k8s:optional
 	Approved *bool `json:"approved,omitempty" protobuf:"varint,4,opt,name=approved"`
@@ -438,6 +438,11 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Approval *MachineApproval `json:"approval,omitempty" protobuf:"bytes,5,opt,name=approval"`
+	// The last approval, while the machine is not approved. The next approval keeps its install disk and boot medium, unless it has the
+	// hash of a review.
+	// +optional
+	// +k8s:optional
+	PreviousApproval *MachineApproval `json:"previousApproval,omitempty" protobuf:"bytes,29,opt,name=previousApproval"`
 	// The configuration transfer. It is recorded before it begins.
 	// +optional
 	// +k8s:optional
@@ -684,8 +689,12 @@ type MachineApproval struct {
 	// +optional
 	// +k8s:optional
 	Role MachineRole `json:"role,omitempty" protobuf:"bytes,6,opt,name=role,casttype=MachineRole"`
-	// Disk that spec.install selected at the approval. Talos is installed only on this
-	// disk. Absent if the machine had not reported a matching disk.
+	// Value of spec.install that was approved.
+	// +optional
+	// +k8s:optional
+	Install *MachineInstall `json:"install,omitempty" protobuf:"bytes,10,opt,name=install"`
+	// Disk that spec.install selected at the approval, or else the first one that it has selected since. Talos is installed only on this
+	// disk.
 	// +optional
 	// +k8s:optional
 	InstallDisk *MachineDisk `json:"installDisk,omitempty" protobuf:"bytes,7,opt,name=installDisk"`

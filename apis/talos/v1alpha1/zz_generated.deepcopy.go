@@ -754,6 +754,11 @@ func (in *MachineApproval) DeepCopyInto(out *MachineApproval) {
 		*out = new(MachineTrust)
 		**out = **in
 	}
+	if in.Install != nil {
+		in, out := &in.Install, &out.Install
+		*out = new(MachineInstall)
+		(*in).DeepCopyInto(*out)
+	}
 	if in.InstallDisk != nil {
 		in, out := &in.InstallDisk, &out.InstallDisk
 		*out = new(MachineDisk)
@@ -1757,6 +1762,11 @@ func (in *TalosMachineStatus) DeepCopyInto(out *TalosMachineStatus) {
 	}
 	if in.Approval != nil {
 		in, out := &in.Approval, &out.Approval
+		*out = new(MachineApproval)
+		(*in).DeepCopyInto(*out)
+	}
+	if in.PreviousApproval != nil {
+		in, out := &in.PreviousApproval, &out.PreviousApproval
 		*out = new(MachineApproval)
 		(*in).DeepCopyInto(*out)
 	}

@@ -3595,6 +3595,36 @@ func Validate_MachineApproval(
 		errs = append(errs, fn(fldPath.Child("role"), &obj.Role, oldVal, oldObj != nil)...)
 	}
 
+	{ // field MachineApproval.Install
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *MachineInstall,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineInstall(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineApproval) *MachineInstall {
+				return oldObj.Install
+			})
+		errs = append(errs, fn(fldPath.Child("install"), obj.Install, oldVal, oldObj != nil)...)
+	}
+
 	{ // field MachineApproval.InstallDisk
 		fn := func(
 			fldPath *field.Path,
@@ -8910,6 +8940,36 @@ func Validate_TalosMachineStatus(
 				return oldObj.Approval
 			})
 		errs = append(errs, fn(fldPath.Child("approval"), obj.Approval, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TalosMachineStatus.PreviousApproval
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *MachineApproval,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineApproval(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosMachineStatus) *MachineApproval {
+				return oldObj.PreviousApproval
+			})
+		errs = append(errs, fn(fldPath.Child("previousApproval"), obj.PreviousApproval, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TalosMachineStatus.Configuration

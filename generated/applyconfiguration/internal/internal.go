@@ -2522,6 +2522,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineIdentity
       default: {}
+    - name: install
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineInstall
     - name: installDisk
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineDisk
@@ -3265,6 +3268,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: phase
       type:
         scalar: string
+    - name: previousApproval
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineApproval
     - name: review
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineReview

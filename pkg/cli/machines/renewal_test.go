@@ -1,14 +1,9 @@
 package machines
 
 import (
-	"errors"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/runtime"
-	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -21,85 +16,50 @@ func anotherDisk(m *v1alpha1.TalosMachine) {
 	m.Status.Approval.InstallDisk = &v1alpha1.MachineDisk{Path: "/dev/sda", SizeBytes: 2e12, Model: "OLD", Serial: "OLD1", WWID: "naa.0"}
 }
 
-// sentApprovals lists spec.approved and the resourceVersion of each write.
-func sentApprovals(s *plugintest.Session) []string {
-	var out []string
-	for _, action := range s.Writes() {
-		sent := action.(clienttesting.UpdateActionImpl).GetObject().(*v1alpha1.TalosMachine)
-		word := "un-approve at "
-		if v1alpha1.IsApproved(sent) {
-			word = "approve at "
-		}
-		out = append(out, word+sent.ResourceVersion)
-	}
-	return out
-}
-
-// withResourceVersions makes the store set a new resourceVersion on each write, and fail the writes that a case lists.
-func withResourceVersions(s *plugintest.Session, fails map[int]error) {
-	writes := 0
-	s.Client.PrependReactor("update", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		if plugintest.IsReview(action) {
-			return false, nil, nil
-		}
-		writes++
-		if err := fails[writes]; err != nil {
-			return true, nil, err
-		}
-		stored := action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(*v1alpha1.TalosMachine)
-		stored.ResourceVersion = strings.Repeat("9", writes)
-		return true, stored, s.Client.Tracker().Update(action.GetResource(), stored, action.GetNamespace())
-	})
+// erased makes a machine erased, with a manifest that has set spec.approved again.
+func erased(m *v1alpha1.TalosMachine) {
+	plugintest.ApproveAs(m, v1alpha1.RoleWorker)
+	m.Status.Approval = nil
+	plugintest.WithCondition(v1alpha1.ConditionApprovalLapsed, "the machine was erased")(m)
 }
 
 // Req: T-13, T-18
 func TestRenewalNeedsItsOwnConfirmation(t *testing.T) {
-	both := []string{"un-approve at 4711", "approve at 9"}
+	wiped := plugintest.BackInMaintenance
 	for _, test := range []struct {
 		name  string
 		edit  func(*v1alpha1.TalosMachine)
 		args  []string
 		input string
-		want  []string
 	}{
-		{
-			name: "back in maintenance mode, with a question", edit: plugintest.BackInMaintenance, args: plugintest.ApprovalArgs(),
-			input: "y\n", want: both,
-		},
-		{
-			name: "--yes does not confirm a renewal", edit: plugintest.BackInMaintenance, args: plugintest.ApprovalArgs("--yes"),
-			input: "y\n", want: both,
-		},
-		{
-			name: "--renew confirms only the renewal", edit: plugintest.BackInMaintenance, args: plugintest.ApprovalArgs("--renew"),
-			input: "y\n", want: both,
-		},
-		{
-			name: "--renew and --yes without a terminal", edit: plugintest.BackInMaintenance,
-			args: plugintest.ApprovalArgs("--renew", "--yes"), want: both,
-		},
+		{name: "back in maintenance mode, with a question", edit: wiped, args: plugintest.ApprovalArgs(), input: "y\n"},
+		{name: "--yes does not confirm a renewal", edit: wiped, args: plugintest.ApprovalArgs("--yes"), input: "y\n"},
+		{name: "--renew confirms only the renewal", edit: wiped, args: plugintest.ApprovalArgs("--renew"), input: "y\n"},
+		{name: "--renew and --yes without a terminal", edit: wiped, args: plugintest.ApprovalArgs("--renew", "--yes")},
 		{
 			name: "renewal with a changed value", edit: plugintest.BackInMaintenance,
-			args: plugintest.ApprovalArgs("--renew", "--yes", "--hostname", "mixer-1"), want: both,
+			args: plugintest.ApprovalArgs("--renew", "--yes", "--hostname", "mixer-1"),
 		},
 		{
 			name: "last approval withdrawn",
 			edit: func(m *v1alpha1.TalosMachine) { plugintest.BackInMaintenance(m); m.Spec.Approved = ptr.To(false) },
-			args: plugintest.ApprovalArgs("--renew", "--yes"), want: []string{"approve at 4711"},
+			args: plugintest.ApprovalArgs("--renew", "--yes"),
 		},
-		{name: "another disk", edit: anotherDisk, args: plugintest.ApprovalArgs(), input: "y\n", want: both},
+		{name: "another disk", edit: anotherDisk, args: plugintest.ApprovalArgs(), input: "y\n"},
 		{
-			name: "another disk set by a flag", edit: anotherDisk, want: []string{"approve at 4711"},
+			name: "another disk set by a flag", edit: anotherDisk,
 			args: []string{"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/sdb", "--yes"},
 		},
+		{name: "erased machine with an unchanged spec", edit: erased, args: plugintest.ApprovalArgs("--yes")},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.PendingMachine(test.edit), plugintest.PlantCluster())
-			withResourceVersions(s, nil)
 			s.Input = test.input
 			s.NoTerminal = test.input == ""
 			s.Run(t, test.args...).WantOK(t)
-			assert.Equal(t, test.want, sentApprovals(s), "writes")
+			sent := s.Approval(t).GetObject().(*v1alpha1.TalosMachine)
+			assert.True(t, v1alpha1.SpecApproves(sent))
+			assert.NotEmpty(t, sent.Status.Review.Hash)
 		})
 	}
 }
@@ -141,63 +101,6 @@ func TestApprovalIsNotRenewed(t *testing.T) {
 			s.Input = test.input
 			s.NoTerminal = test.input == ""
 			s.Run(t, test.args...).WantRefused(t)
-		})
-	}
-}
-
-// Req: T-13
-func TestFailedRenewalIsReported(t *testing.T) {
-	conflict := apierrors.NewConflict(v1alpha1.Resource("talosmachines"), plugintest.UUID, errors.New("modified"))
-	for _, test := range []struct {
-		name  string
-		fails map[int]error
-		// changes edits the machine between the two writes.
-		changes  func(*v1alpha1.TalosMachine)
-		want     []string
-		succeeds bool
-	}{
-		{
-			name: "status changed by a controller", fails: map[int]error{2: conflict},
-			changes: func(m *v1alpha1.TalosMachine) { m.Status.Phase = v1alpha1.MachinePending },
-			want:    []string{"un-approve at 4711", "approve at 9", "approve at 9"}, succeeds: true,
-		},
-		{
-			name: "spec changed by another user", fails: map[int]error{2: conflict},
-			changes: func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {}"}} },
-			want:    []string{"un-approve at 4711", "approve at 9"},
-		},
-		{
-			name: "response from other hardware", fails: map[int]error{2: conflict},
-			changes: func(m *v1alpha1.TalosMachine) { m.Status.Hardware.Fingerprint = plugintest.OtherFingerprint },
-			want:    []string{"un-approve at 4711", "approve at 9"},
-		},
-		{
-			name:  "permission withdrawn",
-			fails: map[int]error{2: apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), plugintest.UUID, errors.New("no"))},
-			want:  []string{"un-approve at 4711", "approve at 9"},
-		},
-		{name: "first write fails", fails: map[int]error{1: conflict}, want: []string{"un-approve at 4711"}},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.PendingMachine(plugintest.BackInMaintenance), plugintest.PlantCluster())
-			withResourceVersions(s, test.fails)
-			gets := 0
-			s.Client.PrependReactor("get", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
-				if gets++; gets == 1 || test.changes == nil {
-					return false, nil, nil
-				}
-				stored, err := s.Client.Tracker().Get(action.GetResource(), "site-a", plugintest.UUID)
-				test.changes(stored.(*v1alpha1.TalosMachine))
-				return true, stored, err
-			})
-			s.Run(t, plugintest.ApprovalArgs("--renew", "--yes")...)
-			assert.Equal(t, test.want, sentApprovals(s), "writes")
-			if test.succeeds {
-				s.WantOK(t)
-				return
-			}
-			s.Client.ClearActions()
-			s.WantRefused(t)
 		})
 	}
 }

@@ -238,6 +238,8 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 		}
 	case err != nil:
 		return frontend.MachineRequest{Operation: "read " + write.object, Namespace: machine.Namespace}.Explain(err)
+	case v1alpha1.HasLapsed(stored):
+		return contradiction(write.object, "has a lapsed approval", deleteMachine)
 	case stored.DeletionTimestamp == nil && equality.Semantic.DeepEqual(stored.Spec, machine.Spec):
 		return nil
 	default:
@@ -279,9 +281,10 @@ func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.Tal
 	})
 }
 
+const deleteMachine = "Delete the TalosMachine. This does not change the machine."
+
 // checkReplaceable checks that the stored object is the same machine in the same cluster, and is neither approved nor rejected.
 func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
-	const remove = "Delete the TalosMachine. This does not change the machine."
 	object := "talosmachine/" + machine.Name
 	switch {
 	case stored.DeletionTimestamp != nil:
@@ -290,7 +293,7 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 		return contradiction(object, "belongs to TalosCluster "+stored.Spec.ClusterRef.Name,
 			"Use that name for the cluster, or withdraw the approval and delete the TalosMachine. This does not change the machine.")
 	case !equality.Semantic.DeepEqual(stored.Spec.Identity, machine.Spec.Identity):
-		return contradiction(object, "has another serial number or other MAC addresses", remove)
+		return contradiction(object, "has another serial number or other MAC addresses", deleteMachine)
 	case stored.Spec.Rejected != nil:
 		return contradiction(object, "is rejected",
 			"Withdraw the rejection first: "+frontend.PluginCommand(stored.Namespace, "machine withdraw", machinename.Of(stored)))

@@ -30,7 +30,7 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 		name: "withdraw", short: "Withdraw a machine's approval or rejection", long: withdrawLong, example: withdrawExample,
 		suggestFor: []string{"unapprove", "unreject"},
 		completes: func(machine *v1alpha1.TalosMachine) bool {
-			return v1alpha1.IsApproved(machine) || machine.Spec.Rejected != nil
+			return v1alpha1.SpecApproves(machine) || machine.Spec.Rejected != nil
 		},
 		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			return withdraw(ctx, env, t, shown, yes)
@@ -44,7 +44,7 @@ func withdraw(ctx context.Context, env connection.Environment, t frontend.Target
 	if shown.Spec.Rejected != nil {
 		return withdrawRejection(ctx, env, t, shown)
 	}
-	if !v1alpha1.IsApproved(shown) {
+	if !v1alpha1.SpecApproves(shown) {
 		fmt.Fprintf(env.Out, "%s is neither approved nor rejected. Nothing to do.\n", machinename.Of(shown))
 		return nil
 	}

@@ -32,7 +32,7 @@ func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 // hasUnusedApproval reports whether the server would configure or update the machine because of an approval in the snapshot.
 func hasUnusedApproval(m *v1alpha1.TalosMachine, mark Mark) bool {
 	approvedAfterRestore := m.Status.Approval != nil && mark.cameBefore(m, &m.Status.Approval.ApprovedAt)
-	if !ptr.Deref(m.Spec.Approved, false) || approvedAfterRestore {
+	if !v1alpha1.SpecApproves(m) || approvedAfterRestore {
 		return false
 	}
 	// A machine that has never got a configuration has not used its approval.
@@ -112,6 +112,9 @@ func (p *Processor) withdraw(ctx context.Context, name types.NamespacedName, mar
 	if approvalLapses {
 		// Only one Event is sent, so this message replaces that of the operation.
 		message = explainLapse(stored, mark)
+	}
+	// Keep the cause of an earlier lapse: an approver must know that the machine was erased.
+	if approvalLapses && !v1alpha1.HasLapsed(stored) {
 		meta.SetStatusCondition(&desired.Status.Conditions, metav1.Condition{
 			Type: v1alpha1.ConditionApprovalLapsed, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonRestored, Message: message,
 			ObservedGeneration: stored.Generation, LastTransitionTime: metav1.NewTime(p.Clock.Now()),
@@ -143,5 +146,5 @@ func explainLapse(m *v1alpha1.TalosMachine, mark Mark) string {
 	if approval := m.Status.Approval; approval != nil && approval.User != "" {
 		whichApproval = fmt.Sprintf("the approval of %s (%s)", approval.User, approval.ApprovedAt.UTC().Format(time.RFC3339))
 	}
-	return fmt.Sprintf("%s and %s. So %s is void. Check the machine and approve it again", mark, notSent, whichApproval)
+	return fmt.Sprintf("%s and %s. So %s is void. Check the machine. %s", mark, notSent, whichApproval, v1alpha1.HowToRenew)
 }

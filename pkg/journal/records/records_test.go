@@ -502,6 +502,7 @@ func TestRecordsOfAMachine(t *testing.T) {
 		"Edit Updated spec.approved:→true spec.rejected.reason:unknown→ by=ada",
 		"Approval Approved by=ada msg=role worker",
 		"Machine Approved status.phase:Pending→Approved")
+	l.step("", func(m machine) { m.Status.Approval.InstallDisk = &talos.MachineDisk{Path: "/dev/sda"} })
 	l.step("bo", func(m machine) {
 		m.Status.Operation = &talos.MachineOperation{ID: "1", Type: talos.OperationReboot, Step: talos.StepWaiting}
 	}, "Machine Waiting Reboot status.operation.step:→Waiting by=bo id=1")

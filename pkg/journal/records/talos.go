@@ -34,8 +34,10 @@ func (c Change) approval(old, machine *talos.TalosMachine) []*record {
 	r := &record{Type: physical.RecordApproval, Actor: c.Actor}
 	approval := machine.Status.Approval
 	rejection := machine.Spec.Rejected
+	// The server records a disk that the machine first reports after its approval. That is no new approval.
+	recordsFirstDisk := c.Actor == "" && old.Status.Approval != nil
 	switch {
-	case approval != nil && !equality.Semantic.DeepEqual(approval, old.Status.Approval):
+	case approval != nil && !equality.Semantic.DeepEqual(approval, old.Status.Approval) && !recordsFirstDisk:
 		r.Action = physical.ActionApproved
 		r.Message = describeApproval(approval)
 	case rejection != nil && !ptr.Equal(rejection, old.Spec.Rejected):

@@ -39,14 +39,15 @@ func InstallMachines(group object.Group, deps MachineDependencies) error {
 	}
 	status := object.NewSubresource(store, newStatusOnly(group.Scheme), versions, []any{"status"})
 	approval := object.NewSubresource(store, newApproval(group.Scheme, group.Clock), versions, approvalFields()...)
+	endpoint := object.NewSubresource(store, newEndpoint(group.Scheme, group.Clock), versions, []any{"spec", "endpoint"})
 	requests := operations{
 		status: status, checker: deps.Operations, clock: group.Clock, newID: rand.Text, events: deps.Events, eventSource: deps.EventSource,
 	}
 	maps.Copy(group.Served, map[string]rest.Storage{
 		"talosmachines":          &Machines{REST: store, reviewer: deps.Reviewer},
 		"talosmachines/status":   status,
-		"talosmachines/approval": &Approval{Subresource: approval, reviewer: deps.Reviewer},
-		"talosmachines/endpoint": object.NewSubresource(store, newEndpoint(group.Scheme, group.Clock), versions, []any{"spec", "endpoint"}),
+		"talosmachines/approval": &SpecSubresource{Subresource: approval, reviewer: deps.Reviewer, isApproval: true},
+		"talosmachines/endpoint": &SpecSubresource{Subresource: endpoint, reviewer: deps.Reviewer},
 		"talosmachines/config":   &Config{machines: store, configurations: deps.Configurations},
 		"talosmachines/reboot":   &Reboot{operations: requests},
 		"talosmachines/consent":  &Consent{operations: requests},

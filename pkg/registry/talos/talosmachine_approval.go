@@ -1,12 +1,12 @@
 package talos
 
 import (
+	"cmp"
 	"context"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -29,26 +29,26 @@ func installationConditions() []string {
 // recordApproval updates status.approval and the phase after a write. A user who changes a field that the approval covers
 // becomes the approver. Admission checks whether the user may approve.
 func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stored *v1alpha1.TalosMachine) {
-	wasApproved := v1alpha1.IsApproved(stored)
-	isApproved := v1alpha1.IsApproved(machine)
-	switch {
-	case !isApproved:
-		machine.Status.Approval = nil
-		if wasApproved {
-			recordWithdrawal(machine)
-		}
-	case !wasApproved:
-		recordNewApproval(ctx, clock, machine)
-	case changesApproval(stored, machine):
-		machine.Status.Approval = approvalOf(ctx, clock, machine)
-		// approvalOf has taken the boot medium that the machine reports now. Put the previous one back, because an edit of another field
-		// must not approve a different image as a side effect.
-		machine.Status.Approval.BootMedium = ptr.Deref(stored.Status.Approval, v1alpha1.MachineApproval{}).BootMedium.DeepCopy()
+	status := &machine.Status
+	last := cmp.Or(status.Approval, status.PreviousApproval)
+	reviewed := isReviewed(ctx, machine, stored)
+	if reviewed {
+		beginInstallation(status)
 	}
-	// ApprovalLapsed means that an earlier approval came from a restored snapshot and is void. A rejection resolves that, as does a new
-	// approval.
-	if machine.Spec.Rejected != nil {
-		meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed)
+	renews := reviewed && !v1alpha1.KeepsConfiguration(stored)
+	switch {
+	case !v1alpha1.IsApproved(machine):
+		status.Approval = nil
+		status.PreviousApproval = last
+	case !v1alpha1.IsApproved(stored) || changesApproval(stored, machine) || renews:
+		status.Approval = approvalOf(ctx, clock, machine)
+		status.PreviousApproval = nil
+		if last != nil {
+			keepUnchosen(status.Approval, last.DeepCopy(), stored.Spec.Install, reviewed)
+		}
+	}
+	if v1alpha1.SpecApproves(stored) && !v1alpha1.SpecApproves(machine) {
+		recordWithdrawal(machine)
 	}
 	// Set the phase only until the configuration is sent. From then on, the controller shows the machine's progress in it.
 	if !v1alpha1.IsConfigured(machine) {
@@ -56,13 +56,25 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	}
 }
 
-// recordNewApproval updates the status of a machine that was not approved before.
-func recordNewApproval(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1.TalosMachine) {
-	machine.Status.Approval = approvalOf(ctx, clock, machine)
-	meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed)
-	// BackInMaintenance means that a configured machine was wiped or has a new disk, so this approval begins a new installation.
-	if meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance) {
-		resetConfiguration(&machine.Status)
+// keepUnchosen puts the facts of the last approval into a new one, unless the approver has chosen others. The new one has the disk and the
+// boot medium that the machine reports now, and the machine may have restarted with others. storedInstall is spec.install before the write.
+func keepUnchosen(approval, last *v1alpha1.MachineApproval, storedInstall *v1alpha1.MachineInstall, reviewed bool) {
+	if !reviewed {
+		approval.BootMedium = last.BootMedium
+	}
+	// Editors can change spec.install while the approval is withdrawn. Neither such a change nor its reversal is the approver's choice.
+	choosesDisk := !installdisk.SameChoice(approval.Install, storedInstall) && !installdisk.SameChoice(approval.Install, last.Install)
+	hasSeenDisk := reviewed && approval.InstallDisk != nil
+	if !choosesDisk && !hasSeenDisk {
+		approval.InstallDisk = last.InstallDisk
+	}
+}
+
+// beginInstallation removes the conditions that keep an approved machine from being installed again.
+func beginInstallation(status *v1alpha1.TalosMachineStatus) {
+	meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionApprovalLapsed)
+	if meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionBackInMaintenance) {
+		resetConfiguration(status)
 	}
 }
 
@@ -78,10 +90,10 @@ func recordWithdrawal(machine *v1alpha1.TalosMachine) {
 
 // setApprovalPhase shows the approver's decision in the phase of a machine that has no configuration yet.
 func setApprovalPhase(machine, stored *v1alpha1.TalosMachine) {
-	wasDecided := v1alpha1.IsApproved(stored) || stored.Spec.Rejected != nil
+	wasDecided := v1alpha1.SpecApproves(stored) || stored.Spec.Rejected != nil
 	switch {
 	case v1alpha1.IsApproved(machine):
-		if !v1alpha1.IsApproved(stored) {
+		if !v1alpha1.IsApproved(stored) || v1alpha1.IsConfigured(stored) {
 			machine.Status.Phase = v1alpha1.MachineApproved
 		}
 	case machine.Spec.Rejected != nil:
@@ -103,6 +115,7 @@ func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1
 		Identity:       *machine.Spec.Identity.DeepCopy(),
 		Trust:          machine.Spec.Trust.DeepCopy(),
 		Role:           machine.Spec.Role,
+		Install:        machine.Spec.Install.DeepCopy(),
 		InstallDisk:    installDisk(machine),
 		BootMedium:     hardwareOf(machine).BootMedium.DeepCopy(),
 		SharedHardware: machine.Spec.AcceptSharedHardware,
@@ -145,14 +158,19 @@ func removeWatchedConditions(status *v1alpha1.TalosMachineStatus) {
 	}
 }
 
-// setDerived completes the status of a machine that is not approved, because no controller processes it. It removes the condition Ready
-// on purpose: GitOps tools then consider the machine applied and do not hang, while kubectl wait for Ready still waits.
+// setDerived completes the status after each write.
 func setDerived(machine *v1alpha1.TalosMachine) {
-	if v1alpha1.IsApproved(machine) {
-		return
+	status := &machine.Status
+	switch {
+	case !v1alpha1.IsApproved(machine):
+		// No controller processes this machine. Without the condition Ready, GitOps tools consider it applied and do not hang, while
+		// kubectl wait for Ready still waits.
+		status.ObservedGeneration = machine.Generation
+		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionReady)
+	case status.Approval != nil && status.Approval.InstallDisk == nil:
+		// The machine was approved before it reported a matching disk. Record the first match, so that no later one replaces it.
+		status.Approval.InstallDisk = installDisk(machine)
 	}
-	machine.Status.ObservedGeneration = machine.Generation
-	meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionReady)
 }
 
 // installDisk returns the reported disk that spec.install selects. It returns nil if no disk or several disks match.

@@ -1,6 +1,7 @@
 package talos
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -82,34 +83,105 @@ func TestApprovalRecordsInstallDisk(t *testing.T) {
 	assert.Nil(t, machine.Status.Approval.InstallDisk, "a new machine's approval")
 }
 
-// Req: L-13
-func TestOnlyNewApprovalAcceptsBootMedium(t *testing.T) {
-	booted := &talos.BootMedium{TalosVersion: "v1.14.1", Schematic: "other"}
-	forged := &talos.BootMedium{Schematic: "forged"}
-	for path, strategy := range map[string]rest.RESTUpdateStrategy{
-		"": newMainStrategy(scheme(), noon), "approval": newApproval(scheme(), noon),
+// withHash returns the context of a write to the approval subresource that has the hash of a review.
+func withHash(ctx context.Context) context.Context {
+	return (&reviewCheck{toApproval: true, sent: &talos.MachineReview{Hash: "verified"}}).attachTo(ctx)
+}
+
+// Req: T-20, L-13. Since the last approval, the machine has restarted with another medium, and with its data disk at the approved path.
+func TestApprovalKeepsWhatItsApproverDidNotChoose(t *testing.T) {
+	approvedDisk := talos.MachineDisk{Path: "/dev/sda", Serial: "system"}
+	data := talos.MachineDisk{Path: "/dev/sda", Serial: "data"}
+	spare := talos.MachineDisk{Path: "/dev/sdb", Serial: "spare"}
+	approvedMedium := &talos.BootMedium{TalosVersion: "v1.13.9"}
+	booted := &talos.BootMedium{TalosVersion: "v1.14.1"}
+
+	type write struct {
+		edit     func(*talos.TalosMachineSpec)
+		reviewed bool
+	}
+	install := func(path string) write {
+		return write{edit: func(spec *talos.TalosMachineSpec) { spec.Install = &talos.MachineInstall{Disk: path} }}
+	}
+	approveWith := func(path string) write {
+		return write{edit: func(spec *talos.TalosMachineSpec) { spec.Approved = new(true); install(path).edit(spec) }}
+	}
+	approve := write{edit: func(spec *talos.TalosMachineSpec) { spec.Approved = new(true) }}
+	withdraw := write{edit: func(spec *talos.TalosMachineSpec) { spec.Approved = new(false) }}
+	review := write{edit: approve.edit, reviewed: true}
+	fingerprint := write{edit: func(spec *talos.TalosMachineSpec) { spec.Trust = talos.NewFingerprintTrust("new") }}
+	wipe := write{edit: func(spec *talos.TalosMachineSpec) { spec.Install.Wipe = true }}
+
+	for _, tc := range []struct {
+		name   string
+		lost   bool
+		writes []write
+		disk   *talos.MachineDisk
+		medium *talos.BootMedium
+	}{
+		{name: "new fingerprint", writes: []write{fingerprint}, disk: &approvedDisk, medium: approvedMedium},
+		{name: "wipe", writes: []write{wipe}, disk: &approvedDisk, medium: approvedMedium},
+		{name: "withdrawn twice and approved", writes: []write{withdraw, withdraw, approve}, disk: &approvedDisk, medium: approvedMedium},
+		{name: "editor's disk", writes: []write{withdraw, install("/dev/sdb"), approve}, disk: &approvedDisk, medium: approvedMedium},
+		{
+			name: "manifest reverts the editor's disk", writes: []write{withdraw, install("/dev/sdb"), approveWith("/dev/sda")},
+			disk: &approvedDisk, medium: approvedMedium,
+		},
+		{name: "another path", writes: []write{install("/dev/sdb")}, disk: &spare, medium: approvedMedium},
+		{name: "another path after a withdrawal", writes: []write{withdraw, approveWith("/dev/sdb")}, disk: &spare, medium: approvedMedium},
+		{name: "another path without a disk", writes: []write{install("/dev/sdz")}, medium: approvedMedium},
+		{name: "review", writes: []write{review}, disk: &data, medium: booted},
+		{name: "review after a withdrawal", writes: []write{withdraw, review}, disk: &data, medium: booted},
+		{name: "review that shows no disk", lost: true, writes: []write{review}, disk: &approvedDisk, medium: booted},
 	} {
-		write := func(stored *talos.TalosMachine) *talos.BootMedium {
-			stored.Status.Hardware = &talos.MachineHardware{BootMedium: booted}
-			machine := stored.DeepCopy()
-			machine.Status.Hardware.BootMedium = forged
-			machine.Status.Approval = &talos.MachineApproval{BootMedium: forged}
-			machine.Spec.Approved = ptr.To(true)
-			machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sdz"}
-			strategy.PrepareForUpdate(as("ada", "update", path), machine, stored)
-			assert.Equal(t, "ada", machine.Status.Approval.User, "/%s", path)
-			return machine.Status.Approval.BootMedium
-		}
-		assert.Equal(t, booted, write(pending()), "/%s", path)
-		for _, approved := range []*talos.BootMedium{nil, {TalosVersion: "v1.13.9"}} {
-			stored := approvedBy("bo")
-			stored.Status.Approval.BootMedium = approved
-			assert.Equal(t, approved, write(stored), "/%s", path)
-		}
+		t.Run(tc.name, func(t *testing.T) {
+			for path, strategy := range map[string]rest.RESTUpdateStrategy{
+				"": newMainStrategy(scheme(), noon), "approval": newApproval(scheme(), noon),
+			} {
+				machine := approvedBy("bo")
+				install("/dev/sda").edit(&machine.Spec)
+				machine.Status.Approval.Install = machine.Spec.Install.DeepCopy()
+				machine.Status.Approval.InstallDisk = &approvedDisk
+				machine.Status.Approval.BootMedium = approvedMedium
+				machine.Status.Hardware = &talos.MachineHardware{Disks: []talos.MachineDisk{data, spare}, BootMedium: booted}
+				if tc.lost {
+					machine.Status.Hardware.Disks = []talos.MachineDisk{spare}
+				}
+				for _, write := range tc.writes {
+					stored := machine.DeepCopy()
+					write.edit(&machine.Spec)
+					// Clients cannot write the record.
+					machine.Status.Approval = &talos.MachineApproval{InstallDisk: &talos.MachineDisk{Serial: "forged"}}
+					ctx := as("ada", "update", path)
+					if write.reviewed {
+						ctx = withHash(ctx)
+					}
+					strategy.PrepareForUpdate(ctx, machine, stored)
+				}
+				approval := machine.Status.Approval
+				assert.Equal(t, "ada", approval.User, "/%s", path)
+				assert.Equal(t, tc.disk, approval.InstallDisk, "/%s", path)
+				assert.Equal(t, tc.medium, approval.BootMedium, "/%s", path)
+				assert.Nil(t, machine.Status.PreviousApproval, "/%s", path)
+			}
+		})
 	}
 }
 
-// Req: T-06, T-13, T-18a. A machine that came back in maintenance mode is configured again only by a new approval.
+// Req: T-20
+func TestFirstMatchingDiskIsRecorded(t *testing.T) {
+	machine := approvedBy("bo")
+	machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
+	first := talos.MachineDisk{Path: "/dev/sda", Serial: "first"}
+	for _, disk := range []talos.MachineDisk{{Path: "/dev/sdb"}, first, {Path: "/dev/sda", Serial: "second"}} {
+		stored := machine.DeepCopy()
+		machine.Status.Hardware = &talos.MachineHardware{Disks: []talos.MachineDisk{disk}}
+		newStatusOnly(scheme()).PrepareForUpdate(as("server", "update", "status"), machine, stored)
+	}
+	assert.Equal(t, &first, machine.Status.Approval.InstallDisk)
+}
+
+// Req: T-06, T-13, T-18a. A machine that came back in maintenance mode is configured again only by an approval with a hash.
 func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 	conditions := func(back metav1.ConditionStatus) []metav1.Condition {
 		return []metav1.Condition{
@@ -136,13 +208,16 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 		name    string
 		stored  *talos.TalosMachine
 		approve bool
+		hash    bool
 		renewed bool
 	}{
-		{"approval after maintenance", unapproved("True"), true, true},
-		{"approval without maintenance", unapproved("False"), true, false},
-		{"unchanged approval", installed(approvedBy("bo"), "True"), true, false},
-		{"withdrawal of the approval", installed(approvedBy("bo"), "True"), false, false},
-		{"unchanged withdrawal", unapproved("True"), false, false},
+		{"hash after a withdrawal", unapproved("True"), true, true, true},
+		{"hash without a withdrawal", installed(approvedBy("bo"), "True"), true, true, true},
+		{"no hash after a withdrawal", unapproved("True"), true, false, false},
+		{"hash without maintenance", unapproved("False"), true, true, false},
+		{"unchanged approval", installed(approvedBy("bo"), "True"), true, false, false},
+		{"withdrawal of the approval", installed(approvedBy("bo"), "True"), false, true, false},
+		{"unchanged withdrawal", unapproved("True"), false, false, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for path, strategy := range map[string]rest.RESTUpdateStrategy{
@@ -153,7 +228,11 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 				machine.Spec.Approved = ptr.To(tc.approve)
 				// Clients cannot write conditions.
 				machine.Status.Conditions = conditions("True")
-				strategy.PrepareForUpdate(as("ada", "update", path), machine, stored)
+				ctx := as("ada", "update", path)
+				if tc.hash {
+					ctx = withHash(ctx)
+				}
+				strategy.PrepareForUpdate(ctx, machine, stored)
 
 				want := tc.stored.DeepCopy().Status
 				want.Approval = machine.Status.Approval
@@ -166,6 +245,7 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 				}
 				// Conditions that no controller updates any longer are removed.
 				if talos.IsApproved(tc.stored) && !tc.approve {
+					want.PreviousApproval = tc.stored.Status.Approval
 					want.Conditions = []metav1.Condition{
 						{Type: "Rendered", Status: "True"}, {Type: "BackInMaintenance", Status: "True"},
 						{Type: "SharesHardware", Status: "False"},
@@ -184,31 +264,46 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 	}
 }
 
-// Req: A-02, T-13. After a restore, the old approval is void until a user approves or rejects the machine again.
-func TestNewDecisionRemovesApprovalLapsed(t *testing.T) {
+// Req: A-02, T-13, T-20
+func TestOnlyApprovalWithHashEndsLapse(t *testing.T) {
+	approve := func(m *talos.TalosMachine) { m.Spec.Approved = ptr.To(true) }
 	for _, tc := range []struct {
-		name   string
-		decide func(*talos.TalosMachine)
-		stays  bool
+		name  string
+		edit  func(*talos.TalosMachine)
+		hash  bool
+		phase talos.MachinePhase
 	}{
-		{name: "approved", decide: func(m *talos.TalosMachine) { m.Spec.Approved = ptr.To(true) }},
-		{name: "rejected", decide: func(m *talos.TalosMachine) { m.Spec.Rejected = &talos.MachineRejection{Reason: "scrapped"} }},
-		{name: "neither", decide: func(*talos.TalosMachine) {}, stays: true},
+		{name: "approval with a hash", edit: approve, hash: true, phase: talos.MachineApproved},
+		{name: "approval without a hash", edit: approve, phase: talos.MachinePending},
+		{name: "hash without an approval", edit: func(*talos.TalosMachine) {}, hash: true, phase: talos.MachinePending},
+		{
+			name: "rejection", edit: func(m *talos.TalosMachine) { m.Spec.Rejected = &talos.MachineRejection{Reason: "scrapped"} },
+			phase: talos.MachineRejected,
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for path, strategy := range map[string]rest.RESTUpdateStrategy{
-				"": newMainStrategy(scheme(), noon), "approval": newApproval(scheme(), noon),
+				"": newMainStrategy(scheme(), noon), "approval": newApproval(scheme(), noon), "status": newStatusOnly(scheme()),
 			} {
 				stored := pending()
-				stored.Status.Conditions = []metav1.Condition{{Type: "ApprovalLapsed", Status: "True", Reason: "Restored"}}
+				stored.Status.Conditions = []metav1.Condition{{Type: "ApprovalLapsed", Status: "True", Reason: "Erased"}}
 				machine := stored.DeepCopy()
-				tc.decide(machine)
-				strategy.PrepareForUpdate(as("ada", "update", path), machine, stored)
-				assert.Equal(t, tc.stays, len(machine.Status.Conditions) == 1, "/%s: conditions %+v", path, machine.Status.Conditions)
+				machine.Status.Conditions = nil
+				tc.edit(machine)
+				ctx := as("ada", "update", path)
+				if tc.hash {
+					ctx = withHash(ctx)
+				}
+				strategy.PrepareForUpdate(ctx, machine, stored)
+				if path == "status" {
+					assert.True(t, talos.HasLapsed(machine), "/status")
+					continue
+				}
+				renewed := tc.phase == talos.MachineApproved
+				assert.Equal(t, tc.phase, machine.Status.Phase, "/%s", path)
+				assert.Equal(t, !renewed, talos.HasLapsed(machine), "/%s", path)
+				assert.Equal(t, renewed, machine.Status.Approval != nil, "/%s", path)
 			}
-			stored := pending()
-			stored.Status.Conditions = []metav1.Condition{{Type: "ApprovalLapsed", Status: "True", Reason: "Restored"}}
-			assert.Equal(t, "ApprovalLapsed", machineReason(stored))
 		})
 	}
 }

@@ -409,7 +409,7 @@ func TestRequestsEndWithTheApproval(t *testing.T) {
 		withdrawn.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
 		again := withdrawn.DeepCopy()
 		again.Spec.Approved = ptr.To(true)
-		recordApproval(t.Context(), noon, again, withdrawn)
+		recordApproval(withHash(t.Context()), noon, again, withdrawn)
 		assert.Nil(t, again.Status.Operation)
 	})
 }

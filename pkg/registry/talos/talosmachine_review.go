@@ -3,13 +3,15 @@ package talos
 import (
 	"context"
 	"errors"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
-	"k8s.io/utils/ptr"
+	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -22,58 +24,64 @@ type Reviewer interface {
 	Review(ctx context.Context, machine *v1alpha1.TalosMachine) (*v1alpha1.MachineReview, error)
 }
 
-// reviewCheck makes sure that approvers approve what they have seen. An approver first gets a review by a dry run, and then sends its hash
-// in status.review.hash. The check renders the review again and compares the hashes.
+// warningTimeout limits the review for the warnings of a write. That write is already stored.
+const warningTimeout = 3 * time.Second
+
+// reviewCheck makes sure that approvers know what they approve. It belongs to one request. An approver can get a review by a dry run, and
+// then send its hash in status.review.hash. The check renders the review again and compares the hashes. An approver who sends no hash gets
+// warnings instead.
 type reviewCheck struct {
 	reviewer Reviewer
-	sentHash string
+	// toApproval is true for a request to talosmachines/approval, which always needs the approve verb. showsReview is true for its dry run.
+	toApproval, showsReview bool
+	// sent is status.review of the request, or nil.
+	sent *v1alpha1.MachineReview
+	// machine and stored are the result and the previous version of the admitted write. review is nil unless the write needed one.
+	machine, stored *v1alpha1.TalosMachine
+	review          *v1alpha1.MachineReview
 }
 
-// readHash keeps the hash of a sent machine. Call it before the strategy replaces the status.
-func (c *reviewCheck) readHash(sent runtime.Object) {
-	c.sentHash = ptr.Deref(sent.(*v1alpha1.TalosMachine).Status.Review, v1alpha1.MachineReview{}).Hash
+type reviewCheckKey struct{}
+
+// attachTo returns a context in which the strategy finds the check.
+func (c *reviewCheck) attachTo(ctx context.Context) context.Context {
+	return context.WithValue(ctx, reviewCheckKey{}, c)
 }
 
-// wrap returns an update that calls readHash.
-func (c *reviewCheck) wrap(request rest.UpdatedObjectInfo) rest.UpdatedObjectInfo {
-	return rest.WrapUpdatedObjectInfo(request, func(_ context.Context, obj, _ runtime.Object) (runtime.Object, error) {
-		c.readHash(obj)
-		return obj, nil
-	})
-}
-
-// review renders the review of a machine. It returns a 409 if the write has the hash of a different review. Call it after admission, for
-// two reasons. Admission checks the approve verb. It also blocks changes of the cluster by users who may not approve, so they cannot change
-// the result before the approval is stored.
-func (c *reviewCheck) review(ctx context.Context, machine *v1alpha1.TalosMachine) (*v1alpha1.MachineReview, error) {
-	review, err := c.reviewer.Review(ctx, machine)
-	if err != nil {
-		return nil, err
+// isReviewed reports whether the approver has seen a review of a write. The strategy calls it before the hash is verified. It can still
+// rely on the result, because a write with a wrong hash fails.
+func isReviewed(ctx context.Context, machine, stored *v1alpha1.TalosMachine) bool {
+	c, ok := ctx.Value(reviewCheckKey{}).(*reviewCheck)
+	if !ok || c.sent == nil || !v1alpha1.SpecApproves(machine) {
+		return false
 	}
-	if c.sentHash != "" && c.sentHash != review.Hash {
-		return nil, apierrors.NewConflict(v1alpha1.Resource("talosmachines"), machine.Name,
-			errors.New("status.review.hash is out of date: the machine, its cluster or a Secret changed. Review it again"))
-	}
-	return review, nil
+	// A dry run with an empty status.review asks for the review that its user is about to see.
+	hasReview := c.sent.Hash != "" || c.showsReview
+	// Ignore the hash in other writes, for two reasons:
+	//   - Users without the verb approve can make them. The hash depends on Secrets, so these users could guess a Secret, send the
+	//     resulting hash, and learn from the response whether the guess is right.
+	//   - Users must be able to apply an unchanged manifest again, even if its hash has become outdated.
+	return hasReview && (c.toApproval || grantsOrWidens(machine, stored))
 }
 
-// verify checks the hash in a write to the main resource, but only if the write approves the machine or changes its approved spec. It
-// ignores the hash in other writes, for two reasons:
-//   - Users without the verb approve can make such writes. The hash depends on Secrets, so these users could guess a Secret, send the
-//     resulting hash, and learn from the response whether the guess is right.
-//   - Users must be able to apply an unchanged manifest again, even if its hash has become outdated.
-func (c *reviewCheck) verify(ctx context.Context, machine, stored *v1alpha1.TalosMachine) error {
-	// Ignore the endpoint, because users without the approve verb can have the permission to change it.
-	approves := v1alpha1.IsApproved(machine) && len(difference.Fields(stored.Spec, machine.Spec, "endpoint")) > 0
-	if c.sentHash == "" || !approves {
-		return nil
+// grantsOrWidens reports whether a write approves a machine, or changes its approved spec. Only approvers can make such a write.
+func grantsOrWidens(machine, stored *v1alpha1.TalosMachine) bool {
+	var ignored []string
+	if v1alpha1.IsConfigured(stored) {
+		// The permission for endpoints is enough to change the endpoint. Accepting drift only restores what was approved.
+		ignored = []string{"endpoint", "acceptedDrift"}
 	}
-	_, err := c.review(ctx, machine)
-	return err
+	return v1alpha1.SpecApproves(machine) && len(difference.Fields(stored.Spec, machine.Spec, ignored...)) > 0
 }
 
-// afterCreateAdmission returns a function that admits a new machine and then calls verify.
-func (c *reviewCheck) afterCreateAdmission(admit rest.ValidateObjectFunc) rest.ValidateObjectFunc {
+// readSent keeps the review of a sent machine. Call it before the strategy replaces the status.
+func (c *reviewCheck) readSent(_ context.Context, sent, _ runtime.Object) (runtime.Object, error) {
+	c.sent = sent.(*v1alpha1.TalosMachine).Status.Review
+	return sent, nil
+}
+
+// afterCreate returns a function that admits a new machine and then calls verify.
+func (c *reviewCheck) afterCreate(admit rest.ValidateObjectFunc) rest.ValidateObjectFunc {
 	return func(ctx context.Context, obj runtime.Object) error {
 		if err := admit(ctx, obj); err != nil {
 			return err
@@ -82,7 +90,101 @@ func (c *reviewCheck) afterCreateAdmission(admit rest.ValidateObjectFunc) rest.V
 	}
 }
 
-// Machines serves talosmachines. An approval with status.review.hash fails unless the review is still the same.
+// afterUpdate returns a function that admits a changed machine and then calls verify.
+func (c *reviewCheck) afterUpdate(admit rest.ValidateObjectUpdateFunc) rest.ValidateObjectUpdateFunc {
+	return func(ctx context.Context, obj, old runtime.Object) error {
+		if err := admit(ctx, obj, old); err != nil {
+			return err
+		}
+		return c.verify(ctx, obj.(*v1alpha1.TalosMachine), old.(*v1alpha1.TalosMachine))
+	}
+}
+
+// verify returns a 409 if a write has the hash of a different review. Call it after admission, for two reasons. Admission checks the
+// approve verb. It also blocks changes of the cluster by users who may not approve, so they cannot change the result before the approval is
+// stored.
+func (c *reviewCheck) verify(ctx context.Context, machine, stored *v1alpha1.TalosMachine) (err error) {
+	c.machine = machine.DeepCopy()
+	c.stored = stored.DeepCopy()
+	reviewed := isReviewed(ctx, machine, stored)
+	asksForReview := c.showsReview && v1alpha1.SpecApproves(machine)
+	if !reviewed && !asksForReview {
+		return nil
+	}
+	if c.review, err = c.render(ctx); err != nil {
+		return err
+	}
+	if reviewed && c.sent.Hash != "" && c.sent.Hash != c.review.Hash {
+		return apierrors.NewConflict(v1alpha1.Resource("talosmachines"), machine.Name,
+			errors.New("status.review.hash is out of date: the machine, its cluster or a Secret changed. Review it again"))
+	}
+	return nil
+}
+
+// render returns the review of the admitted write. It uses the stored status, so that the result does not depend on a sent hash.
+func (c *reviewCheck) render(ctx context.Context) (*v1alpha1.MachineReview, error) {
+	requested := *c.machine
+	requested.Status = c.stored.Status
+	review, err := c.reviewer.Review(ctx, &requested)
+	if err != nil {
+		return nil, err
+	}
+	review.Renewal = machinereview.RenewalOf(c.stored, &requested)
+	return review, nil
+}
+
+// warn adds the warnings for a successful write that approves without a review.
+func (c *reviewCheck) warn(ctx context.Context) {
+	// The machine is nil if the write has completed a deletion.
+	if c.machine == nil || !v1alpha1.SpecApproves(c.machine) || isReviewed(ctx, c.machine, c.stored) {
+		return
+	}
+	grants := grantsOrWidens(c.machine, c.stored)
+	// A manifest is applied again and again. But a user who writes the approval subresource expects an effect, even without a change.
+	if renewal := machinereview.MissingRenewal(c.machine); renewal != "" && (grants || c.toApproval) {
+		warning.AddWarning(ctx, "", renewal)
+	}
+	// Only another write with a hash ends these two states, so this write's values do not matter.
+	isVoid := v1alpha1.HasLapsed(c.machine) || meta.IsStatusConditionTrue(c.machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
+	if !grants || isVoid {
+		return
+	}
+	warning.AddWarning(ctx, "", machinereview.Summary(c.machine))
+	// An adopted machine keeps what it runs, so the problems of a first configuration do not apply.
+	if c.machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !v1alpha1.IsConfigured(c.machine) {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, warningTimeout)
+	defer cancel()
+	review, err := c.render(limited)
+	if err != nil {
+		warning.AddWarning(ctx, "", "the approval was not checked for problems: "+err.Error())
+		return
+	}
+	for _, problem := range machinereview.Problems(review) {
+		warning.AddWarning(ctx, "", problem)
+	}
+}
+
+// update runs an update of a store with the check.
+func (c *reviewCheck) update(ctx context.Context, store rest.Updater, name string, request rest.UpdatedObjectInfo,
+	admitNew rest.ValidateObjectFunc, admit rest.ValidateObjectUpdateFunc, forceCreate bool, options *metav1.UpdateOptions,
+) (runtime.Object, bool, error) {
+	ctx = c.attachTo(ctx)
+	request = rest.WrapUpdatedObjectInfo(request, c.readSent)
+	obj, created, err := store.Update(ctx, name, request, c.afterCreate(admitNew), c.afterUpdate(admit), forceCreate, options)
+	if err != nil {
+		return nil, false, err
+	}
+	c.warn(ctx)
+	if c.showsReview {
+		obj = obj.DeepCopyObject()
+		obj.(*v1alpha1.TalosMachine).Status.Review = c.review
+	}
+	return obj, created, nil
+}
+
+// Machines serves talosmachines, and checks each approval against its review.
 type Machines struct {
 	*object.REST
 	reviewer Reviewer
@@ -92,9 +194,14 @@ type Machines struct {
 func (m *Machines) Create(
 	ctx context.Context, obj runtime.Object, admit rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (runtime.Object, error) {
-	check := &reviewCheck{reviewer: m.reviewer}
-	check.readHash(obj)
-	return m.REST.Create(ctx, obj, check.afterCreateAdmission(admit), options)
+	check := &reviewCheck{reviewer: m.reviewer, sent: obj.(*v1alpha1.TalosMachine).Status.Review}
+	ctx = check.attachTo(ctx)
+	created, err := m.REST.Create(ctx, obj, check.afterCreate(admit), options)
+	if err != nil {
+		return nil, err
+	}
+	check.warn(ctx)
+	return created, nil
 }
 
 // Update changes a machine. For server-side apply, it also creates one.
@@ -102,50 +209,21 @@ func (m *Machines) Update(ctx context.Context, name string, request rest.Updated
 	admitNew rest.ValidateObjectFunc, admit rest.ValidateObjectUpdateFunc, forceCreate bool, options *metav1.UpdateOptions,
 ) (runtime.Object, bool, error) {
 	check := &reviewCheck{reviewer: m.reviewer}
-	admitAndVerify := func(ctx context.Context, obj, old runtime.Object) error {
-		if err := admit(ctx, obj, old); err != nil {
-			return err
-		}
-		return check.verify(ctx, obj.(*v1alpha1.TalosMachine), old.(*v1alpha1.TalosMachine))
-	}
-	return m.REST.Update(ctx, name, check.wrap(request), check.afterCreateAdmission(admitNew), admitAndVerify, forceCreate, options)
+	return check.update(ctx, m.REST, name, request, admitNew, admit, forceCreate, options)
 }
 
-// Approval serves talosmachines/approval. The response to a dry run has status.review. A write with status.review.hash fails unless the
-// review is still the same.
-type Approval struct {
+// SpecSubresource serves talosmachines/approval or talosmachines/endpoint, and checks each approval against its review. The response to a
+// dry run of talosmachines/approval has status.review.
+type SpecSubresource struct {
 	*object.Subresource
-	reviewer Reviewer
+	reviewer   Reviewer
+	isApproval bool
 }
 
-// Update changes the approval of a machine.
-func (a *Approval) Update(ctx context.Context, name string, request rest.UpdatedObjectInfo,
-	createValidation rest.ValidateObjectFunc, admit rest.ValidateObjectUpdateFunc, forceCreate bool, options *metav1.UpdateOptions,
+// Update changes the subresource's fields of a machine.
+func (s *SpecSubresource) Update(ctx context.Context, name string, request rest.UpdatedObjectInfo,
+	admitNew rest.ValidateObjectFunc, admit rest.ValidateObjectUpdateFunc, forceCreate bool, options *metav1.UpdateOptions,
 ) (runtime.Object, bool, error) {
-	check := &reviewCheck{reviewer: a.reviewer}
-	isDryRun := dryrun.IsDryRun(options.DryRun)
-	var review *v1alpha1.MachineReview
-	admitAndReview := func(ctx context.Context, obj, old runtime.Object) (err error) {
-		if err := admit(ctx, obj, old); err != nil {
-			return err
-		}
-		machine := obj.(*v1alpha1.TalosMachine)
-		needsReview := isDryRun || check.sentHash != ""
-		if !needsReview || !v1alpha1.IsApproved(machine) {
-			return nil
-		}
-		if review, err = check.review(ctx, machine); err != nil {
-			return err
-		}
-		review.Renewal = machinereview.RenewalOf(old.(*v1alpha1.TalosMachine), machine)
-		return nil
-	}
-
-	obj, created, err := a.Subresource.Update(ctx, name, check.wrap(request), createValidation, admitAndReview, forceCreate, options)
-	if err != nil || !isDryRun {
-		return obj, created, err
-	}
-	reviewed := obj.(*v1alpha1.TalosMachine).DeepCopy()
-	reviewed.Status.Review = review
-	return reviewed, created, nil
+	check := &reviewCheck{reviewer: s.reviewer, toApproval: s.isApproval, showsReview: s.isApproval && dryrun.IsDryRun(options.DryRun)}
+	return check.update(ctx, s.Subresource, name, request, admitNew, admit, forceCreate, options)
 }

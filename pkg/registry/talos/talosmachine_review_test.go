@@ -17,6 +17,7 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 	"k8s.io/apiserver/pkg/storage/storagebackend/factory"
+	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
 
@@ -31,6 +32,8 @@ var errStored = errors.New("stored")
 type reviewedStore struct {
 	storage.Interface
 	machine *talos.TalosMachine
+	// result is the result of a write that has passed all checks. reviewError makes each review fail.
+	result, reviewError error
 }
 
 func (s reviewedStore) GetRESTOptions(resource schema.GroupResource, _ runtime.Object) (generic.RESTOptions, error) {
@@ -47,8 +50,8 @@ func (s reviewedStore) GetRESTOptions(resource schema.GroupResource, _ runtime.O
 
 func (reviewedStore) Versioner() storage.Versioner { return storage.APIObjectVersioner{} }
 
-func (reviewedStore) Create(context.Context, string, runtime.Object, runtime.Object, uint64) error {
-	return errStored
+func (s reviewedStore) Create(context.Context, string, runtime.Object, runtime.Object, uint64) error {
+	return s.result
 }
 
 func (s reviewedStore) GuaranteedUpdate(
@@ -57,30 +60,37 @@ func (s reviewedStore) GuaranteedUpdate(
 	if _, _, err := update(s.machine.DeepCopy(), storage.ResponseMeta{}); err != nil {
 		return err
 	}
-	return errStored
+	return s.result
 }
 
-func (reviewedStore) Review(context.Context, *talos.TalosMachine) (*talos.MachineReview, error) {
-	return &talos.MachineReview{Hash: "current"}, nil
+func (s reviewedStore) Review(context.Context, *talos.TalosMachine) (*talos.MachineReview, error) {
+	return &talos.MachineReview{
+		Hash: "current", Blockers: []talos.ReviewWarning{{Message: "a blocker"}}, Warnings: []talos.ReviewWarning{{Message: "two\nlines"}},
+	}, s.reviewError
+}
+
+func (s reviewedStore) serve(t *testing.T, path string) rest.Storage {
+	group := object.NewGroup(scheme(), s, clocktesting.NewFakeClock(now))
+	require.NoError(t, InstallMachines(group, MachineDependencies{Reviewer: s}))
+	return group.Served[path]
+}
+
+func reviewedWorker(approved bool, version string) *talos.TalosMachine {
+	return &talos.TalosMachine{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: uuid, ResourceVersion: version},
+		Spec: talos.TalosMachineSpec{
+			ClusterRef: talos.ClusterReference{Name: "c1"}, Identity: talos.MachineIdentity{UUID: uuid}, Endpoint: "192.0.2.1",
+			Approved: &approved, Role: talos.RoleWorker, Install: &talos.MachineInstall{Disk: "/dev/sda"},
+		},
+	}
 }
 
 // Req: I-13, T-13
 func TestSentReviewHashIsCheckedOnEveryPath(t *testing.T) {
 	ctx := genericapirequest.WithNamespace(as("ada", "update", ""), "site-a")
-	worker := func(approved bool, version string) *talos.TalosMachine {
-		return &talos.TalosMachine{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: uuid, ResourceVersion: version},
-			Spec: talos.TalosMachineSpec{
-				ClusterRef: talos.ClusterReference{Name: "c1"}, Identity: talos.MachineIdentity{UUID: uuid},
-				Approved: &approved, Role: talos.RoleWorker, Install: &talos.MachineInstall{Disk: "/dev/sda"},
-			},
-		}
-	}
+	worker := reviewedWorker
 	serve := func(path string, stored *talos.TalosMachine) rest.Storage {
-		store := reviewedStore{machine: stored}
-		group := object.NewGroup(scheme(), store, clocktesting.NewFakeClock(now))
-		require.NoError(t, InstallMachines(group, MachineDependencies{Reviewer: store}))
-		return group.Served[path]
+		return reviewedStore{machine: stored, result: errStored}.serve(t, path)
 	}
 	update := func(path string, stored, sent *talos.TalosMachine) error {
 		sent.ResourceVersion = stored.ResourceVersion
@@ -114,5 +124,101 @@ func TestSentReviewHashIsCheckedOnEveryPath(t *testing.T) {
 		}
 		assert.ErrorIs(t, update("talosmachines", worker(true, "1"), sent(true)), errStored, "unchanged approval, hash %q", hash)
 		assert.ErrorIs(t, update("talosmachines", worker(true, "1"), sent(false)), errStored, "withdrawal, hash %q", hash)
+	}
+}
+
+type approvalWarnings []string
+
+func (w *approvalWarnings) AddWarning(_, text string) { *w = append(*w, text) }
+
+// Req: T-13, T-20
+func TestApprovalWithoutHashReturnsWarnings(t *testing.T) {
+	type machine = *talos.TalosMachine
+	const (
+		main     = "talosmachines"
+		approval = "talosmachines/approval"
+		disk     = `/dev/sda (120 GB, model "", serial number "D1")`
+		summary  = "this approves a worker at 192.0.2.1, and erases " + disk
+		wiped    = "nothing is sent to the machine: the machine is back in maintenance mode. " + talos.HowToRenew
+		erased   = "nothing is sent to the machine: it was erased"
+	)
+	withProblems := func(first ...string) []string { return append(first, "a blocker", "two lines") }
+	unchanged := func(machine) {}
+	approve := func(m machine) { m.Spec.Approved = new(true) }
+	approved := func(m machine) {
+		approve(m)
+		m.Status.Approval = approvalOf(t.Context(), noon, m)
+	}
+	running := func(m machine) {
+		approved(m)
+		m.Status.Configuration = &talos.MachineConfiguration{AppliedAt: &metav1.Time{}}
+	}
+	backInMaintenance := func(m machine) {
+		running(m)
+		m.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
+	}
+	lapsed := func(m machine) {
+		m.Status.Conditions = []metav1.Condition{{Type: talos.ConditionApprovalLapsed, Status: "True", Message: "it was erased"}}
+	}
+	move := func(m machine) { m.Spec.Endpoint = "192.0.2.2" }
+	label := func(m machine) { m.Spec.NodeLabels = map[string]string{"a": "b"} }
+	for _, tc := range []struct {
+		name, path    string
+		stored, write func(machine)
+		reviewError   error
+		want          []string
+	}{
+		{name: "manifest", path: main, stored: unchanged, write: approve, want: withProblems(summary)},
+		{name: "subresource", path: approval, stored: unchanged, write: approve, want: withProblems(summary)},
+		{
+			name: "hash", path: approval, stored: unchanged,
+			write: func(m machine) { approve(m); m.Status.Review = &talos.MachineReview{Hash: "current"} },
+		},
+		{
+			name: "failed review", path: main, stored: unchanged, write: approve, reviewError: errors.New("timeout"),
+			want: []string{summary, "the approval was not checked for problems: timeout"},
+		},
+		{
+			name: "unknown disks", path: main, stored: func(m machine) { m.Status.Hardware = nil }, write: approve,
+			want: withProblems("this approves a worker at 192.0.2.1, and erases the first disk that matches spec.install"),
+		},
+		{name: "editor's write", path: main, stored: unchanged, write: move},
+		{name: "repeated manifest", path: main, stored: approved, write: unchanged},
+		{name: "repeated approval", path: approval, stored: approved, write: unchanged},
+		{name: "withdrawal", path: main, stored: approved, write: func(m machine) { m.Spec.Approved = new(false) }},
+		{
+			name: "endpoint before the installation", path: "talosmachines/endpoint", stored: approved, write: move,
+			want: withProblems("this approves a worker at 192.0.2.2, and erases " + disk),
+		},
+		{name: "endpoint of a running machine", path: "talosmachines/endpoint", stored: running, write: move},
+		{
+			name: "label of a running machine", path: main, stored: running, write: label,
+			want: withProblems("this approves a worker at 192.0.2.1, and erases no disk"),
+		},
+		{
+			name: "changed disk", path: main, write: label,
+			stored: func(m machine) { approved(m); m.Status.Hardware.Disks[0].Serial = "D2" },
+			want: withProblems("nothing is sent to the machine: spec.install matches another disk than at the approval: "+
+				`/dev/sda (120 GB, model "", serial number "D2"), not `+disk+". "+talos.HowToRenew, summary),
+		},
+		{name: "wiped, repeated manifest", path: main, stored: backInMaintenance, write: unchanged},
+		{name: "wiped, repeated approval", path: approval, stored: backInMaintenance, write: unchanged, want: []string{wiped}},
+		{name: "erased, first manifest", path: main, stored: lapsed, write: approve, want: []string{erased}},
+		{name: "erased, repeated manifest", path: main, stored: func(m machine) { lapsed(m); approve(m) }, write: unchanged},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			stored := reviewedWorker(false, "1")
+			stored.Status.Hardware = &talos.MachineHardware{Disks: []talos.MachineDisk{{Path: "/dev/sda", SizeBytes: 120e9, Serial: "D1"}}}
+			tc.stored(stored)
+			sent := stored.DeepCopy()
+			tc.write(sent)
+			var got approvalWarnings
+			ctx := warning.WithWarningRecorder(genericapirequest.WithNamespace(as("ada", "update", ""), "site-a"), &got)
+			store := reviewedStore{machine: stored, reviewError: tc.reviewError}.serve(t, tc.path)
+			_, _, err := store.(rest.Updater).Update(ctx, uuid, rest.DefaultUpdatedObjectInfo(sent),
+				rest.ValidateAllObjectFunc, rest.ValidateAllObjectUpdateFunc, false, &metav1.UpdateOptions{})
+			require.NoError(t, err)
+			assert.Equal(t, tc.want, []string(got))
+		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/siderolabs/gen/xslices"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -59,10 +60,15 @@ func newStatusOnly(scheme *runtime.Scheme) statusOnly {
 	return statusOnly{
 		Strategy: object.NewStrategy(scheme),
 		Parts:    machineParts(),
-		// Only the request that approves a machine may write status.approval. A review is never stored.
+		// Only the request that approves a machine may write its approvals, or end a lapse. A review is never stored.
 		Prepare: func(_ context.Context, machine, stored *talos.TalosMachine) {
 			machine.Status.Approval = stored.Status.Approval
+			machine.Status.PreviousApproval = stored.Status.PreviousApproval
 			machine.Status.Review = nil
+			if talos.HasLapsed(stored) && !talos.HasLapsed(machine) {
+				lapse := meta.FindStatusCondition(stored.Status.Conditions, talos.ConditionApprovalLapsed)
+				meta.SetStatusCondition(&machine.Status.Conditions, *lapse)
+			}
 		},
 	}
 }
@@ -163,7 +169,7 @@ func keepAbsentApproval(spec *talos.TalosMachineSpec, stored talos.TalosMachineS
 func machineFields(machine *talos.TalosMachine) fields.Set {
 	return fields.Set{
 		talos.MachineClusterRefField: machine.Spec.ClusterRef.Name,
-		talos.MachineApprovedField:   strconv.FormatBool(talos.IsApproved(machine)),
+		talos.MachineApprovedField:   strconv.FormatBool(talos.SpecApproves(machine)),
 		talos.MachineRoleField:       string(machine.Spec.Role),
 		talos.MachineHostnameField:   ptr.Deref(machine.Spec.Network, talos.MachineNetwork{}).Hostname,
 		talos.MachineSerialField:     machine.Spec.Identity.Serial,

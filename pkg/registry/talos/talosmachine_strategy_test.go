@@ -77,7 +77,7 @@ func approvedBy(name string) *talos.TalosMachine {
 	machine.Status.Phase = talos.MachineApproved
 	machine.Status.Approval = &talos.MachineApproval{
 		User: name, ApprovedAt: earlier, Identity: machine.Spec.Identity,
-		Trust: machine.Spec.Trust.DeepCopy(), Role: talos.RoleControlPlane,
+		Trust: machine.Spec.Trust.DeepCopy(), Role: talos.RoleControlPlane, Install: machine.Spec.Install.DeepCopy(),
 	}
 	return machine
 }
@@ -225,6 +225,9 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 				machine.Status.Approval = &talos.MachineApproval{User: "mallory"}
 				machine.Status.Phase = talos.MachineRunning
 				strategy.PrepareForUpdate(as("ada", "update", path), machine, stored)
+				if tc.approval != nil {
+					tc.approval.Install = machine.Spec.Install
+				}
 				assert.Equal(t, tc.approval, machine.Status.Approval, "/%s", path)
 				assert.Equal(t, tc.phase, machine.Status.Phase, "/%s", path)
 				assert.Equal(t, tc.stored, stored, "/%s: the stored machine was changed", path)

@@ -15,7 +15,6 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/talos/v1alpha1"
@@ -110,7 +109,7 @@ func controlPlaneAddresses(cluster *v1alpha1.TalosCluster, machines []v1alpha1.T
 	for i := range machines {
 		machine := &machines[i]
 		isControlPlane := machine.Spec.ClusterRef.Name == cluster.Name && machine.Spec.Role == v1alpha1.RoleControlPlane
-		inService := ptr.Deref(machine.Spec.Approved, false) && v1alpha1.IsConfigured(machine)
+		inService := v1alpha1.IsApproved(machine) && v1alpha1.IsConfigured(machine)
 		if !isControlPlane || !inService {
 			continue
 		}

@@ -16,11 +16,10 @@ func checkInstallDisk(stored, machine *v1alpha1.TalosMachine) *field.Error {
 	if !v1alpha1.IsApproved(machine) || hardware == nil {
 		return nil
 	}
-	// Skip an unchanged spec.install if the machine is already installed, or if an earlier approval has checked it.
-	running := v1alpha1.KeepsConfiguration(machine) || machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
+	// Skip an unchanged spec.install if this write installs nothing, or if an earlier approval has checked it.
+	installsNothing := v1alpha1.IsConfigured(machine) || machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
 	sameInstall := equality.Semantic.DeepEqual(stored.Spec.Install, install)
-	installedOrApproved := running || v1alpha1.IsApproved(stored)
-	if sameInstall && installedOrApproved {
+	if sameInstall && (installsNothing || continuesApproval(stored, machine)) {
 		return nil
 	}
 	path := field.NewPath("spec", "install")

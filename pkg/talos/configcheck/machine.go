@@ -9,7 +9,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -19,9 +18,9 @@ import (
 // for a new machine.
 func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.ErrorList, error) {
 	stored = cmp.Or(stored, &v1alpha1.TalosMachine{})
-	approved := ptr.Deref(machine.Spec.Approved, false)
+	approved := v1alpha1.IsApproved(machine)
 	// Skip an edit that changes nothing of what is checked: the whole spec of an approved machine, or the patches of any other.
-	sameApproved := approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec)
+	sameApproved := continuesApproval(stored, machine) && equality.Semantic.DeepEqual(stored.Spec, machine.Spec)
 	samePatches := !approved && equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches)
 	if sameApproved || samePatches {
 		return nil, nil
@@ -50,7 +49,7 @@ func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.Err
 		// The machine had a previous configuration only if it was already approved. Its stored version is then among after.Machines, so
 		// after.Secrets also has the Secrets of that version.
 		var previous render.Input
-		if ptr.Deref(stored.Spec.Approved, false) {
+		if continuesApproval(stored, machine) {
 			previous = render.Input{Cluster: cluster, Machine: stored, Secrets: after.Secrets}
 		}
 		change := c.newConfigChange(previous, after)
@@ -62,6 +61,12 @@ func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.Err
 		return field.ErrorList{invalid}, nil
 	}
 	return nil, nil
+}
+
+// continuesApproval reports whether a machine is approved before and after a write, and the write begins no new installation.
+func continuesApproval(stored, machine *v1alpha1.TalosMachine) bool {
+	reinstalls := v1alpha1.IsConfigured(stored) && !v1alpha1.IsConfigured(machine)
+	return v1alpha1.IsApproved(stored) && v1alpha1.IsApproved(machine) && !reinstalls
 }
 
 // checkPending checks a machine that is not approved yet. Its patches must give a valid configuration in at least one role. An example

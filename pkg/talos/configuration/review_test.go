@@ -360,6 +360,19 @@ func TestReviewShowsWhatRenewalWouldInstall(t *testing.T) {
 
 // Req: I-13
 func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
+	wipedAfter := func(second int64) func(*v1alpha1.TalosCluster, *v1alpha1.TalosMachine) {
+		return func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
+			m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.Unix(second, 0))}
+			m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
+		}
+	}
+	erasedAt := func(second int64) func(*v1alpha1.TalosCluster, *v1alpha1.TalosMachine) {
+		return func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
+			m.Status.Conditions = []metav1.Condition{
+				{Type: v1alpha1.ConditionApprovalLapsed, Status: metav1.ConditionTrue, LastTransitionTime: metav1.Unix(second, 0)},
+			}
+		}
+	}
 	hashes := map[string]string{}
 	for name, edit := range map[string]func(*v1alpha1.TalosCluster, *v1alpha1.TalosMachine){
 		"nothing":         func(*v1alpha1.TalosCluster, *v1alpha1.TalosMachine) {},
@@ -377,6 +390,8 @@ func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
 		"installation": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
 			m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}}
 		},
+		// A hash must not begin two installations (T-20).
+		"wipe": wipedAfter(1), "second wipe": wipedAfter(2), "erasure": erasedAt(1), "second erasure": erasedAt(2),
 	} {
 		in := newInput()
 		edit(in.Cluster, in.Machine)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/siderolabs/gen/xslices"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
@@ -50,6 +51,14 @@ func Only(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) *v1alp
 	return &disks[slices.Index(choice.Chosen, true)]
 }
 
+// SameChoice reports whether two values of spec.install have the same path and the same selector. Either may be nil.
+func SameChoice(a, b *v1alpha1.MachineInstall) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Disk == b.Disk && ptr.Equal(a.DiskSelector, b.DiskSelector)
+}
+
 // HowToWipe is the advice in messages for removing Talos from a disk. Neither a reset nor the API of the maintenance mode can do that.
 const HowToWipe = "boot the machine once with the kernel argument talos.experimental.wipe=system"
 
@@ -69,6 +78,16 @@ func CheckSystemDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineD
 	}
 	return fmt.Errorf("the machine already has Talos on %s, and installs nothing. Choose that disk, or erase it: %s",
 		system.Path, HowToWipe)
+}
+
+// Describe returns the path of a disk, and the properties that identify it. The machine supplies this text, so it is not trusted.
+func Describe(disk v1alpha1.MachineDisk) string {
+	size := humanize.Bytes(uint64(max(disk.SizeBytes, 0)))
+	out := fmt.Sprintf("%s (%s, model %q, serial number %q", disk.Path, size, disk.Model, disk.Serial)
+	if disk.WWID != "" {
+		out += ", " + disk.WWID
+	}
+	return out + ")"
 }
 
 // Paths lists disks for a message.

@@ -129,7 +129,7 @@ func verifyInstallDisk(machine *v1alpha1.TalosMachine, disks []v1alpha1.MachineD
 		return nil
 	}
 	return &Mismatch{v1alpha1.ReasonInstallDiskChanged, fmt.Sprintf("spec.install matches another disk than at the approval: %s, not %s",
-		describeDisk(*disk), describeDisk(*approved))}
+		installdisk.Describe(*disk), installdisk.Describe(*approved))}
 }
 
 func verifyMedium(machine *v1alpha1.TalosMachine, booted *v1alpha1.BootMedium) *Mismatch {
@@ -161,12 +161,4 @@ func DescribeMedium(medium *v1alpha1.BootMedium) string {
 		facts = append(facts, "extensions "+strings.Join(medium.Extensions, ", "))
 	}
 	return fmt.Sprintf("Talos %s (%s)", cmp.Or(medium.TalosVersion, "unknown"), strings.Join(facts, ", "))
-}
-
-func describeDisk(disk v1alpha1.MachineDisk) string {
-	out := fmt.Sprintf("%s (model %q, serial number %q, %d bytes", disk.Path, disk.Model, disk.Serial, disk.SizeBytes)
-	if disk.WWID != "" {
-		out += ", " + disk.WWID
-	}
-	return out + ")"
 }

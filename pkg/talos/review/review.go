@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -132,11 +133,16 @@ func getsFirstConfiguration(machine *v1alpha1.TalosMachine) bool {
 	return !machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !v1alpha1.KeepsConfiguration(machine)
 }
 
-// hashOf identifies all objects and Secrets on which a review depends. It leaves out the status that controllers write, which changes
+// hashOf identifies all objects and Secrets on which a review depends. It leaves out the progress that controllers report, which changes
 // while the approver reads. The text of a Secret enters only through the keyed SourceHash, so that no user can test guesses of it.
 func hashOf(in render.Input) string {
 	machine := in.Machine
-	values := []any{machine.UID, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
+	values := []any{machine.UID, machine.Spec, machine.Status.Hardware, getsFirstConfiguration(machine)}
+	// Each installation and each lapse has its own time. So a hash that was used once does not begin another installation.
+	values = append(values, ptr.Deref(machine.Status.Configuration, v1alpha1.MachineConfiguration{}).AppliedAt)
+	if lapse := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed); lapse != nil {
+		values = append(values, lapse.LastTransitionTime)
+	}
 	if in.Cluster != nil {
 		values = append(values, in.Cluster.UID, scalar.Canonical(in.Cluster.Spec), render.SourceHash(in))
 		for _, patch := range render.PatchesOf(in.Cluster, machine) {

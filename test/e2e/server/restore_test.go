@@ -4,7 +4,6 @@ package server
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -224,17 +223,21 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 			condition := meta.FindStatusCondition(stored.Status.Conditions, "ApprovalLapsed")
 			if ptr.Deref(stored.Spec.Approved, true) || stored.Status.Approval != nil ||
 				stored.Status.Phase != talosv1alpha1.MachinePending ||
-				condition == nil || condition.Status != metav1.ConditionTrue || !strings.Contains(condition.Message, "approve it again") {
+				condition == nil || condition.Status != metav1.ConditionTrue ||
+				!strings.Contains(condition.Message, talosv1alpha1.HowToRenew) {
 				return fmt.Errorf("the machine is %+v, condition %+v", stored.Spec.Approved, condition)
 			}
 			return nil
 		})
 		assert.Contains(t, env.MustKubectl(t, "", "-n", namespace, "get", "talosmachines"), "ApprovalLapsed")
-		patch, err := json.Marshal(map[string]any{"spec": map[string]any{"approved": true}})
+		stored, err := machines.Patch(ctx, machine, types.MergePatchType, []byte(`{"spec":{"approved":true}}`), metav1.PatchOptions{})
 		require.NoError(t, err)
-		_, err = machines.Patch(ctx, machine, types.MergePatchType, patch, metav1.PatchOptions{})
+		assert.Nil(t, stored.Status.Approval, "a manifest has renewed the approval")
+
+		reviewed, err := machines.UpdateApproval(ctx, machine, stored, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
 		require.NoError(t, err)
-		stored, err := machines.Get(ctx, machine, metav1.GetOptions{})
+		renewal := fmt.Appendf(nil, `{"status":{"review":{"hash":%q}}}`, reviewed.Status.Review.Hash)
+		stored, err = machines.Patch(ctx, machine, types.MergePatchType, renewal, metav1.PatchOptions{}, "approval")
 		require.NoError(t, err)
 		assert.NotNil(t, stored.Status.Approval)
 		assert.Nil(t, meta.FindStatusCondition(stored.Status.Conditions, "ApprovalLapsed"))

@@ -22,8 +22,10 @@ type MachineApprovalApplyConfiguration struct {
 	Trust *MachineTrustApplyConfiguration `json:"trust,omitempty"`
 	// Role that was approved.
 	Role *talosv1alpha1.MachineRole `json:"role,omitempty"`
-	// Disk that spec.install selected at the approval. Talos is installed only on this
-	// disk. Absent if the machine had not reported a matching disk.
+	// Value of spec.install that was approved.
+	Install *MachineInstallApplyConfiguration `json:"install,omitempty"`
+	// Disk that spec.install selected at the approval, or else the first one that it has selected since. Talos is installed only on this
+	// disk.
 	InstallDisk *MachineDiskApplyConfiguration `json:"installDisk,omitempty"`
 	// Whether the user accepted that another machine has the same serial number or MAC
 	// address.
@@ -76,6 +78,14 @@ func (b *MachineApprovalApplyConfiguration) WithTrust(value *MachineTrustApplyCo
 // If called multiple times, the Role field is set to the value of the last call.
 func (b *MachineApprovalApplyConfiguration) WithRole(value talosv1alpha1.MachineRole) *MachineApprovalApplyConfiguration {
 	b.Role = &value
+	return b
+}
+
+// WithInstall sets the Install field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Install field is set to the value of the last call.
+func (b *MachineApprovalApplyConfiguration) WithInstall(value *MachineInstallApplyConfiguration) *MachineApprovalApplyConfiguration {
+	b.Install = value
 	return b
 }
 

@@ -7,8 +7,8 @@ package v1alpha1
 //
 // MachineReview shows everything that is applied to a machine if it is approved. It contains no values from Secrets.
 type MachineReviewApplyConfiguration struct {
-	// Identifies this review. If an approval has it, the write fails
-	// with 409 after a change of the machine, its cluster or their Secrets.
+	// Identifies this review. An approval with this hash accepts the install disk and the boot medium of the review. It fails with 409
+	// after a change of the machine, its cluster or their Secrets.
 	Hash *string `json:"hash,omitempty"`
 	// Identity that the machine must report.
 	Identity *MachineIdentityApplyConfiguration `json:"identity,omitempty"`
@@ -34,8 +34,8 @@ type MachineReviewApplyConfiguration struct {
 	// Why the machine that last responded would not receive its first configuration with this approval. The plugin and the console do not
 	// send such an approval.
 	Blockers []ReviewWarningApplyConfiguration `json:"blockers,omitempty"`
-	// Why the machine needs a renewed approval, which erases its install disk again. If it is
-	// approved, withdraw the approval first. Absent if it needs none.
+	// Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if
+	// it needs none.
 	Renewal *ReviewWarningApplyConfiguration `json:"renewal,omitempty"`
 	// Talos image that the machine runs in maintenance mode. The default installer is derived from it. Absent if the machine has not
 	// reported it.

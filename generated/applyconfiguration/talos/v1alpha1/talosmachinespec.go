@@ -18,7 +18,7 @@ type TalosMachineSpecApplyConfiguration struct {
 	// controlplane or worker. There is no default: the approver sets it. To change it on an approved machine, you need the approve verb.
 	Role *talosv1alpha1.MachineRole `json:"role,omitempty"`
 	// Whether the server may configure the machine. To set it, you need the approve verb on talosmachines/approval. A manifest without this
-	// field keeps the stored value.
+	// field keeps the stored value. It has no effect while the condition ApprovalLapsed is True.
 	Approved *bool `json:"approved,omitempty"`
 	// Marks a machine that must not be approved. It stays visible. Clear this field
 	// through the approval subresource.

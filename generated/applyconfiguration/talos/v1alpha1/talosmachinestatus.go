@@ -27,6 +27,9 @@ type TalosMachineStatusApplyConfiguration struct {
 	// Who approved the machine, when, and for which identity and fingerprint. The server
 	// writes it at the approval.
 	Approval *MachineApprovalApplyConfiguration `json:"approval,omitempty"`
+	// The last approval, while the machine is not approved. The next approval keeps its install disk and boot medium, unless it has the
+	// hash of a review.
+	PreviousApproval *MachineApprovalApplyConfiguration `json:"previousApproval,omitempty"`
 	// The configuration transfer. It is recorded before it begins.
 	Configuration *MachineConfigurationApplyConfiguration `json:"configuration,omitempty"`
 	// SHA-256 of the last configuration from the server that the machine received.
@@ -119,6 +122,14 @@ func (b *TalosMachineStatusApplyConfiguration) WithReview(value *MachineReviewAp
 // If called multiple times, the Approval field is set to the value of the last call.
 func (b *TalosMachineStatusApplyConfiguration) WithApproval(value *MachineApprovalApplyConfiguration) *TalosMachineStatusApplyConfiguration {
 	b.Approval = value
+	return b
+}
+
+// WithPreviousApproval sets the PreviousApproval field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the PreviousApproval field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithPreviousApproval(value *MachineApprovalApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	b.PreviousApproval = value
 	return b
 }
 

@@ -92,7 +92,6 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	unchanged := sameObject &&
 		equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
 		equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) &&
-		equality.Semantic.DeepEqual(before.Status.Hardware, after.Status.Hardware) &&
 		before.Status.ObservedEndpoint == after.Status.ObservedEndpoint
 	if unchanged {
 		return

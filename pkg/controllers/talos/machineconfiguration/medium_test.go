@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -122,4 +123,27 @@ func TestRestoredMachineMayOutgrowItsInstaller(t *testing.T) {
 		w.expect(v1alpha1.ReasonAdopted)
 		assert.Equal(t, render.HashOf(running), w.machine().Status.ConfigHash)
 	})
+}
+
+// Req: T-20. Discovery does not report the hardware of a machine outside its ranges.
+func TestOnlyApprovedMachineReportsItsHardware(t *testing.T) {
+	data := bundleYAML(t)
+	for reason, edit := range map[string]func(*maintenance.Hardware){
+		v1alpha1.ReasonApplied:             func(*maintenance.Hardware) {},
+		v1alpha1.ReasonInstallDiskNotFound: func(h *maintenance.Hardware) { h.Disks[0].DevPath = "/dev/other" },
+		v1alpha1.ReasonIdentityMismatch:    func(h *maintenance.Hardware) { h.Serial = "other" },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode()
+			edit(&n.hardware)
+			w := start(t, n, cluster(), secret(data), machine())
+			w.settle()
+			w.expect(reason)
+			want := inventory.Describe(n.hardware)
+			if reason == v1alpha1.ReasonIdentityMismatch {
+				want = nil
+			}
+			assert.Equal(t, want, w.machine().Status.Hardware, reason)
+		})
+	}
 }

@@ -50,6 +50,8 @@ type attemptResult struct {
 	machine *v1alpha1.TalosMachine
 	// configuration replaces status.configuration, unless it is nil.
 	configuration *v1alpha1.MachineConfiguration
+	// hardware replaces status.hardware, unless it is nil.
+	hardware *v1alpha1.MachineHardware
 }
 
 // reconcile configures a machine if all conditions are met. Its errors come from API calls and have no secrets.

@@ -35,6 +35,9 @@ type attempt struct {
 	input   render.Input
 	// config is set when the boot medium is known.
 	config []byte
+	// hardware is set when the machine has reported its identity. It is stored, because discovery may be late or may not know the address.
+	// The approval takes its first matching disk from it, and a review shows it.
+	hardware *v1alpha1.MachineHardware
 	// target is the address with the port. intent is the record that is stored before the configuration is sent.
 	target string
 	intent v1alpha1.MachineConfiguration
@@ -121,6 +124,9 @@ func (c *Controller) connect(ctx context.Context, a *attempt) (maintenance.Clien
 	if err != nil {
 		return closeAndRefuse(reasonForUnreadIdentity(nodeerror.ClassOf(err)), machines.Explain(err, a.bundle))
 	}
+	if inventory.Equal(a.machine.Spec.Identity, inventory.Identity(hardware)) {
+		a.hardware = inventory.Describe(hardware)
+	}
 	if mismatch := inventory.Verify(a.machine, a.intent.Endpoint, hardware, session.Fingerprint()); mismatch != nil {
 		return closeAndRefuse(mismatch.Reason, mismatch.Message+adviceFor(mismatch.Reason))
 	}
@@ -167,7 +173,7 @@ func (a *attempt) renderForBootMedium(hardware maintenance.Hardware) *attemptPro
 		return &attemptProblem{v1alpha1.ReasonNoFittingInstaller, installer.Blocker}
 	case mediumSelectsInstaller && unapprovedSchematic:
 		return &attemptProblem{v1alpha1.ReasonBootMediumChanged, "the machine was approved before it reported its schematic " +
-			medium.Schematic + ". Approve it again when discovery has found it, or name the installer in spec.installImage or a patch"}
+			medium.Schematic + ". " + v1alpha1.HowToRenew + ". Or name the installer in spec.installImage or a patch"}
 	}
 	return nil
 }
@@ -180,6 +186,7 @@ func (c *Controller) storeIntent(ctx context.Context, a attempt) (*v1alpha1.Talo
 	desired.Status.Configuration = a.intent.DeepCopy()
 	desired.Status.Configuration.IntendedAt = &now
 	desired.Status.Phase = v1alpha1.MachineConfiguring
+	desired.Status.Hardware = a.hardware
 	// The kubelet creates the Node with the taints of this configuration, so record that the server owns them. For a wiped machine,
 	// package taloscluster already tracks the taints of its existing Node.
 	tracked := meta.FindStatusCondition(desired.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
@@ -218,7 +225,7 @@ func (c *Controller) notApplied(a attempt, err error, earlierResultUnknown bool)
 }
 
 func (a *attempt) result(reason, message string) attemptResult {
-	return attemptResult{attemptProblem: attemptProblem{reason, message}, machine: a.machine}
+	return attemptResult{attemptProblem: attemptProblem{reason, message}, machine: a.machine, hardware: a.hardware}
 }
 
 // adviceFor returns the end of the message for a mismatch.
@@ -227,9 +234,9 @@ func adviceFor(reason string) string {
 	case v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonInstallDiskNotFound:
 		return ". Nothing was sent"
 	case v1alpha1.ReasonFingerprintMismatch:
-		return ". Compare it with the last line \"server certificate issued\" on the console and approve the machine again"
+		return ". Compare it with the last line \"server certificate issued\" on the console, and set spec.trust.fingerprint"
 	case v1alpha1.ReasonInstallDiskChanged, v1alpha1.ReasonBootMediumChanged:
-		return ". Nothing was sent. Check the machine and approve it again"
+		return ". Nothing was sent. Check the machine. " + v1alpha1.HowToRenew
 	}
 	return ""
 }

@@ -50,6 +50,7 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, before *v1alpha1
 	if res.configuration != nil {
 		status.Configuration = res.configuration.DeepCopy()
 	}
+	status.Hardware = cmp.Or(res.hardware, status.Hardware)
 
 	// Wrap the new status in a machine, because IsConfigured must see this result.
 	if v1alpha1.IsConfigured(&v1alpha1.TalosMachine{Status: *status}) {

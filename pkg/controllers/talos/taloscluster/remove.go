@@ -6,7 +6,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
 // Two operations remove a machine from its cluster. Reset erases a machine that still responds. Replace removes one that is dead.
@@ -51,13 +50,14 @@ func (d *decision) remove(m *member) {
 	}
 }
 
-// continueRemoval takes a machine out of etcd, erases it if it is reset, deletes its Node and withdraws its approval, in this order.
+// continueRemoval takes a machine out of etcd, erases it if it is reset, deletes its Node and ends its approval, in this order.
 // Each reconcile does the first part that is still missing.
 func (d *decision) continueRemoval(m *member) {
 	op := m.operation()
 	// An erased machine boots into maintenance mode. Either this observation has seen that, or discovery has reported it.
 	foundByDiscovery := !m.responds() && isBackInMaintenance(m.TalosMachine)
-	erased := m.inMaintenance() || foundByDiscovery
+	// The approval lapses only after the erasure. From then on, the server no longer queries the machine.
+	erased := m.inMaintenance() || foundByDiscovery || v1alpha1.HasLapsed(m.TalosMachine)
 	switch {
 	case d.mayBeInEtcd(m):
 		d.leaveEtcd(m)
@@ -67,8 +67,8 @@ func (d *decision) continueRemoval(m *member) {
 		d.wait(m, requestFailed("waits to delete the Node: "+m.nodeProblem))
 	case m.hasNode():
 		d.request(disturbing(callDeleteNode, m), "the server deletes the Node")
-	case machines.Approved(m.TalosMachine):
-		// Withdraw the approval, because the server would install an approved machine again.
+	case v1alpha1.SpecApproves(m.TalosMachine):
+		d.voidApproval(m, op)
 		d.request(disturbing(callUnapprove, m), "the server withdraws the approval")
 	default:
 		d.forget(m)
@@ -154,7 +154,23 @@ func (d *decision) erase(m *member) {
 	}
 }
 
-// forget completes a removal. It resets the status to that of a newly discovered machine, which also removes the operation.
+// voidApproval sets the condition ApprovalLapsed. A withdrawal is not enough, because a manifest would approve the machine again.
+func (d *decision) voidApproval(m *member, op *v1alpha1.MachineOperation) {
+	reason, outcome := outcomeOf(op)
+	d.setCondition(m, v1alpha1.ConditionApprovalLapsed, yes, reason, outcome+". "+v1alpha1.HowToRenew)
+}
+
+// outcomeOf returns the reason and the message for a completed removal.
+func outcomeOf(op *v1alpha1.MachineOperation) (reason, message string) {
+	if op.Type == v1alpha1.OperationReplace {
+		return v1alpha1.ReasonReplaced, fmt.Sprintf(
+			"the machine was removed from its cluster, as %s requested. Erase its disk before you switch it on again", op.RequestedBy)
+	}
+	return v1alpha1.ReasonErased, fmt.Sprintf("the machine was erased, as %s requested", op.RequestedBy)
+}
+
+// forget completes a removal. It resets the status to that of a newly discovered machine, which also removes the operation. Only the
+// condition ApprovalLapsed shows the machine's past.
 func (d *decision) forget(m *member) {
 	op := m.operation()
 	m.Status = v1alpha1.TalosMachineStatus{
@@ -165,9 +181,7 @@ func (d *decision) forget(m *member) {
 	if m.Status.Hardware != nil {
 		m.Status.Hardware.BootMedium = nil
 	}
-	outcome := "The machine was erased, and waits for a new approval"
-	if op.Type == v1alpha1.OperationReplace {
-		outcome = "The machine was removed from its cluster. Erase its disk before you switch it on again"
-	}
-	m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted, fmt.Sprintf("%s. %s requested that", outcome, op.RequestedBy))
+	d.voidApproval(m, op)
+	_, outcome := outcomeOf(op)
+	m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted, outcome)
 }

@@ -33,6 +33,7 @@ func (s *site) untilRemoved(n int) {
 	s.until("removed", func() bool { return s.machine(n).Status.Operation == nil })
 	m := s.machine(n)
 	assert.False(s.t, *m.Spec.Approved)
+	assert.True(s.t, v1alpha1.HasLapsed(m))
 	assert.Equal(s.t, v1alpha1.MachinePending, m.Status.Phase)
 	assert.Nil(s.t, m.Status.Configuration)
 	assert.Nil(s.t, s.kubeNode(nodeName(n)))
@@ -180,8 +181,8 @@ func TestResetMachineHasNoStaleBootMedium(t *testing.T) {
 		Operation: &v1alpha1.MachineOperation{Type: v1alpha1.OperationReset},
 		Hardware:  &v1alpha1.MachineHardware{Product: "R650", BootMedium: rendertest.PlainMedium("v1.13.9")},
 	}}
-	m := &member{TalosMachine: stored}
-	new(decision).forget(m)
+	m := &member{TalosMachine: stored, stored: stored}
+	(&decision{observedState: &observedState{}}).forget(m)
 	assert.Equal(t, &v1alpha1.MachineHardware{Product: "R650"}, m.Status.Hardware)
 }
 

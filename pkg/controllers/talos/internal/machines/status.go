@@ -10,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
@@ -20,7 +19,7 @@ import (
 // Approved reports whether the controllers may act on a machine.
 func Approved(machine *v1alpha1.TalosMachine) bool {
 	excluded := machine.Spec.Rejected != nil || !machine.DeletionTimestamp.IsZero()
-	return ptr.Deref(machine.Spec.Approved, false) && !excluded
+	return v1alpha1.IsApproved(machine) && !excluded
 }
 
 // Bootstrapped reports whether a cluster has an etcd.

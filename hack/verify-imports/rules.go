@@ -24,7 +24,8 @@ func rules() []rule {
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/stationname", "pkg/util"}
 		validation = []string{"pkg/validation/physicalrules", "pkg/validation/talosrules"}
-		types      = slices.Concat([]string{"apis", "pkg/device/protocol", "pkg/isa18", "pkg/machinename"}, validation, foundation)
+		wording    = []string{"pkg/machinename", "pkg/machinerisk", "pkg/ownership"}
+		types      = slices.Concat([]string{"apis", "pkg/device/protocol", "pkg/isa18"}, wording, validation, foundation)
 		clients    = append([]string{"generated"}, types...)
 		physical   = []string{"pkg/device", "pkg/plantconfig", "pkg/podapi", "pkg/podspec", "pkg/ioprobe", "pkg/unitruntime"}
 		plantFloor = slices.Concat([]string{"pkg/pki/authority", "pkg/version"}, physical, clients)
@@ -60,6 +61,8 @@ func rules() []rule {
 
 		{path: "apis", kubernetes: true},
 		{path: "pkg/machinename", imports: []string{"apis"}, kubernetes: true},
+		{path: "pkg/machinerisk", imports: []string{"apis", "pkg/machinename", "pkg/util"}, kubernetes: true},
+		{path: "pkg/ownership", kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/device/protocol", imports: append([]string{"apis/physical", "apis/scalar"}, foundation...), kubernetes: true},

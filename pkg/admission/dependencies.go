@@ -29,6 +29,8 @@ type Dependencies struct {
 	Namespaces Namespaces
 	// ClusterSecrets reads the Secrets of TalosClusters.
 	ClusterSecrets *bundle.Store
+	// Planner plans the upgrades that writes start.
+	Planner UpgradePlanner
 	// Budget is a plugin itself. The caller creates it, because informers and the alarm controller use it too.
 	Budget *NamespaceBudget
 	// PendingRestore returns the ID of a store restore that is not processed yet, or "".

@@ -25,6 +25,7 @@ func Plugins(d Dependencies) []Plugin {
 		{unitGuardName, NewUnitGuard(d)},
 		{namespaceBudgetName, d.Budget},
 		{warningsName, NewWarnings(d)},
+		{machineWarningsName, NewMachineWarnings(d)},
 	}
 }
 

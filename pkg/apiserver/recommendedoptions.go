@@ -48,6 +48,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		Server:           identity,
 		Namespaces:       fieldplaneadmission.NewNamespaces(server.HostClient, server.HostInformers),
 		ClusterSecrets:   server.bundles,
+		Planner:          &server.inspector,
 		Budget:           server.budget,
 		LoopbackMachines: settings.LoopbackMachines,
 		PendingRestore:   server.marks.pending,

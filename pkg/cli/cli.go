@@ -30,10 +30,10 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 	term := terminal.New(streams)
 	cmd := newCommand(connection.Environment{
 		Terminal: term,
-		Connect:  func() (frontend.Target, error) { return connection.Open(flags, term.ErrOut) },
+		Connect:  func() (frontend.Target, error) { return connection.Open(flags, term) },
 		Contexts: flags.Contexts,
 		ConnectTo: func(context string) (frontend.Target, error) {
-			return connection.Open(flags.In(context), term.ErrOut)
+			return connection.Open(flags.In(context), term)
 		},
 		ReadTalosCluster: adoption.Read,
 		GenerateSecrets:  render.GenerateBundle,

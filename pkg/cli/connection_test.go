@@ -48,7 +48,7 @@ contexts:
 				Terminal: terminal.Terminal{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}},
 				Connect: func() (frontend.Target, error) {
 					var err error
-					have, err = connection.Open(flags, &out)
+					have, err = connection.Open(flags, terminal.Terminal{}.Silent())
 					require.NoError(t, err)
 					return frontend.Target{}, frontend.NewError("far enough", "")
 				},

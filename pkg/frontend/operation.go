@@ -8,15 +8,12 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-const (
-	// shownUnits is the number of moving Units that a text names.
-	shownUnits = 10
-	// shownBlockers is the number of blockers in one line.
-	shownBlockers = 3
-)
+// shownBlockers is the number of blockers in one line.
+const shownBlockers = 3
 
 // Operation describes the change, upgrade, reboot, reset or replacement of a machine. A user can accept an overridable blocker with
 // "machine consent", but not a final one.
@@ -47,7 +44,7 @@ func OperationOf(machine *talos.TalosMachine) *Operation {
 	}
 	o := &Operation{
 		Title: string(stored.Type), Step: stored.Step, Message: stored.Message, Summary: stored.Message, Since: stored.StepStartedAt,
-		Effects: EffectsOf(&stored.Assessment), AwaitsConsent: AwaitsConsent(stored),
+		Effects: machinerisk.AllEffects(&stored.Assessment), AwaitsConsent: AwaitsConsent(stored),
 	}
 	if o.Since == nil {
 		o.Since = &stored.CreatedAt
@@ -104,30 +101,6 @@ func (o *Operation) TakesMachineDown() bool {
 // AwaitsConsent reports whether there is an operation with a blocker that consent overrides.
 func AwaitsConsent(operation *talos.MachineOperation) bool {
 	return operation != nil && len(operation.OverridableBlockers()) > 0
-}
-
-// EffectsOf returns the blockers that wait for consent, and the warnings.
-func EffectsOf(assessment *talos.Assessment) []string {
-	return append(talos.Messages(assessment.OverridableBlockers()), WarningsOf(assessment)...)
-}
-
-// WarningsOf returns a line for each warning. The Units whose runtimes move to another node share one line.
-func WarningsOf(assessment *talos.Assessment) []string {
-	var effects, moving []string
-	for _, warning := range assessment.Warnings {
-		switch {
-		case warning.Reason == talos.ReasonUnitMoves && warning.Object != nil:
-			moving = append(moving, warning.Object.Namespace+"/"+warning.Object.Name)
-		case warning.Overridable:
-			effects = append(effects, "accepted: "+warning.Message)
-		default:
-			effects = append(effects, warning.Message)
-		}
-	}
-	if len(moving) > 0 {
-		effects = append(effects, "these Units move to other nodes without a hold: "+shortlist.Join(moving, shownUnits))
-	}
-	return effects
 }
 
 // JoinBlockers returns the first blockers in one line.

@@ -19,6 +19,10 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 )
 
+// fieldManager owns the fields that the plugin and the console write. It must not begin with "kubectl", because Flux removes the fields
+// of such managers.
+const fieldManager = "fieldplane"
+
 const (
 	// PollInterval is the time between two reads of an object that a command waits for.
 	PollInterval = 500 * time.Millisecond

@@ -41,3 +41,13 @@ func Usable(name string) bool { return plainWord.MatchString(name) && !IsUUID(na
 
 // IsUUID reports whether a name has the form of a UUID.
 func IsUUID(name string) bool { return uuid.MatchString(name) }
+
+// Among returns the name of the machine with a UUID, or the UUID if it is not among the machines.
+func Among(machines []*v1alpha1.TalosMachine, uuid string) string {
+	for _, machine := range machines {
+		if machine.Name == uuid {
+			return Of(machine)
+		}
+	}
+	return uuid
+}

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -10,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // Req: L-01, L-10, T-13
@@ -99,4 +102,38 @@ func TestConsentNeedsOverrideWhereTheUnitsAre(t *testing.T) {
 
 	revoke()
 	assert.ErrorContains(t, consent(), refusal)
+}
+
+// Req: A-14, L-01
+func TestKubectlAndThePluginGetEachWarningOnce(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t)
+	name := m.approved(t).Name
+	writeStatus(t, m.kind, m.namespace, name, fields{"configuration": fields{"appliedAt": "2026-01-01T00:00:00Z"}})
+	patch := func(upgrade string) string {
+		return env.MustKubectl(t, "", "-n", m.namespace, "patch", "taloscluster/cluster", "--type=merge", "-p",
+			`{"spec":{"upgrade":`+upgrade+`}}`)
+	}
+	apply := func(upgrade string) string {
+		manifest := `{"apiVersion":"talos.fieldplane.dev/v1alpha1","kind":"TalosCluster","metadata":{"name":"cluster"},` +
+			`"spec":{"upgrade":` + upgrade + `}}`
+		return env.MustKubectl(t, manifest, "-n", m.namespace, "apply", "--server-side", "--force-conflicts", "-f", "-")
+	}
+
+	// The cluster has no secrets bundle, so the server cannot ask its machines.
+	const start = `{"talosVersion":"v1.13.9","pauseBeforeNextMachine":false}`
+	assert.Contains(t, apply(start), "Warning: this starts an upgrade")
+	assert.NotContains(t, apply(start), "Warning")
+	assert.NotContains(t, apply(`{"pauseBeforeNextMachine":false}`), "Warning")
+	assert.Contains(t, patch(`{"pauseBeforeNextMachine":true}`), "Warning: the manifest of cluster sets spec.upgrade.pauseBefore")
+
+	const keepsRunning = "Warning: the machine keeps running"
+	assert.Contains(t, env.MustKubectl(t, "", "-n", m.namespace, "patch", "talosmachine", name, "--subresource=approval", "--type=merge",
+		"-p", `{"spec":{"approved":false}}`, "--dry-run=server"), keepsRunning)
+	// The withdrawal fails if a controller has written the status since the plugin has read the machine.
+	harness.Within(stepLimit).Until(t, func() string {
+		output, err := env.Plugin(t.Context(), m.namespace, "machine", "withdraw", name, "--yes").CombinedOutput()
+		assert.Equal(t, 1, strings.Count(string(output), keepsRunning), string(output))
+		return testkit.Unless(err == nil, "%s", output)
+	})
 }

@@ -3,7 +3,6 @@ package connection
 
 import (
 	"context"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,8 +33,8 @@ type Environment struct {
 	NewID func() string
 }
 
-// Open returns the connection that the flags and the kubeconfig describe. Warnings of the server go to errOut.
-func Open(flags *Flags, errOut io.Writer) (frontend.Target, error) {
+// Open returns the connection that the flags and the kubeconfig describe.
+func Open(flags *Flags, warnings rest.WarningHandler) (frontend.Target, error) {
 	const check = "Check the cluster that kubectl is set to: kubectl config current-context"
 	config := flags.Config()
 	namespace, _, err := config.Namespace()
@@ -46,7 +45,7 @@ func Open(flags *Flags, errOut io.Writer) (frontend.Target, error) {
 	if err != nil {
 		return frontend.Target{}, frontend.NewError("cannot read the kubeconfig: "+err.Error(), check)
 	}
-	restConfig.WarningHandler = rest.NewWarningWriter(errOut, rest.WarningWriterOptions{Deduplicate: true})
+	restConfig.WarningHandler = warnings
 	// Turn off the client's rate limit, because it would delay a HOLD for many Units. The API servers limit requests themselves.
 	restConfig.QPS = -1
 	dialer := frontend.NewDialer()

@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/ownership"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -77,7 +78,9 @@ func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule
 	if err != nil {
 		return frontend.ExplainModule(err, c.Namespace, c.module, "change the IOModule", writePermission)
 	}
-	fmt.Fprint(c.ErrOut, frontend.ManifestWarning(module, spec))
+	for _, warning := range ownership.Warnings(module, spec) {
+		c.Warn("%s", warning)
+	}
 	return nil
 }
 

@@ -199,7 +199,7 @@ func (a *accessCommand) report(certificate *x509.Certificate, endpoints []string
 	if groups != "" {
 		owner += " (" + groups + ")"
 	}
-	fmt.Fprintf(a.ErrOut, "This %s is for %s until %s. It cannot be revoked.\n",
+	fmt.Fprintf(a.ErrOut, "This %s is for %s until %s.\n",
 		a.subresource, owner, certificate.NotAfter.UTC().Format(time.RFC3339))
 	switch forTalos := a.subresource == v1alpha1.SubresourceTalosconfig; {
 	case forTalos && len(endpoints) == 0:

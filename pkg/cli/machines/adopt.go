@@ -206,7 +206,7 @@ func (a adoptCommand) show(out io.Writer, plan adoption.Plan, machines []adoptio
 			showPatch(out, plan, patch, frontend.Clean(hostnames[machine.Name]))
 		}
 	}
-	warnOfEach(a.Terminal, "", plan.Notes)
+	warnOfEach(a.Terminal, plan.Notes)
 }
 
 func showPatch(out io.Writer, plan adoption.Plan, patch v1alpha1.ConfigPatch, subject string) {

@@ -3,7 +3,6 @@ package machines
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 )
 
 const consentLong = `Show the effects of a machine's upgrade, reboot or removal on Units and on the cluster, and accept them.
@@ -112,7 +112,7 @@ func (c *consentCommand) confirmAndSend(ctx context.Context, shown *v1alpha1.Tal
 	consent := required
 	consent.SkipDrain = c.skipDrain
 	consent.Reason = c.reason
-	accepted := acceptedEffects(operation, consent)
+	accepted := machinerisk.OfConsent(operation, consent)
 	if len(accepted) == 0 {
 		// The server requires only SkipDrain, and the user has not given --skip-drain, so there is nothing to accept. Print the operation
 		// even with --yes, because the error refers to "the cause above".
@@ -120,14 +120,8 @@ func (c *consentCommand) confirmAndSend(ctx context.Context, shown *v1alpha1.Tal
 		return frontend.NewError("the operation waits only because the server does not see all Nodes and control planes",
 			"Repair the cause above. To continue anyway, add --skip-drain.")
 	}
-	preview := c.Preview(c.yes)
-	printOperation(preview, shown)
-	printList(preview, "With your consent:", accepted...)
-	if c.yes {
-		// With --yes, the preview is discarded. Print the effects as warnings, so that the user still sees them.
-		const noPrefix = ""
-		warnOfEach(c.Terminal, noPrefix, accepted)
-	}
+	printOperation(c.Preview(c.yes), shown)
+	warnOfEach(c.Terminal, accepted)
 	if required.SkipDrain && !c.skipDrain {
 		c.Warn("the operation still waits until the server sees the cluster. To continue anyway, add --skip-drain.")
 	}
@@ -141,34 +135,6 @@ func (c *consentCommand) confirmAndSend(ctx context.Context, shown *v1alpha1.Tal
 	return nil
 }
 
-// acceptedEffects returns what a consent allows, as sentences. For an operation of the type Configure, it leaves out the sentences
-// about holding Units and draining the Node, because the machine stays up.
-func acceptedEffects(operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) []string {
-	machineGoesDown := operation.Type != v1alpha1.OperationConfigure
-	var accepted []string
-	// consent.Namespaces are the namespaces whose running Units the operation may affect.
-	if namespaces := strings.Join(consent.Namespaces, ", "); namespaces != "" {
-		if machineGoesDown {
-			accepted = append(accepted, "The server holds the active Units that need the machine, in these namespaces: "+namespaces+
-				". This includes Units that start later.")
-		}
-		preventsHold := func(effect v1alpha1.Blocker) bool { return effect.Reason == v1alpha1.ReasonHoldUnavailable }
-		if slices.ContainsFunc(slices.Concat(operation.Blockers, operation.Warnings), preventsHold) {
-			accepted = append(accepted, "Units that are not held keep running, but no user can hold them until the operation ends.")
-		}
-	}
-	if consent.AcceptQuorumLoss {
-		accepted = append(accepted, "The machine goes down although etcd loses its quorum.")
-	}
-	if consent.SkipDrain {
-		accepted = append(accepted, "The operation continues even if cluster health is unknown.")
-	}
-	if consent.SkipDrain && machineGoesDown {
-		accepted = append(accepted, "If the Node cannot be drained, the machine goes down anyway. Its pods stop, also runtimes and probes.")
-	}
-	return accepted
-}
-
 func (c *consentCommand) withdrawFrom(ctx context.Context, machine *v1alpha1.TalosMachine) error {
 	operation := machine.Status.Operation
 	if operation.Consent == nil {
@@ -180,9 +146,6 @@ func (c *consentCommand) withdrawFrom(ctx context.Context, machine *v1alpha1.Tal
 		return err
 	}
 	fmt.Fprintf(c.Out, "%s no longer has consent\n", machinename.Of(machine))
-	if operation.Underway() {
-		c.Warn("the operation has already begun. The machine may go down anyway.")
-	}
 	return nil
 }
 

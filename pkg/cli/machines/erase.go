@@ -59,7 +59,6 @@ func (r *removal) erase(ctx context.Context) error {
 		if err := r.showAndCheck(ctx, r.Preview(unattended)); err != nil {
 			return err
 		}
-		r.warnOfControllers(ctx, nil)
 		if r.dryRun {
 			fmt.Fprintf(r.Out, "\n%s can be erased (server dry run: nothing was stored)\n", name)
 			return nil

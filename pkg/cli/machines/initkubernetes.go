@@ -29,7 +29,7 @@ type newCluster struct {
 // openNewCluster ignores kubectl's flags and the user's kubeconfig, because they select another cluster.
 func openNewCluster(env connection.Environment, kubeconfig string, timeout time.Duration) (clusterinit.Kubernetes, error) {
 	flags := connection.FlagsOf(kubeconfig)
-	target, err := connection.Open(flags, env.ErrOut)
+	target, err := connection.Open(flags, env.Terminal)
 	if err != nil {
 		return nil, err
 	}

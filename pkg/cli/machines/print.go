@@ -19,9 +19,9 @@ func printList(out io.Writer, heading string, items ...string) {
 }
 
 // warnOfEach prints a warning for each item.
-func warnOfEach(t terminal.Terminal, prefix string, items []string) {
+func warnOfEach(t terminal.Terminal, items []string) {
 	for _, item := range items {
-		t.Warn("%s%s", prefix, item)
+		t.Warn("%s", item)
 	}
 }
 

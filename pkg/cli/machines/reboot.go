@@ -87,18 +87,13 @@ func (r rebootCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) er
 	return nil
 }
 
-// request shows the server's dry run, asks, and requests the reboot.
+// request gets the server's warnings with a dry run, asks, and requests the reboot.
 func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine) error {
+	r.printChange(r.Preview(r.yes), shown)
 	preview, err := frontend.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss, metav1.DryRunAll)
 	if err != nil {
 		return err
 	}
-	r.printChange(r.Preview(r.yes), shown)
-	if shown.Spec.Role == v1alpha1.RoleControlPlane {
-		r.Warn("this is a control plane. Its etcd member and its Kubernetes API are down during the reboot.")
-	}
-	warnOfEach(r.Terminal, "the reboot will wait: ", v1alpha1.Messages(preview.Blockers))
-	warnOfEach(r.Terminal, "", frontend.WarningsOf(&preview.Assessment))
 	if err := frontend.RequireQuorum(preview); err != nil {
 		return err
 	}

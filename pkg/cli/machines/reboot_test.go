@@ -45,7 +45,7 @@ func handleReboots(s *plugintest.Session, assessment v1alpha1.Assessment, err er
 // The plugin does not count the control planes: only the server's response decides.
 //
 // Req: A-12, L-09, T-18a
-func TestRebootShowsTheDryRunOfTheServer(t *testing.T) {
+func TestRebootFollowsTheDryRunOfTheServer(t *testing.T) {
 	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleWorker, v1alpha1.RoleControlPlane} {
 		t.Run(string(role), func(t *testing.T) {
 			machine := member(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) { m.Spec.Role = role })

@@ -52,16 +52,15 @@ func (r *removal) inProgress() bool {
 
 // showAndCheck prints the machine and the effects of the removal, and returns an error if the server would refuse it.
 func (r *removal) showAndCheck(ctx context.Context, out io.Writer) error {
+	printIdentity(out, r.machine, r.Clock.Now())
 	const noConfirmation = "" // A dry run needs none.
 	response, err := r.post(ctx, noConfirmation, metav1.DryRunAll)
 	if err != nil {
 		return err
 	}
 	status := &response.Status
-	printIdentity(out, r.machine, r.Clock.Now())
 	printList(out, "This is erased or deleted:", status.Erased...)
 	printList(out, "This is kept:", status.Kept...)
-	warnOfEach(r.Terminal, "", frontend.EffectsOf(&status.Assessment))
 	// Only the blockers that no consent can override make the command fail.
 	refusals := status.FinalBlockers()
 	if len(refusals) == 0 {
@@ -149,34 +148,5 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 	default:
 		return progress{failure: frontend.NewUnfinished("the operation has ended, but the machine is still in its cluster",
 			fmt.Sprintf("See its Events: kubectl -n %s describe talosmachine %s", machine.Namespace, machine.Name))}
-	}
-}
-
-// warnOfControllers prints what to do about the objects of the kind Controller that refer to the machine, by spec.machineRef or by
-// spec.nodeName. They lose their Node with the removal. newMachine is the replacement, or nil if there is none.
-func (r *removal) warnOfControllers(ctx context.Context, newMachine *v1alpha1.TalosMachine) {
-	list, err := r.Client.PhysicalV1alpha1().Controllers(r.Namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		r.Warn("cannot list the Controllers. Check whether one names this machine or its Node: %s", frontend.FirstLine(err))
-		return
-	}
-	for i := range list.Items {
-		spec := &list.Items[i].Spec
-		name := list.Items[i].Name
-		sameNode := spec.NodeName == r.machine.Status.NodeName || spec.NodeName == frontend.Hostname(r.machine)
-		byNode := spec.NodeName != "" && sameNode
-		byMachine := spec.MachineRef != nil && spec.MachineRef.Name == r.machine.Name
-		switch {
-		case !byNode && !byMachine:
-			// The Controller is on another machine.
-		case newMachine == nil:
-			r.Warn("Controller %s is on this machine. It has no Node until you change it or the machine joins again.", name)
-		case byNode && spec.NodeName == frontend.Hostname(newMachine):
-			r.Warn("Controller %s names the Node %s, so it moves to the new machine.", name, spec.NodeName)
-		default:
-			r.Warn("Controller %s names the old machine, so it loses its Node. After the approval, run: "+
-				"kubectl -n %s patch controllers.physical.fieldplane.dev %[1]s --type=merge "+
-				`-p '{"spec":{"nodeName":null,"machineRef":{"name":%[3]q}}}'`, name, r.Namespace, newMachine.Name)
-		}
 	}
 }

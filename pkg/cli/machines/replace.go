@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 )
 
@@ -203,7 +204,6 @@ func (r *replaceCommand) describe(ctx context.Context, successor *replacement) e
 		return err
 	}
 	if successor == nil {
-		r.warnOfControllers(ctx, nil)
 		return nil
 	}
 	printParagraph(preview, "The new machine "+machinename.Of(successor.stored)+" gets these values:")
@@ -214,8 +214,27 @@ func (r *replaceCommand) describe(ctx context.Context, successor *replacement) e
 	if slices.ContainsFunc(successor.wanted.Spec.ConfigPatches, inSecret) {
 		r.Warn("a patch comes from a Secret. Check that it names no link or disk of the old machine.")
 	}
-	r.warnOfControllers(ctx, successor.wanted)
+	r.adviseOnControllers(ctx, successor.wanted)
 	return nil
+}
+
+// adviseOnControllers prints how the Controllers of the old machine get to the new one.
+func (r *replaceCommand) adviseOnControllers(ctx context.Context, newMachine *v1alpha1.TalosMachine) {
+	list, err := r.Client.PhysicalV1alpha1().Controllers(r.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return // The server warns of that with the removal.
+	}
+	for _, controller := range list.Items {
+		switch node := controller.Spec.NodeName; {
+		case !machinerisk.Hosts(r.machine, &controller):
+		case node != "" && node == frontend.Hostname(newMachine):
+			r.Warn("Controller %s names the Node %s, so it moves to the new machine.", controller.Name, node)
+		default:
+			r.Warn("to move Controller %s to the new machine, run this after the approval: "+
+				"kubectl -n %s patch controllers.physical.fieldplane.dev %[1]s --type=merge "+
+				`-p '{"spec":{"nodeName":null,"machineRef":{"name":%[3]q}}}'`, controller.Name, r.Namespace, newMachine.Name)
+		}
+	}
 }
 
 // copyPatches gives the new machine the old one's patches of the Talos configuration. They have no effect before the approval, and need a

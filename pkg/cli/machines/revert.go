@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 )
 
 const revertLong = `Let the server overwrite a configuration that was changed on a machine.
@@ -51,6 +52,7 @@ func revert(ctx context.Context, env connection.Environment, t frontend.Target, 
 			return err
 		}
 	}
+	env.Warn(machinerisk.OfRevert)
 	if err := env.ConfirmUnless(yes, "Overwrite the configuration?", "accepted"); err != nil {
 		return err
 	}
@@ -59,7 +61,7 @@ func revert(ctx context.Context, env connection.Environment, t frontend.Target, 
 	if err := frontend.ReplaceApproval(ctx, t, "accept the difference", shown, wanted); err != nil {
 		return err
 	}
-	fmt.Fprintf(env.Out, "The server overwrites the configuration of %s.\n", machinename.Of(shown))
+	fmt.Fprintf(env.Out, "The drift of %s is accepted.\n", machinename.Of(shown))
 	printFollowHint(env.Out, shown)
 	return nil
 }

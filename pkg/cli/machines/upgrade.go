@@ -160,9 +160,6 @@ func (u *upgradeCommand) patch(ctx context.Context, operation string, spec map[s
 			AlsoNeeds:  "the verb approve on talosmachines/approval, as in the ClusterRole fieldplane-approver",
 		}.Explain(err)
 	}
-	if len(dryRun) == 0 {
-		fmt.Fprint(u.ErrOut, frontend.ManifestWarning(u.cluster, spec))
-	}
 	return nil
 }
 

@@ -204,11 +204,6 @@ func TestResumeNamesThePauseOfTheWholeCluster(t *testing.T) {
 func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 	const pause, resume = `{"spec":{"upgrade":{"pauseBeforeNextMachine":true}}}`, `{"spec":{"upgrade":{"pauseBeforeNextMachine":null}}}`
 	paused := func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = true }
-	declared := func(c *v1alpha1.TalosCluster) {
-		c.Annotations = map[string]string{
-			"kubectl.kubernetes.io/last-applied-configuration": `{"spec":{"upgrade":{"pauseBeforeNextMachine":false}}}`,
-		}
-	}
 	rolledBack := func(c *v1alpha1.TalosCluster) {
 		c.Status.UnverifiedChange = &v1alpha1.UnverifiedChange{RolledBack: true}
 		c.Status.Lock = &v1alpha1.ClusterLock{}
@@ -220,7 +215,6 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 		want       []string
 	}{
 		{"pause", "pause", oldCluster(), []string{pause}},
-		{"pause against the manifest", "pause", oldCluster(declared), []string{pause}},
 		{"second pause", "pause", oldCluster(paused), nil},
 		{"resume", "resume", oldCluster(paused), []string{resume}},
 		{"second resume", "resume", oldCluster(), nil},

@@ -30,9 +30,7 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 	// is removed before it is healthy. A machine holds the cluster's lock while it works on the change. So if there is no lock, the
 	// work has stopped.
 	change := u.cluster.Status.UnverifiedChange
-	rolledBack := change != nil && change.RolledBack
-	abandoned := change != nil && u.cluster.Status.Lock == nil
-	changeStopped := rolledBack || abandoned
+	changeStopped := change != nil && (change.RolledBack || u.cluster.Status.Lock == nil)
 	stuck := failed || changeStopped
 	if !paused && !stuck {
 		if u.cluster.Spec.Paused {
@@ -50,16 +48,7 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 	if err := u.setPause(ctx, "resume the upgrade", false); err != nil {
 		return err
 	}
-	done := "continue"
-	if failed {
-		done = "continue. The server repeats the failed step"
-	}
-	fmt.Fprintf(u.Out, "Upgrades of cluster %s %s.\n", u.cluster.Name, done)
-	if rolledBack {
-		fmt.Fprintln(u.Out, "The server repeats the change that was rolled back.")
-	} else if abandoned {
-		u.Warn("the next machine gets the change only when the first one is healthy or removed.")
-	}
+	fmt.Fprintf(u.Out, "Upgrades of cluster %s continue.\n", u.cluster.Name)
 	return u.followUpgrade(ctx, unfinishedVersions(u.cluster))
 }
 

@@ -111,3 +111,11 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 func printCommand(out io.Writer, command string) {
 	fmt.Fprintf(out, "To continue:\n  %s\n", frontend.Clean(command))
 }
+
+// machineNamed returns the machine with a UUID, or nil.
+func machineNamed(machines []v1alpha1.TalosMachine, name string) *v1alpha1.TalosMachine {
+	if i := slices.IndexFunc(machines, func(machine v1alpha1.TalosMachine) bool { return machine.Name == name }); i >= 0 {
+		return &machines[i]
+	}
+	return nil
+}

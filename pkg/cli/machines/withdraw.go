@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 )
 
 const withdrawLong = `Withdraw a machine's approval or rejection. It then waits for approval, and the server
@@ -49,7 +50,7 @@ func withdraw(ctx context.Context, env connection.Environment, t frontend.Target
 		return nil
 	}
 	printIdentity(env.Preview(yes), shown, env.Clock.Now())
-	warnOfWithdrawal(env, shown)
+	warnOfEach(env.Terminal, machinerisk.OfWithdrawal(shown))
 	if err := env.ConfirmUnless(yes, "Withdraw the approval?", "withdrawn"); err != nil {
 		return err
 	}
@@ -70,15 +71,4 @@ func withdrawRejection(ctx context.Context, env connection.Environment, t fronte
 	}
 	fmt.Fprintf(env.Out, "%s is no longer rejected and waits for approval\n", machinename.Of(shown))
 	return nil
-}
-
-// warnOfWithdrawal explains what the withdrawal does not stop.
-func warnOfWithdrawal(env connection.Environment, machine *v1alpha1.TalosMachine) {
-	switch sent := machine.Status.Configuration; {
-	case v1alpha1.IsConfigured(machine):
-		env.Warn("this stops configuration changes, a waiting reboot and the monitoring of the machine.")
-		env.Warn("the machine keeps running in the cluster, with the cluster's secrets, until you drain and wipe it.")
-	case sent != nil && sent.IntendedAt != nil:
-		env.Warn("the server has begun to send the configuration. The machine may have it, install it and join the cluster.")
-	}
 }

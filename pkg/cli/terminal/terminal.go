@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 
 	"golang.org/x/term"
@@ -34,6 +35,9 @@ type Terminal struct {
 	Display func() Display
 	// Interruptible returns a context that ends at Ctrl-C. Without it, Ctrl-C ends the plugin at once.
 	Interruptible func(ctx context.Context) (context.Context, context.CancelFunc)
+
+	// warned has the warnings that were printed. It may be nil.
+	warned *sync.Map
 }
 
 // New returns the terminal behind streams.
@@ -47,6 +51,7 @@ func New(streams genericiooptions.IOStreams) Terminal {
 		Interruptible: func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		},
+		warned: &sync.Map{},
 	}
 }
 
@@ -60,7 +65,21 @@ func fitted(out io.Writer) io.Writer {
 
 // Warn prints what a user must know even if the command succeeds.
 func (t Terminal) Warn(format string, args ...any) {
-	fmt.Fprintln(t.ErrOut, "Warning: "+frontend.Clean(fmt.Sprintf(format, args...)))
+	text := frontend.Clean(fmt.Sprintf(format, args...))
+	if t.warned != nil {
+		t.warned.Store(text, true)
+	}
+	fmt.Fprintln(t.ErrOut, "Warning: "+text)
+}
+
+// HandleWarningHeader prints a warning of the server, unless it was already printed: for a dry run, or by the command before its question.
+func (t Terminal) HandleWarningHeader(_ int, _, text string) {
+	if t.warned != nil {
+		if _, printed := t.warned.LoadOrStore(frontend.Clean(text), true); printed {
+			return
+		}
+	}
+	t.Warn("%s", text)
 }
 
 // Silent returns a terminal without a user: it discards all output and answers no question.
@@ -69,6 +88,7 @@ func (t Terminal) Silent() Terminal {
 	t.IOStreams = genericiooptions.IOStreams{In: strings.NewReader(""), Out: io.Discard, ErrOut: io.Discard}
 	t.Interactive = no
 	t.Draws = no
+	t.warned = nil
 	return t
 }
 

@@ -136,7 +136,7 @@ func TestNoHoldWaitsForAnother(t *testing.T) {
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	const config = "clusters: [{name: c, cluster: {server: %q}}]\ncontexts: [{name: c, context: {cluster: c}}]\ncurrent-context: c"
 	require.NoError(t, os.WriteFile(kubeconfig, fmt.Appendf(nil, config, server.URL), 0o600))
-	target, err := connection.Open(connection.FlagsOf(kubeconfig), io.Discard)
+	target, err := connection.Open(connection.FlagsOf(kubeconfig), terminal.Terminal{}.Silent())
 	require.NoError(t, err)
 	assert.Nil(t, target.Client.PhysicalV1alpha1().RESTClient().GetRateLimiter())
 

@@ -22,6 +22,7 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
+	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/client-go/util/cert"
 	"k8s.io/utils/ptr"
 
@@ -106,6 +107,7 @@ func (a *Access) Create(
 	response.Status = status
 	if status.Certificate != "" {
 		a.record(user, response)
+		warning.AddWarning(ctx, "", "the certificate cannot be revoked. Keep its key secret until it expires.")
 		audit.AddAuditAnnotation(ctx, auditKey, fmt.Sprintf("groups %q for %d seconds", spec.Groups, *spec.ExpirationSeconds))
 	}
 	return response, nil

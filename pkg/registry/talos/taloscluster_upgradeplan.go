@@ -16,7 +16,7 @@ import (
 
 // Planner reports what an upgrade would do now. It changes nothing.
 type Planner interface {
-	PlanUpgrade(ctx context.Context, namespace, cluster string, spec v1alpha1.UpgradePlanSpec) (v1alpha1.UpgradePlanStatus, error)
+	PlanUpgrade(ctx context.Context, cluster *v1alpha1.TalosCluster, spec v1alpha1.UpgradePlanSpec) (v1alpha1.UpgradePlanStatus, error)
 }
 
 // UpgradePlan serves talosclusters/upgradeplan. POST returns the plan of an upgrade.
@@ -47,13 +47,14 @@ func (u *UpgradePlan) Create(
 	if err := validate(ctx, request.DeepCopy()); err != nil {
 		return nil, err
 	}
-	if _, err := u.clusters.Get(ctx, name, &metav1.GetOptions{}); err != nil {
+	cluster, err := u.clusters.Get(ctx, name, &metav1.GetOptions{})
+	if err != nil {
 		return nil, err
 	}
 
 	namespace := genericapirequest.NamespaceValue(ctx)
 	plan, err := object.Inspect(ctx, "plan the upgrade", func(ctx context.Context) (v1alpha1.UpgradePlanStatus, error) {
-		return u.planner.PlanUpgrade(ctx, namespace, name, request.Spec)
+		return u.planner.PlanUpgrade(ctx, cluster.(*v1alpha1.TalosCluster), request.Spec)
 	})
 	if err != nil {
 		return nil, err

@@ -23,16 +23,16 @@ func (plannedClusters) Get(_ context.Context, name string, _ *metav1.GetOptions)
 	if name == "gone" {
 		return nil, apierrors.NewNotFound(talos.Resource("talosclusters"), name)
 	}
-	return &talos.TalosCluster{}, nil
+	return &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "plant", Name: name}}, nil
 }
 
 func (plannedClusters) PlanUpgrade(
-	ctx context.Context, namespace, cluster string, spec talos.UpgradePlanSpec,
+	ctx context.Context, cluster *talos.TalosCluster, spec talos.UpgradePlanSpec,
 ) (talos.UpgradePlanStatus, error) {
-	if cluster == "unresponsive" {
+	if cluster.Name == "unresponsive" {
 		<-ctx.Done()
 	}
-	machine := talos.PlannedMachine{Name: namespace + "/" + cluster, Image: spec.TalosVersion}
+	machine := talos.PlannedMachine{Name: cluster.Namespace + "/" + cluster.Name, Image: spec.TalosVersion}
 	return talos.UpgradePlanStatus{Machines: []talos.PlannedMachine{machine}}, ctx.Err()
 }
 

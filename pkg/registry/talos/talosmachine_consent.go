@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/operation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,6 +15,7 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
@@ -43,9 +45,20 @@ func (c *Consent) Create(
 	if err := validate(ctx, request.DeepCopy()); err != nil {
 		return nil, err
 	}
-	machine, err := c.change(ctx, name, options, func(machine *talos.TalosMachine) error { return giveConsent(machine, request.Spec) })
+	var previous *talos.MachineOperation
+	machine, err := c.change(ctx, name, options, func(machine *talos.TalosMachine) error {
+		previous = machine.Status.Operation.DeepCopy()
+		return giveConsent(machine, request.Spec)
+	})
 	if err != nil {
 		return nil, err
+	}
+	switch consent := machine.Status.Operation.Consent; {
+	case equality.Semantic.DeepEqual(consent, previous.Consent):
+	case consent == nil:
+		warn(ctx, machinerisk.OfWithdrawnConsent(previous))
+	default:
+		warn(ctx, machinerisk.OfConsent(previous, *consent))
 	}
 	c.record(ctx, machine, options, talos.ReasonConsentChanged, describeConsent(machine.Status.Operation.Type, request.Spec.Consent))
 	return &talos.ConsentRequest{ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: name}, Spec: request.Spec}, nil

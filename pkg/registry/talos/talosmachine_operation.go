@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/util/dryrun"
+	"k8s.io/apiserver/pkg/warning"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
@@ -88,6 +89,13 @@ func (o operations) record(ctx context.Context, machine *talos.TalosMachine, opt
 	}, metav1.CreateOptions{})
 	if err != nil {
 		logger.Error(err, "The request has no Event")
+	}
+}
+
+// warn adds Warning headers to the response.
+func warn(ctx context.Context, warnings []string) {
+	for _, text := range warnings {
+		warning.AddWarning(ctx, "", text)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/warning"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/utils/ptr"
 
@@ -32,12 +33,18 @@ type world struct {
 	machine  *talos.TalosMachine
 	effects  talos.RemovalRequestStatus
 	checkErr error
+	// silent means that the check of a reboot gets no response.
+	silent bool
 	// duringCheck, if set, runs between the check and the write.
 	duringCheck func()
 	admission   error
 	events      []string
 	ids         int
+	// warnings are those of the last request.
+	warnings []string
 }
+
+func (w *world) AddWarning(_, text string) { w.warnings = append(w.warnings, text) }
 
 // running returns a running machine whose new configuration waits for a reboot.
 func running(operation *talos.MachineOperation) *world {
@@ -97,7 +104,11 @@ func (w *world) CheckRemoval(ctx context.Context, _, _ string, _ talos.Operation
 	return w.effects, w.checkErr
 }
 
-func (w *world) CheckReboot(context.Context, string, string) (talos.Assessment, error) {
+func (w *world) CheckReboot(ctx context.Context, _, _ string) (talos.Assessment, error) {
+	if w.silent {
+		<-ctx.Done()
+		return talos.Assessment{}, ctx.Err()
+	}
 	return *w.effects.Assessment.DeepCopy(), w.checkErr
 }
 
@@ -124,7 +135,8 @@ func (w *world) newID() string {
 
 func (w *world) post(to rest.NamedCreater, body runtime.Object, dryRun []string) (runtime.Object, error) {
 	admit := func(context.Context, runtime.Object) error { return w.admission }
-	return to.Create(as("ada", "create", ""), uuid, body, admit, &metav1.CreateOptions{DryRun: dryRun})
+	w.warnings = nil
+	return to.Create(warning.WithWarningRecorder(as("ada", "create", ""), w), uuid, body, admit, &metav1.CreateOptions{DryRun: dryRun})
 }
 
 func (w *world) remove(kind talos.OperationType, confirm string, dryRun ...string) (runtime.Object, error) {

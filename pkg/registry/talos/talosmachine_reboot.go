@@ -3,15 +3,23 @@ package talos
 import (
 	"cmp"
 	"context"
+	"sync"
+	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
+
+// maxRebootCheckTime limits the time by which the warnings delay a reboot.
+const maxRebootCheckTime = 3 * time.Second
 
 // Reboot serves talosmachines/reboot. POST requests a reboot. If a new configuration waits for a reboot (status.pendingConfigHash), the
 // machine boots into that one.
@@ -35,8 +43,19 @@ func (r *Reboot) Create(
 		return nil, err
 	}
 	user := object.UserName(ctx)
+	dryRun := dryrun.IsDryRun(options.DryRun)
+	// Assess before the request is stored. Afterwards, the machine may already be down.
+	assess := sync.OnceValue(func() talos.Assessment { return r.assess(ctx, name, dryRun) })
+	isNew := false
 	machine, err := r.change(ctx, name, options, func(machine *talos.TalosMachine) error {
-		return r.request(machine, request.Spec, user)
+		previous := machine.Status.Operation.DeepCopy()
+		if err := r.request(machine, request.Spec, user); err != nil {
+			return err
+		}
+		if isNew = !equality.Semantic.DeepEqual(previous, machine.Status.Operation); isNew {
+			assess()
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, err
@@ -50,22 +69,36 @@ func (r *Reboot) Create(
 		Spec:       request.Spec,
 		Status:     talos.RebootRequestStatus{OperationID: machine.Status.Operation.ID, Hash: machine.Status.Operation.ConfigHash()},
 	}
-	if dryrun.IsDryRun(options.DryRun) {
-		response.Status.Assessment = r.assess(ctx, machine)
+	if !isNew && !dryRun {
+		return response, nil
+	}
+	assessment := assess()
+	assessment.Accept(machine.Status.Operation.Consent)
+	warn(ctx, machinerisk.OfReboot(machine, request.Spec, &assessment))
+	if dryRun {
+		response.Status.Assessment = assessment
 	}
 	return response, nil
 }
 
-// assess returns what the reboot of a machine would wait for. A failed check is a warning, because a request does not depend on it.
-func (r *Reboot) assess(ctx context.Context, machine *talos.TalosMachine) talos.Assessment {
+// assess returns what the reboot of a machine would wait for without consent. A request does not depend on this check, so its failure is
+// only a warning, and only in a dry run.
+func (r *Reboot) assess(ctx context.Context, name string, dryRun bool) talos.Assessment {
+	if !dryRun {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxRebootCheckTime)
+		defer cancel()
+	}
 	assessment, err := object.Inspect(ctx, "check the reboot", func(ctx context.Context) (talos.Assessment, error) {
-		return r.checker.CheckReboot(ctx, machine.Namespace, machine.Name)
+		return r.checker.CheckReboot(ctx, genericapirequest.NamespaceValue(ctx), name)
 	})
-	if err != nil {
+	switch {
+	case err == nil:
+		return assessment
+	case dryRun:
 		return talos.Assessment{Warnings: []talos.Blocker{{Reason: talos.ReasonRequestFailed, Message: err.Error()}}}
 	}
-	assessment.Accept(machine.Status.Operation.Consent)
-	return assessment
+	return talos.Assessment{}
 }
 
 // request sets status.operation to a new reboot, unless the same reboot is already requested.

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apiserver/pkg/util/dryrun"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -61,8 +62,13 @@ func (r *Removal) Create(
 		// the machine.
 		return response, nil
 	}
-	if response.Status, err = r.effects(ctx, machine); err != nil || dryRun {
-		return response, err
+	if response.Status, err = r.effects(ctx, machine); err != nil {
+		return nil, err
+	}
+	warnings := machinerisk.OfRemoval(r.kind, &response.Status.Assessment)
+	if dryRun {
+		warn(ctx, warnings)
+		return response, nil
 	}
 	if refusals := response.Status.FinalBlockers(); len(refusals) > 0 {
 		return nil, conflict(machine, "%s is refused: %s", r.kind, strings.Join(talos.Messages(refusals), "; "))
@@ -74,6 +80,7 @@ func (r *Removal) Create(
 	if err != nil {
 		return nil, err
 	}
+	warn(ctx, warnings)
 	r.record(ctx, changed, options, talos.ReasonRemovalRequested, fmt.Sprintf("user %q requests the operation %s", user, r.kind))
 	return response, nil
 }

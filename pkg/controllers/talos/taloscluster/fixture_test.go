@@ -657,7 +657,7 @@ func (s *site) progress() v1alpha1.UpgradeProgress {
 }
 
 func (s *site) planUpgrade() (v1alpha1.UpgradePlanStatus, error) {
-	return NewInspector(s.options).PlanUpgrade(s.t.Context(), namespace, "c", v1alpha1.UpgradePlanSpec{TalosVersion: newTalos})
+	return NewInspector(s.options).PlanUpgrade(s.t.Context(), s.cluster(), v1alpha1.UpgradePlanSpec{TalosVersion: newTalos})
 }
 
 // condition returns a condition of a machine as "Status Reason: message", or "".

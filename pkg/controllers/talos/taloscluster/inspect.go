@@ -22,17 +22,13 @@ type Inspector struct{ options Options }
 // NewInspector returns an Inspector. The caller starts the informers.
 func NewInspector(o Options) *Inspector { return &Inspector{options: o.withDefaults()} }
 
-// PlanUpgrade returns the plan of an upgrade.
+// PlanUpgrade returns the plan of an upgrade. The spec of the cluster need not be stored yet.
 func (i *Inspector) PlanUpgrade(
-	ctx context.Context, namespace, name string, spec v1alpha1.UpgradePlanSpec,
+	ctx context.Context, cluster *v1alpha1.TalosCluster, spec v1alpha1.UpgradePlanSpec,
 ) (planned v1alpha1.UpgradePlanStatus, err error) {
 	o := i.options
-	cluster, err := o.Client.TalosV1alpha1().TalosClusters(namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return planned, err
-	}
 	if spec.TalosVersion != "" {
-		if planned, err = o.planTalos(ctx, types.NamespacedName{Namespace: namespace, Name: name}, spec.TalosVersion); err != nil {
+		if planned, err = o.planTalos(ctx, cluster, spec.TalosVersion); err != nil {
 			return planned, err
 		}
 	}
@@ -50,9 +46,9 @@ func (i *Inspector) PlanUpgrade(
 }
 
 // planTalos returns the machines that an upgrade to a Talos version would reboot, in their order, and what would stop it.
-func (o Options) planTalos(ctx context.Context, key types.NamespacedName, target string) (v1alpha1.UpgradePlanStatus, error) {
+func (o Options) planTalos(ctx context.Context, cluster *v1alpha1.TalosCluster, target string) (v1alpha1.UpgradePlanStatus, error) {
 	var planned v1alpha1.UpgradePlanStatus
-	s, err := o.inspect(ctx, key)
+	s, err := o.inspect(ctx, types.NamespacedName{Namespace: cluster.Namespace, Name: cluster.Name}, &cluster.Spec)
 	if err != nil {
 		return planned, err
 	}
@@ -89,7 +85,7 @@ func (o Options) inspectMachine(ctx context.Context, namespace, name string) (*o
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := o.inspect(ctx, clusterOf(stored))
+	s, err := o.inspect(ctx, clusterOf(stored), nil)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -264,8 +264,9 @@ func (o Options) observeUsage(m *member) {
 	}
 }
 
-// inspect observes a cluster for a request of a user, also while it is paused. It works on every replica.
-func (o Options) inspect(ctx context.Context, key types.NamespacedName) (*observedState, error) {
+// inspect observes a cluster for a request of a user, also while it is paused. It works on every replica. spec replaces the
+// stored one, unless it is nil.
+func (o Options) inspect(ctx context.Context, key types.NamespacedName, spec *v1alpha1.TalosClusterSpec) (*observedState, error) {
 	if !o.Plant.Synced() || !o.HostNodes.HasSynced() {
 		return nil, errors.New("the server has not read all Units and Nodes yet")
 	}
@@ -278,6 +279,9 @@ func (o Options) inspect(ctx context.Context, key types.NamespacedName) (*observ
 		return nil, apierrors.NewNotFound(v1alpha1.Resource("talosclusters"), key.Name)
 	case s.bundleProblem != nil:
 		return nil, errors.New(s.bundleProblem.Message)
+	}
+	if spec != nil {
+		s.cluster.Spec = *spec
 	}
 	err = o.query(ctx, s, noPrevious)
 	s.now = o.Clock.Now()

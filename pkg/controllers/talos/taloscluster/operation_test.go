@@ -81,7 +81,7 @@ func TestObsoleteOperations(t *testing.T) {
 		s := newSite(t, 1, 1, midTalos)
 		s.start()
 		s.pass(time.Minute)
-		observed, err := s.options.withDefaults().inspect(t.Context(), types.NamespacedName{Namespace: namespace, Name: "c"})
+		observed, err := s.options.withDefaults().inspect(t.Context(), types.NamespacedName{Namespace: namespace, Name: "c"}, nil)
 		require.NoError(t, err)
 		for _, situation := range situations {
 			fmt.Fprintln(&out, situation.name)

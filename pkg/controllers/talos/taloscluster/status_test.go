@@ -426,7 +426,7 @@ func TestNewerTalosCausesOneWarning(t *testing.T) {
 		assert.Equal(t, []string{v1alpha1.WarningNewerTalos}, reasonsOf(s.machine(2).Status.Warnings))
 		assert.Len(t, s.events.With(v1alpha1.WarningNewerTalos), 1)
 
-		planned, err := NewInspector(s.options).PlanUpgrade(t.Context(), namespace, "c", v1alpha1.UpgradePlanSpec{TalosVersion: "v1.15.1"})
+		planned, err := NewInspector(s.options).PlanUpgrade(t.Context(), s.cluster(), v1alpha1.UpgradePlanSpec{TalosVersion: "v1.15.1"})
 		require.NoError(t, err)
 		assert.Equal(t, []string{v1alpha1.WarningNewerTalos}, reasonsOf(planned.Warnings))
 	})

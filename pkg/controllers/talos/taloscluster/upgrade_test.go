@@ -614,7 +614,7 @@ func TestPlanShowsWhatTheNewTalosChanges(t *testing.T) {
 	const target = "v1.14.1"
 	planOf := func(s *site) v1alpha1.UpgradePlanStatus {
 		s.start()
-		planned, err := NewInspector(s.options).PlanUpgrade(s.t.Context(), namespace, "c", v1alpha1.UpgradePlanSpec{TalosVersion: target})
+		planned, err := NewInspector(s.options).PlanUpgrade(s.t.Context(), s.cluster(), v1alpha1.UpgradePlanSpec{TalosVersion: target})
 		require.NoError(s.t, err)
 		return planned
 	}

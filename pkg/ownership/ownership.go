@@ -1,8 +1,10 @@
-package frontend
+// Package ownership finds the changes of an object that the next apply of its manifest would undo.
+package ownership
 
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -10,13 +12,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// fieldManager owns the fields that the plugin and the console write. It must not begin with "kubectl", because Flux removes the fields
-// of such managers.
-const fieldManager = "fieldplane"
-
-// ManifestWarning returns a warning if the next kubectl apply or GitOps sync would undo a change, or else "". spec is the merge patch of
-// the change. Client-side apply records its fields in an annotation, and server-side apply in managedFields.
-func ManifestWarning(object metav1.Object, spec map[string]any) string {
+// Warnings returns a warning if the next kubectl apply or GitOps sync would undo a change. spec is the merge patch of the change.
+// Client-side apply records its fields in an annotation, and server-side apply in managedFields.
+func Warnings(object metav1.Object, spec map[string]any) []string {
 	var fields []string
 	addSharedFields := func(appliedValue []byte, prefix string) {
 		var applied map[string]any
@@ -32,11 +30,11 @@ func ManifestWarning(object metav1.Object, spec map[string]any) string {
 		}
 	}
 	if len(fields) == 0 {
-		return ""
+		return nil
 	}
 	slices.Sort(fields)
-	return fmt.Sprintf("Warning: the manifest of %s sets %s. Change it there too, or its next apply undoes this change.\n",
-		object.GetName(), strings.Join(slices.Compact(fields), ", "))
+	return []string{fmt.Sprintf("the manifest of %s sets %s. Change it there too, or its next apply undoes this change.",
+		object.GetName(), strings.Join(slices.Compact(fields), ", "))}
 }
 
 // sharedFields returns the paths of the fields that both a merge patch and an apply set. Each key in applied begins with prefix.
@@ -54,8 +52,8 @@ func sharedFields(patch, applied map[string]any, prefix string) []string {
 			}
 			continue
 		}
-		// Do not warn if the patch removes a field (nil) that the manifest sets to false, because both mean the same.
-		agrees := value == nil && appliedValue == false
+		// The removal of a field (nil) means the same as false.
+		agrees := reflect.DeepEqual(value, appliedValue) || (value == nil && appliedValue == false)
 		if !agrees {
 			paths = append(paths, key)
 		}

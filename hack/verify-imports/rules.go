@@ -24,7 +24,7 @@ func rules() []rule {
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/stationname", "pkg/util"}
 		validation = []string{"pkg/validation/physicalrules", "pkg/validation/talosrules"}
-		wording    = []string{"pkg/machinename", "pkg/machinerisk", "pkg/ownership"}
+		wording    = []string{"pkg/machinename", "pkg/machinerisk", "pkg/machinestate", "pkg/ownership"}
 		types      = slices.Concat([]string{"apis", "pkg/device/protocol", "pkg/isa18"}, wording, validation, foundation)
 		clients    = append([]string{"generated"}, types...)
 		physical   = []string{"pkg/device", "pkg/plantconfig", "pkg/podapi", "pkg/podspec", "pkg/ioprobe", "pkg/unitruntime"}
@@ -63,11 +63,16 @@ func rules() []rule {
 		{path: "pkg/machinename", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/machinerisk", imports: []string{"apis", "pkg/machinename", "pkg/util"}, kubernetes: true},
 		{path: "pkg/ownership", kubernetes: true},
+		{path: "pkg/machinestate", imports: []string{"apis", "pkg/machinename", "pkg/util/prose"}, kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/device/protocol", imports: append([]string{"apis/physical", "apis/scalar"}, foundation...), kubernetes: true},
 		{path: "pkg/validation/physicalrules", imports: types, kubernetes: true},
-		{path: "pkg/validation/talosrules", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
+		{
+			path:       "pkg/validation/talosrules",
+			imports:    append([]string{"apis", "pkg/backup/schedule", "pkg/talos/identity"}, foundation...),
+			kubernetes: true,
+		},
 		{path: "generated", imports: []string{"apis"}, kubernetes: true},
 
 		{path: "pkg/testkit"},
@@ -117,6 +122,7 @@ func rules() []rule {
 			path:    "pkg/talos/machine",
 			imports: []string{"pkg/talos/identity", "pkg/talos/internal", "pkg/talos/maintenance", "pkg/talos/nodeerror"},
 		},
+		{path: "pkg/talos/identity"},
 		{path: "pkg/talos/nodeerror"},
 		{path: "pkg/talos/kinds"},
 		{path: "pkg/talos/setting", imports: []string{"pkg/talos/internal/plainyaml", "pkg/talos/kinds"}},

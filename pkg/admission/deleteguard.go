@@ -100,7 +100,7 @@ func (g *DeleteGuard) machineInUse(ctx context.Context, machine *talos.TalosMach
 	switch {
 	case talos.IsApproved(machine):
 		return errors.New("an approved machine cannot be deleted; withdraw the approval first: " +
-			"kubectl fieldplane machine withdraw " + machinename.Of(machine))
+			"set spec.approved to false, or run kubectl fieldplane machine withdraw " + machinename.Of(machine))
 	case !operation.Underway():
 		return nil
 	}

@@ -124,7 +124,7 @@ func longPlant() []runtime.Object {
 				Address:      "192.168.120.150",
 				Missing:      []string{"uuid", "serial", "macAddresses"},
 				Manufacturer: "QEMU",
-				Hint: identity.Hint("QEMU", "Standard PC (Q35 + ICH9, 2009)", []identity.Part{
+				Hint: identity.Hint(identity.Board{Manufacturer: "QEMU", Product: "Standard PC (Q35 + ICH9, 2009)"}, []identity.Part{
 					identity.PartUUID, identity.PartSerial, identity.PartMAC,
 				}),
 				SeenAt: plugintest.Ago(time.Hour),

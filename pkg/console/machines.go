@@ -5,11 +5,10 @@ import (
 	"maps"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -30,18 +29,19 @@ type MachineRow struct {
 	Hardware string `json:"hardware,omitempty"`
 	Cluster  string `json:"cluster,omitempty"`
 	Since    int64  `json:"since,omitempty"`
-	Phase    string `json:"phase,omitempty"`
-	Role     string `json:"role,omitempty"`
-	Node     string `json:"node,omitempty"`
-	Talos    string `json:"talos,omitempty"`
+	// State is the name of the machine's state, or the reason of a finding.
+	State string `json:"state"`
+	Phase string `json:"phase,omitempty"`
+	Role  string `json:"role,omitempty"`
+	Node  string `json:"node,omitempty"`
+	Talos string `json:"talos,omitempty"`
 	// Kubernetes is the version that the machine was last seen to run.
 	Kubernetes string `json:"kubernetes,omitempty"`
-	// WaitsFor is approval, reboot or nothing. Problem explains it in words.
+	// WaitsFor is approval, reboot or nothing.
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
-	Failed   bool     `json:"failed,omitempty"`
-	Problem  string   `json:"problem,omitempty"`
-	// Dead is true if the machine ran and no longer responds.
-	Dead bool `json:"dead,omitempty"`
+	// NeedsUser is true if the state lasts until a user acts. Problem explains the state, and has the next step.
+	NeedsUser bool   `json:"needsUser,omitempty"`
+	Problem   string `json:"problem,omitempty"`
 	// Finding is a short sentence about a problem that the search for machines has found.
 	Finding string `json:"finding,omitempty"`
 	// Operation is an upgrade, reboot, reset or replacement.
@@ -92,56 +92,40 @@ func machineRows(s *snapshot) []MachineRow {
 	return rows
 }
 
-// deadSince returns the time since when a running machine does not respond, or nil. A planned reboot does not count.
-func deadSince(machine *talos.TalosMachine) *metav1.Time {
-	ready := meta.FindStatusCondition(machine.Status.Conditions, talos.ConditionReady)
-	unreachable := ready != nil && ready.Reason == talos.ReasonUnreachable
-	shouldAnswer := machine.Status.Phase == talos.MachineRunning && !frontend.OperationOf(machine).TakesMachineDown()
-	if !unreachable || !shouldAnswer {
-		return nil
-	}
-	return &ready.LastTransitionTime
-}
-
 func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
-	summary := frontend.Summarize(machine)
+	state := machinestate.Of(machine)
 	row := MachineRow{
 		Name:       machine.Name,
-		Title:      summary.Name,
+		Title:      machinename.Of(machine),
 		Serial:     machine.Spec.Identity.Serial,
 		Address:    machine.Spec.Endpoint,
 		Hardware:   frontend.Product(machine),
 		Cluster:    machine.Spec.ClusterRef.Name,
-		Since:      milliseconds(cmp.Or(deadSince(machine), summary.Since, &machine.CreationTimestamp)),
-		Phase:      string(machine.Status.Phase),
+		Since:      milliseconds(state.Since),
+		State:      state.Name(),
+		Phase:      string(state.Phase),
 		Role:       string(machine.Spec.Role),
 		Node:       machine.Status.NodeName,
 		Talos:      machine.Status.TalosVersion,
 		Kubernetes: machine.Status.KubernetesVersion,
-		Failed:     summary.Failed,
-		Dead:       deadSince(machine) != nil,
+		NeedsUser:  state.Need != machinestate.NeedsNothing,
 	}
 	if operation := frontend.OperationOf(machine); operation != nil {
 		row.Operation = operationOf(operation)
-		row.Since = milliseconds(cmp.Or(deadSince(machine), operation.Since))
 	}
-	if machine.Spec.Rejected != nil {
-		row.Problem = "It was rejected: " + prose.Sentence(machine.Spec.Rejected.Reason)
+	if state.FromOperation {
+		row.State = row.Operation.State
+	} else {
+		row.Problem = messageOf(state.Message)
 	}
-	switch {
-	case summary.AwaitsReboot:
+	switch state.Need {
+	case machinestate.NeedsReboot:
 		row.WaitsFor = WaitsForReboot
-		row.Problem = prose.Sentence(summary.Problem)
 		row.MayAct = s.permissions.allow(permissionReboot, machine.Name)
-	case summary.Problem != "" && !summary.AwaitsApproval:
-		row.Problem = prose.Sentence(summary.Problem)
-	case summary.AwaitsApproval:
+	case machinestate.NeedsApproval:
 		row.WaitsFor = WaitsForApproval
 		row.Shared = prose.Sentence(frontend.SharedWith(machine))
-		row.Renewal = frontend.BackInMaintenance(machine)
-		if row.Renewal {
-			row.Finding = "It is in maintenance mode again."
-		}
+		row.Renewal = frontend.BackInMaintenance(machine) || talos.HasLapsed(machine)
 		row.MayAct = s.permissions.allow(permissionApprove, machine.Name)
 		for _, disk := range frontend.HardwareOf(machine).Disks {
 			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk)})

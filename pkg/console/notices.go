@@ -8,7 +8,8 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -28,15 +29,14 @@ type Notice struct {
 func waitingMachines(s *snapshot) []Notice {
 	var approval, reboot, consent []string
 	for _, machine := range s.machines {
-		summary := frontend.Summarize(machine)
-		if summary.AwaitsApproval {
-			approval = append(approval, summary.Name)
-		}
-		if summary.AwaitsReboot {
-			reboot = append(reboot, summary.Name)
-		}
-		if operation := frontend.OperationOf(machine); operation != nil && operation.AwaitsConsent {
-			consent = append(consent, summary.Name)
+		name := machinename.Of(machine)
+		switch machinestate.Of(machine).Need {
+		case machinestate.NeedsApproval:
+			approval = append(approval, name)
+		case machinestate.NeedsReboot:
+			reboot = append(reboot, name)
+		case machinestate.NeedsConsent:
+			consent = append(consent, name)
 		}
 	}
 	var notices []Notice

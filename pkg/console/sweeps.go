@@ -12,7 +12,6 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
-	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Sweep is the last search of a TalosCluster for machines.
@@ -62,19 +61,21 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 			name = fmt.Sprintf("%s-%d", address, i)
 		}
 		return MachineRow{
-			Name:    name,
-			Title:   cmp.Or(identity.Serial, "no serial number"),
-			Serial:  identity.Serial,
-			Address: address,
-			Cluster: cluster.Name,
-			Since:   milliseconds(seenAt),
+			Name:      name,
+			Title:     cmp.Or(identity.Serial, "no serial number"),
+			Serial:    identity.Serial,
+			Address:   address,
+			Cluster:   cluster.Name,
+			Since:     milliseconds(seenAt),
+			NeedsUser: true,
 		}
 	}
 	for _, weak := range found.Weak {
 		row := rowOf(weak.Address, weak.Identity, weak.SeenAt)
+		row.State = talos.ReasonWeakIdentity
 		row.Hardware = weak.Manufacturer
 		row.Finding = weakIdentity(weak.Missing)
-		row.Problem = prose.Sentence(weak.Hint)
+		row.Problem = messageOf(weak.Hint)
 		rows = append(rows, row)
 	}
 	for _, collision := range found.Collisions {
@@ -84,8 +85,9 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 			continue
 		}
 		row := rowOf(collision.Address, collision.Identity, collision.SeenAt)
+		row.State = cmp.Or(string(collision.Reason), talos.ReasonIdentityCollision)
 		row.Finding = collidingIdentity(s, collision)
-		row.Problem = prose.Sentence(collision.Message)
+		row.Problem = messageOf(collision.Message)
 		rows = append(rows, row)
 	}
 	return rows
@@ -114,7 +116,7 @@ func collidingIdentity(s *snapshot, collision talos.IdentityCollision) string {
 	case talos.FindingSharesHardware:
 		return "It has the serial number or a MAC address of " + other + "."
 	case talos.FindingIdentityClaimed:
-		return "It has the UUID of a machine in another site."
+		return "It belongs to another cluster."
 	default:
 		return "It has the UUID of " + other + "."
 	}

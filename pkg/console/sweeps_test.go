@@ -1,6 +1,7 @@
 package console
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/machinestate/statetest"
 )
 
 func swept(name string, found *talos.DiscoveryStatus, conditions ...metav1.Condition) *talos.TalosCluster {
@@ -33,7 +35,7 @@ func TestEachFindingOfSweepHasRow(t *testing.T) {
 		machine.Name + " It has the serial number or a MAC address of another machine.",
 		"192.0.2.7 It has no usable UUID or serial number.",
 		"192.0.2.7-2 It has the UUID of 7MK1J33 at 192.0.2.1.",
-		"192.0.2.8 It has the UUID of a machine in another site.",
+		"192.0.2.8 It belongs to another cluster.",
 		"192.0.2.9 It has the serial number or a MAC address of another machine.",
 		"192.0.2.7-3 It has no usable UUID or serial number.",
 	}, names(machineRows(s), func(row MachineRow) string { return row.Name + " " + row.Finding }))
@@ -58,14 +60,21 @@ func TestSweepsShowProgressResultAndProblem(t *testing.T) {
 }
 
 // Req: U-02
-func TestUnresponsiveMachineIsDead(t *testing.T) {
-	machine := &talos.TalosMachine{ObjectMeta: named("edge-1")}
-	machine.Status.Phase = talos.MachineRunning
-	machine.Status.NodeName = "node-1"
-	machine.Status.Conditions = []metav1.Condition{{Type: talos.ConditionReady, Status: metav1.ConditionTrue}}
-	assert.False(t, machineRows(plantOf(machine))[0].Dead)
-
-	machine.Status.Conditions[0].Status = metav1.ConditionUnknown
-	machine.Status.Conditions[0].Reason = talos.ReasonUnreachable
-	assert.True(t, machineRows(plantOf(machine))[0].Dead)
+func TestRowsShowEachMachineState(t *testing.T) {
+	for _, tc := range statetest.Cases() {
+		t.Run(tc.Name, func(t *testing.T) {
+			row := machineRows(plantOf(tc.Machine))[0]
+			assert.Equal(t, tc.Phase, row.Phase)
+			if operation, _, found := strings.Cut(tc.Reason, ":"); found {
+				assert.Equal(t, row.Operation.State, row.State)
+				assert.Contains(t, row.State, operation)
+			} else {
+				assert.Equal(t, strings.TrimSuffix(tc.Phase+": "+tc.Reason, ": "), row.State)
+				assert.Contains(t, row.Problem, tc.NextStep)
+			}
+			assert.Equal(t, milliseconds(&tc.Since), row.Since)
+			assert.Equal(t, tc.NeedsUser, row.NeedsUser)
+			assert.Equal(t, tc.Machine.AwaitsApproval(), row.WaitsFor == WaitsForApproval, "as in machine list --pending")
+		})
+	}
 }

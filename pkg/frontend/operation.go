@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"slices"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -9,6 +8,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/machinerisk"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -66,37 +66,17 @@ func OperationOf(machine *talos.TalosMachine) *Operation {
 
 // setNextStep sets Command and Advice if the operation needs a user, because it waits for consent or has failed.
 func (o *Operation) setNextStep(machine *talos.TalosMachine) {
-	stored := machine.Status.Operation
-	name := machinename.Of(machine)
 	switch {
 	case o.AwaitsConsent:
 		// Never add --skip-drain, which is a last resort. The command explains it.
-		o.Command = PluginCommand(machine.Namespace, "machine consent", name)
-	case o.Failed() && stored.Type == talos.OperationUpgrade:
-		o.Command = ResumeCommand(machine.Namespace, machine.Spec.ClusterRef.Name)
-	case o.Failed() && stored.Type == talos.OperationConfigure:
-		o.Command = PluginCommand(machine.Namespace, "machine config", name)
-	case o.Failed() && stored.Type == talos.OperationReset:
-		o.Command = PluginCommand(machine.Namespace, "machine erase", name)
+		o.Command = PluginCommand(machine.Namespace, "machine consent", machinename.Of(machine))
 	case o.Failed():
-		o.Command = PluginCommand(machine.Namespace, "machine", strings.ToLower(string(stored.Type)), name)
-	}
-	switch {
-	case o.Failed() && stored.Type == talos.OperationConfigure:
-		o.Advice = "Correct the TalosMachine or its TalosCluster. The server then sends the correction. To see it: " + o.Command
-	case o.Failed():
-		o.Advice = "Fix the problem, then run: " + o.Command
+		o.Advice, o.Command = machinestate.AfterFailure(machine)
 	}
 }
 
 // Failed reports whether there is an operation that has failed.
 func (o *Operation) Failed() bool { return o != nil && o.Step == talos.StepFailed }
-
-// TakesMachineDown reports whether there is an operation that explains why the machine does not respond.
-func (o *Operation) TakesMachineDown() bool {
-	down := []talos.OperationStep{talos.StepRebooting, talos.StepRemoving, talos.StepErasing}
-	return o != nil && slices.Contains(down, o.Step)
-}
 
 // AwaitsConsent reports whether there is an operation with a blocker that consent overrides.
 func AwaitsConsent(operation *talos.MachineOperation) bool {

@@ -51,7 +51,7 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 		}
 	}
 	if found := findings([]v1alpha1.TalosCluster{*cluster}); len(found) > 0 {
-		fmt.Fprint(d.Out, "\nMachines with an incomplete or ambiguous identity:\n")
+		fmt.Fprintln(d.Out, "\n"+findingsTitle)
 		d.PrintTable(findingTable(found, d.Clock.Now(), false, false), terminal.WithHeaders)
 		printHints(d.Terminal, found)
 	}
@@ -102,7 +102,7 @@ func (d *discoverCommand) printResponseCount(search *v1alpha1.DiscoveryStatus, s
 	// These machines responded, but got no TalosMachine: their identity is incomplete (weak), or collides with that of another machine.
 	unregistered := len(search.Weak)
 	for _, collision := range search.Collisions {
-		if _, registered := describeCollision(collision); registered == notRegistered {
+		if registeredAs(collision) == notRegistered {
 			unregistered++
 		}
 	}

@@ -14,9 +14,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// finding is a machine with an incomplete or ambiguous identity.
+// findingsTitle is the heading of the table of findings.
+const findingsTitle = "Machines whose identity is incomplete, ambiguous or claimed by another cluster:"
+
+// finding is a problem that a search has found. Its reason is that of the cluster's Event.
 type finding struct {
-	namespace, cluster, address, serial, problem, hint string
+	namespace, cluster, address, serial, reason, hint string
 	// registered is the UUID of the TalosMachine that discovery has created despite the problem, or the text notRegistered.
 	registered string
 	seenAt     *metav1.Time
@@ -41,33 +44,29 @@ func findings(clusters []v1alpha1.TalosCluster) []finding {
 				cluster:    cluster.Name,
 				address:    weak.Address,
 				serial:     weak.Identity.Serial,
-				problem:    "missing: " + strings.Join(weak.Missing, ", "),
+				reason:     v1alpha1.ReasonWeakIdentity,
 				registered: notRegistered,
 				hint:       weak.Hint,
 				seenAt:     weak.SeenAt,
 			})
 		}
 		for _, collision := range cluster.Status.Discovery.Collisions {
-			problem, registered := describeCollision(collision)
 			out = append(out, finding{
 				namespace: cluster.Namespace, cluster: cluster.Name, address: collision.Address, serial: collision.Identity.Serial,
-				problem: problem, registered: registered, hint: collision.Message, seenAt: collision.SeenAt,
+				reason:     cmp.Or(string(collision.Reason), v1alpha1.ReasonIdentityCollision),
+				registered: registeredAs(collision), hint: collision.Message, seenAt: collision.SeenAt,
 			})
 		}
 	}
 	return out
 }
 
-// describeCollision returns the problem of an identity, and the value for finding.registered.
-func describeCollision(collision v1alpha1.IdentityCollision) (problem, registered string) {
-	switch collision.Reason {
-	case v1alpha1.FindingSharesHardware:
-		return "shares its serial or a MAC with another machine", collision.Identity.UUID
-	case v1alpha1.FindingIdentityClaimed:
-		return "has the UUID of a machine in another namespace", notRegistered
-	default:
-		return "has the UUID of another machine", notRegistered
+// registeredAs returns the value for finding.registered.
+func registeredAs(collision v1alpha1.IdentityCollision) string {
+	if collision.Reason == v1alpha1.FindingSharesHardware {
+		return collision.Identity.UUID
 	}
+	return notRegistered
 }
 
 // printHints prints the hint for each finding.
@@ -88,7 +87,7 @@ func findingTable(all []finding, now time.Time, namespaces, wide bool) *terminal
 		table.Header = terminal.Columns("NAMESPACE")
 	}
 	table.Header = slices.Concat(table.Header, terminal.WideColumns("CLUSTER"),
-		[]terminal.Column{{Name: "ENDPOINT"}, {Name: "SERIAL", MinWidth: 16}, {Name: "PROBLEM", MinWidth: 24}, {Name: "UUID"}},
+		[]terminal.Column{{Name: "ENDPOINT"}, {Name: "SERIAL", MinWidth: 16}, {Name: "REASON"}, {Name: "UUID"}},
 		terminal.WideColumns("SINCE"))
 	for _, one := range all {
 		since := terminal.Since(now, one.seenAt)
@@ -96,7 +95,7 @@ func findingTable(all []finding, now time.Time, namespaces, wide bool) *terminal
 		if namespaces {
 			row = terminal.Cells(one.namespace)
 		}
-		table.Add(append(row, terminal.Cells(one.cluster, one.address, one.serial, one.problem, one.registered, since)...)...)
+		table.Add(append(row, terminal.Cells(one.cluster, one.address, one.serial, one.reason, one.registered, since)...)...)
 	}
 	return table
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
@@ -36,8 +37,8 @@ func printIdentity(out io.Writer, machine *v1alpha1.TalosMachine, now time.Time)
 	line("Namespace", machine.Namespace)
 	line("Cluster", spec.ClusterRef.Name)
 	line("Approval", describeApproval(machine, now))
-	if status.Phase != "" && status.Phase != v1alpha1.MachinePending {
-		line("State", string(status.Phase))
+	if state := machinestate.Of(machine); state.Name() != string(v1alpha1.MachinePending) {
+		line("State", state.Name())
 	}
 	line("Node", status.NodeName)
 	line("Endpoint", describeAddress(machine))

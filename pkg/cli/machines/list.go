@@ -120,7 +120,7 @@ func (c listCommand) run(ctx context.Context) error {
 		if len(machines) > 0 {
 			fmt.Fprintln(c.Out)
 		}
-		fmt.Fprintln(c.Out, "Machines with an incomplete or ambiguous identity:")
+		fmt.Fprintln(c.Out, findingsTitle)
 		c.PrintTable(findingTable(found, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), terminal.WithHeaders)
 		printHints(c.Terminal, found)
 	}

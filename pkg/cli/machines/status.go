@@ -3,6 +3,7 @@ package machines
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 )
 
 // Ranks of machines and clusters in the tables of "status", most urgent first.
@@ -22,97 +24,55 @@ const (
 	rankRoutine
 )
 
-// MachineRow returns the row of a machine, and whether it is worth showing: the machine waits, is busy with an operation, has a problem or
-// has failed.
+// MachineRow returns the row of a machine, and whether it is worth showing: the machine needs a user, or is busy with an operation. A
+// planned operation that only waits for its turn does not count: during an upgrade, nearly all machines have one.
 func MachineRow(machine *v1alpha1.TalosMachine) (terminal.Row, bool) {
-	reason, rank, emphasis := attention(machine)
+	state := machinestate.Of(machine)
+	waits := waitingFor(machine)
+	rank, emphasis := urgency(machine, state)
+	busy := state.FromOperation && !isQueued(machine.Status.Operation)
 	return terminal.Row{
-		State: strings.TrimSpace(string(machine.Status.Phase) + " " + reason),
+		State: strings.TrimSpace(string(state.Phase) + " " + waits),
 		Rank:  rank,
 		Cells: []terminal.Span{
 			{Text: machine.Spec.ClusterRef.Name},
 			{Text: machine.Spec.Endpoint},
-			{Text: string(machine.Status.Phase), Severity: emphasis},
-			{Text: reason},
+			{Text: string(state.Phase), Severity: emphasis},
+			{Text: waits},
 		},
 		Wide: terminal.Cells(machine.Name, seenAt(machine), machine.Spec.Identity.Serial, frontend.Product(machine)),
-	}, reason != "" || machine.Status.Phase == v1alpha1.MachineFailed
+	}, state.Need != machinestate.NeedsNothing || busy
 }
 
-// attention returns what a machine waits for or its problem, or "" if there is nothing to report. The row has space for only one reason, so
-// the first that applies wins: a missing approval, a failure of the machine, an operation, a required reboot, a problem of the running
-// machine, a missing control plane. rank is the position of the row in the table, and emphasis is its colour.
-func attention(machine *v1alpha1.TalosMachine) (reason string, rank int, emphasis terminal.Severity) {
-	rank, emphasis = defaultUrgency(machine)
-	if approval := frontend.ApprovalReason(machine); approval != "" {
-		return approval, rank, emphasis
-	}
-	if machine.Status.Phase == v1alpha1.MachineFailed {
-		if failure := frontend.FailureReason(machine); failure != "" {
-			return failure, rank, emphasis
-		}
-	}
-	if operation := frontend.OperationOf(machine); operation != nil {
-		// Report an operation only in these cases, and leave out a planned one that just waits for its turn. During an upgrade of the
-		// cluster, nearly all machines have such an operation, and they would fill the table.
-		switch {
-		case operation.Failed():
-			return frontend.JoinParts(operation.Title+" failed", operation.Message), rankFailed, terminal.Alarm
-		case operation.AwaitsConsent:
-			return frontend.JoinParts("consent", operation.Title, operation.Summary), rank, emphasis
-		case machine.Status.Operation.Underway() || machine.Status.Operation.Requested():
-			return frontend.JoinParts(operation.Title, string(operation.Step), operation.Message), rankRoutine, emphasis
-		}
-	}
-	if reboot := frontend.TrueCondition(machine, v1alpha1.ConditionRebootRequired); reboot != nil && v1alpha1.IsApproved(machine) {
-		return "reboot: " + reboot.Message, rankRoutine, emphasis
-	}
-	if problem := frontend.RunningProblem(machine); problem != nil {
-		return problem.Reason + ": " + problem.Message, rankProblem, emphasis
-	}
-	if readyCondition := missingControlPlane(machine); readyCondition != nil {
-		if readyCondition.Reason == v1alpha1.ReasonNoControlPlane {
-			return "a control plane: approve one", rank, emphasis
-		}
-		return "a control plane", rank, emphasis
-	}
-	return "", rank, emphasis
+func isQueued(operation *v1alpha1.MachineOperation) bool {
+	return operation.In(v1alpha1.StepWaiting) && !operation.Requested()
 }
 
-// defaultUrgency returns the rank and the colour of a machine's row, for the reasons that do not have their own.
-func defaultUrgency(machine *v1alpha1.TalosMachine) (rank int, emphasis terminal.Severity) {
+// urgency returns the rank and the colour of a machine's row.
+func urgency(machine *v1alpha1.TalosMachine, state machinestate.State) (rank int, emphasis terminal.Severity) {
 	switch {
-	case machine.Status.Phase == v1alpha1.MachineFailed:
+	case state.Phase == v1alpha1.MachineFailed || machine.Status.Operation.In(v1alpha1.StepFailed):
 		return rankFailed, terminal.Alarm
-	case frontend.BackInMaintenance(machine):
+	case state.Need == machinestate.NeedsRepair:
 		return rankProblem, terminal.Warning
-	default:
+	case state.Need == machinestate.NeedsApproval || state.Need == machinestate.NeedsConsent:
 		return rankWaiting, terminal.Warning
+	default:
+		return rankRoutine, terminal.Warning
 	}
-}
-
-// missingControlPlane returns the condition that shows that an approved worker waits for a control plane, or nil.
-func missingControlPlane(machine *v1alpha1.TalosMachine) *metav1.Condition {
-	ready := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionReady)
-	reasons := []string{v1alpha1.ReasonNoControlPlane, v1alpha1.ReasonAwaitingControlPlane}
-	waits := ready != nil && slices.Contains(reasons, ready.Reason)
-	if !waits || !v1alpha1.IsApproved(machine) {
-		return nil
-	}
-	return ready
 }
 
 // ClusterRow returns the row of a cluster, and true if it has a problem or is being upgraded.
 func ClusterRow(cluster *v1alpha1.TalosCluster) (terminal.Row, bool) {
 	reason, message, rank, emphasis := clusterAttention(cluster)
-	findings := countIdentityProblems(cluster)
+	found := countFindings(cluster)
 	row := terminal.Row{
-		State: strings.TrimSpace(reason + " " + findings),
+		State: strings.TrimSpace(reason + " " + found),
 		Rank:  rank,
-		Cells: []terminal.Span{{Text: reason, Severity: emphasis}, {Text: findings}},
+		Cells: []terminal.Span{{Text: reason, Severity: emphasis}, {Text: found}},
 		Wide:  []terminal.Span{{Text: message}},
 	}
-	return row, reason != "" || findings != ""
+	return row, reason != "" || found != ""
 }
 
 // clusterAttention returns the one reason that the row of a cluster has space for, or "", and how urgent it is. The first of these wins:
@@ -171,18 +131,15 @@ func firstFalseCondition(cluster *v1alpha1.TalosCluster) (reason, message string
 	return reason, message
 }
 
-// countIdentityProblems describes how many discovered machines have no usable identity. It returns "" if there are none.
-func countIdentityProblems(cluster *v1alpha1.TalosCluster) string {
-	search := cluster.Status.Discovery
-	if search == nil {
-		return ""
+// countFindings counts the findings of a cluster's last search by reason. It returns "" if there are none.
+func countFindings(cluster *v1alpha1.TalosCluster) string {
+	counts := map[string]int{}
+	for _, one := range findings([]v1alpha1.TalosCluster{*cluster}) {
+		counts[one.reason]++
 	}
 	var parts []string
-	if count := len(search.Weak); count > 0 {
-		parts = append(parts, fmt.Sprintf("%d with an incomplete identity", count))
-	}
-	if count := len(search.Collisions); count > 0 {
-		parts = append(parts, fmt.Sprintf("%d with the identity of another machine", count))
+	for _, reason := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%d %s", counts[reason], reason))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -8,36 +9,28 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/machinestate/statetest"
 )
 
-func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
-	for _, tc := range []struct {
-		kind   string
-		status metav1.ConditionStatus
-		reason string
-		shown  bool
-	}{
-		{v1alpha1.ConditionReady, metav1.ConditionTrue, v1alpha1.ReasonReady, false},
-		{v1alpha1.ConditionReady, metav1.ConditionUnknown, v1alpha1.ReasonUnreachable, true},
-		{v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ReasonNotReady, true},
-		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonDriftNotAccepted, true},
-		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonImagePullFailed, true},
-		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonUpdating, false},
-		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonWaitingForLock, false},
-		{v1alpha1.ConditionTaintsApplied, metav1.ConditionFalse, v1alpha1.ReasonRefused, true},
-		{v1alpha1.ConditionTaintsApplied, metav1.ConditionUnknown, v1alpha1.ReasonUnreachable, false},
-	} {
-		t.Run(tc.kind+" "+tc.reason, func(t *testing.T) {
-			machine := plugintest.PendingMachine()
-			plugintest.ApproveAs(machine, v1alpha1.RoleWorker)
-			machine.Status.Phase = v1alpha1.MachineRunning
-			machine.Status.Conditions = []metav1.Condition{{Type: tc.kind, Status: tc.status, Reason: tc.reason, Message: "why"}}
+// Req: T-18a
+func TestListAndStatusShowEachMachineState(t *testing.T) {
+	for _, tc := range statetest.Cases() {
+		t.Run(tc.Name, func(t *testing.T) {
+			row, shown := MachineRow(tc.Machine)
+			assert.Equal(t, tc.NeedsUser || tc.Busy, shown)
 
-			row, shown := MachineRow(machine)
-			assert.Equal(t, tc.shown, shown)
-			assert.Equal(t, tc.shown, row.State == "Running "+tc.reason+": why")
-			assert.Equal(t, tc.shown, frontend.Summarize(machine).Problem == "why")
+			s := newSession(tc.Machine)
+			s.Run(t, "machine", "list", "--no-headers", "-o", "wide").WantOK(t)
+			for _, text := range []string{row.State, s.Out} {
+				assert.Contains(t, text, tc.Phase)
+				for word := range strings.SplitSeq(tc.Reason, ":") {
+					assert.Contains(t, text, word)
+				}
+				// The column WAITS FOR has only the word "approval" for a new machine.
+				if tc.Reason != "" {
+					assert.Contains(t, text, tc.NextStep)
+				}
+			}
 		})
 	}
 }
@@ -48,16 +41,16 @@ func TestOperationsAreShownUnlessTheyOnlyQueue(t *testing.T) {
 	}
 	const upgrade = v1alpha1.OperationUpgrade
 	for want, machine := range map[string]*v1alpha1.TalosMachine{
-		"Running": member(plugintest.InOperation(upgrade, v1alpha1.StepWaiting)),
+		"Running Upgrade to Talos v1.13.9: Waiting": member(plugintest.InOperation(upgrade, v1alpha1.StepWaiting)),
 		"Running consent: Upgrade to Talos v1.13.9: Unit site-a/mixing is Running": member(
 			plugintest.InOperation(upgrade, v1alpha1.StepWaiting, plugintest.NeededByUnit)),
 		"Running Upgrade to Talos v1.13.9: Rebooting": member(plugintest.InOperation(upgrade, v1alpha1.StepRebooting), unreachable),
-		"Running Upgrade to Talos v1.13.9 failed":     member(plugintest.InOperation(upgrade, v1alpha1.StepFailed)),
+		"Running Upgrade to Talos v1.13.9: Failed":    member(plugintest.InOperation(upgrade, v1alpha1.StepFailed)),
 		"Running Reset: Waiting":                      member(plugintest.InOperation(v1alpha1.OperationReset, v1alpha1.StepWaiting)),
 	} {
 		row, shown := MachineRow(machine)
 		assert.Equal(t, want, row.State)
-		assert.Equal(t, want != "Running", shown, want)
+		assert.Equal(t, want != "Running Upgrade to Talos v1.13.9: Waiting", shown, want)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 )
 
 // machineTable returns a table with a row for each machine in shown. It needs all machines to choose names that are not ambiguous.
@@ -28,7 +29,8 @@ func machineTable(shown []*v1alpha1.TalosMachine, all []v1alpha1.TalosMachine, n
 		if namespaces {
 			row = []string{machine.Namespace}
 		}
-		row = append(row, uniqueNames(machine, all)[0], spec.Endpoint, string(spec.Role), string(machine.Status.Phase), waitingFor(machine))
+		phase := machinestate.Of(machine).Phase
+		row = append(row, uniqueNames(machine, all)[0], spec.Endpoint, string(spec.Role), string(phase), waitingFor(machine))
 		row = append(row, machine.Name, spec.Identity.Serial, spec.ClusterRef.Name, terminal.Age(now, machine.CreationTimestamp),
 			seenAt(machine), frontend.Product(machine), disks(hardware.Disks), strings.Join(spec.Identity.MACAddresses, ","),
 			hardware.Fingerprint)

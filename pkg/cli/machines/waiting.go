@@ -3,20 +3,31 @@ package machines
 import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 )
 
-// waitingFor returns what a machine waits for, or why it was rejected.
+// waitingFor returns the reason and the message of a machine's state. It is empty for a machine that just runs.
 func waitingFor(machine *v1alpha1.TalosMachine) string {
-	if machine.Spec.Rejected != nil {
-		return "nothing, rejected: " + machine.Spec.Rejected.Reason
+	state := machinestate.Of(machine)
+	switch {
+	case state.FromOperation:
+		return describeOperation(frontend.OperationOf(machine))
+	case state.Reason != "" || state.Phase == v1alpha1.MachineRejected:
+		return frontend.JoinParts(state.Reason, state.Message)
+	case state.Phase == v1alpha1.MachinePending:
+		return "approval"
+	case state.Phase == v1alpha1.MachineRunning:
+		return ""
+	case v1alpha1.IsConfigured(machine):
+		return "its installation"
+	default:
+		return "its configuration"
 	}
-	waits, _, _ := attention(machine)
-	joining := v1alpha1.IsApproved(machine) && machine.Status.Phase != v1alpha1.MachineRunning
-	if waits == "" && joining {
-		if v1alpha1.IsConfigured(machine) {
-			return "its installation"
-		}
-		return frontend.JoinParts("its configuration", frontend.JoinBlockers(machine.Status.Blockers))
+}
+
+func describeOperation(operation *frontend.Operation) string {
+	if operation.AwaitsConsent {
+		return frontend.JoinParts("consent", operation.Title, operation.Summary)
 	}
-	return waits
+	return frontend.JoinParts(operation.Title, string(operation.Step), operation.Message)
 }

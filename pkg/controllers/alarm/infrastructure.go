@@ -12,6 +12,8 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // These rules find the alarms of nodes, machines, clusters and the server.
@@ -30,72 +32,48 @@ func (e *evaluation) addController(controller *v1alpha1.Controller) {
 		f.since = ready.LastTransitionTime.Time
 	}
 	if ref := controller.Spec.MachineRef; ref != nil {
-		f.causes = []v1alpha1.AlarmSpec{sourceOf(isa18.KindTalosMachine, ref.Name, isa18.ReasonUnreachable)}
+		f.causes = []v1alpha1.AlarmSpec{
+			sourceOf(isa18.KindTalosMachine, ref.Name, isa18.ReasonUnreachable),
+			sourceOf(isa18.KindTalosMachine, ref.Name, isa18.ReasonMachineFailed),
+		}
 	}
 	e.raise(sourceOf(isa18.KindController, controller.Name, v1alpha1.ReasonNodeNotReady), f)
 }
 
 func (e *evaluation) addMachine(machine *talos.TalosMachine) {
-	status := &machine.Status
-	raise := func(reason, summary string, f finding) {
+	name := machinename.Of(machine)
+	raise := func(reason string, f finding) {
 		f.priority = v1alpha1.AlarmMedium
-		f.summary = summarize(machinename.Of(machine), summary)
 		e.raise(sourceOf(isa18.KindTalosMachine, machine.Name, reason), f)
 	}
-	if status.Phase == talos.MachineFailed && !machine.AwaitsApproval() {
-		f := finding{instruction: "Look at the machine's own screen."}
-		if configured := meta.FindStatusCondition(status.Conditions, talos.ConditionConfigured); configured != nil {
-			f.details = cmp.Or(configured.Message, configured.Reason)
-			f.since = configured.LastTransitionTime.Time
-		}
-		raise(isa18.ReasonMachineFailed, "The machine NAME has failed", f)
-	}
-	ready := meta.FindStatusCondition(status.Conditions, talos.ConditionReady)
-	plannedOutage := status.Operation.In(talos.StepRebooting, talos.StepRemoving, talos.StepErasing)
-	lostContact := ready != nil && hasLostContact(status.Phase, ready.Reason)
-	if lostContact && !plannedOutage {
-		raise(isa18.ReasonUnreachable, "The machine NAME does not respond", finding{
-			instruction: "Check power and network of the machine, and look at its own screen.", details: ready.Message,
-			since: ready.LastTransitionTime.Time, wait: settleDelay, mayBeStarting: true,
+	if operation := machine.Status.Operation; operation.In(talos.StepFailed) {
+		instruction, _ := machinestate.AfterFailure(machine)
+		raise(isa18.ReasonOperationFailed, finding{
+			summary: summarize(name, "Maintenance of NAME has failed"), instruction: instruction,
+			details: fmt.Sprintf("%s: %s", operation.Type, operation.Message), since: timeOf(operation.StepStartedAt),
 		})
 	}
-	if operation := status.Operation; operation.In(talos.StepFailed) {
-		raise(isa18.ReasonOperationFailed, "Maintenance of NAME has failed", finding{
-			instruction: instructionForOperation(machine), details: fmt.Sprintf("%s: %s", operation.Type, operation.Message),
-			since: timeOf(operation.StepStartedAt),
-		})
+	if !talos.IsApproved(machine) || machinestate.PlannedOutage(machine) {
+		return
 	}
-}
-
-// hasLostContact reports whether a machine that has run no longer proves its identity. A wrong response counts as no response.
-func hasLostContact(phase talos.MachinePhase, readyReason string) bool {
-	switch readyReason {
-	case talos.ReasonUnreachable, talos.ReasonNodeError, talos.ReasonUntrusted, talos.ReasonIdentityMismatch, talos.ReasonClockWrong,
-		talos.ReasonEndpointInvalid, talos.ReasonLeavingMaintenance:
-		return phase == talos.MachineRunning
+	state := machinestate.WithoutOperation(machine)
+	f := finding{
+		instruction: prose.Sentence(cmp.Or(machinestate.NextStep(machine, state.Reason), state.Message, "look at the machine's console")),
+		details:     state.Reason + ": " + state.Message,
+		since:       timeOf(state.Since),
 	}
-	// This reason needs no check of the phase (which is Failed), because only a machine that has run gets it.
-	return readyReason == talos.ReasonBackInMaintenance
-}
-
-func instructionForOperation(machine *talos.TalosMachine) string {
-	switch kind := machine.Status.Operation.Type; kind {
-	case talos.OperationConfigure:
-		if machine.Status.Rollback != nil {
-			return "The machine has its previous configuration again. Correct the TalosMachine or its TalosCluster."
-		}
-		return "Correct the TalosMachine or its TalosCluster. The server then sends the correction."
-	case talos.OperationUpgrade:
-		return solveThen(machine.Namespace, "cluster resume "+machine.Spec.ClusterRef.Name)
-	case talos.OperationReset:
-		return solveThen(machine.Namespace, "machine erase "+machinename.Of(machine))
-	default:
-		return solveThen(machine.Namespace, "machine "+strings.ToLower(string(kind))+" "+machinename.Of(machine))
+	// A new machine that waits for its approver is no matter for operators.
+	onlyForApprover := state.Need == machinestate.NeedsApproval && !talos.IsConfigured(machine)
+	switch {
+	case state.LostContact:
+		f.summary = summarize(name, "No contact with NAME: "+state.Reason, "No contact with NAME")
+		f.wait = settleDelay
+		f.mayBeStarting = true
+		raise(isa18.ReasonUnreachable, f)
+	case state.Phase == talos.MachineFailed && !onlyForApprover:
+		f.summary = summarize(name, "NAME has failed: "+state.Reason, "NAME has failed")
+		raise(isa18.ReasonMachineFailed, f)
 	}
-}
-
-func solveThen(namespace, command string) string {
-	return "Solve the problem, then run: kubectl fieldplane -n " + namespace + " " + command
 }
 
 func (e *evaluation) addCluster(cluster *talos.TalosCluster) {
@@ -113,7 +91,7 @@ func (e *evaluation) addFailedUpgrade(cluster *talos.TalosCluster, product strin
 	}
 	e.raise(sourceOf(isa18.KindTalosCluster, cluster.Name, isa18.ReasonUpgradeFailed), finding{
 		priority: v1alpha1.AlarmMedium, summary: summarize(cluster.Name, "The upgrade of the cluster NAME has stopped"),
-		instruction: solveThen(cluster.Namespace, "cluster resume "+cluster.Name),
+		instruction: "Fix the problem. To continue, " + machinestate.HowToResume(cluster.Namespace, cluster.Name),
 		details:     fmt.Sprintf("%s %s: %s", product, upgrade.Version, upgrade.Message), since: timeOf(upgrade.StepStartedAt),
 		causes: []v1alpha1.AlarmSpec{sourceOf(isa18.KindTalosMachine, upgrade.MachineName, isa18.ReasonOperationFailed)},
 	})

@@ -18,6 +18,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/machinestate/statetest"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -229,17 +230,13 @@ func infrastructureCases() []ruleCase {
 		}), "site.probe-lost Low†, x.not-online Low† <site.probe-lost"},
 		{"probe lost", module("Unknown", "ProbeUnavailable"), "site.probe-lost Low†, x.not-online Low† <site.probe-lost"},
 		{"ready Controller", controller(v1alpha1.ControllerReady), ""},
-		{"lost Controller", controller(v1alpha1.ControllerNotReady), "x.node-not-ready Medium† <m.unreachable"},
+		{"lost Controller", controller(v1alpha1.ControllerNotReady), "x.node-not-ready Medium† <m.unreachable <m.machine-failed"},
 		{"failed machine", machine(talos.MachineFailed, "Other", ""), "x.machine-failed Medium"},
 		{"dead machine", machine(talos.MachineRunning, talos.ReasonUnreachable, ""), "x.unreachable Medium†"},
 		{"no Talos at the address", machine(talos.MachineRunning, talos.ReasonNodeError, ""), "x.unreachable Medium†"},
 		{"foreign certificate", machine(talos.MachineRunning, talos.ReasonUntrusted, ""), "x.unreachable Medium†"},
 		{"other machine at the address", machine(talos.MachineRunning, talos.ReasonIdentityMismatch, ""), "x.unreachable Medium†"},
 		{"wrong response during the installation", machine(talos.MachineInstalling, talos.ReasonNodeError, ""), ""},
-		{"wiped machine", apply((*evaluation).addMachine, &talos.TalosMachine{Status: talos.TalosMachineStatus{
-			Phase: talos.MachineFailed, Conditions: append(conditions("Ready", "False", talos.ReasonBackInMaintenance, settleDelay),
-				conditions(talos.ConditionBackInMaintenance, "True", talos.ReasonBackInMaintenance, settleDelay)...),
-		}}), "x.unreachable Medium†"},
 		{"reboot", machine(talos.MachineRunning, talos.ReasonUnreachable, talos.StepRebooting), ""},
 		{"failed reboot", machine(talos.MachineRunning, "Other", talos.StepFailed), "x.operation-failed Medium"},
 		{"new cluster", cluster(talos.ReasonFirstBackup, talos.UpgradeRunning), ""},
@@ -258,6 +255,24 @@ func TestRulesFindTheDocumentedAlarms(t *testing.T) {
 			assert.NotEmpty(t, f.instruction, tc.name)
 			assert.True(t, strings.Contains(string(page), "| `"+source.Reason+"` |"), "document the reason %s", source.Reason)
 		}
+	}
+}
+
+// Req: R-05, R-07
+func TestAlarmsShowEachMachineState(t *testing.T) {
+	for _, tc := range statetest.Cases() {
+		t.Run(tc.Name, func(t *testing.T) {
+			var reasons []string
+			for source, f := range apply((*evaluation).addMachine, tc.Machine)("x").findings {
+				reasons = append(reasons, source.Reason)
+				if source.Reason != isa18.ReasonOperationFailed {
+					assert.Contains(t, f.summary, tc.Reason)
+				}
+				assert.Contains(t, f.instruction, tc.NextStep)
+				assert.Equal(t, tc.Since.Time, f.since)
+			}
+			assert.Equal(t, tc.Alarm, strings.Join(reasons, ", "))
+		})
 	}
 }
 

@@ -6,13 +6,12 @@ import (
 	"strings"
 
 	"github.com/siderolabs/gen/xslices"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -42,7 +41,7 @@ func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine]
 			{
 				Name:        "State",
 				Description: "Progress of the machine.",
-				Cell:        func(m *talos.TalosMachine) any { return string(m.Status.Phase) },
+				Cell:        func(m *talos.TalosMachine) any { return string(machinestate.Of(m).Phase) },
 			},
 			{
 				Name:        "Reason",
@@ -109,64 +108,23 @@ func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine]
 				Wide:        true,
 				Cell:        func(m *talos.TalosMachine) any { return m.Status.TalosVersion },
 			},
+			{
+				Name:        "Message",
+				Description: "Explanation of the state, and the next step.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return machinestate.Of(m).Message },
+			},
 		},
 	}
 }
 
-// machineReason returns the operation of a machine, such as Upgrade:Draining, or its problem. An operation that has begun comes first,
-// because it explains why the machine is not ready. While the operation only waits, any problem other than RebootRequired comes first.
+// machineReason returns the reason of the machine's state, or why it was rejected.
 func machineReason(m *talos.TalosMachine) string {
-	problem := mainProblem(m)
-	operation := m.Status.Operation
-	if operation == nil || !talos.IsApproved(m) {
-		return problem
-	}
-	otherProblem := problem != "" && problem != talos.ConditionRebootRequired
-	if operation.Step == talos.StepWaiting && otherProblem {
-		return problem
-	}
-	return fmt.Sprintf("%s:%s", operation.Type, operation.Step)
-}
-
-// mainProblem returns the most important problem of the machine. The conditions are in the order in which they block the machine.
-func mainProblem(m *talos.TalosMachine) string {
-	if m.Spec.Rejected != nil {
+	state := machinestate.Of(m)
+	if state.Phase == talos.MachineRejected && m.Spec.Rejected != nil {
 		return shortened(m.Spec.Rejected.Reason)
 	}
-	for _, problem := range []struct {
-		condition string
-		status    metav1.ConditionStatus
-		// showReason shows the condition's reason instead of its type.
-		showReason bool
-	}{
-		{talos.ConditionApprovalLapsed, metav1.ConditionTrue, false},
-		{talos.ConditionBackInMaintenance, metav1.ConditionTrue, false},
-		{talos.ConditionSharesHardware, metav1.ConditionTrue, false},
-		{talos.ConditionConfigured, metav1.ConditionFalse, true},
-		{talos.ConditionReady, metav1.ConditionFalse, true},
-		{talos.ConditionReady, metav1.ConditionUnknown, true},
-		{talos.ConditionPaused, metav1.ConditionTrue, false},
-		{talos.ConditionRebootRequired, metav1.ConditionTrue, false},
-		{talos.ConditionUpToDate, metav1.ConditionFalse, true},
-		{talos.ConditionDrifted, metav1.ConditionTrue, false},
-	} {
-		condition := meta.FindStatusCondition(m.Status.Conditions, problem.condition)
-		switch {
-		case condition == nil || condition.Status != problem.status:
-			continue
-		case problem.showReason:
-			return condition.Reason
-		// Skip shared hardware that the approver has accepted.
-		case problem.condition == talos.ConditionSharesHardware && m.Spec.AcceptSharedHardware:
-			continue
-		default:
-			return problem.condition
-		}
-	}
-	if talos.IsConfigured(m) && !talos.IsApproved(m) {
-		return "NotApproved"
-	}
-	return ""
+	return state.Reason
 }
 
 func shortened(text string) string {

@@ -1,14 +1,15 @@
 package talos
 
 import (
+	"cmp"
 	"context"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/machinestate/statetest"
 )
 
 // Req: A-08
@@ -28,7 +29,7 @@ func TestTableOfTalosMachines(t *testing.T) {
 			want: []any{
 				uuid, "S1", "line2", "controlplane", "Approved", "<none>", "192.0.2.10", "S1", "Dell Inc. OptiPlex", "<none>",
 				"true", "bo", "b4:45:06:aa:00:02",
-				"/dev/sda(500G),/dev/nvme0n1(1000G)", "192.0.2.10", onScreen, "<none>", "60m",
+				"/dev/sda(500G),/dev/nvme0n1(1000G)", "192.0.2.10", onScreen, "<none>", "<none>", "60m",
 			},
 		},
 		{
@@ -41,7 +42,7 @@ func TestTableOfTalosMachines(t *testing.T) {
 			want: []any{
 				uuid, "control-1", "line2", "controlplane", "Running", "<none>", "192.0.2.10", "S1", "<none>", "control-1",
 				"true", "bo", "b4:45:06:aa:00:02",
-				"<none>", "192.0.2.10", "<none>", "v1.13.9", "60m",
+				"<none>", "192.0.2.10", "<none>", "v1.13.9", "<none>", "60m",
 			},
 		},
 		{
@@ -56,7 +57,8 @@ func TestTableOfTalosMachines(t *testing.T) {
 			}(),
 			want: []any{
 				uuid, uuid, "line2", "<none>", "Pending", "<none>", "<none>", "<none>", "<none>", "<none>", "false", "<none>", "<none>",
-				"<none>", "<none>", "<none>", "<none>", "60m",
+				"<none>", "<none>", "<none>", "<none>",
+				"it waits for approval. Compare it with its console, then approve it with a role and an install disk", "60m",
 			},
 		},
 	} {
@@ -68,78 +70,31 @@ func TestTableOfTalosMachines(t *testing.T) {
 	}
 }
 
-// Req: A-08, T-18a. kubectl get shows what a machine waits for.
-func TestReasonShowsWhatBlocksMachine(t *testing.T) {
-	conditions := func(list ...metav1.Condition) *talos.TalosMachine {
-		machine := approvedBy("bo")
-		machine.Status.Conditions = list
-		return machine
-	}
-	because := func(reason string) *talos.TalosMachine {
-		machine := rejected()
-		machine.Spec.Rejected.Reason = reason
-		return machine
-	}
-	accepted := conditions(metav1.Condition{Type: "SharesHardware", Status: "True", Reason: "SameSerial"},
-		metav1.Condition{Type: "Drifted", Status: "True"})
-	accepted.Spec.AcceptSharedHardware = true
-	for _, tc := range []struct {
-		name    string
-		machine *talos.TalosMachine
-		want    string
-	}{
-		{"nothing", conditions(), ""},
-		{
-			"no problem",
-			conditions(metav1.Condition{Type: "Configured", Status: "True"}, metav1.Condition{Type: "Ready", Status: "True"},
-				metav1.Condition{Type: "Drifted", Status: "False"}), "",
-		},
-		{"rejected", because("not ours"), "not ours"},
-		{"long rejection reason of several lines", because("it was taken\n\tout of the line that is\nto be scrapped in May"),
-			"it was taken out of the line that is to…"},
-		{"configuration", conditions(metav1.Condition{Type: "Configured", Status: "False", Reason: "BundleNotFound"}), "BundleNotFound"},
-		{
-			"back in maintenance",
-			conditions(metav1.Condition{Type: "Ready", Status: "Unknown", Reason: "Unreachable"}, metav1.Condition{
-				Type: "BackInMaintenance", Status: "True",
-			}), "BackInMaintenance",
-		},
-		{"shared hardware", conditions(metav1.Condition{Type: "SharesHardware", Status: "True"}), "SharesHardware"},
-		{"accepted shared hardware", accepted, "Drifted"},
-		{
-			"not ready",
-			conditions(metav1.Condition{Type: "Ready", Status: "False", Reason: "Unmet"}, metav1.Condition{
-				Type: "RebootRequired", Status: "True",
-			}), "Unmet",
-		},
-		{"unreachable", conditions(metav1.Condition{Type: "Ready", Status: "Unknown", Reason: "Unreachable"}), "Unreachable"},
-		{
-			"reboot required",
-			conditions(metav1.Condition{Type: "RebootRequired", Status: "True"}, metav1.Condition{
-				Type: "UpToDate", Status: "False", Reason: "RebootRequired",
-			}), "RebootRequired",
-		},
-		{"update", conditions(metav1.Condition{Type: "UpToDate", Status: "False", Reason: "WaitsForOthers"}), "WaitsForOthers"},
-	} {
-		assert.Equal(t, tc.want, machineReason(tc.machine), tc.name)
+// Req: A-08, T-18a, L-01
+func TestTableShowsEachMachineState(t *testing.T) {
+	for _, tc := range statetest.Cases() {
+		table, err := newMachineTable(noon).ConvertToTable(context.Background(), tc.Machine, nil)
+		require.NoError(t, err)
+		cells := map[string]any{}
+		for i, column := range table.ColumnDefinitions {
+			cells[column.Name] = table.Rows[0].Cells[i]
+		}
+		assert.Equal(t, tc.Phase, cells["State"], tc.Name)
+		if tc.Phase != "Rejected" {
+			assert.Equal(t, cmp.Or(tc.Reason, "<none>"), cells["Reason"], tc.Name)
+		}
+		assert.Contains(t, cells["Message"], tc.NextStep, tc.Name)
 	}
 }
 
-// Req: A-08, L-01
-func TestReasonShowsOperationAndStep(t *testing.T) {
-	unreachable := metav1.Condition{Type: "Ready", Status: "Unknown", Reason: "Unreachable"}
-	for want, tc := range map[string]struct {
-		operation *talos.MachineOperation
-		condition metav1.Condition
-	}{
-		"Upgrade:Waiting":   {inStep("Upgrade", "Waiting"), metav1.Condition{}},
-		"Unreachable":       {inStep("Upgrade", "Waiting"), unreachable},
-		"Upgrade:Rebooting": {inStep("Upgrade", "Rebooting"), unreachable},
-		"Reset:Failed":      {inStep("Reset", "Failed"), unreachable},
-		"Reboot:Waiting":    {inStep("Reboot", "Waiting"), metav1.Condition{Type: "RebootRequired", Status: "True"}},
+// Req: A-08
+func TestReasonShowsRejectionInOneLine(t *testing.T) {
+	for reason, want := range map[string]string{
+		"not ours": "not ours",
+		"it was taken\n\tout of the line that is\nto be scrapped in May": "it was taken out of the line that is to…",
 	} {
-		machine := running(tc.operation).machine
-		machine.Status.Conditions = []metav1.Condition{tc.condition}
+		machine := rejected()
+		machine.Spec.Rejected.Reason = reason
 		assert.Equal(t, want, machineReason(machine))
 	}
 }

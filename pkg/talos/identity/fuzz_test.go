@@ -112,7 +112,7 @@ func FuzzNew(f *testing.F) {
 		missing := id.Missing()
 		assert.Equal(t, len(missing) == 0, id.Strong())
 		assert.Equal(t, id.Strong(), Same(id, id))
-		assert.Equal(t, id.Strong(), Hint(serial, driver, missing) == "")
+		assert.Equal(t, id.Strong(), Hint(Board{Manufacturer: serial, Product: driver}, missing) == "")
 
 		if id.Strong() {
 			assert.NotEmpty(t, id.UUID, "strong without a part")

@@ -7,21 +7,33 @@ import (
 	"github.com/siderolabs/gen/xslices"
 )
 
-// Hint returns how to set the missing parts of a machine's identity, for the event WeakIdentity and the list of weak
-// candidates. It is empty for a strong identity. Manufacturer and product are the values that the machine reported.
-func Hint(manufacturer, product string, missing []Part) string {
+// Board is what a machine reports about itself, with placeholders. A machine without SMBIOS reports none of it.
+type Board struct {
+	Manufacturer, Product, UUID string
+}
+
+// HowToSetUUID explains how a machine gets another UUID without its firmware. Maintenance mode does not allow writes to META.
+const HowToSetUUID = "boot an image that sets Talos's META key 0x0f, as from imager --meta 0x0f=UUID, with a new UUID for each machine"
+
+// Hint returns how a machine with a weak identity can be registered, for the event WeakIdentity and the list of weak
+// candidates. It is empty for a strong identity.
+func Hint(board Board, missing []Part) string {
 	if len(missing) == 0 {
 		return ""
 	}
-	return Repair(manufacturer, product, missing) + byHand
+	hint := Repair(board, missing)
+	if Sufficient(missing) {
+		hint += ". Or create the TalosMachine yourself, with the UUID as its name and the identity from the cluster's status.discovery.weak"
+	}
+	return hint
 }
 
 // Repair returns how to set the missing parts of a weak identity.
-func Repair(manufacturer, product string, missing []Part) string {
+func Repair(board Board, missing []Part) string {
 	names := xslices.Map(missing, partName)
-	hypervisors := hypervisorsOf(strings.ToLower(manufacturer + " " + product))
+	hypervisors := hypervisorsOf(strings.ToLower(board.Manufacturer + " " + board.Product))
 	if len(hypervisors) == 0 {
-		return "Give it " + list(names, "and") + ": " + boardAdvice(manufacturer, product, missing)
+		return "Give it " + list(names, "and") + ": " + boardAdvice(board, missing)
 	}
 	var ways []string
 	for _, h := range hypervisors {
@@ -30,8 +42,6 @@ func Repair(manufacturer, product string, missing []Part) string {
 	}
 	return "Give the virtual machine " + list(names, "and") + ". " + strings.Join(ways, "; ")
 }
-
-const byHand = ". Or register the machine manually with its current identity"
 
 func partName(part Part) string {
 	switch part {
@@ -105,16 +115,24 @@ func hypervisorsOf(text string) []hypervisor {
 }
 
 // boardAdvice returns the hint for a physical machine.
-func boardAdvice(manufacturer, product string, missing []Part) string {
+func boardAdvice(board Board, missing []Part) string {
+	var steps []string
 	switch {
-	case strings.Contains(strings.ToLower(manufacturer+" "+product), "raspberry"):
-		return "the board has no SMBIOS; use a boot loader that provides one"
-	case slices.Equal(missing, []Part{PartMAC}):
-		return "the BMC's USB network and virtual links do not count"
-	default:
-		return "write the SMBIOS data of the board in the firmware's setup or with the vendor's tool"
+	// Talos applies the META key only to the data that it has read from SMBIOS.
+	case board == Board{} && slices.Contains(missing, PartSerial):
+		steps = append(steps, "the board has no SMBIOS; use a boot loader that provides one")
+	case slices.Contains(missing, PartUUID):
+		steps = append(steps, writeSMBIOS, "For the UUID, you can also "+HowToSetUUID)
+	case slices.Contains(missing, PartSerial):
+		steps = append(steps, writeSMBIOS)
 	}
+	if slices.Contains(missing, PartMAC) {
+		steps = append(steps, "USB networks of a BMC and virtual links do not count")
+	}
+	return strings.Join(steps, ". ")
 }
+
+const writeSMBIOS = "write the SMBIOS data of the board in the firmware's setup or with the vendor's tool"
 
 // list joins words with commas and a conjunction.
 func list(words []string, conjunction string) string {

@@ -26,14 +26,17 @@ func TestHintExplainsHowToSetMissingParts(t *testing.T) {
 		{"VirtualBox", "innotek GmbH", "VirtualBox", []Part{PartSerial}},
 		{"VirtualBox without a UUID", "innotek GmbH", "VirtualBox", []Part{PartUUID}},
 		{"mini PC", "Default string", "Default string", []Part{PartUUID, PartSerial}},
-		{"Raspberry Pi", "Raspberry Pi Foundation", "Raspberry Pi 4", []Part{PartUUID, PartSerial}},
+		{"mini PC without a serial number", "Default string", "Default string", []Part{PartSerial}},
+		{"mini PC without a UUID", "Default string", "Default string", []Part{PartUUID}},
+		{"mini PC with only a UUID", "Default string", "Default string", []Part{PartSerial, PartMAC}},
+		{"board without SMBIOS", "", "", []Part{PartUUID, PartSerial}},
 		{"server without a network card", "Dell Inc.", "R650", []Part{PartMAC}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			have := Hint(tc.manufacturer, tc.product, tc.missing)
+			have := Hint(Board{Manufacturer: tc.manufacturer, Product: tc.product}, tc.missing)
 			golden.Record(t, have)
 			assert.LessOrEqual(t, len(have), 800)
 		})
 	}
-	assert.Empty(t, Hint("Dell Inc.", "R650", nil))
+	assert.Empty(t, Hint(Board{}, nil))
 }

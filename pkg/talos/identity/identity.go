@@ -67,6 +67,10 @@ func (i Identity) Missing() []Part {
 // Strong reports whether no part is missing. Only machines with a strong identity are registered automatically.
 func (i Identity) Strong() bool { return len(i.Missing()) == 0 }
 
+// Sufficient reports whether a machine that lacks these parts can be recognized, so that a user can register it. That needs the UUID and
+// one more part.
+func Sufficient(missing []Part) bool { return len(missing) <= 1 && !slices.Contains(missing, PartUUID) }
+
 // Same reports whether two identities belong to the same machine: UUID, serial number and MAC addresses are equal. It
 // returns false for weak identities.
 func Same(a, b Identity) bool {

@@ -36,27 +36,33 @@ func Stored(id identity.Identity) v1alpha1.MachineIdentity {
 	return v1alpha1.MachineIdentity{UUID: id.UUID, Serial: id.Serial, MACAddresses: slices.Clone(id.MACs)}
 }
 
-// AsRead returns a reading as an API type, with placeholders and malformed values.
+// AsRead returns a reading as an API type, with placeholders and malformed values. A usable UUID is in lower case, so that users can
+// copy the result into a TalosMachine.
 func AsRead(read maintenance.Hardware) v1alpha1.MachineIdentity {
 	return v1alpha1.MachineIdentity{
-		UUID:         strings.ToValidUTF8(read.UUID[:min(len(read.UUID), maxUUID)], ""),
+		UUID:         cmp.Or(identity.UUID(read.UUID), strings.ToValidUTF8(read.UUID[:min(len(read.UUID), maxUUID)], "")),
 		Serial:       read.Serial,
 		MACAddresses: Identity(read).MACs,
 	}
 }
 
-// FromStored returns the identity of an object.
+// Board returns what selects the hint for a weak identity.
+func Board(read maintenance.Hardware) identity.Board {
+	return identity.Board{Manufacturer: read.Manufacturer, Product: read.Product, UUID: read.UUID}
+}
+
+// FromStored returns the identity of an object. A placeholder that a user has copied as its serial number counts as missing.
 func FromStored(stored v1alpha1.MachineIdentity) identity.Identity {
 	macs := slices.Clone(stored.MACAddresses)
 	slices.Sort(macs)
-	return identity.Identity{UUID: stored.UUID, Serial: stored.Serial, MACs: macs}
+	return identity.Identity{UUID: stored.UUID, Serial: identity.Serial(stored.Serial), MACs: macs}
 }
 
 // Equal reports whether a machine has the UUID, the serial number and the MAC addresses of an object. Unlike identity.Same it accepts a
 // machine without a serial number if a user registered it so. The UUID and one more part are always required.
 func Equal(stored v1alpha1.MachineIdentity, read identity.Identity) bool {
 	have := FromStored(stored)
-	identifiable := identity.ValidUUID(read.UUID) && len(read.Missing()) <= 1
+	identifiable := identity.ValidUUID(read.UUID) && identity.Sufficient(read.Missing())
 	return identifiable && identity.Compare(have, read) == identity.Match{UUID: true, Serial: true, MACs: identity.MACsEqual}
 }
 

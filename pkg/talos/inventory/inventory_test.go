@@ -19,7 +19,7 @@ const uuid = "6f7a1c52-3b1e-4d8f-9a60-0cc47ab01056"
 
 // Req: T-06, T-18
 func TestEqualComparesAllPartsOfIdentity(t *testing.T) {
-	stored := v1alpha1.MachineIdentity{UUID: uuid, Serial: "S", MACAddresses: []string{"b4:45:06:00:00:02", "b4:45:06:00:00:01"}}
+	stored := v1alpha1.MachineIdentity{UUID: uuid, Serial: "S1", MACAddresses: []string{"b4:45:06:00:00:02", "b4:45:06:00:00:01"}}
 	macs := []string{"b4:45:06:00:00:01", "b4:45:06:00:00:02"}
 	for _, c := range []struct {
 		name   string
@@ -27,11 +27,11 @@ func TestEqualComparesAllPartsOfIdentity(t *testing.T) {
 		read   identity.Identity
 		want   bool
 	}{
-		{"equal, in another order", stored, identity.Identity{UUID: uuid, Serial: "S", MACs: macs}, true},
-		{"another UUID", stored, identity.Identity{UUID: strings.Replace(uuid, "6", "7", 1), Serial: "S", MACs: macs}, false},
-		{"another serial", stored, identity.Identity{UUID: uuid, Serial: "s", MACs: macs}, false},
+		{"equal, in another order", stored, identity.Identity{UUID: uuid, Serial: "S1", MACs: macs}, true},
+		{"another UUID", stored, identity.Identity{UUID: strings.Replace(uuid, "6", "7", 1), Serial: "S1", MACs: macs}, false},
+		{"another serial", stored, identity.Identity{UUID: uuid, Serial: "s1", MACs: macs}, false},
 		{"no serial", stored, identity.Identity{UUID: uuid, MACs: macs}, false},
-		{"missing MAC address", stored, identity.Identity{UUID: uuid, Serial: "S", MACs: macs[:1]}, false},
+		{"missing MAC address", stored, identity.Identity{UUID: uuid, Serial: "S1", MACs: macs[:1]}, false},
 		{"registered without a serial", v1alpha1.MachineIdentity{UUID: uuid, MACAddresses: macs},
 			identity.Identity{UUID: uuid, MACs: macs}, true},
 		{"registered with only a UUID", v1alpha1.MachineIdentity{UUID: uuid}, identity.Identity{UUID: uuid}, false},

@@ -33,7 +33,7 @@ func TestProblemsAreCompleteSentences(t *testing.T) {
 	s.tags[name][0].Message = "Refused: connecting to 192.0.2.80:502: connect: connection refused"
 	s.tags[name][1].Message = strings.Repeat("0123456789", 20)
 
-	dead := &talos.TalosMachine{ObjectMeta: named("edge-1")}
+	dead := &talos.TalosMachine{ObjectMeta: named("edge-1"), Spec: talos.TalosMachineSpec{Approved: new(true)}}
 	dead.Status.Phase = talos.MachineRunning
 	dead.Status.Conditions = []metav1.Condition{{
 		Type: talos.ConditionReady, Status: metav1.ConditionUnknown, Reason: talos.ReasonUnreachable, LastTransitionTime: *ago(time.Minute),

@@ -66,7 +66,7 @@ func (r *run) checkIdentity(observed maintenance.Hardware) error {
 	if id.Strong() || accepted {
 		return nil
 	}
-	advice := frontend.Clean(identity.Repair(observed.Manufacturer, observed.Product, id.Missing())) + "."
+	advice := frontend.Clean(identity.Repair(inventory.Board(observed), id.Missing())) + "."
 	if usable {
 		advice += " Or add --accept-weak-identity."
 	}

@@ -60,15 +60,6 @@ const Sweeps = () => (
   </div>
 )
 
-const state = (machine: MachineRow) =>
-  machine.dead
-    ? 'Not responding'
-    : machine.waitsFor === 'approval'
-      ? 'Waits for approval'
-      : machine.waitsFor === 'reboot'
-        ? 'Waits for a reboot'
-        : machine.operation?.state || machine.phase || 'Cannot be approved'
-
 const roleOf = ({ role }: MachineRow) => (role === 'controlplane' ? 'control plane' : role)
 
 function Row({ name, site, chosen }: { name: string; site: string; chosen: boolean }) {
@@ -90,14 +81,10 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
       <td class="time">{machine.address}</td>
       <td>{machine.hardware}</td>
       <td>
-        {machine.waitsFor || machine.failed || machine.dead || machine.operation?.command || !machine.phase ? (
-          <b>{state(machine)}</b>
-        ) : (
-          state(machine)
-        )}
+        {machine.needsUser ? <b>{machine.state}</b> : machine.state}
         {machine.operation && <small class="dim long">{machine.operation.message}</small>}
         {machine.finding && <small>{machine.finding}</small>}
-        {machine.problem && !machine.waitsFor && machine.phase && <small class="dim">{machine.problem}</small>}
+        {machine.problem && machine.phase && machine.state !== 'Pending' && <small class="dim">{machine.problem}</small>}
       </td>
       <td class="time">{since(machine.since)}</td>
     </tr>
@@ -119,7 +106,7 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
       <h2>{machine.title}</h2>
       <dl class="facts">{Object.entries(facts).map(([name, text]) => text && [<dt>{name}</dt>, <dd>{text}</dd>])}</dl>
       {machine.operation && <OperationDetails of={machine.operation} />}
-      {!machine.operation && !machine.waitsFor && !machine.dead && machine.phase && machine.phase !== 'Rejected' && (
+      {!machine.operation && !machine.waitsFor && machine.phase && !(machine.needsUser && machine.phase === 'Running') && (
         <Progress phase={machine.phase} node={machine.node} />
       )}
       {machine.finding && <p class="warning">{machine.finding}</p>}

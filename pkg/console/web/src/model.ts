@@ -328,15 +328,15 @@ export interface MachineRow {
   hardware?: string
   cluster?: string
   since?: number /* int64 */
+  state: string
   phase?: string
   role?: string
   node?: string
   talos?: string
   kubernetes?: string
   waitsFor?: WaitsFor
-  failed?: boolean
+  needsUser?: boolean
   problem?: string
-  dead?: boolean
   finding?: string
   operation?: Operation
   mayAct?: boolean

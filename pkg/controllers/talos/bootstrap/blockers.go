@@ -38,8 +38,8 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 
 	if found := xslices.Filter(requiredIn(inMaintenance), shouldRun); len(found) > 0 {
 		return wait(v1alpha1.ReasonBackInMaintenance,
-			"control plane %s is in maintenance mode again at %s: it was wiped, or its installation failed. Approve it again",
-			found[0].title, found[0].address), true
+			"control plane %s is in maintenance mode again at %s: it was wiped, or its installation failed. %s",
+			found[0].title, found[0].address, v1alpha1.HowToRenew), true
 	}
 	if found := xslices.Filter(requiredIn(unresponsive), shouldRun); len(found) > 0 {
 		return wait(v1alpha1.ReasonUnreachable,

@@ -35,8 +35,11 @@ func (s *sweep) registerOrUpdate(ctx context.Context, r response) error {
 		}
 	}
 
-	if !id.Strong() {
-		return s.handleWeakIdentity(ctx, machine, r, id)
+	// Discovery never registers an incomplete identity. But a user can, if enough of it is there to recognize the machine.
+	registeredByUser := machine != nil && identity.Sufficient(id.Missing())
+	if !id.Strong() && !registeredByUser {
+		s.report(weakFinding(r, id))
+		return nil
 	}
 
 	if machine == nil {
@@ -61,17 +64,18 @@ func (s *sweep) registerOrUpdate(ctx context.Context, r response) error {
 		s.report(collisionFinding(r, id, machine))
 		return nil
 	}
-	return s.updateStatus(ctx, machine, r)
-}
-
-// handleWeakIdentity handles a response with an incomplete identity. machine is the stored machine with the same UUID, or nil.
-func (s *sweep) handleWeakIdentity(ctx context.Context, machine *v1alpha1.TalosMachine, r response, id identity.Identity) error {
-	// Discovery never registers an incomplete identity. But if a user has registered exactly this one manually, update its status.
-	if machine != nil && inventory.Equal(machine.Spec.Identity, id) {
-		return s.updateStatus(ctx, machine, r)
+	// Do not move a running machine to another address. It has proved its identity with a certificate, whereas the machine that responds
+	// here is in maintenance mode and can report any identity.
+	if identityProved(machine) && r.addr.String() != machine.Spec.Endpoint {
+		s.report(replayedFinding(r, machine))
+		return nil
 	}
-	s.report(weakFinding(r, id))
-	return nil
+	// Only its own cluster updates a machine. That cluster may be paused, or may not declare this address.
+	if owner := machine.Spec.ClusterRef.Name; owner != s.cluster.Name {
+		s.report(otherClusterFinding(r, machine, s.Clusters.Get(machine.Namespace, owner)))
+		return nil
+	}
+	return s.updateStatus(ctx, machine, r)
 }
 
 // maxWaiting is the number of machines without approval after which a cluster gets no new ones: twice the number of addresses that it can

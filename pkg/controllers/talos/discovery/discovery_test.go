@@ -291,12 +291,12 @@ func TestMachineKeepsItsCluster(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		name       string
-		read       maintenance.Hardware
-		collisions int
+		name    string
+		read    maintenance.Hardware
+		finding v1alpha1.IdentityFinding
 	}{
-		{"same machine", box(uuidA, 1), 0},
-		{"different machine", box(uuidA, 2), 1},
+		{"same machine", box(uuidA, 1), v1alpha1.FindingIdentityClaimed},
+		{"different machine", box(uuidA, 2), v1alpha1.FindingIdentityCollision},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -305,7 +305,8 @@ func TestMachineKeepsItsCluster(t *testing.T) {
 				w := start(t, p, clusterOf("c", addresses("192.0.2.7")), owned())
 				w.settle()
 				testkit.Equal(t, owned().Spec, w.machine(uuidA).Spec)
-				assert.Len(t, w.found("c").Collisions, c.collisions)
+				require.Len(t, w.found("c").Collisions, 1)
+				assert.Equal(t, c.finding, w.found("c").Collisions[0].Reason)
 			})
 		})
 	}
@@ -320,7 +321,7 @@ func TestManuallyRegisteredWeakMachineIsKnown(t *testing.T) {
 		p.put("192.0.2.7", &node{hardware: read})
 		w := start(t, p, clusterOf("c", addresses("192.0.2.7")), &v1alpha1.TalosMachine{
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: uuidA},
-			Spec: v1alpha1.TalosMachineSpec{Identity: v1alpha1.MachineIdentity{
+			Spec: v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: "c"}, Identity: v1alpha1.MachineIdentity{
 				UUID: uuidA, MACAddresses: []string{"b4:45:06:00:01:01", "b4:45:06:00:01:02"},
 			}},
 		})
@@ -420,7 +421,8 @@ func TestConfiguredMachineBackInMaintenanceIsReported(t *testing.T) {
 		w := start(t, p, clusterOf("c", addresses("192.0.2.7")), &v1alpha1.TalosMachine{
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: uuidA},
 			Spec: v1alpha1.TalosMachineSpec{
-				Approved: ptr.To(true),
+				ClusterRef: v1alpha1.ClusterReference{Name: "c"},
+				Approved:   ptr.To(true),
 				Identity: v1alpha1.MachineIdentity{
 					UUID: uuidA, Serial: "SN-0001-X", MACAddresses: []string{"b4:45:06:00:01:01", "b4:45:06:00:01:02"},
 				},

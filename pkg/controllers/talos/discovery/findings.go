@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
@@ -59,7 +60,7 @@ func keyFor(addr string, reported v1alpha1.MachineIdentity, holder string) findi
 func weakFinding(r response, id identity.Identity) finding {
 	reported := inventory.AsRead(r.hardware)
 	missing := xslices.Map(id.Missing(), func(part identity.Part) string { return string(part) })
-	hint := identity.Hint(r.hardware.Manufacturer, r.hardware.Product, id.Missing())
+	hint := identity.Hint(inventory.Board(r.hardware), id.Missing())
 	return finding{
 		key:    keyFor(r.addr.String(), reported, ""),
 		addr:   r.addr,
@@ -78,11 +79,57 @@ func weakFinding(r response, id identity.Identity) finding {
 
 // collisionFinding is for a machine that has the UUID of the registered machine holder, but other hardware.
 func collisionFinding(r response, id identity.Identity, holder *v1alpha1.TalosMachine) finding {
+	steps := "If it is another machine, " + identity.HowToSetUUID
+	switch {
+	case identityProved(holder):
+		// The registered machine runs, so do not advise to delete it.
+	case id.Strong():
+		steps += ". If it is the same one, " + howToDelete(holder) + ". Then the next sweep registers it"
+	default:
+		steps += ". If it is the same one, " + howToDelete(holder) + ". Then create it with the identity in status.discovery.collisions"
+	}
+	// The identities come last, because a long message is cut.
 	message := fmt.Sprintf(
-		"the machine at %s has the UUID of machine %s, so it is not registered: %s. It reports %s; the registered machine has %s",
-		r.addr, machinename.Of(holder), identity.Compare(inventory.FromStored(holder.Spec.Identity), id).Explain(),
+		"the machine at %s has the UUID of machine %s, so it is not registered: %s. %s. It reports %s; the registered machine has %s",
+		r.addr, machinename.Of(holder), identity.Compare(inventory.FromStored(holder.Spec.Identity), id).Explain(), steps,
 		describe(inventory.Stored(id)), describe(holder.Spec.Identity))
 	return newCollision(r, id, v1alpha1.ReasonIdentityCollision, holder.Name, message)
+}
+
+// otherClusterFinding is for a machine that is registered for another cluster of the namespace. owner is that cluster, or nil.
+func otherClusterFinding(r response, machine *v1alpha1.TalosMachine, owner *v1alpha1.TalosCluster) finding {
+	ownerName := machine.Spec.ClusterRef.Name
+	steps := howToDelete(machine)
+	switch {
+	case owner == nil || owner.DeletionTimestamp != nil:
+		ownerName += ", which no longer exists"
+	case declares(owner, r.addr):
+		// Otherwise that cluster could register the machine again.
+		steps = fmt.Sprintf("remove %s from spec.discovery of TalosCluster %s, and %s", r.addr, owner.Name, steps)
+	}
+	message := fmt.Sprintf("the machine at %s belongs to TalosCluster %s, so it is not registered for this cluster. "+
+		"To use it here, %s. Then the next sweep registers it", r.addr, ownerName, steps)
+	return newCollision(r, inventory.Identity(r.hardware), v1alpha1.ReasonIdentityClaimed, machine.Name, message)
+}
+
+func declares(cluster *v1alpha1.TalosCluster, addr netip.Addr) bool {
+	set, err := ranges.Parse(cluster.Spec.Discovery.Addresses, cluster.Spec.Discovery.Cidrs)
+	return err == nil && set.Contains(addr.String())
+}
+
+// howToDelete returns the steps that delete a TalosMachine. Admission refuses to delete an approved one.
+func howToDelete(machine *v1alpha1.TalosMachine) string {
+	deletion := "delete TalosMachine " + machine.Name
+	switch {
+	case !v1alpha1.IsApproved(machine):
+		return deletion
+	// A withdrawal would leave its Node and its etcd member behind.
+	case v1alpha1.IsConfigured(machine):
+		return "remove it from its cluster with machine replace or the replace subresource " +
+			"(if the whole cluster is lost, set its spec.approved to false), and " + deletion
+	default:
+		return "set its spec.approved to false, and " + deletion
+	}
 }
 
 // replayedFinding is for a machine with the identity of a machine that runs elsewhere.
@@ -96,8 +143,8 @@ func replayedFinding(r response, holder *v1alpha1.TalosMachine) finding {
 // claimedFinding is for a machine whose UUID is registered in another namespace. It reveals nothing about that namespace.
 func claimedFinding(r response, id identity.Identity) finding {
 	message := fmt.Sprintf("the machine at %s has the UUID of a machine in another namespace, so it is not registered here. "+
-		"One namespace declares a wrong address, or two machines have the same UUID. It reports %s",
-		r.addr, describe(inventory.Stored(id)))
+		"It reports %s. If it is that machine, remove the address from spec.discovery, or have its TalosMachine deleted there. "+
+		"If it is another machine, %s", r.addr, describe(inventory.Stored(id)), identity.HowToSetUUID)
 	return newCollision(r, id, v1alpha1.ReasonIdentityClaimed, id.UUID, message)
 }
 
@@ -122,9 +169,10 @@ func newCollision(r response, id identity.Identity, reason, holder, message stri
 // the same key, so users get one Event.
 func sharingFinding(machine *v1alpha1.TalosMachine, shared []machines.Sharing) finding {
 	return finding{
-		key:     sharingKey(machine.Name, shared[0].Machine),
-		reason:  v1alpha1.ReasonSharesHardware,
-		message: fmt.Sprintf("machine %s shares hardware: %s", machine.Name, explainSharing(shared)),
+		key:    sharingKey(machine.Name, shared[0].Machine),
+		reason: v1alpha1.ReasonSharesHardware,
+		message: machinestate.WithNextStep(machine, v1alpha1.ReasonSharesHardware,
+			fmt.Sprintf("machine %s shares hardware: %s", machine.Name, explainSharing(shared))),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 )
 
@@ -28,12 +29,6 @@ const installGrace = 20 * time.Minute
 
 // updateStatus updates the address and the hardware in the status of a known machine, if they changed.
 func (s *sweep) updateStatus(ctx context.Context, machine *v1alpha1.TalosMachine, r response) error {
-	// Do not move a running machine to another address. It has proved its identity with a certificate, whereas the machine that responds
-	// here is in maintenance mode and can report any identity.
-	if identityProved(machine) && r.addr.String() != machine.Spec.Endpoint {
-		s.report(replayedFinding(r, machine))
-		return nil
-	}
 	s.recordAddress(machine.Name, r.addr)
 	knownAddress := machine.Status.ObservedEndpoint
 	atOtherAddress := knownAddress != "" && knownAddress != r.addr.String()
@@ -112,11 +107,15 @@ func (s *sweep) withObservation(machine *v1alpha1.TalosMachine, r response) *v1a
 			Type:   v1alpha1.ConditionBackInMaintenance,
 			Status: metav1.ConditionTrue,
 			Reason: v1alpha1.ReasonBackInMaintenance,
-			Message: "the machine is in maintenance mode again: it was wiped, or its installation failed. " +
-				"Approve it again to configure it",
+			Message: machinestate.WithNextStep(machine, v1alpha1.ReasonBackInMaintenance,
+				fmt.Sprintf("the machine is in maintenance mode again at %s: it was wiped, or its installation failed", r.addr)),
 			LastTransitionTime: metav1.NewTime(s.Clock.Now()),
 			ObservedGeneration: machine.Generation,
 		})
+		// Package taloscluster sets the phase only for approved machines.
+		if !v1alpha1.IsApproved(machine) {
+			status.Phase = v1alpha1.MachineFailed
+		}
 	}
 	return out
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	bundlestore "github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -99,7 +100,8 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 
 	if sharing := c.unacceptedSharing(machine); len(sharing) > 0 {
 		return blocked(machine, v1alpha1.ReasonSharedHardwareNotAccepted,
-			"%s. Probably it is the same machine. If not, approve it again with acceptSharedHardware", machines.ExplainSharing(sharing))
+			"%s. Probably it is the same machine. If not, approve it with spec.acceptSharedHardware",
+			machines.ExplainSharing(sharing))
 	}
 
 	if c.waitsForChange(cluster, machine) {
@@ -109,8 +111,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		}
 		return blocked(machine, v1alpha1.ReasonChangeUnverified,
 			"the machine waits until TalosMachine %s is healthy with a change. If it has failed, correct the configuration. "+
-				"After a rollback or its removal, you can also continue: kubectl fieldplane -n %s cluster resume %s",
-			changed, cluster.Namespace, cluster.Name)
+				"After a rollback or its removal, you can also %s", changed, machinestate.HowToResume(cluster.Namespace, cluster.Name))
 	}
 
 	return c.renderAndSend(ctx, cluster, machine)
@@ -131,7 +132,8 @@ func (c *Controller) appliedEarlier(machine *v1alpha1.TalosMachine) attemptResul
 
 // blocked returns the result of an attempt that ends before anything is sent. Its error is always nil.
 func blocked(machine *v1alpha1.TalosMachine, reason, format string, args ...any) (attemptResult, error) {
-	return attemptResult{attemptProblem: attemptProblem{reason, fmt.Sprintf(format, args...)}, machine: machine}, nil
+	message := machinestate.WithNextStep(machine, reason, fmt.Sprintf(format, args...))
+	return attemptResult{attemptProblem: attemptProblem{reason, message}, machine: machine}, nil
 }
 
 // renderAndSend renders the configuration of a machine, checks the result and its destination, and sends it.
@@ -169,8 +171,7 @@ func (c *Controller) renderAndSend(
 	}
 	addr, err := netip.ParseAddr(machine.Spec.Endpoint)
 	if err != nil || !addr.Is4() {
-		return blocked(machine, v1alpha1.ReasonEndpointInvalid,
-			"spec.endpoint %q is not an IPv4 address. Set it to the machine's address", machine.Spec.Endpoint)
+		return blocked(machine, v1alpha1.ReasonEndpointInvalid, "spec.endpoint %q is not an IPv4 address", machine.Spec.Endpoint)
 	}
 
 	if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Spec.Trust == nil {
@@ -193,7 +194,8 @@ func (c *Controller) renderAndSend(
 	}
 
 	if message, refused := refusedBefore(machine, prepared.intent); refused {
-		return prepared.result(v1alpha1.ReasonRefused, message), nil
+		// The stored message already has its next step.
+		return attemptResult{attemptProblem: attemptProblem{v1alpha1.ReasonRefused, message}, machine: machine}, nil
 	}
 	return c.send(ctx, prepared)
 }

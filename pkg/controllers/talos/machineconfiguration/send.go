@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
@@ -128,7 +129,7 @@ func (c *Controller) connect(ctx context.Context, a *attempt) (maintenance.Clien
 		a.hardware = inventory.Describe(hardware)
 	}
 	if mismatch := inventory.Verify(a.machine, a.intent.Endpoint, hardware, session.Fingerprint()); mismatch != nil {
-		return closeAndRefuse(mismatch.Reason, mismatch.Message+adviceFor(mismatch.Reason))
+		return closeAndRefuse(mismatch.Reason, mismatch.Message+". Nothing was sent")
 	}
 	if problem := a.renderForBootMedium(hardware); problem != nil {
 		return closeAndRefuse(problem.reason, problem.message)
@@ -173,7 +174,7 @@ func (a *attempt) renderForBootMedium(hardware maintenance.Hardware) *attemptPro
 		return &attemptProblem{v1alpha1.ReasonNoFittingInstaller, installer.Blocker}
 	case mediumSelectsInstaller && unapprovedSchematic:
 		return &attemptProblem{v1alpha1.ReasonBootMediumChanged, "the machine was approved before it reported its schematic " +
-			medium.Schematic + ". " + v1alpha1.HowToRenew + ". Or name the installer in spec.installImage or a patch"}
+			medium.Schematic + ", and neither spec.installImage nor a patch names an installer"}
 	}
 	return nil
 }
@@ -224,19 +225,8 @@ func (c *Controller) notApplied(a attempt, err error, earlierResultUnknown bool)
 	return out
 }
 
+// result returns the result for a reason. It adds the next step to the message.
 func (a *attempt) result(reason, message string) attemptResult {
+	message = machinestate.WithNextStep(a.machine, reason, message)
 	return attemptResult{attemptProblem: attemptProblem{reason, message}, machine: a.machine, hardware: a.hardware}
-}
-
-// adviceFor returns the end of the message for a mismatch.
-func adviceFor(reason string) string {
-	switch reason {
-	case v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonInstallDiskNotFound:
-		return ". Nothing was sent"
-	case v1alpha1.ReasonFingerprintMismatch:
-		return ". Compare it with the last line \"server certificate issued\" on the console, and set spec.trust.fingerprint"
-	case v1alpha1.ReasonInstallDiskChanged, v1alpha1.ReasonBootMediumChanged:
-		return ". Nothing was sent. Check the machine. " + v1alpha1.HowToRenew
-	}
-	return ""
 }

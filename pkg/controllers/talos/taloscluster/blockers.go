@@ -68,8 +68,7 @@ func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) 
 		return cmp.Or(m.change.blocker, s.rollbackBlocker())
 	case m.externalStagedHash() != "":
 		return new(newBlocker(v1alpha1.ReasonDriftNotAccepted, m.BlockerObject(),
-			"the machine would start a configuration that the server did not send. Add the difference to configPatches, or overwrite it: "+
-				s.command("machine revert "+m.title())))
+			"the machine would start a configuration that the server did not send. "+s.howToResolveDrift(m)))
 	}
 	return nil
 }

@@ -43,8 +43,7 @@ func checkResponds(_ *observedState, m *member) string {
 
 func checkNoOpenDrift(s *observedState, m *member) string {
 	return unless(m.Status.Drift == "" || m.Status.Drift == m.Spec.AcceptedDrift,
-		"the machine has drifted, so it gets nothing. Add the difference to configPatches, or overwrite it: %s",
-		s.command("machine revert "+m.title()))
+		"the machine has drifted, so it gets nothing. %s", s.howToResolveDrift(m))
 }
 
 func checkAtEndpoint(_ *observedState, m *member) string {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 )
 
 const (
@@ -19,6 +20,9 @@ const (
 
 // setCondition sets a condition of a machine. Call it once for each type. A new reason may cause an Event, and a sooner observation.
 func (d *decision) setCondition(m *member, kind string, status metav1.ConditionStatus, reason, message string) {
+	if kind == v1alpha1.ConditionReady || kind == v1alpha1.ConditionBackInMaintenance {
+		message = machinestate.WithNextStep(m.TalosMachine, reason, message)
+	}
 	d.writeCondition(&m.Status.Conditions, m.Generation, metav1.Condition{Type: kind, Status: status, Reason: reason, Message: message})
 	previous := meta.FindStatusCondition(m.stored.Status.Conditions, kind)
 	if previous != nil && previous.Reason == reason {

@@ -119,11 +119,11 @@ func (d *decision) showRemainder(m *member, pending remainder) {
 		d.show(m, pending.message)
 		return
 	}
-	endCommand := "machine withdraw " + m.title()
+	toEnd := "set spec.approved to false, or run: " + d.command("machine withdraw "+m.title())
 	if m.operation().Type == v1alpha1.OperationUpgrade {
-		endCommand = "cluster pause " + d.cluster.Name
+		toEnd = "set the cluster's spec.upgrade.pauseBeforeNextMachine, or run: " + d.command("cluster pause "+d.cluster.Name)
 	}
-	message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, d.command(endCommand))
+	message := fmt.Sprintf("%s. %s. To end the drain, %s", pending.message, pending.advice, toEnd)
 	d.wait(m, newBlocker(v1alpha1.ReasonWaitingForDrain, nil, message))
 }
 

@@ -104,7 +104,7 @@ func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 // observeMachine tries the addresses of a machine until it responds.
 func (o Options) observeMachine(ctx context.Context, s *observedState, m *member, previous observation) observation {
 	best := observation{contactProblem: problem(v1alpha1.ReasonEndpointInvalid,
-		fmt.Sprintf("spec.endpoint %q is not an IPv4 address. Set it to the machine's address", m.Spec.Endpoint))}
+		fmt.Sprintf("spec.endpoint %q is not an IPv4 address", m.Spec.Endpoint))}
 	for i, address := range addresses.Of(m.TalosMachine) {
 		seen := o.observeAt(ctx, s, m, address, previous)
 		// Prefer an address at which the machine responds. Among failures, prefer any other one to "unreachable".
@@ -242,8 +242,8 @@ func explainContact(address netip.Addr, err error, bundle *secrets.Bundle) *v1al
 	case nodeerror.NotTalos:
 		return problem(v1alpha1.ReasonNodeError, fmt.Sprintf("the response from %s is not from a Talos machine", address))
 	case nodeerror.InMaintenance:
-		return problem(v1alpha1.ReasonBackInMaintenance, fmt.Sprintf(
-			"%s is in maintenance mode again: the machine was wiped or reinstalled. Approve it again to configure it", address))
+		return problem(v1alpha1.ReasonBackInMaintenance,
+			fmt.Sprintf("%s is in maintenance mode again: the machine was wiped or reinstalled", address))
 	case nodeerror.Untrusted:
 		return problem(v1alpha1.ReasonUntrusted, fmt.Sprintf(
 			"the machine at %s has no certificate of the cluster's bundle. It belongs to another cluster, or the bundle was replaced",

@@ -164,7 +164,7 @@ func (d *decision) step(m *member, step v1alpha1.OperationStep, message string) 
 func (d *decision) fail(m *member, cause string) {
 	advice := map[v1alpha1.OperationType]string{
 		v1alpha1.OperationConfigure: ". Correct the configuration",
-		v1alpha1.OperationUpgrade:   ". To try again: " + d.command("cluster resume "+d.cluster.Name),
+		v1alpha1.OperationUpgrade:   ". To try again, " + d.howToResume(),
 		v1alpha1.OperationReset:     ". To try again: " + d.command("machine erase "+m.title()),
 	}
 	if m.Status.Rollback != nil {

@@ -114,8 +114,7 @@ func (d *decision) abandonedUpgrade() *v1alpha1.UpgradeProgress {
 		MachineName:   stored.MachineName,
 		Step:          string(v1alpha1.StepFailed),
 		StepStartedAt: new(d.stamp()),
-		Message: "the machine was removed before it was healthy with the new version. To continue: " +
-			d.command("cluster resume "+d.cluster.Name),
+		Message:       "the machine was removed before it was healthy with the new version. To continue, " + d.howToResume(),
 	}
 }
 

@@ -117,8 +117,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 		m.Status.Phase = v1alpha1.MachineFailed
 		ready = no
 		cause = problem(v1alpha1.ReasonInstallationFailed,
-			fmt.Sprintf("the machine did not start within %s after its configuration: %s. Read its console",
-				firstStartTimeout, cause.Message))
+			fmt.Sprintf("the machine did not start within %s after its configuration: %s", firstStartTimeout, cause.Message))
 	}
 	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
 }
@@ -157,16 +156,16 @@ func (d *decision) setInMaintenance(m *member) {
 			image = " " + d.cluster.Spec.InstallImage
 		}
 		cause = problem(v1alpha1.ReasonInstallationFailed, fmt.Sprintf(
-			"the installation failed: %s is in maintenance mode again. Read its console. "+
+			"the installation failed: %s is in maintenance mode again. "+
 				"Often the machine cannot pull the installer image%s "+
-				"(name, registry, proxy, DNS) or write the install disk. Fix it, then approve the machine again", m.address, image))
+				"(name, registry, proxy, DNS) or write the install disk", m.address, image))
 	}
 	m.Status.Phase = v1alpha1.MachineFailed
-	d.setCondition(m, v1alpha1.ConditionReady, no, cause.Reason, cause.Message)
-	// Discovery sets this condition too. Keep its message.
+	// Discovery sets this condition too. Keep its message. It comes first, because the next step in Ready depends on it.
 	if !isBackInMaintenance(m.TalosMachine) {
 		d.setCondition(m, v1alpha1.ConditionBackInMaintenance, yes, v1alpha1.ReasonBackInMaintenance, cause.Message)
 	}
+	d.setCondition(m, v1alpha1.ConditionReady, no, cause.Reason, cause.Message)
 }
 
 // whyMaintenanceUncertain returns why a response in maintenance mode does not show that the machine has lost its configuration, or nil.
@@ -195,7 +194,7 @@ func (d *decision) whyMaintenanceUncertain(m *member) *v1alpha1.Blocker {
 			fmt.Sprintf("TalosMachine %s responds at %s, in maintenance mode", newcomer, m.address))
 	case !m.atEndpoint:
 		return problem(v1alpha1.ReasonIdentityMismatch,
-			fmt.Sprintf("another machine responds at %s, in maintenance mode. Set spec.endpoint to the machine's address", m.address))
+			fmt.Sprintf("another machine responds at %s, in maintenance mode", m.address))
 	// The fingerprint does not help, but the machine was never seen outside maintenance mode. So it may still be installing.
 	case since <= firstStartTimeout && !knownToHaveLeft:
 		return leaving

@@ -67,7 +67,7 @@ func checkNoRollback(s *observedState, m *member) string {
 }
 
 func (s *observedState) adviceAfterRollback() string {
-	return ". Correct the configuration, or try it again: " + s.command("cluster resume "+s.cluster.Name)
+	return ". Correct the configuration. To try it again instead, " + s.howToResume()
 }
 
 func hasRolledBack(m *member) bool { return m.managed() && m.Status.Rollback != nil }

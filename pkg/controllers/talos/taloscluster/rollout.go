@@ -167,5 +167,5 @@ func (s *observedState) unverifiedChangeBlocker(target *member) *v1alpha1.Blocke
 	}
 	return new(newBlocker(v1alpha1.ReasonChangeUnverified, s.cluster.BlockerObject(),
 		"the rollout has stopped, because TalosMachine "+s.titleOf(change.MachineName)+" was not healthy with the change. "+
-			"Correct the configuration of the cluster, or continue: "+s.command("cluster resume "+s.cluster.Name)))
+			"Correct the configuration of the cluster. To continue instead, "+s.howToResume()))
 }

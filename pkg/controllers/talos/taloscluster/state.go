@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -200,6 +201,15 @@ func (s *observedState) explain(err error) string { return notice.Redacted(err.E
 // command returns a command of the plugin that a user can copy.
 func (s *observedState) command(arguments string) string {
 	return "kubectl fieldplane -n " + s.cluster.Namespace + " " + arguments
+}
+
+func (s *observedState) howToResume() string {
+	return machinestate.HowToResume(s.cluster.Namespace, s.cluster.Name)
+}
+
+func (s *observedState) howToResolveDrift(m *member) string {
+	return "Add the difference to configPatches. To overwrite it instead, copy status.drift to spec.acceptedDrift, or run: " +
+		s.command("machine revert "+m.title())
 }
 
 // newBlocker returns a blocker that no consent overrides. object may be nil.

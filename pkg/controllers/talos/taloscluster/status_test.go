@@ -80,6 +80,9 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 		"pulls":             {true, []step{certificate(second), pass(10 * time.Minute)}, installing, "Unknown LeavingMaintenance"},
 		"loses its network": {true, []step{fails(nodeerror.Unreachable), certificate(first)}, installing, "Unknown LeavingMaintenance"},
 		"installer fails":   {true, []step{fails(nodeerror.Unreachable), certificate(second)}, failed, "False InstallationFailed"},
+
+		"next step after a wipe":        {false, []step{pass(0), certificate(second)}, failed, "reinstalled. " + v1alpha1.HowToRenew},
+		"next step after the installer": {true, []step{fails(nodeerror.Unreachable), certificate(second)}, failed, v1alpha1.HowToRenew},
 	} {
 		runCase(t, title, func(t *testing.T) {
 			s := newSite(t, 1, 0, newTalos)

@@ -9207,7 +9207,7 @@ func schema_fieldplane_apis_talos_v1alpha1_IdentityCollision(ref common.Referenc
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IdentityCollision: a machine in this namespace has the same UUID. IdentityClaimed: a machine in another namespace has the same UUID. SharesHardware: another machine has the same serial number or MAC address.\n\nPossible enum values:\n - `\"IdentityClaimed\"` : a machine in another namespace has the same UUID.\n - `\"IdentityCollision\"` : a machine in the same namespace has the same UUID.\n - `\"SharesHardware\"` : another machine has the same serial number or MAC address.",
+							Description: "IdentityCollision: a machine in this namespace has the same UUID. IdentityClaimed: a machine of another cluster has the same UUID. SharesHardware: another machine has the same serial number or MAC address.\n\nPossible enum values:\n - `\"IdentityClaimed\"` : a machine of another cluster has the same UUID.\n - `\"IdentityCollision\"` : a machine in the same namespace has the same UUID.\n - `\"SharesHardware\"` : another machine has the same serial number or MAC address.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"IdentityClaimed", "IdentityCollision", "SharesHardware"},

@@ -35,7 +35,7 @@ func (m *TalosMachine) AwaitsApproval() bool {
 	case approved:
 		return m.BlockerForApprover() != nil
 	default:
-		return m.Spec.Rejected == nil && m.Status.Phase == MachinePending
+		return m.Spec.Rejected == nil && (m.Status.Phase == MachinePending || HasLapsed(m))
 	}
 }
 

@@ -322,7 +322,7 @@ type IdentityCollision struct {
 	// +k8s:optional
 	SeenAt *metav1.Time `json:"seenAt,omitempty" protobuf:"bytes,5,opt,name=seenAt"`
 	// IdentityCollision: a machine in this namespace has the same UUID.
-	// IdentityClaimed: a machine in another namespace has the same UUID.
+	// IdentityClaimed: a machine of another cluster has the same UUID.
 	// SharesHardware: another machine has the same serial number or MAC address.
 	// +optional
 	// +k8s:optional
@@ -337,7 +337,7 @@ type IdentityFinding string
 const (
 	// FindingIdentityCollision: a machine in the same namespace has the same UUID.
 	FindingIdentityCollision IdentityFinding = "IdentityCollision"
-	// FindingIdentityClaimed: a machine in another namespace has the same UUID.
+	// FindingIdentityClaimed: a machine of another cluster has the same UUID.
 	FindingIdentityClaimed IdentityFinding = "IdentityClaimed"
 	// FindingSharesHardware: another machine has the same serial number or MAC address.
 	FindingSharesHardware IdentityFinding = "SharesHardware"

@@ -23,7 +23,7 @@ type IdentityCollisionApplyConfiguration struct {
 	// When the server first saw the conflict.
 	SeenAt *v1.Time `json:"seenAt,omitempty"`
 	// IdentityCollision: a machine in this namespace has the same UUID.
-	// IdentityClaimed: a machine in another namespace has the same UUID.
+	// IdentityClaimed: a machine of another cluster has the same UUID.
 	// SharesHardware: another machine has the same serial number or MAC address.
 	Reason *talosv1alpha1.IdentityFinding `json:"reason,omitempty"`
 }

@@ -68,11 +68,7 @@ func rules() []rule {
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/device/protocol", imports: append([]string{"apis/physical", "apis/scalar"}, foundation...), kubernetes: true},
 		{path: "pkg/validation/physicalrules", imports: types, kubernetes: true},
-		{
-			path:       "pkg/validation/talosrules",
-			imports:    append([]string{"apis", "pkg/backup/schedule", "pkg/talos/identity"}, foundation...),
-			kubernetes: true,
-		},
+		{path: "pkg/validation/talosrules", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
 		{path: "generated", imports: []string{"apis"}, kubernetes: true},
 
 		{path: "pkg/testkit"},
@@ -122,7 +118,6 @@ func rules() []rule {
 			path:    "pkg/talos/machine",
 			imports: []string{"pkg/talos/identity", "pkg/talos/internal", "pkg/talos/maintenance", "pkg/talos/nodeerror"},
 		},
-		{path: "pkg/talos/identity"},
 		{path: "pkg/talos/nodeerror"},
 		{path: "pkg/talos/kinds"},
 		{path: "pkg/talos/setting", imports: []string{"pkg/talos/internal/plainyaml", "pkg/talos/kinds"}},

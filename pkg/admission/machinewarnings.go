@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/ownership"
+	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -27,6 +28,9 @@ const (
 	machineWarningsName = "MachineWarnings"
 	// maxPlanTime limits the time by which the plan of an upgrade delays a write.
 	maxPlanTime = 5 * time.Second
+
+	placeholderWarning = "spec.identity.uuid is a vendor's placeholder, so this machine is never installed. " +
+		"Delete the TalosMachine. Then set a UUID in the firmware, or " + identity.HowToSetUUID
 )
 
 // UpgradePlanner reports what an upgrade of a cluster would do now. It changes nothing.
@@ -69,6 +73,8 @@ func (w *MachineWarnings) Validate(ctx context.Context, a admission.Attributes, 
 	case *talos.TalosMachine:
 		if stored, exists := a.GetOldObject().(*talos.TalosMachine); exists {
 			warnings = slices.Concat(manifestWarnings(a, stored, object, stored.Spec, object.Spec), machineWarnings(stored, object))
+		} else if identity.UUID(object.Spec.Identity.UUID) == "" {
+			warnings = []string{placeholderWarning}
 		}
 	case *talos.RemovalRequest:
 		warnings = w.controllerWarnings(ctx, a)

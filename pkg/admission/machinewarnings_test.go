@@ -91,6 +91,18 @@ func toVersions(cluster *talos.TalosCluster, talosVersion, kubernetesVersion str
 	return upgraded
 }
 
+// Req: T-04
+func TestNewMachineWithPlaceholderUUIDWarns(t *testing.T) {
+	for uuid, want := range map[string][]string{
+		"03000200-0400-0500-0006-000700080009": {placeholderWarning},
+		"4c4c4544-0042-3510-8051-b4c04f4b4c32": nil,
+	} {
+		machine := &talos.TalosMachine{Spec: talos.TalosMachineSpec{Identity: talos.MachineIdentity{UUID: uuid}}}
+		assert.Equal(t, want, newWarnedUser().write(t, nil, machine))
+		assert.Empty(t, newWarnedUser().write(t, machine, machine))
+	}
+}
+
 // Req: A-14, T-13
 func TestMachineEditsWarnOfHarm(t *testing.T) {
 	withdraw := func(spec *talos.TalosMachineSpec) { spec.Approved = new(false) }

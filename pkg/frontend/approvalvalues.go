@@ -10,7 +10,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
 // ApprovalValues has the values that an approver chooses.
@@ -73,7 +72,7 @@ func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 		spec.Network.Hostname = v.Hostname
 	}
 	// For another disk, replace all install settings, because a choice to wipe the old disk must not carry over.
-	if v.Install != nil && !installdisk.SameChoice(v.Install, spec.Install) {
+	if v.Install != nil && !talos.SameDiskChoice(v.Install, spec.Install) {
 		spec.Install = v.Install.DeepCopy()
 	}
 	if !talos.IsApproved(stored) {

@@ -1,6 +1,9 @@
 package v1alpha1
 
-import "k8s.io/apimachinery/pkg/api/meta"
+import (
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/utils/ptr"
+)
 
 // HowToRenew is the next step for a machine that only an approval with the hash of a review installs.
 const HowToRenew = "Approve it again with kubectl fieldplane machine approve, " +
@@ -17,6 +20,14 @@ func NewFingerprintTrust(fingerprint string) *MachineTrust {
 // HasMode reports whether the trust is set and has the mode.
 func (t *MachineTrust) HasMode(mode TrustMode) bool {
 	return t != nil && t.Mode == mode
+}
+
+// SameDiskChoice reports whether two values of spec.install have the same path and the same selector. Either may be nil.
+func SameDiskChoice(a, b *MachineInstall) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Disk == b.Disk && ptr.Equal(a.DiskSelector, b.DiskSelector)
 }
 
 // BlockerForApprover returns the blocker of an approved machine that only another approval solves, or nil.

@@ -63,7 +63,7 @@ func keepUnchosen(approval, last *v1alpha1.MachineApproval, storedInstall *v1alp
 		approval.BootMedium = last.BootMedium
 	}
 	// Editors can change spec.install while the approval is withdrawn. Neither such a change nor its reversal is the approver's choice.
-	choosesDisk := !installdisk.SameChoice(approval.Install, storedInstall) && !installdisk.SameChoice(approval.Install, last.Install)
+	choosesDisk := !v1alpha1.SameDiskChoice(approval.Install, storedInstall) && !v1alpha1.SameDiskChoice(approval.Install, last.Install)
 	hasSeenDisk := reviewed && approval.InstallDisk != nil
 	if !choosesDisk && !hasSeenDisk {
 		approval.InstallDisk = last.InstallDisk

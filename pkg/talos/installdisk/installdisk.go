@@ -9,7 +9,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/siderolabs/gen/xslices"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
@@ -49,14 +48,6 @@ func Only(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) *v1alp
 		return nil
 	}
 	return &disks[slices.Index(choice.Chosen, true)]
-}
-
-// SameChoice reports whether two values of spec.install have the same path and the same selector. Either may be nil.
-func SameChoice(a, b *v1alpha1.MachineInstall) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	return a.Disk == b.Disk && ptr.Equal(a.DiskSelector, b.DiskSelector)
 }
 
 // HowToWipe is the advice in messages for removing Talos from a disk. Neither a reset nor the API of the maintenance mode can do that.

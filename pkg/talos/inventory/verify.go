@@ -85,6 +85,8 @@ func difference(approved v1alpha1.MachineIdentity, read identity.Identity) strin
 	want := FromStored(approved)
 	match := identity.Compare(want, read)
 	switch {
+	case read.UUID == "":
+		return "it has no usable UUID. To give it one, " + identity.HowToSetUUID
 	case !match.UUID:
 		return fmt.Sprintf("its UUID is %q", read.UUID)
 	case !match.Serial:

@@ -6,7 +6,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -66,7 +65,7 @@ func RenewalOf(stored, machine *v1alpha1.TalosMachine) *v1alpha1.ReviewWarning {
 		return nil
 	}
 	// If the approver chooses another disk in spec.install, that edit needs no renewal.
-	sameInstall := installdisk.SameChoice(stored.Spec.Install, machine.Spec.Install)
+	sameInstall := v1alpha1.SameDiskChoice(stored.Spec.Install, machine.Spec.Install)
 	for _, mismatch := range inventory.Predict(stored) {
 		otherDisk := sameInstall && mismatch.Reason == v1alpha1.ReasonInstallDiskChanged
 		if otherDisk || mismatch.Reason == v1alpha1.ReasonBootMediumChanged {

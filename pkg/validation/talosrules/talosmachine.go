@@ -14,7 +14,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	hardware "github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
 // ValidateTalosMachine checks a new TalosMachine.
@@ -48,9 +47,6 @@ func validateIdentity(machine *talos.TalosMachine, path *field.Path) field.Error
 	case !uuid.MatchString(identity.UUID):
 		errs = append(errs, field.Invalid(path.Child("uuid"), identity.UUID,
 			`must be a UUID in lower case, such as "4c4c4544-0042-3510-8051-b4c04f4b4c32"`))
-	case hardware.UUID(identity.UUID) == "":
-		errs = append(errs, field.Invalid(path.Child("uuid"), identity.UUID,
-			"is a vendor's placeholder, which identifies no machine. Set a UUID in the firmware, or "+hardware.HowToSetUUID))
 	case machine.Name != identity.UUID:
 		errs = append(errs, field.Invalid(field.NewPath("metadata", "name"), machine.Name,
 			fmt.Sprintf("must equal spec.identity.uuid, which is %q", identity.UUID)))

@@ -194,11 +194,6 @@ func TestIdentity(t *testing.T) {
 			m.Name = "my-machine"
 			m.Spec.Identity.UUID = "my-machine"
 		}, "spec.identity.uuid"},
-		{"placeholder UUID", func(m *talos.TalosMachine) {
-			m.Name = "03000200-0400-0500-0006-000700080009"
-			m.Spec.Identity.UUID = m.Name
-		}, "spec.identity.uuid"},
-		{"placeholder serial number", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "Default string" }, ""},
 		{"UUID with a line break", func(m *talos.TalosMachine) { m.Spec.Identity.UUID += "\n" }, "spec.identity.uuid"},
 		{"serial number with outer spaces", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = " x " }, "spec.identity.serial"},
 		{"serial number with inner spaces", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "VMware-56 4d" }, ""},

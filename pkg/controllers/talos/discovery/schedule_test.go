@@ -386,6 +386,20 @@ func TestStoppedSweepIsNotShownAsRunning(t *testing.T) {
 	})
 }
 
+// Flux would take the condition Ready of a previous spec for current.
+//
+// Req: T-21
+func TestSweepDoesNotWriteTheObservedGeneration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := start(t, newPlant(), clusterOf("c", v1alpha1.TalosDiscovery{Addresses: []string{"192.0.2.1"}}))
+		w.change("c", func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.3" })
+		w.pass(2 * Interval)
+		require.NotNil(t, w.found("c").CompletedAt)
+		require.NotZero(t, w.cluster("c").Generation)
+		assert.Zero(t, w.cluster("c").Status.ObservedGeneration)
+	})
+}
+
 // A user pauses the cluster while the last write of a sweep is in progress.
 // Req: T-10
 func TestPauseDuringLastWriteIsKept(t *testing.T) {

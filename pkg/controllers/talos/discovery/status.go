@@ -136,7 +136,6 @@ func (c *Controller) writeResult(ctx context.Context, s *sweep, result Result) e
 		ended = s.startTime // by less than a second, see startOf
 	}
 	return c.writeStatus(ctx, s.cluster, func(cluster *v1alpha1.TalosCluster) {
-		cluster.Status.ObservedGeneration = max(cluster.Status.ObservedGeneration, s.cluster.Generation)
 		discovery := discoveryOf(&cluster.Status)
 		discovery.StartedAt = new(metav1.NewTime(s.startTime))
 		discovery.CompletedAt = new(metav1.NewTime(ended))

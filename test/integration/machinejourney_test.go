@@ -108,7 +108,7 @@ func TestFromAddressRangeToRunningCluster(t *testing.T) {
 	}
 	bootstrap := kubekit.WatchUntil(t, stepLimit, "lab", clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		counted := cluster.Status.Machines == v1alpha1.MachineCounts{Total: 4, Pending: 2, Approved: 2, Running: 2}
-		return testkit.Unless(counted && areTrue(cluster.Status.Conditions, "Bootstrapped"), "is not bootstrapped with two machines")
+		return testkit.Unless(counted && areTrue(cluster.Status.Conditions, "Bootstrapped", "Ready"), "is not ready with two machines")
 	}).Status.Bootstrap
 	assert.Equal(t, control.Hardware().UUID, bootstrap.MachineName)
 	require.NotNil(t, bootstrap.IntendedAt)

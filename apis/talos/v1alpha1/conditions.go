@@ -2,8 +2,8 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// ConditionReady is on every kind. It is True when a cluster needs no user action, and when a machine reports that it is ready. kubectl
-// wait, Flux and Argo CD read it.
+// ConditionReady is on every kind. It is True when the approved machines of a cluster have what the specs declare, and when a machine
+// reports that it is ready. kubectl wait, Flux and Argo CD read it.
 const ConditionReady = "Ready"
 
 // Condition types of a TalosCluster.
@@ -16,6 +16,10 @@ const (
 	ConditionBootstrapped = "Bootstrapped"
 	// ConditionBackedUp is True when the last backup of the cluster's etcd succeeded. Only clusters with spec.backup have it.
 	ConditionBackedUp = "BackedUp"
+	// ConditionReconciling exists, with status True, while a cluster is not ready and nothing has failed.
+	ConditionReconciling = "Reconciling"
+	// ConditionStalled exists, with status True, while a failure keeps a cluster from becoming ready.
+	ConditionStalled = "Stalled"
 )
 
 // Condition types that show the progress of a TalosMachine.

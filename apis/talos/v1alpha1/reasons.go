@@ -6,11 +6,17 @@ package v1alpha1
 // ReasonAsExpected is the reason of a condition that shows no problem.
 const ReasonAsExpected = "AsExpected"
 
-// Reasons of Ready of a TalosCluster while it is True. Otherwise it has the reason of another condition.
+// Reasons of Ready of a TalosCluster while it is True. Otherwise it has the reason of a machine, a blocker or another condition.
 const (
 	ReasonReady            = "Ready"
 	ReasonPaused           = "Paused"
 	ReasonAwaitingApproval = "AwaitingApproval"
+)
+
+// Reasons of Reconciling of a TalosCluster. They are also the names of the health in Argo CD.
+const (
+	ReasonProgressing = "Progressing"
+	ReasonSuspended   = "Suspended"
 )
 
 // Reasons of BundleReady of a TalosCluster.

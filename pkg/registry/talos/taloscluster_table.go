@@ -102,16 +102,14 @@ func newClusterTable(clock clock.PassiveClock) clusterTable {
 	return table
 }
 
-// clusterReason returns the most important problem of the cluster. The conditions are in the order in which they block the machines.
+// clusterReason returns the most important problem of the cluster. A cluster can be ready while it waits for its first control plane.
 func clusterReason(c *talos.TalosCluster) string {
 	if c.Spec.Paused {
 		return talos.ReasonPaused
 	}
-	for _, kind := range []string{talos.ConditionBundleReady, talos.ConditionDiscoveryReady, talos.ConditionBootstrapped} {
+	for _, kind := range []string{talos.ConditionReady, talos.ConditionBootstrapped} {
 		condition := meta.FindStatusCondition(c.Status.Conditions, kind)
-		// NoRanges is not a problem: some users register their machines manually.
-		isFalse := condition != nil && condition.Status == metav1.ConditionFalse
-		if isFalse && condition.Reason != talos.ReasonNoRanges {
+		if condition != nil && condition.Status == metav1.ConditionFalse {
 			return condition.Reason
 		}
 	}

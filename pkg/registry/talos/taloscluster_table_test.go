@@ -72,7 +72,7 @@ func TestReasonShowsWhatBlocksCluster(t *testing.T) {
 	of := func(paused bool, list ...metav1.Condition) *talos.TalosCluster {
 		return &talos.TalosCluster{Spec: talos.TalosClusterSpec{Paused: paused}, Status: talos.TalosClusterStatus{Conditions: list}}
 	}
-	noBundle := metav1.Condition{Type: "BundleReady", Status: "False", Reason: "BundleNotFound"}
+	noBundle := metav1.Condition{Type: "Ready", Status: "False", Reason: "BundleNotFound"}
 	waits := metav1.Condition{Type: "Bootstrapped", Status: "False", Reason: "NoControlPlane"}
 	for _, tc := range []struct {
 		name    string
@@ -84,7 +84,7 @@ func TestReasonShowsWhatBlocksCluster(t *testing.T) {
 		{"no conditions", of(false), ""},
 		{"paused", of(true, noBundle), "Paused"},
 		{"secrets bundle", of(false, waits, noBundle), "BundleNotFound"},
-		{"sweep", of(false, metav1.Condition{Type: "DiscoveryReady", Status: "False", Reason: "RegistrationFailed"}), "RegistrationFailed"},
+		{"machine", of(false, metav1.Condition{Type: "Ready", Status: "False", Reason: "RolledBack"}), "RolledBack"},
 		{"etcd, with discovery off", of(false, metav1.Condition{Type: "DiscoveryReady", Status: "False", Reason: "NoRanges"}, waits),
 			"NoControlPlane"},
 	} {

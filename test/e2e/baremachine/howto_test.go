@@ -90,6 +90,7 @@ func TestFromBareMachines(t *testing.T) {
 		stored, err := client.TalosV1alpha1().TalosClusters("site-a").Get(t.Context(), "plant", metav1.GetOptions{})
 		require.NoError(c, err)
 		assert.True(c, meta.IsStatusConditionTrue(stored.Status.Conditions, v1alpha1.ConditionBootstrapped), stored.Status.Conditions)
+		assert.True(c, meta.IsStatusConditionTrue(stored.Status.Conditions, v1alpha1.ConditionReady), stored.Status.Conditions)
 	}, patience, 200*time.Millisecond)
 
 	run(t, home, initCluster)

@@ -163,6 +163,9 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 				if have := condition(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped); have != "True Adopted" {
 					return fmt.Sprintf("Bootstrapped is %q", have)
 				}
+				if have := condition(cluster.Status.Conditions, v1alpha1.ConditionReady); have != "True Ready" {
+					return fmt.Sprintf("Ready is %q", have)
+				}
 				return ""
 			})
 			assert.Equal(t, 1, h.nodes[0].Bootstraps()+h.nodes[1].Bootstraps())

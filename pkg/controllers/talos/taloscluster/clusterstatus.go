@@ -1,14 +1,11 @@
 package taloscluster
 
 import (
-	"slices"
-
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
 // reportRotation adds an Event if the cluster's secrets bundle was replaced, and some machines still have other secrets.
@@ -32,7 +29,7 @@ func (d *decision) applyTo(latest *v1alpha1.TalosCluster) {
 	status.UnverifiedChange = d.cluster.Status.UnverifiedChange
 	status.Upgrade = d.cluster.Status.Upgrade
 	d.writeCondition(&status.Conditions, latest.Generation, d.bundleCondition())
-	d.writeCondition(&status.Conditions, latest.Generation, d.readyCondition(status.Conditions))
+	d.writeReadiness(&status.Conditions)
 }
 
 func (s *observedState) bundleCondition() metav1.Condition {
@@ -50,39 +47,42 @@ func (s *observedState) bundleCondition() metav1.Condition {
 	return condition(yes, v1alpha1.ReasonAsExpected, "the bundle in Secret "+s.cluster.Spec.SecretsRef.Name+" is complete")
 }
 
-// readyCondition derives the condition Ready from the cluster's other conditions.
-func (s *observedState) readyCondition(others []metav1.Condition) metav1.Condition {
-	condition := func(status metav1.ConditionStatus, reason, message string) metav1.Condition {
-		return metav1.Condition{Type: v1alpha1.ConditionReady, Status: status, Reason: reason, Message: message}
+// writeReadiness sets the condition Ready, and Reconciling or Stalled. kstatus, which Flux uses, expects these two only while they are
+// True, and reads only the first one that it finds.
+func (d *decision) writeReadiness(conditions *[]metav1.Condition) {
+	set := func(kind string, status metav1.ConditionStatus, reason, message string) {
+		d.writeCondition(conditions, d.cluster.Generation, metav1.Condition{Type: kind, Status: status, Reason: reason, Message: message})
 	}
-	spec := &s.cluster.Spec
-	if spec.Paused {
-		return condition(yes, v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster")
+	var found finding
+	if !d.cluster.Spec.Paused {
+		found = d.clusterFinding(*conditions)
 	}
-	// A cluster is also ready if it uses no discovery, or if it only waits for the approval of its first control plane.
-	awaitsApproval := !s.bootstrapped() && !s.hasControlPlane()
-	var mayBeFalse []string
-	if len(spec.Discovery.Addresses) == 0 && len(spec.Discovery.Cidrs) == 0 {
-		mayBeFalse = append(mayBeFalse, v1alpha1.ConditionDiscoveryReady)
+	switch {
+	case d.cluster.Spec.Paused:
+		set(v1alpha1.ConditionReady, yes, v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster")
+	case found.state != converged:
+		set(v1alpha1.ConditionReady, no, found.reason, found.message)
+	case !d.bootstrapped() && !d.hasControlPlane():
+		set(v1alpha1.ConditionReady, yes, v1alpha1.ReasonAwaitingApproval, "approve a control plane to create the cluster")
+	default:
+		set(v1alpha1.ConditionReady, yes, v1alpha1.ReasonReady, "the approved machines have what the specs declare")
 	}
 
-	if awaitsApproval {
-		mayBeFalse = append(mayBeFalse, v1alpha1.ConditionBootstrapped)
+	switch found.state {
+	case progressing:
+		set(v1alpha1.ConditionReconciling, yes, v1alpha1.ReasonProgressing, found.message)
+	case suspended:
+		set(v1alpha1.ConditionReconciling, yes, v1alpha1.ReasonSuspended, found.message)
+	default:
+		meta.RemoveStatusCondition(conditions, v1alpha1.ConditionReconciling)
 	}
-	for _, kind := range []string{v1alpha1.ConditionBundleReady, v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {
-		switch other := meta.FindStatusCondition(others, kind); {
-		case other == nil:
-			return condition(unknown, v1alpha1.ReasonNotObserved, "the condition "+kind+" is unknown")
-		case other.Status != yes && !slices.Contains(mayBeFalse, kind):
-			return condition(other.Status, other.Reason, other.Message)
-		}
+	if found.state == stalled {
+		set(v1alpha1.ConditionStalled, yes, found.reason, found.message)
+	} else {
+		meta.RemoveStatusCondition(conditions, v1alpha1.ConditionStalled)
 	}
-	if awaitsApproval {
-		return condition(yes, v1alpha1.ReasonAwaitingApproval, "approve a control plane to create the cluster")
-	}
-	return condition(yes, v1alpha1.ReasonReady, "the cluster's etcd runs")
 }
 
 func (s *observedState) hasControlPlane() bool {
-	return s.first(func(m *member) bool { return m.controlPlane() && machines.Approved(m.TalosMachine) }) != nil
+	return s.first(func(m *member) bool { return m.controlPlane() && isApproved(m) }) != nil
 }

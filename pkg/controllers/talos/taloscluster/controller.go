@@ -206,7 +206,11 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 
 // machineInputs returns the fields of a machine whose change causes a reconcile.
 func machineInputs(m *v1alpha1.TalosMachine) []any {
-	inputs := []any{m.DeletionTimestamp, m.Status.Phase, m.Status.Approval, m.Status.Configuration, isBackInMaintenance(m)}
+	inputs := []any{m.DeletionTimestamp, m.Status.Phase, m.Status.Approval, m.Status.Configuration}
+	inputs = append(inputs, machines.Approved(m), isBackInMaintenance(m))
+	if configured := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionConfigured); configured != nil {
+		inputs = append(inputs, configured.Reason, configured.ObservedGeneration)
+	}
 	if op := m.Status.Operation; op != nil {
 		inputs = append(inputs, op.ID, op.Step, op.Consent)
 	}

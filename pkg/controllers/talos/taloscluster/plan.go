@@ -54,6 +54,10 @@ func plan(observed *observedState) *decision {
 	d.upgradeKubernetes()
 	d.bootstrapEtcd()
 	d.reportRotation()
+	// An unconfigured machine counts as progressing in the first plan for a new spec, so its result needs another plan.
+	if d.cluster.Status.ObservedGeneration != d.cluster.Generation {
+		d.busy = true
+	}
 	return d
 }
 

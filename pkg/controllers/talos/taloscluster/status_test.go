@@ -230,6 +230,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 
 		require.NoError(t, s.kube.CoreV1().Secrets(serverNamespace).Delete(t.Context(), "b", metav1.DeleteOptions{}))
 		expect("False BundleNotFound")
+		assert.Equal(t, "Stalled", s.readinessOf(s.cluster()))
 		assert.Equal(t, hash, s.cluster().Status.BundleHash)
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionReady), "Unknown BundleNotFound")
 		assert.Len(t, s.events.With("have other secrets"), 1)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -31,6 +32,9 @@ func (d *decision) setUpToDate(m *member) {
 		setOutdated(v1alpha1.ReasonOperationFailed, op.Message)
 	case sendsConfig && op.Step == v1alpha1.StepRebooting:
 		setOutdated(v1alpha1.ReasonUpdating, op.Message)
+	case d.keepsUpToDate(m):
+		last := conditionOf(m, v1alpha1.ConditionUpToDate)
+		setOutdated(last.Reason, last.Message)
 	// Blockers explain why a configuration cannot be sent. In the step Applying it is already sent, so the next case shows the progress.
 	case len(m.Status.Blockers) > 0 && !op.In(v1alpha1.StepApplying):
 		setOutdated(m.Status.Blockers[0].Reason, m.Status.Blockers[0].Message)
@@ -44,6 +48,23 @@ func (d *decision) setUpToDate(m *member) {
 	default:
 		d.compareSoftware(m)
 	}
+}
+
+// keepsUpToDate reports whether UpToDate keeps its reason, because only the machine can show the end of that problem, and the server cannot
+// read it. Otherwise a cluster would become ready when its drifted machine is switched off.
+func (s *observedState) keepsUpToDate(m *member) bool {
+	if m.running.hash != "" || m.desired.problem != "" {
+		return false
+	}
+	switch last := conditionOf(m, v1alpha1.ConditionUpToDate); last.Reason {
+	case v1alpha1.ReasonDriftNotAccepted:
+		return true
+	case v1alpha1.ReasonTalosDiffers:
+		return !m.change.needed
+	case v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonWaitingForUnits:
+		return m.change.needed && s.describesSpecs(m, &last)
+	}
+	return false
 }
 
 // reasonOfChange returns the reason of UpToDate for an operation Configure.
@@ -100,6 +121,8 @@ func (s *observedState) talosDifference(m *member) string {
 		return ""
 	case spec.InstallImage == "" && image == render.InstallerOf(spec, render.MediumOf(m.TalosMachine)):
 		return "" // No user has chosen this image: it is the default.
+	case m.hasInheritedInstaller():
+		return ""
 	case knownToDiffer(m.reported.TalosVersion, render.ImageVersion(image)):
 		return fmt.Sprintf("the machine runs Talos %s, but its installer image has %s. Set spec.upgrade.talosVersion, or correct the image",
 			m.reported.TalosVersion, render.ImageVersion(image))
@@ -107,6 +130,16 @@ func (s *observedState) talosDifference(m *member) string {
 		return "the machine runs another schematic of Talos than its installer image has. Use talosctl upgrade, or correct the image"
 	}
 	return ""
+}
+
+// hasInheritedInstaller reports whether the installer image of an adopted machine is left from the time before its adoption: the machine
+// has got no change since, or runs a newer Talos. That is common, because talosctl upgrade does not change the image in a configuration.
+func (m *member) hasInheritedInstaller() bool {
+	unchanged := m.Status.ConfigHash == m.Status.Configuration.Hash
+	running, err := version.ParseSemantic(m.reported.TalosVersion)
+	named, namedErr := version.ParseSemantic(render.ImageVersion(m.desired.summary.InstallImage))
+	upgraded := err == nil && namedErr == nil && named.LessThan(running)
+	return m.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && (unchanged || upgraded)
 }
 
 // withdrawObservations sets Drifted to Unknown, and also UpToDate if it is True. The server does not query the machine during a pause.

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/hack/docs"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
@@ -26,7 +27,19 @@ func condition(kind, status, reason string) []any {
 	return []any{map[string]any{"type": kind, "status": status, "reason": reason, "message": "a message"}}
 }
 
-// Req: A-13
+// readyBut returns the conditions of a ready object, with one more.
+func readyBut(kind, status, reason string) []any {
+	return append(condition(kind, status, reason), condition(v1alpha1.ConditionReady, "True", "Any")...)
+}
+
+func outdated(reason string) []any { return readyBut(talos.ConditionUpToDate, "False", reason) }
+
+// inStep returns the status of a machine with an operation.
+func inStep(step talos.OperationStep, conditions []any) map[string]any {
+	return map[string]any{"operation": map[string]any{"step": string(step), "message": "a message"}, "conditions": conditions}
+}
+
+// Req: A-13, T-21
 func TestArgoCDShowsTheHealthOfThePlant(t *testing.T) {
 	t.Parallel()
 	env.MustKubectl(t, "", "create", "namespace", "argocd")
@@ -42,6 +55,7 @@ func TestArgoCDShowsTheHealthOfThePlant(t *testing.T) {
 	s := newStation(t, namespace)
 	others := allKinds(t, namespace).with("TalosCluster/plant", "spec.paused", true)
 	machine := "TalosMachine/" + others[len(others)-1].GetName()
+	ready := condition(talos.ConditionReady, "True", "Any")
 	notReady := condition(talos.ConditionReady, "False", "Any")
 	manifests := append(s.manifests.without("pump-2").with("Unit/pump-1", "spec.safeWithin", "3s"), others...)
 	health := func(object *unstructured.Unstructured) string {
@@ -78,10 +92,25 @@ func TestArgoCDShowsTheHealthOfThePlant(t *testing.T) {
 		{"Unit/pump-1", "status.conditions", condition(v1alpha1.ConditionReconcileFailed, "True", "Any"), "Degraded"},
 		{"Unit/pump-1", "status.conditions", condition(v1alpha1.ConditionReady, "Unknown", "ModuleNotMeasured"), "Progressing"},
 		{"DeviceScan/hall", "status.phase", string(v1alpha1.ScanRunning), "Progressing"},
-		{"TalosCluster/plant", "spec", map[string]any{"upgrade": map[string]any{"pauseBeforeNextMachine": true}}, "Suspended"},
+		{"Unit/pump-1", "status.conditions", readyBut(v1alpha1.ConditionWatchdogFailed, "True", "Any"), "Degraded"},
+		{"Unit/pump-1", "status.conditions", readyBut(v1alpha1.ConditionTransientStateTimeout, "True", "Any"), "Degraded"},
+		{"IOModule/pump-1", "status.conditions", readyBut(v1alpha1.ConditionDeviceExchanged, "True", "Any"), "Degraded"},
+		{"IOModule/pump-1", "status.health", string(v1alpha1.HealthFailure), "Degraded"},
+		{"IOModule/pump-1", "status.reason", string(driver.ReasonProgramStopped), "Degraded"},
+		{"IOModule/pump-1", "status", map[string]any{"reason": string(driver.ReasonServerNotRunning), "conditions": ready}, "Degraded"},
+		{"TalosCluster/plant", "spec", map[string]any{"upgrade": map[string]any{"pauseBeforeNextMachine": true}}, "Healthy"},
 		{"TalosCluster/plant", "spec.paused", false, "Healthy"},
 		{machine, "status", map[string]any{"phase": string(talos.MachineInstalling), "conditions": notReady}, "Progressing"},
 		{machine, "status", map[string]any{"phase": string(talos.MachineRunning), "conditions": notReady}, "Degraded"},
+		{machine, "status", map[string]any{"phase": string(talos.MachineConfiguring), "conditions": notReady}, "Progressing"},
+		{machine, "status", inStep(talos.StepRebooting, notReady), "Progressing"},
+		{machine, "status", inStep(talos.StepFailed, outdated(talos.ReasonWaitingForUpgrade)), "Degraded"},
+		{machine, "status.conditions", outdated(talos.ReasonRolledBack), "Degraded"},
+		{machine, "status.conditions", outdated(talos.ReasonChangeRefused), "Degraded"},
+		{machine, "status.conditions", outdated(talos.ReasonUpdating), "Progressing"},
+		{machine, "status.conditions", outdated(talos.ReasonRebootRequired), "Suspended"},
+		{machine, "status.conditions", outdated(talos.ReasonManifestsNotApplied), "Healthy"},
+		{machine, "status.conditions", readyBut(talos.ConditionTaintsApplied, "False", talos.ReasonRefused), "Degraded"},
 	} {
 		edited := commit{stored(t, admin, manifests.find(c.name))}.with(c.name, c.path, c.value)
 		assert.Regexp(t, "^"+c.want, health(edited[0]), "%s with %s %v", c.name, c.path, c.value)

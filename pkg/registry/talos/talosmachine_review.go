@@ -144,16 +144,10 @@ func (c *reviewCheck) warn(ctx context.Context) {
 	if renewal := machinereview.MissingRenewal(c.machine); renewal != "" && (grants || c.toApproval) {
 		warning.AddWarning(ctx, "", renewal)
 	}
-	// Only another write with a hash ends these two states, so this write's values do not matter.
-	isVoid := v1alpha1.HasLapsed(c.machine) || meta.IsStatusConditionTrue(c.machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
-	if !grants || isVoid {
+	if !grants || !deservesSummary(c.machine, c.stored) {
 		return
 	}
 	warning.AddWarning(ctx, "", machinereview.Summary(c.machine))
-	// An adopted machine keeps what it runs, so the problems of a first configuration do not apply.
-	if c.machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !v1alpha1.IsConfigured(c.machine) {
-		return
-	}
 	limited, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
 	review, err := c.render(limited)
@@ -163,6 +157,18 @@ func (c *reviewCheck) warn(ctx context.Context) {
 	}
 	for _, problem := range machinereview.Problems(review) {
 		warning.AddWarning(ctx, "", problem)
+	}
+}
+
+// deservesSummary reports whether a write that grants or widens an approval can lead to a configuration that its user must check.
+func deservesSummary(machine, stored *v1alpha1.TalosMachine) bool {
+	switch {
+	case v1alpha1.HasLapsed(machine) || meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance):
+		return false // Only another write, with a hash, ends these states.
+	case v1alpha1.IsConfigured(machine):
+		return changesApproval(stored, machine)
+	default:
+		return !machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) // An adopted machine keeps what it runs.
 	}
 }
 

@@ -191,9 +191,15 @@ func TestApprovalWithoutHashReturnsWarnings(t *testing.T) {
 			want: withProblems("this approves a worker at 192.0.2.2, and erases " + disk),
 		},
 		{name: "endpoint of a running machine", path: "talosmachines/endpoint", stored: running, write: move},
+		{name: "label of a running machine", path: main, stored: running, write: label},
 		{
-			name: "label of a running machine", path: main, stored: running, write: label,
-			want: withProblems("this approves a worker at 192.0.2.1, and erases no disk"),
+			name: "adoption", path: main, stored: unchanged,
+			write: func(m machine) { approve(m); m.Spec.Trust = &talos.MachineTrust{Mode: talos.TrustAdopt} },
+		},
+		{
+			name: "host name of a running machine", path: main, stored: running,
+			write: func(m machine) { m.Spec.Network = &talos.MachineNetwork{Hostname: "mixer-1"} },
+			want:  withProblems("this approves a worker at 192.0.2.1, and erases no disk"),
 		},
 		{
 			name: "changed disk", path: main, write: label,

@@ -34,11 +34,21 @@ func Summary(machine *v1alpha1.TalosMachine) string {
 	if erasesDisk(machine) {
 		disk = "the first disk that matches spec.install"
 		if approved := ptr.Deref(machine.Status.Approval, v1alpha1.MachineApproval{}).InstallDisk; approved != nil {
-			disk = installdisk.Describe(*approved)
+			disk = installdisk.Describe(withCurrentPath(*approved, machine))
 		}
 	}
 	endpoint := cmp.Or(machine.Spec.Endpoint, "an unknown address")
 	return oneLine(escape(fmt.Sprintf("this approves a %s at %s, and erases %s", machine.Spec.Role, endpoint, disk)))
+}
+
+// withCurrentPath returns a disk as the machine lists it now. Since the approval, its path may have passed to another disk.
+func withCurrentPath(disk v1alpha1.MachineDisk, machine *v1alpha1.TalosMachine) v1alpha1.MachineDisk {
+	for _, listed := range ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{}).Disks {
+		if installdisk.Same(disk, listed) {
+			return listed
+		}
+	}
+	return disk
 }
 
 // Problems returns the blockers and the warnings of a review.

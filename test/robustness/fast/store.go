@@ -88,11 +88,16 @@ func (s *store) Create(_ context.Context, key string, object, out runtime.Object
 	return nil
 }
 
-func (s *store) GuaranteedUpdate(_ context.Context, key string, out runtime.Object, _ bool, preconditions *storage.Preconditions,
+func (s *store) GuaranteedUpdate(_ context.Context, key string, out runtime.Object, mayCreate bool, preconditions *storage.Preconditions,
 	update storage.UpdateFunc, _ runtime.Object,
 ) error {
 	for {
+		event := watch.Modified
 		before, err := s.read(key, out)
+		if err != nil && mayCreate {
+			event = watch.Added
+			err = runtime.SetZeroValue(out)
+		}
 		if err != nil {
 			return err
 		}
@@ -107,7 +112,7 @@ func (s *store) GuaranteedUpdate(_ context.Context, key string, out runtime.Obje
 		if bytes.Equal(data, before.data) {
 			return nil
 		}
-		if stored, ok := s.commit(revision{event: watch.Modified, key: key, data: data}, before.number); ok {
+		if stored, ok := s.commit(revision{event: event, key: key, data: data}, before.number); ok {
 			s.decode(stored, out)
 			return nil
 		}

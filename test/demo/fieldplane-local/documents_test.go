@@ -27,8 +27,8 @@ func TestDocumentsWorkOnTheDemo(t *testing.T) {
 	require.NoError(t, err)
 	texts, err := docs.Read(root)
 	require.NoError(t, err)
-	// These pages approve the same machines, so TestFirstPagesWorkInTheirOrder follows them.
-	for _, page := range []string{readme, quickstart, kubectlPage} {
+	// These pages approve the same machines, so other tests follow them.
+	for _, page := range []string{readme, quickstart, kubectlPage, gitopsPage, machinesPage} {
 		delete(texts, page)
 	}
 	demo := newPlace(root)

@@ -17,9 +17,9 @@ import (
 )
 
 // The picture of the README is overfill.png, which this test writes into the directory that FIELDPLANE_SCREENSHOTS names.
-// After the overfill, the operator follows the advice of the page.
+// After the overfill, the operator follows the advice of the page. The machines stay pending, so the GitOps page needs no other demo.
 //
-// Req: E-13
+// Req: A-14, E-13, T-17
 func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
 	paths := copyCheckout(t)
 	browser.Run(t, "demo.mjs", startLocal(t, paths), map[string]func() error{
@@ -29,6 +29,7 @@ func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
 			return command.Run()
 		},
 	})
+	t.Run("gitops.md", func(t *testing.T) { manageMachinesFromGit(t, paths) })
 }
 
 // The other tests type without a pause. Without -short, this test has the slow reader, so that it needs no separate cluster.

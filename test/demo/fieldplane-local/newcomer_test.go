@@ -59,11 +59,8 @@ func TestFirstPagesWorkInTheirOrder(t *testing.T) {
 			kubectl fieldplane restart pressing -n site-a`)
 
 		// This page promises to work without the plugin.
-		plugin := filepath.Join(demo.bin, "kubectl-fieldplane")
-		hidden := filepath.Join(demo.bin, "hidden")
-		require.NoError(t, os.Rename(plugin, hidden))
+		hidePlugin(t, demo)
 		r.follow(examplesOf(t, repo, kubectlPage))
-		require.NoError(t, os.Rename(hidden, plugin))
 	}))
 
 	t.Run("reverse order after a restart", func(t *testing.T) {
@@ -83,6 +80,14 @@ func startNewPlant(t *testing.T, demo localPaths) reader {
 	machines := shell(t, demo, "kubectl get talosmachines -n site-a")
 	assert.Equal(t, 4, strings.Count(machines, " Pending "), machines)
 	return newReader(t, demo)
+}
+
+// hidePlugin removes the plugin from the PATH until the test ends.
+func hidePlugin(t *testing.T, demo localPaths) {
+	plugin := filepath.Join(demo.bin, "kubectl-fieldplane")
+	hidden := filepath.Join(demo.bin, "hidden")
+	require.NoError(t, os.Rename(plugin, hidden))
+	t.Cleanup(func() { assert.NoError(t, os.Rename(hidden, plugin)) })
 }
 
 // readmeParts returns the blocks of the tour, and the manifest and the commands of the oven.

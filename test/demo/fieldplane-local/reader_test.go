@@ -150,6 +150,13 @@ func (r reader) run(script string) (string, error) {
 	return string(output), err
 }
 
+func (r reader) mustRun(script string) string {
+	r.t.Helper()
+	output, err := r.run(script)
+	require.NoError(r.t, err, "%s\n%s", script, output)
+	return output
+}
+
 func (r reader) command(ctx context.Context, script string) *exec.Cmd {
 	command := exec.CommandContext(ctx, "bash", "-c", loadState+"\n"+script)
 	command.Dir = r.dir

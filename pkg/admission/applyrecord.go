@@ -1,9 +1,7 @@
 package admission
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -13,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
-	"k8s.io/apiserver/pkg/warning"
 )
 
 // Kubernetes tracks field ownership in metadata.managedFields, and in kubectl's last-applied-configuration annotation. An apply removes the
@@ -22,8 +19,8 @@ import (
 // A user could abuse that to remove a guarded field, which only users with the approve verb may change. For example, the user edits the
 // records so that spec.patches seems to come from an approver's manifest. The approver's next apply would then remove the patches.
 //
-// So the server undoes such changes of the records. It does not refuse the write, because ordinary tools change the records with each
-// manifest that they apply.
+// So the server undoes such changes of the records. It neither refuses the write nor warns, because ordinary tools change the records with
+// each manifest that they apply.
 
 const (
 	lastApplied = corev1.LastAppliedConfigAnnotation
@@ -38,10 +35,9 @@ func changesApplyRecords(stored, sent metav1.Object) bool {
 	return annotationChanged || entriesChanged
 }
 
-// keepApplyRecords undoes a user's changes to the records of guarded fields, and warns that such changes need the approve verb. The guarded
-// fields are the finalizers, the owners, and all direct members of the spec that are not in open. open lists the fields that the user may
-// change, such as "spec.role".
-func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []string) {
+// keepApplyRecords undoes a user's changes to the records of guarded fields. The guarded fields are the finalizers, the owners, and all
+// direct members of the spec that are not in open. open lists the fields that the user may change, such as "spec.role".
+func keepApplyRecords(stored, sent metav1.Object, open []string) {
 	annotation, annotationChanged := restoredAnnotation(stored, sent, open)
 	if annotationChanged {
 		annotations := map[string]string{}
@@ -52,9 +48,6 @@ func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []st
 	entries, entriesChanged := restoredManagedFields(stored, sent, open)
 	if entriesChanged {
 		sent.SetManagedFields(entries)
-	}
-	if annotationChanged || entriesChanged {
-		warning.AddWarning(ctx, "", fmt.Sprintf("guarded fields keep their field managers: a change needs the verb %q", approveVerb))
 	}
 }
 

@@ -73,7 +73,7 @@ func TestOnlyRecordsOfOpenFieldsChange(t *testing.T) {
 		open := [][]string{nil, {"spec.role"}}[random.IntN(2)]
 		original := stored.DeepCopy()
 		result := sent.DeepCopy()
-		keepApplyRecords(t.Context(), stored, result, open)
+		keepApplyRecords(stored, result, open)
 		require.Equal(t, original, stored)
 
 		differs := false
@@ -101,7 +101,7 @@ func TestUnreadableAnnotationIsReplacedByStoredOne(t *testing.T) {
 	stored := &metav1.ObjectMeta{Annotations: map[string]string{lastApplied: `{"kind":"Unit","spec":{"metrics":true}}`}}
 	for _, text := range []string{"", "null", "[]", "{", `{"spec":{"metrics":true}} x`} {
 		sent := &metav1.ObjectMeta{Annotations: map[string]string{lastApplied: text}}
-		keepApplyRecords(t.Context(), stored, sent, nil)
+		keepApplyRecords(stored, sent, nil)
 		assert.Equal(t, stored.Annotations, sent.Annotations, text)
 	}
 }
@@ -113,6 +113,6 @@ func TestManagerOfTheAnnotationIsKept(t *testing.T) {
 	}
 	stored := withFields(`{"f:spec":{"f:paused":{}}}`)
 	sent := withFields(`{"f:metadata":{"f:annotations":{"f:` + lastApplied + `":{}}},"f:spec":{"f:paused":{}}}`)
-	keepApplyRecords(t.Context(), stored, sent, nil)
+	keepApplyRecords(stored, sent, nil)
 	assert.Equal(t, stored, sent)
 }

@@ -43,7 +43,7 @@ func (p *MachineApproval) Admit(ctx context.Context, a admission.Attributes, _ a
 	if err != nil {
 		return err
 	}
-	keepApplyRecords(ctx, stored, sent, open)
+	keepApplyRecords(stored, sent, open)
 	return nil
 }
 

@@ -234,9 +234,7 @@ func (c *checker) checkWarnings(w Write) {
 	before := w.Before.Spec
 	after := w.After.Spec
 	if w.Subresource == "" && w.Before.UID != "" && before == after {
-		// An editor's apply also tries to become the manager of guarded fields, and has a warning for that.
-		warns := slices.ContainsFunc(w.Warnings, func(text string) bool { return w.Approver || !strings.Contains(text, "field managers") })
-		c.require(!warns, "Quiet", "a write that changes nothing has warnings")
+		c.require(len(w.Warnings) == 0, "Quiet", "a write that changes nothing has warnings")
 	}
 	if !after.Approved || w.Hash != "" {
 		return

@@ -45,7 +45,8 @@ data:
     elseif operation.step and operation.step ~= "Waiting" and not operation.blockers then
       return health("Progressing", operation.message)
     elseif ready.status ~= "True" then
-      local installing = status.phase == "Configuring" or status.phase == "Installing"
+      local awaitsCluster = {AwaitingBootstrap = true, ChangeUnverified = true, MachineBusy = true}
+      local installing = status.phase == "Configuring" or status.phase == "Installing" or awaitsCluster[ready.reason]
       local working = installing or (obj.kind == "DeviceScan" and status.phase == "Running") or ready.reason == "ModuleNotMeasured"
       return health(working and "Progressing" or "Degraded", ready.message)
     elseif halted then

@@ -9207,7 +9207,7 @@ func schema_fieldplane_apis_talos_v1alpha1_IdentityCollision(ref common.Referenc
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IdentityCollision: a machine in this namespace has the same UUID. IdentityClaimed: a machine of another cluster has the same UUID. SharesHardware: another machine has the same serial number or MAC address.\n\nPossible enum values:\n - `\"IdentityClaimed\"` : a machine of another cluster has the same UUID.\n - `\"IdentityCollision\"` : a machine in the same namespace has the same UUID.\n - `\"SharesHardware\"` : another machine has the same serial number or MAC address.",
+							Description: "IdentityCollision: a machine of this cluster has the same UUID, but other hardware, or it runs elsewhere. IdentityClaimed: a machine of another cluster has the same UUID. SharesHardware: another machine has the same serial number or MAC address.\n\nPossible enum values:\n - `\"IdentityClaimed\"` : a machine of another cluster has the same UUID.\n - `\"IdentityCollision\"` : a machine of this cluster has the same UUID, but other hardware, or it runs elsewhere.\n - `\"SharesHardware\"` : another machine has the same serial number or MAC address.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"IdentityClaimed", "IdentityCollision", "SharesHardware"},
@@ -10283,7 +10283,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 					},
 					"renewal": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if it needs none.",
+							Description: "Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if it needs none, or only has the condition ApprovalLapsed.",
 							Ref:         ref(talosv1alpha1.ReviewWarning{}.OpenAPIModelName()),
 						},
 					},
@@ -11738,7 +11738,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"previousApproval": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The last approval, while the machine is not approved. The next approval keeps its install disk and boot medium, unless it has the hash of a review.",
+							Description: "The approval before the last withdrawal, or before the last choice of another disk. An approval that returns to its spec.install keeps its disk, unless it has the hash of a review.",
 							Ref:         ref(talosv1alpha1.MachineApproval{}.OpenAPIModelName()),
 						},
 					},

@@ -46,7 +46,7 @@ type MachineWarnings struct {
 	authorizer authorizer.UnconditionalAuthorizer
 	client     versioned.Interface
 	planner    UpgradePlanner
-	// planned has the contexts of the running requests that have got the warnings of an upgrade.
+	// planned has the contexts of the running requests whose upgrade is already planned.
 	planned sync.Map
 }
 
@@ -115,7 +115,7 @@ func (w *MachineWarnings) upgradeWarnings(ctx context.Context, a admission.Attri
 	if versions == (talos.UpgradePlanSpec{}) {
 		return nil
 	}
-	// The library repeats admission if the status has changed meanwhile. That can happen more often than a plan can be made.
+	// The library repeats admission after each status change. Plan only once, or frequent changes would block the write.
 	if _, repeated := w.planned.LoadOrStore(ctx, true); repeated {
 		return nil
 	}

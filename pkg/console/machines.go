@@ -125,7 +125,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 	case machinestate.NeedsApproval:
 		row.WaitsFor = WaitsForApproval
 		row.Shared = prose.Sentence(frontend.SharedWith(machine))
-		row.Renewal = frontend.BackInMaintenance(machine) || talos.HasLapsed(machine)
+		row.Renewal = talos.IsWiped(machine) || talos.HasLapsed(machine)
 		row.MayAct = s.permissions.allow(permissionApprove, machine.Name)
 		for _, disk := range frontend.HardwareOf(machine).Disks {
 			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk)})

@@ -62,7 +62,7 @@ func (a Approver) Review(
 	if err != nil {
 		return nil, err
 	}
-	if renew && review.Renewal == nil {
+	if renew && review.Renewal == nil && !talos.HasLapsed(shown) {
 		return nil, NewError("the approval needs no renewal", "Remove --renew.")
 	}
 	wanted.Status.Review = &talos.MachineReview{Hash: review.Hash}

@@ -13,11 +13,6 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// BackInMaintenance reports whether a machine has lost its configuration.
-func BackInMaintenance(machine *talos.TalosMachine) bool {
-	return TrueCondition(machine, talos.ConditionBackInMaintenance) != nil
-}
-
 // SharedWith returns the warning that another machine has the same hardware, or "".
 func SharedWith(machine *talos.TalosMachine) string {
 	if found := TrueCondition(machine, talos.ConditionSharesHardware); found != nil {

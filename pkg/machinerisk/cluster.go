@@ -1,4 +1,4 @@
-// Package machinerisk words the warnings about writes to TalosClusters and TalosMachines. The server returns them as Warning headers. The
+// Package machinerisk has the warnings about writes to TalosClusters and TalosMachines. The server returns them as Warning headers. The
 // plugin prints some of them earlier, before its question.
 package machinerisk
 

@@ -31,9 +31,9 @@ func NextStep(machine *talos.TalosMachine, reason string) string {
 	switch {
 	case installing || PlannedOutage(machine):
 		return ""
-	case isWiped(machine) && reason == talos.ReasonInstallationFailed:
+	case talos.IsWiped(machine) && reason == talos.ReasonInstallationFailed:
 		return "Read its console, and correct the cause. " + talos.HowToRenew
-	case isWiped(machine) && isContactProblem(reason):
+	case talos.IsWiped(machine) && isContactProblem(reason):
 		return "It was last seen in maintenance mode. " + talos.HowToRenew
 	case hasMoved(machine) && (isContactProblem(reason) || reason == talos.ReasonNotInMaintenance):
 		return toFollowMove(machine)
@@ -50,7 +50,7 @@ func NextStep(machine *talos.TalosMachine, reason string) string {
 func nextSteps() map[string]string {
 	const (
 		toSetEndpoint = "Set spec.endpoint to the machine's address"
-		toCheckDisk   = "Select the approved disk in spec.install, or check that the new one may be erased. "
+		toCheckDisk   = "Select the approved disk in spec.install, also in Git. To erase the new disk, the machine needs a new approval. "
 		toReach       = "Check the machine's power, network and console, and spec.endpoint"
 	)
 	return map[string]string{

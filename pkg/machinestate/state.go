@@ -82,7 +82,7 @@ func PlannedOutage(machine *talos.TalosMachine) bool {
 func phaseOf(machine *talos.TalosMachine) talos.MachinePhase {
 	switch {
 	// Discovery sets the condition before the cluster's controller sets the phase.
-	case isWiped(machine):
+	case talos.IsWiped(machine):
 		return talos.MachineFailed
 	case talos.IsApproved(machine) || talos.IsConfigured(machine):
 		return machine.Status.Phase
@@ -104,7 +104,7 @@ func ofUnapproved(machine *talos.TalosMachine) State {
 		return state
 	case talos.HasLapsed(machine):
 		return ofType(condition(machine, talos.ConditionApprovalLapsed), NeedsApproval)
-	case isWiped(machine):
+	case talos.IsWiped(machine):
 		return ofWiped(machine)
 	case talos.IsConfigured(machine):
 		return State{Reason: ReasonNotApproved, Message: "it keeps its configuration, and gets no changes. To manage it again, approve it"}
@@ -127,7 +127,7 @@ func ofApproved(machine *talos.TalosMachine) State {
 	ready := condition(machine, talos.ConditionReady)
 	blocker := machine.BlockerForApprover()
 	switch {
-	case isWiped(machine):
+	case talos.IsWiped(machine):
 		return ofWiped(machine)
 	case machine.Status.Phase == talos.MachineRunning && isContactProblem(ready.Reason):
 		state := ofReason(ready, NeedsRepair)
@@ -204,7 +204,7 @@ func operationComesFirst(machine *talos.TalosMachine, other State) bool {
 	case operation.Removes():
 		return true
 	// A wiped machine needs a new approval, which also ends its operation.
-	case isWiped(machine):
+	case talos.IsWiped(machine):
 		return false
 	case operation.In(talos.StepFailed) || PlannedOutage(machine):
 		return true
@@ -277,10 +277,6 @@ func isExpectedAtStart(readyReason string) bool {
 		return true
 	}
 	return false
-}
-
-func isWiped(machine *talos.TalosMachine) bool {
-	return isTrue(machine, talos.ConditionBackInMaintenance)
 }
 
 func sharesHardware(machine *talos.TalosMachine) bool {

@@ -40,7 +40,7 @@ func (m *TalosMachine) BlockerForApprover() *Blocker {
 // AwaitsApproval reports whether the machine needs an approver, for its first approval or for another one.
 func (m *TalosMachine) AwaitsApproval() bool {
 	switch approved := IsApproved(m); {
-	case meta.IsStatusConditionTrue(m.Status.Conditions, ConditionBackInMaintenance):
+	case IsWiped(m):
 		// The machine was wiped, so an earlier approval no longer counts. It needs a new one, unless it is rejected.
 		return approved || m.Spec.Rejected == nil
 	case approved:
@@ -70,7 +70,12 @@ func IsConfigured(machine *TalosMachine) bool {
 	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
 }
 
+// IsWiped reports whether a configured machine is back in maintenance mode.
+func IsWiped(machine *TalosMachine) bool {
+	return meta.IsStatusConditionTrue(machine.Status.Conditions, ConditionBackInMaintenance)
+}
+
 // KeepsConfiguration reports whether a machine has accepted a configuration, and has not been wiped since.
 func KeepsConfiguration(machine *TalosMachine) bool {
-	return IsConfigured(machine) && !meta.IsStatusConditionTrue(machine.Status.Conditions, ConditionBackInMaintenance)
+	return IsConfigured(machine) && !IsWiped(machine)
 }

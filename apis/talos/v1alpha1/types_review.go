@@ -57,7 +57,7 @@ type MachineReview struct {
 	// +listType=atomic
 	Blockers []ReviewWarning `json:"blockers,omitempty" protobuf:"bytes,12,rep,name=blockers"`
 	// Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if
-	// it needs none.
+	// it needs none, or only has the condition ApprovalLapsed.
 	// +optional
 	// +k8s:optional
 	Renewal *ReviewWarning `json:"renewal,omitempty" protobuf:"bytes,13,opt,name=renewal"`

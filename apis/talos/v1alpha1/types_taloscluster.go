@@ -321,7 +321,7 @@ type IdentityCollision struct {
 	// +optional
 	// +k8s:optional
 	SeenAt *metav1.Time `json:"seenAt,omitempty" protobuf:"bytes,5,opt,name=seenAt"`
-	// IdentityCollision: a machine in this namespace has the same UUID.
+	// IdentityCollision: a machine of this cluster has the same UUID, but other hardware, or it runs elsewhere.
 	// IdentityClaimed: a machine of another cluster has the same UUID.
 	// SharesHardware: another machine has the same serial number or MAC address.
 	// +optional
@@ -335,7 +335,7 @@ type IdentityCollision struct {
 type IdentityFinding string
 
 const (
-	// FindingIdentityCollision: a machine in the same namespace has the same UUID.
+	// FindingIdentityCollision: a machine of this cluster has the same UUID, but other hardware, or it runs elsewhere.
 	FindingIdentityCollision IdentityFinding = "IdentityCollision"
 	// FindingIdentityClaimed: a machine of another cluster has the same UUID.
 	FindingIdentityClaimed IdentityFinding = "IdentityClaimed"

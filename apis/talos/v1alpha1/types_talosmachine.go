@@ -438,8 +438,8 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Approval *MachineApproval `json:"approval,omitempty" protobuf:"bytes,5,opt,name=approval"`
-	// The last approval, while the machine is not approved. The next approval keeps its install disk and boot medium, unless it has the
-	// hash of a review.
+	// The approval before the last withdrawal, or before the last choice of another disk. An approval that returns to its spec.install
+	// keeps its disk, unless it has the hash of a review.
 	// +optional
 	// +k8s:optional
 	PreviousApproval *MachineApproval `json:"previousApproval,omitempty" protobuf:"bytes,29,opt,name=previousApproval"`

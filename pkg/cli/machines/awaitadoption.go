@@ -60,7 +60,7 @@ func adoptionBlocker(machine *v1alpha1.TalosMachine, readErr error) (blocker str
 	drifted := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionDrifted)
 	switch {
 	case v1alpha1.FindBlocker(machine.Status.Blockers, v1alpha1.ReasonFingerprintMismatch) != nil,
-		frontend.BackInMaintenance(machine):
+		v1alpha1.IsWiped(machine):
 		return "it is in maintenance mode", true
 	case isConfigured == nil:
 		return "the server has not contacted it yet", false

@@ -77,7 +77,7 @@ func (d *discoverCommand) discoveredMachines(machines []v1alpha1.TalosMachine, k
 	var fresh, old []discoveredMachine
 	for i := range machines {
 		machine := &machines[i]
-		inMaintenance := !v1alpha1.IsConfigured(machine) || frontend.BackInMaintenance(machine)
+		inMaintenance := !v1alpha1.IsConfigured(machine) || v1alpha1.IsWiped(machine)
 		switch {
 		case machine.Spec.ClusterRef.Name != d.cluster:
 			// Skip the machines of other clusters.

@@ -63,7 +63,7 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 }
 
 func canReboot(machine *v1alpha1.TalosMachine) bool {
-	runs := machine.Status.Phase == v1alpha1.MachineRunning && !frontend.BackInMaintenance(machine)
+	runs := machine.Status.Phase == v1alpha1.MachineRunning && !v1alpha1.IsWiped(machine)
 	return v1alpha1.IsApproved(machine) && runs
 }
 

@@ -62,7 +62,7 @@ func (e *evaluation) addMachine(machine *talos.TalosMachine) {
 		details:     state.Reason + ": " + state.Message,
 		since:       timeOf(state.Since),
 	}
-	// A new machine that waits for its approver is no matter for operators.
+	// Operators cannot help a new machine that waits for an approver.
 	onlyForApprover := state.Need == machinestate.NeedsApproval && !talos.IsConfigured(machine)
 	switch {
 	case state.LostContact:

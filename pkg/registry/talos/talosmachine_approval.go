@@ -3,6 +3,7 @@ package talos
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -30,22 +31,18 @@ func installationConditions() []string {
 // becomes the approver. Admission checks whether the user may approve.
 func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stored *v1alpha1.TalosMachine) {
 	status := &machine.Status
-	last := cmp.Or(status.Approval, status.PreviousApproval)
 	reviewed := isReviewed(ctx, machine, stored)
 	if reviewed {
-		beginInstallation(status)
+		beginInstallation(machine)
 	}
 	renews := reviewed && !v1alpha1.KeepsConfiguration(stored)
 	switch {
 	case !v1alpha1.IsApproved(machine):
+		status.PreviousApproval = cmp.Or(status.Approval, status.PreviousApproval)
 		status.Approval = nil
-		status.PreviousApproval = last
 	case !v1alpha1.IsApproved(stored) || changesApproval(stored, machine) || renews:
 		status.Approval = approvalOf(ctx, clock, machine)
-		status.PreviousApproval = nil
-		if last != nil {
-			keepUnchosen(status.Approval, last.DeepCopy(), stored.Spec.Install, reviewed)
-		}
+		keepUnchosen(status, stored.DeepCopy(), reviewed)
 	}
 	if v1alpha1.SpecApproves(stored) && !v1alpha1.SpecApproves(machine) {
 		recordWithdrawal(machine)
@@ -56,25 +53,38 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	}
 }
 
-// keepUnchosen puts the facts of the last approval into a new one, unless the approver has chosen others. The new one has the disk and the
-// boot medium that the machine reports now, and the machine may have restarted with others. storedInstall is spec.install before the write.
-func keepUnchosen(approval, last *v1alpha1.MachineApproval, storedInstall *v1alpha1.MachineInstall, reviewed bool) {
+// keepUnchosen puts the facts of earlier approvals into status.approval, unless the approver has chosen others. That new approval has the
+// disk and the boot medium that the machine reports now, but the machine may have restarted with others.
+func keepUnchosen(status *v1alpha1.TalosMachineStatus, stored *v1alpha1.TalosMachine, reviewed bool) {
+	approval := status.Approval
+	previous := stored.Status.PreviousApproval
+	last := cmp.Or(stored.Status.Approval, previous)
+	if last == nil {
+		return // The first approval accepts what the machine reports.
+	}
 	if !reviewed {
 		approval.BootMedium = last.BootMedium
 	}
-	// Editors can change spec.install while the approval is withdrawn. Neither such a change nor its reversal is the approver's choice.
-	choosesDisk := !v1alpha1.SameDiskChoice(approval.Install, storedInstall) && !v1alpha1.SameDiskChoice(approval.Install, last.Install)
-	hasSeenDisk := reviewed && approval.InstallDisk != nil
-	if !choosesDisk && !hasSeenDisk {
+	sameChoice := v1alpha1.SameDiskChoice(approval.Install, last.Install)
+	switch {
+	case reviewed && approval.InstallDisk != nil: // The approver has seen the disk.
+	// If the choice differs only from the last approval, an editor has changed it while the approval was withdrawn.
+	case sameChoice || v1alpha1.SameDiskChoice(approval.Install, stored.Spec.Install):
 		approval.InstallDisk = last.InstallDisk
+	// A manifest reverts a choice that an approver has corrected by hand.
+	case previous != nil && v1alpha1.SameDiskChoice(approval.Install, previous.Install):
+		approval.InstallDisk = previous.InstallDisk
+	}
+	if !sameChoice {
+		status.PreviousApproval = last
 	}
 }
 
 // beginInstallation removes the conditions that keep an approved machine from being installed again.
-func beginInstallation(status *v1alpha1.TalosMachineStatus) {
-	meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionApprovalLapsed)
-	if meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionBackInMaintenance) {
-		resetConfiguration(status)
+func beginInstallation(machine *v1alpha1.TalosMachine) {
+	meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed)
+	if v1alpha1.IsWiped(machine) {
+		resetConfiguration(&machine.Status)
 	}
 }
 
@@ -85,6 +95,13 @@ func recordWithdrawal(machine *v1alpha1.TalosMachine) {
 	// that has begun stays, and the controller ends it.
 	if operation := machine.Status.Operation; operation != nil && operation.Step == v1alpha1.StepWaiting {
 		machine.Status.Operation = nil
+	}
+	// The server withdraws a lapsed approval, and so becomes the field manager of spec.approved. Remove that record. Otherwise the next
+	// server-side apply of the machine's manifest would fail with a conflict.
+	if v1alpha1.HasLapsed(machine) {
+		machine.ManagedFields = slices.DeleteFunc(machine.ManagedFields, func(entry metav1.ManagedFieldsEntry) bool {
+			return entry.Subresource == "approval"
+		})
 	}
 }
 

@@ -128,6 +128,14 @@ func TestApprovalKeepsWhatItsApproverDidNotChoose(t *testing.T) {
 			disk: &approvedDisk, medium: approvedMedium,
 		},
 		{name: "another path", writes: []write{install("/dev/sdb")}, disk: &spare, medium: approvedMedium},
+		{
+			name: "manifest reverts the approver's disk", writes: []write{install("/dev/sdb"), fingerprint, install("/dev/sda")},
+			disk: &approvedDisk, medium: approvedMedium,
+		},
+		{
+			name:   "manifest reverts the reviewed disk",
+			writes: []write{{edit: install("/dev/sdb").edit, reviewed: true}, install("/dev/sda")}, disk: &approvedDisk, medium: booted,
+		},
 		{name: "another path after a withdrawal", writes: []write{withdraw, approveWith("/dev/sdb")}, disk: &spare, medium: approvedMedium},
 		{name: "another path without a disk", writes: []write{install("/dev/sdz")}, medium: approvedMedium},
 		{name: "review", writes: []write{review}, disk: &data, medium: booted},
@@ -162,7 +170,6 @@ func TestApprovalKeepsWhatItsApproverDidNotChoose(t *testing.T) {
 				assert.Equal(t, "ada", approval.User, "/%s", path)
 				assert.Equal(t, tc.disk, approval.InstallDisk, "/%s", path)
 				assert.Equal(t, tc.medium, approval.BootMedium, "/%s", path)
-				assert.Nil(t, machine.Status.PreviousApproval, "/%s", path)
 			}
 		})
 	}
@@ -305,5 +312,20 @@ func TestOnlyApprovalWithHashEndsLapse(t *testing.T) {
 				assert.Equal(t, renewed, machine.Status.Approval != nil, "/%s", path)
 			}
 		})
+	}
+}
+
+// Req: T-20
+func TestWithdrawnLapseLeavesNoFieldManager(t *testing.T) {
+	manifest := metav1.ManagedFieldsEntry{Manager: "kubectl"}
+	withdrawal := metav1.ManagedFieldsEntry{Manager: "server", Subresource: "approval"}
+	for lapsed, want := range map[metav1.ConditionStatus][]metav1.ManagedFieldsEntry{"True": {manifest}, "False": {manifest, withdrawal}} {
+		stored := approvedBy("bo")
+		stored.Status.Conditions = []metav1.Condition{{Type: talos.ConditionApprovalLapsed, Status: lapsed}}
+		machine := stored.DeepCopy()
+		machine.Spec.Approved = new(false)
+		machine.ManagedFields = []metav1.ManagedFieldsEntry{manifest, withdrawal}
+		newApproval(scheme(), noon).PrepareForUpdate(as("server", "update", "approval"), machine, stored)
+		assert.Equal(t, want, machine.ManagedFields, "lapsed: %s", lapsed)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
@@ -155,15 +154,13 @@ func (c *reviewCheck) warn(ctx context.Context) {
 		warning.AddWarning(ctx, "", "the approval was not checked for problems: "+err.Error())
 		return
 	}
-	for _, problem := range machinereview.Problems(review) {
-		warning.AddWarning(ctx, "", problem)
-	}
+	warn(ctx, machinereview.Problems(review))
 }
 
 // deservesSummary reports whether a write that grants or widens an approval can lead to a configuration that its user must check.
 func deservesSummary(machine, stored *v1alpha1.TalosMachine) bool {
 	switch {
-	case v1alpha1.HasLapsed(machine) || meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance):
+	case v1alpha1.HasLapsed(machine) || v1alpha1.IsWiped(machine):
 		return false // Only another write, with a hash, ends these states.
 	case v1alpha1.IsConfigured(machine):
 		return changesApproval(stored, machine)

@@ -46,7 +46,7 @@ func AsRead(read maintenance.Hardware) v1alpha1.MachineIdentity {
 	}
 }
 
-// Board returns what selects the hint for a weak identity.
+// Board returns the SMBIOS values that select the hint for a weak identity.
 func Board(read maintenance.Hardware) identity.Board {
 	return identity.Board{Manufacturer: read.Manufacturer, Product: read.Product, UUID: read.UUID}
 }

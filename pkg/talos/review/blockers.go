@@ -58,7 +58,7 @@ func checkInstaller(review *v1alpha1.MachineReview, in render.Input) {
 
 // RenewalOf returns why an approver must explicitly renew the approval of a stored machine, or nil. machine has the requested values.
 func RenewalOf(stored, machine *v1alpha1.TalosMachine) *v1alpha1.ReviewWarning {
-	if meta.IsStatusConditionTrue(stored.Status.Conditions, v1alpha1.ConditionBackInMaintenance) {
+	if v1alpha1.IsWiped(stored) {
 		return new(warning(v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"))
 	}
 	if v1alpha1.KeepsConfiguration(stored) {

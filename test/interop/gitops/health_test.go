@@ -101,6 +101,11 @@ func TestArgoCDShowsTheHealthOfThePlant(t *testing.T) {
 		{"TalosCluster/plant", "spec", map[string]any{"upgrade": map[string]any{"pauseBeforeNextMachine": true}}, "Healthy"},
 		{"TalosCluster/plant", "spec.paused", false, "Healthy"},
 		{machine, "status", map[string]any{"phase": string(talos.MachineInstalling), "conditions": notReady}, "Progressing"},
+		{
+			machine, "status",
+			map[string]any{"phase": "Running", "conditions": condition(talos.ConditionReady, "False", talos.ReasonAwaitingBootstrap)},
+			"Progressing",
+		},
 		{machine, "status", map[string]any{"phase": string(talos.MachineRunning), "conditions": notReady}, "Degraded"},
 		{machine, "status", map[string]any{"phase": string(talos.MachineConfiguring), "conditions": notReady}, "Progressing"},
 		{machine, "status", inStep(talos.StepRebooting, notReady), "Progressing"},

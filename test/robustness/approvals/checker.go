@@ -30,6 +30,8 @@ type consent struct {
 	disks      []string
 	firstMatch bool
 	medium     Medium
+	// earlier has the disks of the choices before the last one. A write that returns to such a choice may keep its disk.
+	earlier map[Choice][]string
 }
 
 // review is a dry run, with the state of the machine at that time.
@@ -147,10 +149,15 @@ func (c *checker) write(w Write) {
 // approve follows the three cases in which a write accepts a disk or a boot medium.
 func (c *checker) approve(w Write) {
 	choice := w.After.Choice
+	if c.consent.given && choice != c.consent.choice {
+		c.consent.earlier[c.consent.choice] = c.consent.disks
+	}
 	if !c.consent.given || choice != w.Before.Choice && choice != c.consent.choice {
 		c.choose(choice.only(w.After.Listed))
+		c.consent.disks = append(c.consent.disks, c.consent.earlier[choice]...)
 	}
 	if !c.consent.given {
+		c.consent.earlier = map[Choice][]string{}
 		c.consent.medium = w.After.Listed.Medium
 	}
 	if seen, ok := c.verify(w); ok {

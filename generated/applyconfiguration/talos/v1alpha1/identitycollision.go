@@ -22,7 +22,7 @@ type IdentityCollisionApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// When the server first saw the conflict.
 	SeenAt *v1.Time `json:"seenAt,omitempty"`
-	// IdentityCollision: a machine in this namespace has the same UUID.
+	// IdentityCollision: a machine of this cluster has the same UUID, but other hardware, or it runs elsewhere.
 	// IdentityClaimed: a machine of another cluster has the same UUID.
 	// SharesHardware: another machine has the same serial number or MAC address.
 	Reason *talosv1alpha1.IdentityFinding `json:"reason,omitempty"`

@@ -35,7 +35,7 @@ type MachineReviewApplyConfiguration struct {
 	// send such an approval.
 	Blockers []ReviewWarningApplyConfiguration `json:"blockers,omitempty"`
 	// Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if
-	// it needs none.
+	// it needs none, or only has the condition ApprovalLapsed.
 	Renewal *ReviewWarningApplyConfiguration `json:"renewal,omitempty"`
 	// Talos image that the machine runs in maintenance mode. The default installer is derived from it. Absent if the machine has not
 	// reported it.

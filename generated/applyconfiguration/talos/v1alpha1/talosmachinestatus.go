@@ -27,8 +27,8 @@ type TalosMachineStatusApplyConfiguration struct {
 	// Who approved the machine, when, and for which identity and fingerprint. The server
 	// writes it at the approval.
 	Approval *MachineApprovalApplyConfiguration `json:"approval,omitempty"`
-	// The last approval, while the machine is not approved. The next approval keeps its install disk and boot medium, unless it has the
-	// hash of a review.
+	// The approval before the last withdrawal, or before the last choice of another disk. An approval that returns to its spec.install
+	// keeps its disk, unless it has the hash of a review.
 	PreviousApproval *MachineApprovalApplyConfiguration `json:"previousApproval,omitempty"`
 	// The configuration transfer. It is recorded before it begins.
 	Configuration *MachineConfigurationApplyConfiguration `json:"configuration,omitempty"`

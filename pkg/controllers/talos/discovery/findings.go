@@ -125,8 +125,8 @@ func howToDelete(machine *v1alpha1.TalosMachine) string {
 		return deletion
 	// A withdrawal would leave its Node and its etcd member behind.
 	case v1alpha1.IsConfigured(machine):
-		return "remove it from its cluster with machine replace or the replace subresource " +
-			"(if the whole cluster is lost, set its spec.approved to false), and " + deletion
+		return "remove it from its cluster with machine replace or the replace subresource, and " + deletion +
+			". If the whole cluster is lost, set its spec.approved to false instead of the removal"
 	default:
 		return "set its spec.approved to false, and " + deletion
 	}

@@ -10,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/machinestate"
@@ -95,7 +94,7 @@ func (s *sweep) withObservation(machine *v1alpha1.TalosMachine, r response) *v1a
 	status.Hardware = inventory.Describe(r.hardware)
 	// Set the condition SharesHardware, which shows that another machine has reported some of the same hardware.
 	s.setSharing(out, s.sharing(machine))
-	if status.Phase == "" && !ptr.Deref(machine.Spec.Approved, false) {
+	if status.Phase == "" && !v1alpha1.SpecApproves(machine) {
 		status.Phase = v1alpha1.MachinePending
 	}
 	// Every response comes from maintenance mode. That is normal for an unconfigured machine. But a machine that is in that mode long

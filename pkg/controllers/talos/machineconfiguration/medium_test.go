@@ -126,7 +126,7 @@ func TestRestoredMachineMayOutgrowItsInstaller(t *testing.T) {
 }
 
 // Req: T-20. Discovery does not report the hardware of a machine outside its ranges.
-func TestOnlyApprovedMachineReportsItsHardware(t *testing.T) {
+func TestBlockedMachineShowsItsOwnHardware(t *testing.T) {
 	data := bundleYAML(t)
 	for reason, edit := range map[string]func(*maintenance.Hardware){
 		v1alpha1.ReasonApplied:             func(*maintenance.Hardware) {},
@@ -140,7 +140,7 @@ func TestOnlyApprovedMachineReportsItsHardware(t *testing.T) {
 			w.settle()
 			w.expect(reason)
 			want := inventory.Describe(n.hardware)
-			if reason == v1alpha1.ReasonIdentityMismatch {
+			if reason != v1alpha1.ReasonInstallDiskNotFound {
 				want = nil
 			}
 			assert.Equal(t, want, w.machine().Status.Hardware, reason)

@@ -55,6 +55,10 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, before *v1alpha1
 	// Wrap the new status in a machine, because IsConfigured must see this result.
 	if v1alpha1.IsConfigured(&v1alpha1.TalosMachine{Status: *status}) {
 		status.ConfigHash = status.Configuration.Hash
+		// Only discovery updates the hardware from now on. If it does not know the machine, a later review would show outdated values.
+		if status.ObservedEndpoint == "" {
+			status.Hardware = nil
+		}
 	}
 	setCondition := func(conditionType string, value metav1.ConditionStatus, reason, message string) {
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{

@@ -207,7 +207,7 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 // machineInputs returns the fields of a machine whose change causes a reconcile.
 func machineInputs(m *v1alpha1.TalosMachine) []any {
 	inputs := []any{m.DeletionTimestamp, m.Status.Phase, m.Status.Approval, m.Status.Configuration}
-	inputs = append(inputs, machines.Approved(m), isBackInMaintenance(m))
+	inputs = append(inputs, machines.Approved(m), v1alpha1.IsWiped(m))
 	if configured := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionConfigured); configured != nil {
 		inputs = append(inputs, configured.Reason, configured.ObservedGeneration)
 	}

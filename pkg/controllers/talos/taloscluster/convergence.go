@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
-// This file decides whether the approved machines of a cluster have what the specs declare (requirement T-21). It reads only the statuses
-// that the plan has set. The health of a machine that has run does not count: its own condition Ready shows that.
+// This file decides whether the approved machines of a cluster have what the specs declare. It reads only the statuses that the plan
+// has set. The health of a machine that has run does not count: its own condition Ready shows that.
 
 // convergence is how far a cluster or a machine is from its specs. The greatest value of all parts applies to the cluster.
 type convergence int
@@ -115,7 +115,7 @@ func worst(findings ...finding) finding {
 	return slices.MaxFunc(findings, func(a, b finding) int { return cmp.Compare(a.state, b.state) })
 }
 
-// clusterFinding returns what most keeps a cluster from its specs. conditions are the latest ones, which other controllers also write.
+// clusterFinding returns the worst finding of a cluster. conditions are the latest ones, which other controllers also write.
 func (s *observedState) clusterFinding(conditions []metav1.Condition) finding {
 	if found := s.bundleProblem; found != nil {
 		return finding{stalled, found.Reason, found.Message}
@@ -124,14 +124,14 @@ func (s *observedState) clusterFinding(conditions []metav1.Condition) finding {
 	if upgrades := s.cluster.Status.Upgrade; upgrades != nil {
 		findings = append(findings, s.upgradeFinding("Talos", upgrades.Talos), s.upgradeFinding("Kubernetes", upgrades.Kubernetes))
 	}
-	approved := s.where(isApproved)
+	declared := s.where(func(m *member) bool { return v1alpha1.SpecApproves(m.TalosMachine) })
 	// Begin with the machine that the server works on, so that the message does not name one that only waits for it.
-	for _, m := range slices.Concat(s.where(isUnderway), approved) {
+	for _, m := range slices.Concat(s.where(isUnderway), declared) {
 		found := s.machineFinding(m)
 		found.message = "TalosMachine " + m.title() + ": " + found.message
 		findings = append(findings, found)
 	}
-	if len(approved) > 0 {
+	if s.first(isApproved) != nil {
 		findings = append(findings, s.bootstrapFinding(conditions))
 	}
 	return worst(append(findings, s.discoveryFinding(conditions))...)
@@ -186,16 +186,19 @@ func (s *observedState) upgradeFinding(software string, progress *v1alpha1.Upgra
 	return findingOf(v1alpha1.ReasonUpdating, message)
 }
 
-// machineFinding returns what most keeps a machine from its specs. A machine without an approval is converged.
+// machineFinding returns the worst finding of a machine whose spec approves it.
 func (s *observedState) machineFinding(m *member) finding {
 	op := m.operation()
-	switch {
+	switch lapse := conditionOf(m, v1alpha1.ConditionApprovalLapsed); {
+	// An erased or replaced machine counts as pending. But after a restore, users still want the machine, and it gets nothing.
+	case lapse.Reason == v1alpha1.ReasonRestored:
+		return finding{suspended, v1alpha1.ConditionApprovalLapsed, lapse.Message}
 	case !isApproved(m):
 		return finding{}
 	case !v1alpha1.IsConfigured(m.TalosMachine):
 		return s.firstConfigurationFinding(m)
 	// A machine that is being erased returns to maintenance mode, which is no problem then.
-	case op.Removes() && op.Step != v1alpha1.StepWaiting:
+	case op.Removes() && op.Underway():
 		return operationFinding(op)
 	}
 	found := worst(installationFinding(m), configurationFinding(m), taintsFinding(m))

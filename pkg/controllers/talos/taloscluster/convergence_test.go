@@ -95,6 +95,9 @@ func TestEveryReasonHasAConvergence(t *testing.T) {
 		expect("UpToDate", choose(slices.Contains(upToDate, reason), converged, want), func(_ clusterStatus, m machineStatus) {
 			set(&m.Conditions, v1alpha1.ConditionUpToDate)
 		})
+		expect("ApprovalLapsed", choose(reason == v1alpha1.ReasonRestored, suspended, converged), func(_ clusterStatus, m machineStatus) {
+			m.Conditions = []metav1.Condition{conditionWith(v1alpha1.ConditionApprovalLapsed, yes, reason)}
+		})
 		expect("TaintsApplied", want, func(_ clusterStatus, m machineStatus) { set(&m.Conditions, v1alpha1.ConditionTaintsApplied) })
 		expect("Bootstrapped", want, func(c clusterStatus, _ machineStatus) { set(&c.Conditions, v1alpha1.ConditionBootstrapped) })
 		expect("BackedUp", converged, func(c clusterStatus, _ machineStatus) { set(&c.Conditions, v1alpha1.ConditionBackedUp) })
@@ -132,7 +135,7 @@ func TestEveryStepAndPhaseHasAConvergence(t *testing.T) {
 			op := &v1alpha1.MachineOperation{Type: v1alpha1.OperationType(kind), Step: v1alpha1.OperationStep(step)}
 			want := progressing
 			switch {
-			case kind == "Reboot", op.Removes() && step == "Waiting":
+			case kind == "Reboot", op.Removes() && !op.Underway():
 				want = converged
 			case step == "Failed":
 				want = stalled

@@ -98,7 +98,7 @@ func (d *decision) setReported(m *member) {
 func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause *v1alpha1.Blocker) {
 	workerBeforeBootstrap := !m.controlPlane() && !d.bootstrapped()
 	switch {
-	case isBackInMaintenance(m.TalosMachine):
+	case v1alpha1.IsWiped(m.TalosMachine):
 		m.Status.Phase = v1alpha1.MachineFailed
 	// The phase Running records that the installation has succeeded. So it stays, and only the condition Ready shows the problem.
 	case m.hasRun():
@@ -162,7 +162,7 @@ func (d *decision) setInMaintenance(m *member) {
 	}
 	m.Status.Phase = v1alpha1.MachineFailed
 	// Discovery sets this condition too. Keep its message. It comes first, because the next step in Ready depends on it.
-	if !isBackInMaintenance(m.TalosMachine) {
+	if !v1alpha1.IsWiped(m.TalosMachine) {
 		d.setCondition(m, v1alpha1.ConditionBackInMaintenance, yes, v1alpha1.ReasonBackInMaintenance, cause.Message)
 	}
 	d.setCondition(m, v1alpha1.ConditionReady, no, cause.Reason, cause.Message)
@@ -177,7 +177,7 @@ func (d *decision) whyMaintenanceUncertain(m *member) *v1alpha1.Blocker {
 	// Without this check, a short loss of the network would look like a restart.
 	sameStart := maintenance.SameFingerprint(m.fingerprint, m.Status.Configuration.Fingerprint)
 	// The condition is already set if discovery has read the identity of this machine in maintenance mode.
-	identified := isBackInMaintenance(m.TalosMachine)
+	identified := v1alpha1.IsWiped(m.TalosMachine)
 	seenToLeave := m.hasRun() || m.leftMaintenance
 	knownToHaveLeft := seenToLeave || identified
 	newcomer := d.newcomers[m.address.String()]

@@ -55,7 +55,7 @@ func (d *decision) remove(m *member) {
 func (d *decision) continueRemoval(m *member) {
 	op := m.operation()
 	// An erased machine boots into maintenance mode. Either this observation has seen that, or discovery has reported it.
-	foundByDiscovery := !m.responds() && isBackInMaintenance(m.TalosMachine)
+	foundByDiscovery := !m.responds() && v1alpha1.IsWiped(m.TalosMachine)
 	// The approval lapses only after the erasure. From then on, the server no longer queries the machine.
 	erased := m.inMaintenance() || foundByDiscovery || v1alpha1.HasLapsed(m.TalosMachine)
 	switch {

@@ -8,7 +8,6 @@ import (
 	"github.com/siderolabs/gen/xslices"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
@@ -151,10 +150,6 @@ func (m *member) version() string { return cmp.Or(m.reported.TalosVersion, m.Sta
 // needsTalos reports whether a machine needs an upgrade to the Talos version target. It is false if either version is empty.
 func (m *member) needsTalos(target string) bool {
 	return m.managed() && knownToDiffer(m.version(), target)
-}
-
-func isBackInMaintenance(m *v1alpha1.TalosMachine) bool {
-	return meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
 }
 
 func (s *observedState) bootstrapped() bool { return machines.Bootstrapped(s.cluster) }

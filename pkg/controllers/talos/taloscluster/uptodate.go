@@ -50,8 +50,8 @@ func (d *decision) setUpToDate(m *member) {
 	}
 }
 
-// keepsUpToDate reports whether UpToDate keeps its reason, because only the machine can show the end of that problem, and the server cannot
-// read it. Otherwise a cluster would become ready when its drifted machine is switched off.
+// keepsUpToDate reports whether UpToDate keeps its reason while the server cannot read the machine. Otherwise a cluster would
+// become ready when its drifted machine is switched off.
 func (s *observedState) keepsUpToDate(m *member) bool {
 	if m.running.hash != "" || m.desired.problem != "" {
 		return false
@@ -133,7 +133,7 @@ func (s *observedState) talosDifference(m *member) string {
 }
 
 // hasInheritedInstaller reports whether the installer image of an adopted machine is left from the time before its adoption: the machine
-// has got no change since, or runs a newer Talos. That is common, because talosctl upgrade does not change the image in a configuration.
+// is unchanged since then, or runs a newer Talos. That is common, because talosctl upgrade does not change the image in a configuration.
 func (m *member) hasInheritedInstaller() bool {
 	unchanged := m.Status.ConfigHash == m.Status.Configuration.Hash
 	running, err := version.ParseSemantic(m.reported.TalosVersion)

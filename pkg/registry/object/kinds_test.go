@@ -87,15 +87,15 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 		require.NoError(t, install(group))
 		k := kind{subresources: map[string]*object.Subresource{}}
 		for path, storage := range group.Served {
+			_, name, _ := strings.Cut(path, "/")
 			switch storage := storage.(type) {
 			case *object.REST:
 				k.main = storage
 			case *talosregistry.Machines:
 				k.main = storage.REST
-			case *talosregistry.Approval:
-				k.subresources["approval"] = storage.Subresource
+			case *talosregistry.SpecSubresource:
+				k.subresources[name] = storage.Subresource
 			case *object.Subresource:
-				_, name, _ := strings.Cut(path, "/")
 				k.subresources[name] = storage
 			case *physicalregistry.Channels, *physicalregistry.Command, *physicalregistry.Override, *physicalregistry.Tags,
 				*talosregistry.Discover, *talosregistry.Backup, *talosregistry.Access,

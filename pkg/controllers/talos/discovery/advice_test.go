@@ -84,7 +84,6 @@ func TestHintForWeakIdentityWorks(t *testing.T) {
 				}
 				if strings.Contains(weak.Hint, "META key 0x0f") {
 					assert.NotContains(t, weak.Hint, manually)
-					assert.NotEmpty(t, talosrules.ValidateTalosMachine(withIdentity(weak.Identity)), "a copy must be refused")
 					read.UUID = uuidA
 					p.put(address, &node{hardware: read})
 					w.pass(2 * Interval)

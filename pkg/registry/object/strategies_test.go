@@ -109,7 +109,7 @@ func derived(k kind, subresource, member string) bool {
 		// No controller processes a machine that is not approved, so each write updates its status.
 		return slices.Contains([]string{
 			"status.approval", "status.phase", "status.observedGeneration", "status.conditions", "status.drift", "status.operation",
-			"status.pendingConfigHash", "status.blockers",
+			"status.pendingConfigHash", "status.blockers", "status.previousApproval",
 		}, member)
 	case k.gvk.Kind == "TalosCluster" && subresource == "":
 		// A new Kubernetes version holds the components at their previous one. The end of a pause resumes a stopped rollout.
@@ -158,7 +158,7 @@ func TestWriteChangesOnlyFieldsOfItsResource(t *testing.T) {
 				for _, member := range changes(map[string]any{}, versioned(t, scheme, k, filled(k))) {
 					if !strings.HasPrefix(member, "metadata.") && mayChange(member) && !changed[member] {
 						assert.Equal(t, "status", subresource, member)
-						assert.Equal(t, "status.approval", member)
+						assert.Contains(t, []string{"status.approval", "status.previousApproval"}, member)
 					}
 				}
 			})

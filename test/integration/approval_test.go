@@ -651,8 +651,10 @@ func TestApprovalDryRunStoresNothing(t *testing.T) {
 	machine := m.pending(t)
 	output := env.MustKubectl(t, "", "patch", m.kind.full(), machine.Name, "-n", m.namespace, "--subresource=approval", "--type=merge",
 		"-p", approval, "--dry-run=server", "-o", "json")
+	warnings, object, _ := strings.Cut(output, "{")
+	assert.Contains(t, warnings, "Warning: this approves a worker")
 	preview := &unstructured.Unstructured{}
-	require.NoError(t, preview.UnmarshalJSON([]byte(output)), output)
+	require.NoError(t, preview.UnmarshalJSON([]byte("{"+object)), output)
 	assert.Equal(t, true, valueAt(preview, "spec", "approved"), output)
 	assert.NotNil(t, valueAt(preview, "status", "approval", "user"))
 	assert.Equal(t, "Approved", valueAt(preview, "status", "phase"))

@@ -85,8 +85,8 @@ func TestFromAddressRangeToRunningCluster(t *testing.T) {
 		ready := meta.FindStatusCondition(status.Conditions, "Ready")
 		return ready != nil && ready.Reason == "NoControlPlane"
 	})
-	assert.Contains(t, u.plugin("machine", "list", worker.Name()), "a control plane")
-	assert.Contains(t, u.plugin("status"), "a control plane")
+	assert.Contains(t, u.plugin("machine", "list", worker.Name()), "NoControlPlane")
+	assert.Contains(t, u.plugin("status"), "NoControlPlane")
 	approve(control, v1alpha1.RoleControlPlane, "--fingerprint", control.Fingerprint())
 	for _, node := range []*talosnode.Node{control, worker} {
 		status := waitForMachine(node, "Running", func(status v1alpha1.TalosMachineStatus) bool {

@@ -507,6 +507,13 @@ func TestApprovalRecordsDiskAndResetsOldStatus(t *testing.T) {
 		"pendingConfigHash": "h2", "conditions": []any{back},
 	})
 	now := approve(`{"diskSelector":null,"disk":"/dev/sda"}`)
+	assert.True(t, v1alpha1.IsWiped(now), "an approval without a hash has begun an installation")
+	dryRun := metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}
+	reviewed, err := m.admin.Patch(t.Context(), machine.Name, types.MergePatchType, []byte("{}"), dryRun, "approval")
+	require.NoError(t, err)
+	renewal := fmt.Appendf(nil, `{"status":{"review":{"hash":%q}}}`, reviewed.Status.Review.Hash)
+	now, err = m.admin.Patch(t.Context(), machine.Name, types.MergePatchType, renewal, metav1.PatchOptions{}, "approval")
+	require.NoError(t, err)
 	status := now.Status
 	assert.Equal(t, v1alpha1.MachineApproved, status.Phase)
 	assert.Nil(t, status.Configuration)

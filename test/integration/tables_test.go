@@ -56,6 +56,7 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 			[]string{"Name", "Machine", "Role", "State", "Reason", "Endpoint"},
 			[]string{
 				"Cluster", "Serial", "Hardware", "Node", "Approved", "Approved By", "MACs", "Disks", "Seen At", "Fingerprint", "Talos",
+				"Message",
 			},
 			map[string]string{
 				"Machine":     "S1",

@@ -234,7 +234,8 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 		require.NoError(t, err)
 		assert.Nil(t, stored.Status.Approval, "a manifest has renewed the approval")
 
-		reviewed, err := machines.UpdateApproval(ctx, machine, stored, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
+		dryRun := metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}
+		reviewed, err := machines.Patch(ctx, machine, types.MergePatchType, []byte("{}"), dryRun, "approval")
 		require.NoError(t, err)
 		renewal := fmt.Appendf(nil, `{"status":{"review":{"hash":%q}}}`, reviewed.Status.Review.Hash)
 		stored, err = machines.Patch(ctx, machine, types.MergePatchType, renewal, metav1.PatchOptions{}, "approval")

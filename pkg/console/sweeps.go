@@ -12,6 +12,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Sweep is the last search of a TalosCluster for machines.
@@ -75,7 +76,7 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 		row.State = talos.ReasonWeakIdentity
 		row.Hardware = weak.Manufacturer
 		row.Finding = weakIdentity(weak.Missing)
-		row.Problem = messageOf(weak.Hint)
+		row.Problem = prose.Sentence(weak.Hint)
 		rows = append(rows, row)
 	}
 	for _, collision := range found.Collisions {
@@ -87,7 +88,7 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 		row := rowOf(collision.Address, collision.Identity, collision.SeenAt)
 		row.State = cmp.Or(string(collision.Reason), talos.ReasonIdentityCollision)
 		row.Finding = collidingIdentity(s, collision)
-		row.Problem = messageOf(collision.Message)
+		row.Problem = prose.Sentence(collision.Message)
 		rows = append(rows, row)
 	}
 	return rows

@@ -241,6 +241,7 @@ type NodeTaint struct {
 }
 
 // MachineInstall selects the disk on which Talos is installed. Set exactly one of disk and diskSelector.
+// +structType=atomic
 type MachineInstall struct {
 	// Device path, for example /dev/sda.
 	// +optional

@@ -191,8 +191,8 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *schedule.Point) 
 			o.RecordRefresh(ended, result.Response)
 			return
 		}
-		// Log only the first of several unanswered writes in a row.
-		if o.MissedResponses == 0 || result.Response != delivery.NoResponse {
+		// Log only the first of several unanswered or refused writes in a row.
+		if result.Response == delivery.Accepted || result.Response != o.Response {
 			a.options.Log.Info("Safe value written", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.Outcome())
 		}
 		o.RecordWrite(ended, result.Response, result.Problem())

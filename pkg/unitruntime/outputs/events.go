@@ -7,8 +7,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// recordStep records a step that has ended. For a write, event has the time at which it was sent.
-func (o *Outputs) recordStep(ctx context.Context, event runtimeapi.Event, step *v1alpha1.Step, uncertain bool, failure error) {
+// stepEvent completes the event of a step that has ended. For a write, event has the time at which it was sent.
+func (o *Outputs) stepEvent(
+	ctx context.Context, event runtimeapi.Event, step *v1alpha1.Step, uncertain bool, failure error,
+) runtimeapi.Event {
 	event.Message = o.mode().config.DescribeStep(step)
 	if step.Write != nil {
 		event.Subject = step.Write.Tag
@@ -32,8 +34,10 @@ func (o *Outputs) recordStep(ctx context.Context, event runtimeapi.Event, step *
 	default:
 		event.Outcome = "Done"
 	}
-	o.options.Events.Add(event)
+	return event
 }
+
+func (o *Outputs) recordEvent(event runtimeapi.Event) { o.options.Events.Add(event) }
 
 // recordSafeValue records a safe value that a device has accepted.
 func (o *Outputs) recordSafeValue(r *request) {

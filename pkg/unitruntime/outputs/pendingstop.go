@@ -149,8 +149,11 @@ func (w *writer) evaluatePendingCommands(check safeWhenCheck, now time.Time) (ta
 	if s.sending {
 		return false, failing
 	}
+	// Without a sensor that confirms the stop, accepted commands count after all repetitions, unless a sensor shows a movement.
+	presumedStopped := d.PrecautionsDone() && !moves
+	safe := stopped || presumedStopped
 	s.due = d.Due(delivery.Inputs{
-		Now: now, Safe: stopped, Unsafe: !stopped, TimeToStop: w.current.config.Logic.TimeToStop(), Lost: isLost(w.device),
+		Now: now, Safe: safe, Unsafe: !safe, TimeToStop: w.current.config.Logic.TimeToStop(), Lost: isLost(w.device),
 	})
 	switch {
 	case d.Pending:
@@ -165,9 +168,7 @@ func (w *writer) evaluatePendingCommands(check safeWhenCheck, now time.Time) (ta
 	case stopped:
 		return true, false
 	default:
-		// The commands were accepted, but no sensor confirms the stop. It counts as taken after all repetitions, unless a sensor shows a
-		// movement.
-		return d.Exhausted() && !moves, failing
+		return presumedStopped, failing
 	}
 }
 
@@ -249,9 +250,11 @@ func (w *writer) sendPendingCommands(ctx context.Context, s *pendingStop) {
 	defer cancel()
 	m := w.mode()
 	m.epoch = s.epoch
-	w.sendStopCommands(ctx, m, repetition{
+	r := repetition{
 		steps: m.pendingStopSteps(w.module), modules: map[string]bool{w.module: true},
 		record: func(_ string, result delivery.Result, now time.Time) { s.commands.Record(now, result) },
-	})
+	}
+	w.locked(func() { r.refused = map[string]bool{w.module: s.commands.RetriesRefusal()} })
+	w.sendStopCommands(ctx, m, r)
 	w.locked(func() { s.sending = false })
 }

@@ -3,10 +3,12 @@ package outputs
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
@@ -15,9 +17,10 @@ import (
 // A device can miss or ignore its stop commands. This file repeats the stop sequence for such devices. Unlike an ordinary sequence, a
 // repetition goes on after a failure. The stop attempt decides when the commands are due again.
 
-// repeatStopCommands runs the stop sequence for the devices whose commands are due. It returns false if no commands were due.
-func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode) bool {
-	a, next := o.beginRepetition(m)
+// repeatStopCommands runs the stop sequence for the devices whose commands are due. It leaves out the busy devices, which are part of
+// another repetition. It returns false if no commands were due.
+func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode, busy map[string]bool) bool {
+	a, next := o.beginRepetition(m, busy)
 	if a == nil {
 		return false
 	}
@@ -28,18 +31,30 @@ func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode) bool {
 
 // beginRepetition returns the current stop attempt, and the repetition that it begins there. The attempt is nil if no commands are due, or
 // if m is outdated.
-func (o *Outputs) beginRepetition(m *mode) (*stopAttempt, repetition) {
+func (o *Outputs) beginRepetition(m *mode, busy map[string]bool) (*stopAttempt, repetition) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.assessStop(o.now())
-	if len(o.stop.due) == 0 || o.current.epoch != m.epoch {
+	due := maps.Clone(o.stop.due)
+	maps.DeleteFunc(due, func(module string, _ bool) bool { return busy[module] })
+	if len(due) == 0 || o.current.epoch != m.epoch {
 		return nil, repetition{}
 	}
 	a := o.stop.attempt
+	r := repetition{modules: map[string]bool{}, refused: map[string]bool{}, busy: busy, record: a.record}
 	// If this runtime took over a finished stop (lateTakeover), the first run was the previous runtime's.
-	firstRun := !a.sequenceRan && !a.lateTakeover
+	r.firstRun = !a.sequenceRan && !a.lateTakeover
 	resumeAt := a.beginRepetition(m.config.Logic.TimeToStop(), o.now())
-	return a, repetition{steps: m.stepsToRepeat(resumeAt, o.stop.due), modules: o.stop.due, firstRun: firstRun, record: a.record}
+	steps := m.config.Logic.Sequences.StopSteps(m.goal)
+	for module := range due {
+		// A retry must begin with the device's first command. If the sequence resumes after that, the retry gets its own repetition.
+		if d := a.deliveries[module]; d.Pending || resumeAt == 0 || m.firstCommand(steps, module) >= resumeAt {
+			r.modules[module] = true
+			r.refused[module] = d.RetriesRefusal()
+		}
+	}
+	r.steps = m.stepsToRepeat(resumeAt, r.modules)
+	return a, r
 }
 
 // stepsToRepeat returns the stop steps from the index resumeAt, where the last attempt has failed. It returns all stop steps if a due
@@ -58,10 +73,27 @@ func (m *mode) stepsToRepeat(resumeAt int, due map[string]bool) []v1alpha1.Step 
 type repetition struct {
 	steps   []v1alpha1.Step
 	modules map[string]bool
+	// refused is true for the devices that get a retry because they have refused their last attempt.
+	refused map[string]bool
+	// busy has the devices of the repetitions during whose waits this one runs.
+	busy map[string]bool
 	// firstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
 	firstRun bool
 	// record gets the result of each device, with the lock held.
 	record func(module string, result delivery.Result, now time.Time)
+}
+
+// firstStep returns the index at which a repetition begins. A refused attempt has already waited for the steps before the device's first
+// command, so its retry skips them.
+func (r repetition) firstStep(m *mode) int {
+	first := len(r.steps)
+	for module := range r.modules {
+		if !r.refused[module] {
+			return 0
+		}
+		first = min(first, m.firstCommand(r.steps, module))
+	}
+	return max(first, 0)
 }
 
 // sendStopCommands runs the waits of r.steps, and the Commands for the devices in r.modules. It skips the steps that write Outputs,
@@ -72,29 +104,71 @@ type repetition struct {
 func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 	waits, cancel := o.limitWaits(ctx, m, r.firstRun)
 	defer cancel()
-	steps := r.steps
+	steps := r.steps[r.firstStep(m):]
 	due := maps.Clone(r.modules)
+	// withheld has the events of the retries after a refusal. They enter the journal unless the device refuses again.
+	withheld := map[string][]runtimeapi.Event{}
 	for i := range steps {
 		if len(due) == 0 || ctx.Err() != nil {
 			break
 		}
 		if steps[i].Write == nil {
-			_ = o.waitStep(waits, &steps[i], true /* forHold */)
+			o.waitInRepetition(ctx, m, r, due, func() { _ = o.waitStep(waits, &steps[i], true /* forHold */) })
 			continue
 		}
 		t := permit.CommandOf(m.config, steps[i])
 		if t == nil || !due[t.IOModule] {
 			continue
 		}
+		record := o.recordEvent
+		if r.refused[t.IOModule] {
+			record = func(e runtimeapi.Event) { withheld[t.IOModule] = append(withheld[t.IOModule], e) }
+		}
 		event := runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand}
-		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event)
-		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.Outcome())
+		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event, record)
+		if refusedAgain := r.refused[t.IOModule] && result.Response == delivery.Refused; refusedAgain {
+			delete(withheld, t.IOModule)
+		} else {
+			o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.Outcome())
+		}
 		// The attempt for a device ends with its first failure or its last command.
 		if result.Response != delivery.Accepted || m.lastCommand(steps, t.IOModule) == i {
 			o.locked(func() { r.record(t.IOModule, result, o.now()) })
 			delete(due, t.IOModule)
 		}
 	}
+	for _, event := range slices.Concat(slices.Collect(maps.Values(withheld))...) {
+		o.recordEvent(event)
+	}
+}
+
+// waitInRepetition calls wait. A run-on can take minutes, so the devices that do not wait for it get their retries meanwhile: a burner
+// that has refused its stop must not wait until its fan has stopped. waiting has the devices whose commands follow the wait.
+func (o *Outputs) waitInRepetition(ctx context.Context, m *mode, r repetition, waiting map[string]bool, wait func()) {
+	if !r.firstRun || !m.stopsWithRunOn() {
+		wait()
+		return
+	}
+	busy := maps.Clone(waiting)
+	maps.Copy(busy, r.busy)
+	untilEnd, end := context.WithCancel(context.Background())
+	go func() {
+		defer end()
+		wait()
+	}()
+	for notify.Wait(untilEnd, o.options.Clock, tick, nil) {
+		o.repeatStopCommands(ctx, m, busy)
+	}
+}
+
+// stopsWithRunOn reports whether the stop sequence of the goal can take longer than MaxStopTime.
+func (m *mode) stopsWithRunOn() bool {
+	// Hold, stop and abort repeat their own steps. After a completion, the steps of stop are repeated.
+	sequence := v1alpha1.SequenceStop
+	if m.goal.Stops() {
+		sequence = m.goal
+	}
+	return m.duration(sequence) > physicalrules.MaxStopTime
 }
 
 // limitWaits returns the context for the waits between stop commands. Long waits, such as minutes of cooling, get their full time only in
@@ -102,12 +176,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (context.Context, context.CancelFunc) {
 	// idleWait (one hour) stands for no limit.
 	limit := idleWait
-	// Hold, stop and abort repeat their own steps. After a completion, the steps of stop are repeated.
-	sequence := v1alpha1.SequenceStop
-	if m.goal.Stops() {
-		sequence = m.goal
-	}
-	if !firstRun && m.duration(sequence) > physicalrules.MaxStopTime {
+	if !firstRun && m.stopsWithRunOn() {
 		limit = physicalrules.MaxStopTime
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)

@@ -44,7 +44,7 @@ func (o *Outputs) runDueSteps(ctx context.Context) (worked bool) {
 		o.execute(ctx, m)
 		return true
 	}
-	return o.repeatStopCommands(ctx, m)
+	return o.repeatStopCommands(ctx, m, nil /* busy */)
 }
 
 // execute runs the steps of m.execution in order, and records the sequence as Done or Failed. If ctx ends first, it records neither.
@@ -83,14 +83,14 @@ func (o *Outputs) executeStep(ctx context.Context, m *mode, step *v1alpha1.Step)
 	event := runtimeapi.Event{Type: v1alpha1.RecordStep, Action: string(sequence), At: o.now()}
 	if step.Write == nil {
 		err = o.waitStep(ctx, step, sequence.EndsWithSafeValues())
-		o.recordStep(ctx, event, step, false /* uncertain */, err)
+		o.recordEvent(o.stepEvent(ctx, event, step, false /* uncertain */, err))
 		return nil, err
 	}
 	if m.stopping() {
 		// A Unit without a complete sequence completes with its stop steps, whose writes must follow the rules of a stop.
 		sequence = v1alpha1.SequenceStop
 	}
-	result := o.writeStep(ctx, m.epoch, sequence, step, event)
+	result := o.writeStep(ctx, m.epoch, sequence, step, event, o.recordEvent)
 	return &result, result.StepError()
 }
 

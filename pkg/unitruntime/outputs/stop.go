@@ -151,7 +151,7 @@ func (a *stopAttempt) recordCheck(check stopCheck, now time.Time) {
 	a.effectVisible = a.effectVisible || a.moving
 	// The equipment should be safe if it has been safe before, or if its time to stop is over.
 	shouldBeSafe := !a.safeSince.IsZero() || check.attemptExpired
-	commandsPending := a.hasPendingCommands() || a.repeating
+	commandsPending := a.hasPendingCommands() || a.repetitions > 0
 	sending := commandsPending || len(check.pulses) > 0
 	missesSafeWhen := shouldBeSafe && !check.met
 	tooOld := func(f conditions.Feedback) bool { return predates(f, a.wroteAt, a.readAfter()) }

@@ -35,8 +35,9 @@ type stopAttempt struct {
 	// clockStart is the beginning of the time to stop. It is zero while that time waits for the first run of the stop sequence.
 	clockStart time.Time
 	// sequenceRan is true once the stop sequence has had its first run, or is in it. Later repetitions do not extend the time to stop.
-	// repeating is true while a repetition is in progress.
-	sequenceRan, repeating bool
+	sequenceRan bool
+	// repetitions counts the repetitions in progress. There are several if devices get their retries during a long wait of the first run.
+	repetitions int
 	// lateTakeover is true if the Unit was already in a final state, such as Held, when this runtime took over. The equipment has then had
 	// its time to stop under the previous runtime. The flag is cleared by a repetition, or when the time begins again.
 	lateTakeover bool
@@ -157,6 +158,14 @@ func (a *stopAttempt) recordSentCommands(m *mode, e *execution, now time.Time) {
 	a.sequenceRan = !a.hasPendingCommands()
 }
 
+// firstCommand returns the index of the first step that writes a Command of a device, or -1.
+func (p *plan) firstCommand(steps []v1alpha1.Step, module string) int {
+	return slices.IndexFunc(steps, func(step v1alpha1.Step) bool {
+		t := permit.CommandOf(p.config, step)
+		return t != nil && t.IOModule == module
+	})
+}
+
 // lastCommand returns the index of the last step that writes a Command of a device, or -1.
 func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
 	for i, step := range slices.Backward(steps) {
@@ -203,7 +212,7 @@ func (a *stopAttempt) follow(m *mode, now time.Time) {
 // remove drops a device that has left service. If the time to stop was waiting only for this device's commands, the time begins now.
 func (a *stopAttempt) remove(module string, now time.Time) {
 	delete(a.deliveries, module)
-	if !a.hasPendingCommands() && !a.repeating {
+	if !a.hasPendingCommands() && a.repetitions == 0 {
 		a.clockStart = cmp.Or(a.clockStart, now)
 	}
 }
@@ -283,7 +292,7 @@ func (a *stopAttempt) record(module string, result delivery.Result, now time.Tim
 	}
 	// An accepted command can change the state of the equipment, so new readings must prove the safe state again. The exception is a
 	// command that is repeated only as a precaution, because a sensor is missing.
-	precaution := a.lacksSensor && d.Responses > 0
+	precaution := a.lacksSensor && d.Acceptances > 0
 	if result.Response == delivery.Accepted && !precaution {
 		a.safeSince = time.Time{}
 	}

@@ -38,7 +38,7 @@ func (a *stopAttempt) dueCommands(p *plan, s delivery.Inputs) map[string]bool {
 		}
 		ofDevice := s
 		ofDevice.Lost = isLost(device)
-		if a.lacksSensor && !d.WasSafe {
+		if a.lacksSensor && !d.WasSafe && !d.PrecautionsDone() {
 			// Repeat the commands as for unsafe equipment, because no sensor has shown their effect.
 			ofDevice.Safe = false
 			ofDevice.Unsafe = true

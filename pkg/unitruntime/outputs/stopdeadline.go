@@ -57,7 +57,7 @@ func (a *stopAttempt) beginRepetition(timeToStop time.Duration, now time.Time) (
 		a.clockStart = time.Time{}
 	}
 	a.sequenceRan = true
-	a.repeating = true
+	a.repetitions++
 	a.lateTakeover = false
 	return resumeAt
 }
@@ -66,8 +66,8 @@ func (a *stopAttempt) beginRepetition(timeToStop time.Duration, now time.Time) (
 // after that are added.
 // For example, after the steps "write stop, wait 5s", the time to stop begins 5 s after the write.
 func (a *stopAttempt) endRepetition(steps []v1alpha1.Step, now time.Time) {
-	a.repeating = false
-	if !a.clockStart.IsZero() {
+	a.repetitions--
+	if !a.clockStart.IsZero() || a.hasPendingCommands() {
 		return
 	}
 	a.clockStart = now

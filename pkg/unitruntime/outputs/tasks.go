@@ -55,7 +55,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *schedule.Point) {
 		r.value = schedule.NextValue(p.Tag.Channel.DataType, p.Watchdog.Count)
 		// A watchdog normally has the second highest priority on the line (Condition). Give it the highest (Hold) while stop steps run,
 		// because their reads have that priority and would crowd it out. They run before the stop attempt begins, and in its repetitions.
-		stepsRun := w.stop.attempt == nil || w.stop.attempt.repeating
+		stepsRun := w.stop.attempt == nil || w.stop.attempt.repetitions > 0
 		if m.goal.EndsWithSafeValues() && stepsRun {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
 		}

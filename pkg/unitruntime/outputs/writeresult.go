@@ -24,8 +24,8 @@ var (
 	}
 )
 
-// resultOf classifies the error of a driver's Write. The class decides about the retries of safe values and stop commands: a refused write
-// is repeated only a few times, but one without a response without a limit. delivery.NotSent allows an attempt on the other path.
+// resultOf classifies the error of a driver's Write. The class decides about the retries of safe values and stop commands: see
+// delivery.Tracker. delivery.NotSent allows an attempt on the other path.
 func resultOf(err error) delivery.Result {
 	e, typed := errors.AsType[*driver.Error](err)
 	switch {

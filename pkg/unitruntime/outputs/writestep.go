@@ -19,9 +19,11 @@ import (
 
 // This file executes a step that writes a tag, such as "start the pump".
 
-// writeStep executes a write step, and records it as an event. If the step begins a pulse, writeStep also waits for the end of the pulse.
+// writeStep executes a write step, and passes its completed event to record. If the step begins a pulse, writeStep also waits for the end
+// of the pulse.
 func (o *Outputs) writeStep(
-	ctx context.Context, e *epoch, sequence v1alpha1.SequenceName, step *v1alpha1.Step, event runtimeapi.Event,
+	ctx context.Context, e *epoch, sequence v1alpha1.SequenceName, step *v1alpha1.Step,
+	event runtimeapi.Event, record func(runtimeapi.Event),
 ) delivery.Result {
 	m := o.mode()
 	// Assume that the write can start equipment (needsLease). sendStep clears the flag if the write can only stop equipment.
@@ -34,7 +36,7 @@ func (o *Outputs) writeStep(
 	event.At = r.sentAt
 	// The event has the type RecordStep in a sequence, and is then always recorded. Record a repeated stop command only if it was sent.
 	if result.Response != delivery.NotSent || event.Type == v1alpha1.RecordStep {
-		o.recordStep(ctx, event, step, result.Uncertain(), result.StepError())
+		record(o.stepEvent(ctx, event, step, result.Uncertain(), result.StepError()))
 	}
 	if result.Response != delivery.Accepted || r.tag.Pulse == 0 {
 		return result

@@ -61,6 +61,7 @@ func rules() []rule {
 		{"Complete/written", eachUnit(safeValuesAreWritten)},
 		{"Complete/ordered", eachUnit(safeValuesAreOrdered)},
 		{"Complete/rewritten", eachUnit(differencesAreRewritten)},
+		{"Complete/retried", eachUnit(refusedSafeValuesAreRetried)},
 		{"Complete/limited", eachUnit(rewritesAreLimited)},
 		{"Complete/confirmed", eachUnit(holdsAreConfirmed)},
 		{"Complete/removed", eachUnit(removedOutputsAreHeld)},

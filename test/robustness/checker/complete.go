@@ -111,13 +111,26 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 			continue
 		}
 		hold := m.holdSpan(u, t)
-		writes := len(m.holdWrites(t, hold))
+		writes := len(slices.DeleteFunc(m.holdEntries(t, hold), isRefused))
 		if m.unrecorded(t, hold) {
 			writes++
 		}
 		if writes > 0 && writes <= maxRewrites {
 			bound := t.module.noticeTime() + rewritePause + m.lossDelay() + u.stepDelay()
 			report(bound, "%s differs from its safe value after %d writes, and is not written again", t, writes)
+		}
+	}
+}
+
+// refusedSafeValuesAreRetried applies to each output, whatever its onDifference, and however long the device has refused it.
+func refusedSafeValuesAreRetried(m *moment, u *unit, report suspect) {
+	for _, t := range m.dueOutputs(u) {
+		if !u.promised.plain || m.mayBeOutOfService(t.module) || m.hadSafeValue(t, m.present()) || m.lineFailed(t.device, m.present()) {
+			continue
+		}
+		if writes := m.holdEntries(t, m.holdSpan(u, t)); len(writes) > 0 && !slices.ContainsFunc(writes, isAccepted) {
+			bound := t.module.noticeTime() + rewritePause + m.lossDelay() + u.stepDelay()
+			report(bound, "%s has refused its safe value %d times, and is not written again", t, len(writes))
 		}
 	}
 }

@@ -165,11 +165,14 @@ func heaterHasFlow(s site, report suspect) {
 func buttonsAreReleased(s site, report suspect) {
 	for point, name := range map[int]string{equipment.Button: "start", equipment.StopButton: "stop", equipment.Clear: "clear"} {
 		button := &tag{devicePoint: devicePoint{0, point}}
-		// The runtime cannot know that a write was discarded, and may report refusals instead of further attempts.
+		// The runtime cannot know that a write was discarded.
 		answered := s.lastEntry(button, s.now, func(e devices.Entry) bool { return e.Fate != devices.IgnoreWrites })
-		gaveUp := answered.Requested == 0 && (answered.Fate == devices.DiscardWrites || s.hasOutputAlarm())
+		gaveUp := answered.Requested == 0 && (answered.Fate == devices.DiscardWrites || (s.hasOutputAlarm() && !isRefused(answered)))
 		if !s.hadValue(button, 0, s.present()) && s.takesWrites(point) && !s.outOfService() && !gaveUp {
 			bound := pulseTime + s.stopTime()
+			if isRefused(answered) {
+				bound += rewritePause
+			}
 			if !s.takesCommands() {
 				// It is an Output.
 				bound += s.stopWaits()
@@ -319,7 +322,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	// Each run, command, new runtime, new connection and edit allows the commands again.
 	span := s.since(s.lastWrite(s.now, isStartWrite).Add(-aftermath))
 	sent := s.stopWrites(s.design.StopPoint(), s.lastWrite(s.now, isStartWrite))
-	if len(sent) == 0 || !s.recent(sent[len(sent)-1]) {
+	if len(sent) == 0 || !s.recent(sent[len(sent)-1].At) {
 		return
 	}
 	allowed := 1 + count(s.Faults, span) + 2*count(s.Disturbances, span) + count(s.Incidents, span)
@@ -338,7 +341,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	if s.troubled(span) || s.ever(span, isDefiant) {
 		allowed *= 1 + maxRewrites
 	}
-	last := sent[len(sent)-1]
+	last := sent[len(sent)-1].At
 	isOwn := func(c history.Command) bool { return sendsStop(c.Name) }
 	switch {
 	case len(sent) > allowed:

@@ -80,14 +80,23 @@ func (m *moment) hadValue(t *tag, wanted float64, span history.Span) bool {
 
 // holdWrites returns the times at which the device got and acknowledged the safe value of an output.
 func (m *moment) holdWrites(t *tag, span history.Span) (times []time.Time) {
-	for _, entry := range m.Devices[t.device].Record {
-		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
-		if answered && entry.Point == t.point && entry.Requested == t.hold && span.Overlaps(history.Span{From: entry.At, To: entry.At}) {
-			times = append(times, entry.At)
-		}
+	for _, entry := range m.holdEntries(t, span) {
+		times = append(times, entry.At)
 	}
 	return times
 }
+
+func (m *moment) holdEntries(t *tag, span history.Span) (entries []devices.Entry) {
+	for _, entry := range m.Devices[t.device].Record {
+		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
+		if answered && entry.Point == t.point && entry.Requested == t.hold && span.Overlaps(instant(entry.At)) {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}
+
+func isRefused(e devices.Entry) bool { return isWrite(e) && e.Fate == devices.RefuseWrites }
 
 // unrecorded reports whether the record may lack a write of a safe value. In a group, it has only writes of another value.
 func (m *moment) unrecorded(t *tag, span history.Span) bool {

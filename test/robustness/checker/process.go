@@ -247,8 +247,8 @@ func (s site) incident(span history.Span, kinds ...equipment.Incident) bool {
 	return happened(s.Incidents, span, func(i equipment.Incident) bool { return slices.Contains(kinds, i) })
 }
 
-// stopWrites returns the times of the writes that have told a point to stop since a time, and that the PLC has acknowledged.
-func (s site) stopWrites(point int, since time.Time) (times []time.Time) {
+// stopWrites returns the writes that have told a point to stop since a time, and that the PLC has accepted or refused.
+func (s site) stopWrites(point int, since time.Time) (writes []devices.Entry) {
 	for _, entry := range s.Devices[0].Record {
 		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
 		if answered && entry.Point == equipment.StopButton {
@@ -257,10 +257,10 @@ func (s site) stopWrites(point int, since time.Time) (times []time.Time) {
 			answered = !halted
 		}
 		if answered && entry.Point == point && isStopWrite(entry) && !entry.At.Before(since) && !entry.At.After(s.now) {
-			times = append(times, entry.At)
+			writes = append(writes, entry)
 		}
 	}
-	return times
+	return writes
 }
 
 // lastWrite returns the time of the last write that the PLC has got before a time, or zero.
@@ -275,8 +275,8 @@ func (s site) lastWrite(before time.Time, matches func(devices.Entry) bool) time
 
 // mustStop reports that a point of the PLC must be told to stop. notice is the time that the runtime needs to find that out.
 //
-// It excuses only a PLC that takes no writes, the documented end of the repetitions, and a PLC that is out of service. In all these cases
-// failuresAreAnnounced or safeMeansSafe checks what the Unit says.
+// It excuses only a PLC that takes no writes, the documented end of the accepted repetitions, and a PLC that is out of service. In all
+// these cases failuresAreAnnounced or safeMeansSafe checks what the Unit says.
 func (s site) mustStop(point int, notice time.Duration, problem string, report suspect) {
 	if !s.takesWrites(point) || s.outOfService() {
 		return
@@ -296,11 +296,11 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	}
 	if len(sent) > 0 {
 		bound += s.plc.noticeTime() + s.stopWaits()
-		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(sent[len(sent)-1]); !wasSafe || !s.takesCommands() {
+		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(sent[len(sent)-1].At); !wasSafe || !s.takesCommands() {
 			bound += max(s.unit.safeWithin(), rewritePause)
 		}
 	}
-	if len(sent) < writes {
+	if accepted := slices.DeleteFunc(slices.Clone(sent), isRefused); len(accepted) < writes {
 		report(bound, "%s, after %d writes to stop that", problem, len(sent))
 	}
 }

@@ -142,7 +142,7 @@ func pendingStopsPrecedeWatchdogs(s site, report suspect) {
 		}
 		started := s.lastWrite(entry.At, func(e devices.Entry) bool { return isStartWrite(e) && !isResetWrite(e) })
 		stops := s.stopWrites(s.design.StopPoint(), started)
-		if !started.IsZero() && !slices.ContainsFunc(stops, entry.At.After) {
+		if !started.IsZero() && !slices.ContainsFunc(stops, func(stop devices.Entry) bool { return entry.At.After(stop.At) }) {
 			report(0, "the watchdog is fed before the PLC has its stop")
 		}
 	}

@@ -118,6 +118,39 @@ func TestAccidentsKeepThePromises(t *testing.T) {
 	}
 }
 
+// Req: S-24
+//
+//test:extended
+func TestRefusedStopsArriveAfterwards(t *testing.T) {
+	const bound = 11 * time.Second
+	for n, s := range scenario.Refusals(*firstSeed) {
+		// Each protocol has six scenarios. So every fifth still has all protocols and all ways to stop, with and without the server.
+		if n%testkit.Cases(5, 1) != 0 {
+			continue
+		}
+		t.Run(s.Name, func(t *testing.T) {
+			h, failures := run(t, s.Scenario)
+			for _, failure := range failures {
+				t.Error(failure)
+			}
+			refusal := h.Faults[0].Span
+			refused := 0
+			for _, entry := range h.Devices[0].Record {
+				if entry.Kind != devices.Write || entry.Point != h.Process.Design.StopPoint() || entry.At.Before(refusal.From) {
+					continue
+				}
+				if entry.Fate == devices.TakeWrites {
+					require.Greater(t, refused, 4)
+					require.WithinRange(t, entry.At, refusal.To, refusal.To.Add(bound))
+					return
+				}
+				refused++
+			}
+			t.Errorf("the PLC has not got its stop:\n%s", h.Timeline(h.To))
+		})
+	}
+}
+
 // runSeed runs a scenario as a subtest, and shrinks the first failure of the test. flags repeat it, together with its seed.
 func runSeed(t *testing.T, s scenario.Scenario, flags string) {
 	shrinks := *shrink && !t.Failed()

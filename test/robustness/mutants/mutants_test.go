@@ -22,6 +22,18 @@ func mutants() []mutant {
 		faulty:  `case h.wasConfirmed:`,
 		rule:    "True/kept",
 	}, {
+		name:    "a refused safe value is given up",
+		file:    "pkg/unitruntime/outputs/safevalue/compare.go",
+		correct: `return readback != SafeValue && waited`,
+		faulty:  `return h.responses <= delivery.MaxRewrites && readback != SafeValue && waited`,
+		rule:    `Complete/retried`,
+	}, {
+		name:    "a refused stop command is given up",
+		file:    "pkg/unitruntime/outputs/delivery/tracker.go",
+		correct: `return waited >= RewriteDelay(d.Responses)`,
+		faulty:  `return waited >= RewriteDelay(d.Responses) && d.Responses <= MaxRewrites`,
+		rule:    `Complete/stopped`,
+	}, {
 		name:    "an unanswered write stops the next",
 		file:    "pkg/unitruntime/outputs/enforce.go",
 		correct: `if result.Response == delivery.NotSent {`,

@@ -11,6 +11,12 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
+// Named is a scenario with the name of its subtest.
+type Named struct {
+	Name string
+	Scenario
+}
+
 // accident is an event of the generator, with the plants in which it does most harm. Few seeds bring the two together.
 type accident struct {
 	fits func(Plant) bool
@@ -24,24 +30,28 @@ type accident struct {
 func Accidents(seed uint64) map[string]Scenario {
 	all := map[string]Scenario{}
 	for name, a := range accidents() {
-		r := rand.New(rand.NewPCG(seed, 0))
-		g := generator{Scenario: Scenario{Seed: seed, Careless: a.mistake != nil}, r: r, busy: map[string]time.Duration{}}
-		for g.Plant.Equipment == nil || !a.fits(g.Plant) {
-			g.Plant = generateProcess(r, generateDesign(r), nil)
-		}
-		if g.Careless {
-			g.Plant = generateProcess(r, *g.Plant.Equipment, a.mistake)
-		}
-		g.Plant.addAlarmTags(r)
-		s := shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}
-		s.writeByName(setpointTag)
-		s.start()
-		a.event(s)
-		s.settle(long)
-		g.addExcursions(r)
-		all[name] = g.finish()
+		all[name] = a.scenario(seed)
 	}
 	return all
+}
+
+func (a accident) scenario(seed uint64) Scenario {
+	r := rand.New(rand.NewPCG(seed, 0))
+	g := generator{Scenario: Scenario{Seed: seed, Careless: a.mistake != nil}, r: r, busy: map[string]time.Duration{}}
+	for g.Plant.Equipment == nil || !a.fits(g.Plant) {
+		g.Plant = generateProcess(r, generateDesign(r), nil)
+	}
+	if g.Careless {
+		g.Plant = generateProcess(r, *g.Plant.Equipment, a.mistake)
+	}
+	g.Plant.addAlarmTags(r)
+	s := shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}
+	s.writeByName(setpointTag)
+	s.start()
+	a.event(s)
+	s.settle(long)
+	g.addExcursions(r)
+	return g.finish()
 }
 
 func accidents() map[string]accident {

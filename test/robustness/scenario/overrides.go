@@ -91,12 +91,6 @@ func overrideFor(unit Unit, event any) (history.Override, bool) {
 	return history.Override{}, false
 }
 
-// Overridden is a scenario in which only an override keeps a Unit running, until it ends.
-type Overridden struct {
-	Name string
-	Scenario
-}
-
 // loss adds disturbances around the end of an override.
 type loss struct {
 	name string
@@ -130,20 +124,20 @@ func lossesAtTheEnd() []loss {
 }
 
 // Overrides returns a scenario for each type of override, each way to end it, and each loss. The seed chooses the plants.
-func Overrides(seed uint64) (all []Overridden) {
+func Overrides(seed uint64) (all []Named) {
 	for _, kind := range []v1alpha1.OverrideType{v1alpha1.OverrideBypass, v1alpha1.OverrideOutOfService} {
 		for _, how := range endings(history.Override{Type: kind}) {
 			for _, lost := range lossesAtTheEnd() {
 				g := generator{Scenario: Scenario{Seed: seed}, r: rand.New(rand.NewPCG(seed, uint64(len(all))))}
-				g.runOverridden(kind, how, lost)
-				all = append(all, Overridden{Name: fmt.Sprintf("%s %s, %s", kind, how, lost.name), Scenario: g.finish()})
+				g.runNamed(kind, how, lost)
+				all = append(all, Named{Name: fmt.Sprintf("%s %s, %s", kind, how, lost.name), Scenario: g.finish()})
 			}
 		}
 	}
 	return all
 }
 
-func (g *generator) runOverridden(kind v1alpha1.OverrideType, how ending, lost loss) {
+func (g *generator) runNamed(kind v1alpha1.OverrideType, how ending, lost loss) {
 	const (
 		begin = time.Second
 		// The checker excuses a hold for some time after the beginning.

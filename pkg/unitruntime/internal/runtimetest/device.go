@@ -37,6 +37,8 @@ type FakeDevice struct {
 	Closed     int
 	// LastRead is the number of channels in the last read.
 	LastRead int
+	// RefusesWrite reports whether the device refuses a write. Unlike Refused, it does not affect reads. It may be nil.
+	RefusesWrite func(address string) bool
 	// Ignored are the addresses whose writes get no response.
 	Ignored   map[string]bool
 	OnIgnored func()
@@ -140,6 +142,9 @@ func (f *FakeDevice) Write(ctx context.Context, c driver.Channel, value any) err
 	defer f.Mu.Unlock()
 	if e := f.Refused[c.Address]; e != nil {
 		return e
+	}
+	if f.RefusesWrite != nil && f.RefusesWrite(c.Address) {
+		return DeviceFailure
 	}
 	if f.Ignored[c.Address] {
 		if f.OnIgnored != nil {

@@ -16,15 +16,17 @@ const (
 	// FailureThreshold is the number of failed reads in a row after which an output counts as unreadable, and the number of unanswered
 	// writes in a row after which its write counts as failed.
 	FailureThreshold = 2
-	// MaxRewrites limits the writes after the first one. Late writes surprise people at the equipment, and some registers are EEPROM.
+	// MaxRewrites limits the accepted writes after the first one. Late writes surprise people at the equipment, and some registers are
+	// EEPROM. A refused write does neither, and has no limit.
 	MaxRewrites = 3
 	// LostRetry is the time between attempts for a lost device. It is long, because each attempt blocks the line (such as a serial bus) for
 	// other devices until it times out.
 	LostRetry = 10 * time.Second
 )
 
-// RewriteDelay returns the pause before the next rewrite. writes is the number of writes that the device has responded to, 1 to
-// MaxRewrites.
-func RewriteDelay(writes int) time.Duration {
-	return [MaxRewrites]time.Duration{time.Second, 4 * time.Second, 10 * time.Second}[writes-1]
+// RewriteDelay returns the pause before the next rewrite: 1 s, 4 s, and from then on 10 s. responses is the number of writes that the
+// device has accepted or refused, at least 1.
+func RewriteDelay(responses int) time.Duration {
+	delays := []time.Duration{time.Second, 4 * time.Second, 10 * time.Second}
+	return delays[min(responses, len(delays))-1]
 }

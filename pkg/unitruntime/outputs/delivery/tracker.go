@@ -21,7 +21,7 @@ import (
 //	last attempt   next attempt
 //	none           at once
 //	no response    at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a disconnected device
-//	refused        after 1 s, 4 s and 10 s, then never
+//	refused        after 1 s, after 4 s, and every 10 s
 //	accepted       if the equipment starts again, does not stop in time, or lacks a sensor; at most 3 times
 type Tracker struct {
 	// Pending is true while an attempt is due whatever the sensors show. Needed is true while the device has yet to accept the commands.
@@ -30,9 +30,10 @@ type Tracker struct {
 	TriedAt time.Time
 	// Failure is the error of the last attempt, or the zero value.
 	Failure Problem
-	// Responses counts the attempts that the device has accepted or refused. Only these use up the limited repetitions.
+	// Responses counts the attempts that the device has accepted or refused.
+	// Acceptances counts those that it has accepted. Only these use up the limited repetitions.
 	// MissedResponses counts the attempts in a row that got no response.
-	Responses, MissedResponses int
+	Responses, Acceptances, MissedResponses int
 	// WasSafe is true if the equipment has been safe since the last attempt. If it is not safe now, it has started again.
 	WasSafe bool
 	// Recovered is the time of the last recovery that RecordRecovery has handled, so that each recovery counts only once.
@@ -64,10 +65,11 @@ func (d *Tracker) Due(s Inputs) bool {
 	case d.MissedResponses > 0:
 		// Retry without a limit, because the commands may never have arrived. The pauses are 0 s, 1 s, 2 s, 3 s, 3 s, and so on.
 		return waited >= min(time.Duration(d.MissedResponses-1)*RetryDelay, MaxRetryDelay)
-	case d.Exhausted():
-		return false
 	case d.Refused():
+		// Retry without a limit. A drive in local mode may keep its run bit, and start when someone switches it back.
 		return waited >= RewriteDelay(d.Responses)
+	case d.Acceptances > MaxRewrites:
+		return false
 	case d.Responses == 0:
 		// The device has not had the commands yet. If they are only a fallback, send them once the equipment is known to be unsafe.
 		return d.Needed || s.Unsafe
@@ -78,13 +80,20 @@ func (d *Tracker) Due(s Inputs) bool {
 }
 
 // ResetRepetitions allows all repetitions again. It keeps one response, because 0 would mean that the device has never had the commands.
-func (d *Tracker) ResetRepetitions() { d.Responses = min(d.Responses, 1) }
+func (d *Tracker) ResetRepetitions() {
+	d.Responses = min(d.Responses, 1)
+	d.Acceptances = min(d.Acceptances, 1)
+}
 
-// Exhausted reports whether the device has responded to the last repetition.
-func (d *Tracker) Exhausted() bool { return d.Responses > MaxRewrites }
+// PrecautionsDone reports whether the commands need no further repetition only because a sensor is missing. Refusals count here: some
+// PLCs accept the first stop, and refuse to stop equipment that has already stopped.
+func (d *Tracker) PrecautionsDone() bool { return d.Responses > MaxRewrites }
 
 // Refused reports whether the device has responded to the last attempt with an error.
 func (d *Tracker) Refused() bool { return d.Failure != Problem{} && d.MissedResponses == 0 }
+
+// RetriesRefusal reports whether the next attempt only follows a refusal, and has no new cause.
+func (d *Tracker) RetriesRefusal() bool { return d.Refused() && !d.Pending }
 
 // Undeliverable reports whether the device refuses the commands, or repeatedly does not respond to them. If the device is known to be
 // disconnected (lost), one unanswered attempt is enough.
@@ -103,6 +112,7 @@ func (d *Tracker) Record(at time.Time, result Result) {
 	d.Failure = result.Problem()
 	if result.Response == Accepted {
 		d.Needed = false
+		d.Acceptances++
 	}
 	if result.Response == NotSent || result.Response == NoResponse {
 		d.MissedResponses++

@@ -9,10 +9,10 @@ import (
 
 var start = time.Unix(1e9, 0)
 
-// attempts returns the seconds from 0 to 20 at which an attempt is due, if each has the given result. The time to stop is 5 s.
+// attempts returns the seconds from 0 to 40 at which an attempt is due, if each has the given result. The time to stop is 5 s.
 func attempts(d *Tracker, in Inputs, result Result) (seconds []int) {
 	in.TimeToStop = 5 * time.Second
-	for second := range 21 {
+	for second := range 41 {
 		in.Now = start.Add(time.Duration(second) * time.Second)
 		for d.Due(in) && len(seconds) < 100 {
 			seconds = append(seconds, second)
@@ -32,9 +32,9 @@ func TestRetriesFollowTheLastResult(t *testing.T) {
 	}{
 		"the equipment stops":   {pending, Inputs{Safe: true}, acceptance, []int{0}},
 		"the equipment runs on": {pending, Inputs{Unsafe: true}, acceptance, []int{0, 5, 10, 15}},
-		"refused":               {pending, Inputs{Safe: true}, refusal, []int{0, 1, 5, 15}},
-		"no response":           {pending, Inputs{Safe: true}, timeout, []int{0, 0, 1, 3, 6, 9, 12, 15, 18}},
-		"disconnected":          {pending, Inputs{Lost: true}, timeout, []int{0, 10, 20}},
+		"refused":               {pending, Inputs{Safe: true}, refusal, []int{0, 1, 5, 15, 25, 35}},
+		"no response":           {pending, Inputs{Safe: true}, timeout, []int{0, 0, 1, 3, 6, 9, 12, 15, 18, 21, 24, 27, 30, 33, 36, 39}},
+		"disconnected":          {pending, Inputs{Lost: true}, timeout, []int{0, 10, 20, 30, 40}},
 		"fallback, no reading":  {Tracker{}, Inputs{}, acceptance, nil},
 		"fallback, not safe":    {Tracker{}, Inputs{Unsafe: true}, acceptance, []int{0, 5, 10, 15}},
 	} {

@@ -1,8 +1,8 @@
 // Package safevalue brings one Output to its safe value. The caller records writes and readings in a History, and calls Compare.
 //
 // While a Unit holds, each output must have its safe value, such as "valve closed". The runtime writes that value, reads it back
-// periodically, and rewrites it a few times if the device shows another value. This package decides for one output what is known about it,
-// and which write or read is due.
+// periodically, and rewrites it a few times if the device shows another value. It retries a refused write without a limit. This package
+// decides for one output what is known about it, and which write or read is due.
 //
 // Refreshes do not count as rewrites.
 package safevalue
@@ -58,7 +58,7 @@ type Inputs struct {
 	Now time.Time
 	// Readable is false for a write-only output.
 	Readable bool
-	// WriteOnce is true if the output gets only the first write.
+	// WriteOnce is true if the output gets no further write after the device has accepted one.
 	WriteOnce bool
 	// ReadPeriod is the time between two reads. A reading counts until it is older than MaxAge.
 	ReadPeriod, MaxAge time.Duration
@@ -166,7 +166,6 @@ func (h History) stateWithoutReading(lapsed bool, c Inputs) (State, delivery.Pro
 // writeDue reports whether to write the safe value now, for the first time or again.
 func (h History) writeDue(readback Observation, c Inputs) bool {
 	waited := c.Now.Sub(h.WroteAt)
-	stillRefused := h.Response == delivery.Refused && h.Readback != SafeValue
 	switch {
 	case h.Response == delivery.NotSent:
 		return true
@@ -176,12 +175,13 @@ func (h History) writeDue(readback Observation, c Inputs) bool {
 	case h.Response == delivery.NoResponse:
 		// Retry after 1 s, after 2 s, and then every 3 s without a limit, because the value may never have arrived.
 		return waited >= min(time.Duration(h.MissedResponses)*delivery.RetryDelay, delivery.MaxRetryDelay)
-	case c.WriteOnce || h.writes > delivery.MaxRewrites:
+	case h.Response == delivery.Refused:
+		// Retry without a limit, unless the output shows its safe value anyway.
+		return readback != SafeValue && waited >= delivery.RewriteDelay(h.responses)
+	case c.WriteOnce || h.acceptances > delivery.MaxRewrites:
 		return false
-	case readback == OtherValue || stillRefused:
-		return waited >= delivery.RewriteDelay(h.writes)
 	default:
-		return false
+		return readback == OtherValue && waited >= delivery.RewriteDelay(h.responses)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 // A device responds to each write and read at random, with other odds for each seed.
 //
-// Req: S-13
+// Req: S-13, S-24
 func TestCompareFollowsOnlyObservations(t *testing.T) {
 	seen := map[State]bool{}
 	for seed := range uint64(2000) {
@@ -29,9 +29,9 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 			Now: time.Unix(1e9, 0), Readable: seed%5 > 0, WriteOnce: seed%7 == 0, ReadPeriod: time.Second, MaxAge: 7 * time.Second,
 		}
 		var h History
-		var responded []time.Time
+		var accepted []time.Time
 		var lastRead Observation
-		var lastReadAt time.Time
+		var lastReadAt, lastWriteAt time.Time
 		var lastResponse delivery.Response
 		for step := range 400 {
 			c.AliveAt = c.Now
@@ -46,16 +46,19 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 				t.Fatalf("seed %d: sent, but the output was read or the write failed: %+v", seed, h)
 			case result.State == Pending && step > 200:
 				t.Fatalf("seed %d: still pending: %+v", seed, h)
-			case result.Write && c.WriteOnce && len(responded) > 0:
+			case lastResponse == delivery.Refused && !result.Safe && !result.Write && c.Now.Sub(lastWriteAt) >= 10*time.Second:
+				t.Fatalf("seed %d: a refused write is not retried: %+v", seed, h)
+			case result.Write && c.WriteOnce && len(accepted) > 0:
 				t.Fatalf("seed %d: a second write: %+v", seed, h)
-			case result.Write && len(responded) > delivery.MaxRewrites &&
-				c.Now.Sub(responded[len(responded)-delivery.MaxRewrites]) < delivery.QuietPeriod:
+			case result.Write && len(accepted) > delivery.MaxRewrites &&
+				c.Now.Sub(accepted[len(accepted)-delivery.MaxRewrites]) < delivery.QuietPeriod:
 				t.Fatalf("seed %d: too many writes: %+v", seed, h)
 			case result.Write:
 				lastResponse = pick(ignores(), delivery.NoResponse, pick(refuses(), delivery.Refused, delivery.Accepted))
 				h.RecordWrite(c.Now, lastResponse, delivery.Problem{Reason: "Failed"})
-				if lastResponse != delivery.NoResponse {
-					responded = append(responded, c.Now)
+				lastWriteAt = c.Now
+				if lastResponse == delivery.Accepted {
+					accepted = append(accepted, c.Now)
 				}
 			case result.Read && hides():
 				h.RecordReading(c.Now, NoReading, "")

@@ -24,15 +24,15 @@ const (
 //  3. RecordReading stores the readings. The safe value confirms the output. Another value is a difference.
 //  4. A difference makes a rewrite due, which leads back to stage 2. There is a budget of delivery.MaxRewrites rewrites.
 //
-// Refreshes do not use up the budget.
+// Refreshes and refused writes do not use up the budget.
 type History struct {
 	// Response and failure belong to the last write, which ended at WroteAt.
 	Response delivery.Response
 	failure  delivery.Problem
 	WroteAt  time.Time
-	// writes counts the writes that the device has accepted or refused.
+	// responses counts the writes that the device has accepted or refused, and acceptances those that it has accepted.
 	// MissedResponses counts the writes in a row that got no response.
-	writes, MissedResponses int
+	responses, acceptances, MissedResponses int
 	// interrupted is true if the value is unknown after a reconnect: the device may have restarted, and the output can neither be read nor
 	// be written a second time.
 	interrupted bool
@@ -70,7 +70,19 @@ func (h *History) DependsOnRequest() bool {
 }
 
 // restoreBudget allows all rewrites again, by counting only the first write.
-func (h *History) restoreBudget() { h.writes = 1 }
+func (h *History) restoreBudget() {
+	h.responses = 1
+	h.acceptances = min(h.acceptances, 1)
+}
+
+// countResponse counts a write that the device has accepted or refused.
+func (h *History) countResponse() {
+	h.MissedResponses = 0
+	h.responses++
+	if h.Response == delivery.Accepted {
+		h.acceptances++
+	}
+}
 
 // Responded reports whether the device has accepted or refused the last write.
 func (h *History) Responded() bool {
@@ -93,8 +105,7 @@ func (h *History) RecordWrite(at time.Time, r delivery.Response, failure deliver
 		h.MissedResponses++
 		return
 	}
-	h.MissedResponses = 0
-	h.writes++
+	h.countResponse()
 }
 
 // RecordRefresh records a refresh. at is its end. Unlike RecordWrite it keeps the last reading, because a confirmed output would otherwise
@@ -107,8 +118,9 @@ func (h *History) RecordRefresh(at time.Time, r delivery.Response) {
 	}
 	h.renewedAt = at
 	h.Response = delivery.Accepted
-	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has responded to no other.
-	h.writes = max(h.writes, 1)
+	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has accepted no other.
+	h.responses = max(h.responses, 1)
+	h.acceptances = max(h.acceptances, 1)
 	h.MissedResponses = 0
 	h.interrupted = false
 }
@@ -149,8 +161,7 @@ func (h *History) confirm(at time.Time) {
 	if h.Response == delivery.NoResponse {
 		// The write has arrived, and only its response was lost.
 		h.Response = delivery.Accepted
-		h.MissedResponses = 0
-		h.writes++
+		h.countResponse()
 	}
 	// A difference before the first confirmation was only a slow reaction, so drop it at once. Keep a later one for showDifferenceFor, so
 	// that it reaches the Unit's status and its alarm.
@@ -160,7 +171,7 @@ func (h *History) confirm(at time.Time) {
 	h.wasConfirmed = true
 	// Restore the budget if no rewrite was necessary for delivery.QuietPeriod. The exception is an output that differed even after the last
 	// rewrite of its budget: rewrites have not helped there, so the runtime does not begin them again.
-	exhausted := h.writes > delivery.MaxRewrites && h.differedAt.After(h.WroteAt)
+	exhausted := h.acceptances > delivery.MaxRewrites && h.differedAt.After(h.WroteAt)
 	if !exhausted && at.Sub(h.WroteAt) >= delivery.QuietPeriod {
 		h.restoreBudget()
 	}

@@ -239,10 +239,7 @@ func CompareAll(points []*Point, c Inputs) iter.Seq2[*Point, safevalue.Compariso
 func compareOutput(p *Point, c Inputs) safevalue.Comparison {
 	inputs := c.Inputs
 	inputs.Readable = p.Tag.Readable()
-	// A user's CLEAR resumes paused watchdogs. Then retry a refused safe value even for an Output that is normally written only once,
-	// because the device may have refused all writes while its watchdog was expired.
-	retry := c.Grace == GraceAfterClear && p.Hold.Response == delivery.Refused
-	inputs.WriteOnce = p.WriteOnce() && !retry
+	inputs.WriteOnce = p.WriteOnce()
 	inputs.RefreshPeriod = p.Tag.RefreshPeriod
 	inputs.Refreshes = c.Authority != permit.Standby && goalOfTag(p, c) == reachSafeValue
 	switch result := safevalue.Compare(p.Hold.History, inputs); {

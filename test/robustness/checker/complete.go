@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -158,7 +159,8 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 		if period := t.refreshPeriod(); period > 0 {
 			allowed += int(rewriteWindow/period) + 1
 		}
-		if len(m.holdWrites(t, window)) > allowed {
+		limited := slices.DeleteFunc(m.holdEntries(t, window), func(e devices.Entry) bool { return m.isRetry(t.device, e) })
+		if len(limited) > allowed {
 			report(0, "%s got its safe value more than %d times within %s", t, allowed, rewriteWindow)
 		}
 	}

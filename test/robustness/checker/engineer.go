@@ -322,6 +322,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	// Each run, command, new runtime, new connection and edit allows the commands again.
 	span := s.since(s.lastWrite(s.now, isStartWrite).Add(-aftermath))
 	sent := s.stopWrites(s.design.StopPoint(), s.lastWrite(s.now, isStartWrite))
+	sent = slices.DeleteFunc(sent, func(e devices.Entry) bool { return s.isRetry(0, e) })
 	if len(sent) == 0 || !s.recent(sent[len(sent)-1].At) {
 		return
 	}

@@ -98,6 +98,14 @@ func (m *moment) holdEntries(t *tag, span history.Span) (entries []devices.Entry
 
 func isRefused(e devices.Entry) bool { return isWrite(e) && e.Fate == devices.RefuseWrites }
 
+// isRetry reports whether a device has refused its previous write of the same value to the same point.
+func (m *moment) isRetry(device int, entry devices.Entry) bool {
+	point := &tag{devicePoint: devicePoint{device, entry.Point}}
+	return isRefused(m.lastEntry(point, entry.At, func(e devices.Entry) bool {
+		return isWrite(e) && e.Fate != devices.IgnoreWrites && e.Requested == entry.Requested
+	}))
+}
+
 // unrecorded reports whether the record may lack a write of a safe value. In a group, it has only writes of another value.
 func (m *moment) unrecorded(t *tag, span history.Span) bool {
 	return t.group != nil && m.hadSafeValue(t, span)

@@ -79,8 +79,17 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 func (a audit) needsRecord(t *tag, entry devices.Entry) bool {
 	at := instant(entry.At)
 	byUser := requested(a.Writes, a.before(entry.At, t.module.requestTime()), func(w history.Write) bool { return w.Tag.Tag == t.name })
-	excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || a.mayBeReplaced(entry.At)
+	excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || a.mayBeReplaced(entry.At) || a.inRefusedRetry(t, entry)
 	return !excused && a.known(pad(at, deliveryTime))
+}
+
+// inRefusedRetry reports whether a write can belong to a retry of the stop commands that the device has refused again.
+func (a audit) inRefusedRetry(t *tag, entry devices.Entry) bool {
+	longest := a.unit.sequenceTime(v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort)
+	attempt := history.Span{From: entry.At, To: entry.At.Add(longest)}
+	return slices.ContainsFunc(a.Devices[t.device].Record, func(e devices.Entry) bool {
+		return isRefused(e) && attempt.Overlaps(instant(e.At)) && a.isRetry(t.device, e)
+	})
 }
 
 // mayBeReplaced reports whether a runtime that was replaced after a gap can write at a time, while no server can hear it.

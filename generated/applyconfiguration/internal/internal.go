@@ -2687,6 +2687,7 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: boolean
       default: false
+    elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineLink
   map:
     fields:

@@ -234,6 +234,22 @@ func TestApprovalRequiresApproveVerbOnEveryPath(t *testing.T) {
 	}
 }
 
+// Req: T-20
+func TestManifestReplacesADiskSelector(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t)
+	name := m.pending(t).Name
+	bySelector := `{"spec":{"install":{"disk":null,"diskSelector":{"capacity":">= 100GB"}}}}`
+	_, err := m.admin.Patch(t.Context(), name, types.MergePatchType, []byte(bySelector), metav1.PatchOptions{})
+	require.NoError(t, err)
+
+	manifest := m.kind.object(m.namespace, name, fields{"install": fields{"disk": "/dev/sda"}})
+	applied, err := m.admin.Patch(t.Context(), name, types.ApplyPatchType, []byte(toJSON(manifest.Object)),
+		metav1.PatchOptions{FieldManager: "git", Force: ptr.To(true)})
+	require.NoError(t, err)
+	assert.Equal(t, &v1alpha1.MachineInstall{Disk: "/dev/sda"}, applied.Spec.Install)
+}
+
 // Req: T-13
 func TestCreatingApprovedMachineRequiresApproveVerb(t *testing.T) {
 	t.Parallel()

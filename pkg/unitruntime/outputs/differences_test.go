@@ -172,7 +172,7 @@ func TestNewWriteSettingsRepeatUnconfirmedWrites(t *testing.T) {
 		`"registerWriteFunction":16`:                        "discharge=0 heater=0",
 		`"bitWrite":"ReadModifyWrite"`:                      "discharge=0 heater=0",
 		`"writeBlocks":[{"address":"holding:1","count":1}]`: "discharge=0 heater=0",
-		`"maxReadGap":0`:                                    "",
+		`"maxReadGap":0`:                                    "discharge=0",
 	} {
 		Bubble(t, func(t *testing.T, s *Site) {
 			d := s.RunWith(ModuleEntry("io", 1), tags...)

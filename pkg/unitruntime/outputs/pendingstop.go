@@ -254,7 +254,10 @@ func (w *writer) sendPendingCommands(ctx context.Context, s *pendingStop) {
 		steps: m.pendingStopSteps(w.module), modules: map[string]bool{w.module: true},
 		record: func(_ string, result delivery.Result, now time.Time) { s.commands.Record(now, result) },
 	}
-	w.locked(func() { r.refused = map[string]bool{w.module: s.commands.RetriesRefusal()} })
+	w.locked(func() {
+		r.refused = map[string]bool{w.module: s.commands.RetriesRefusal()}
+		s.commands.Begin()
+	})
 	w.sendStopCommands(ctx, m, r)
 	w.locked(func() { s.sending = false })
 }

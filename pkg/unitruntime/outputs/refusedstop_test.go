@@ -95,6 +95,8 @@ func refusedStops() map[string]refusedStop {
 }
 
 // Req: S-24
+//
+//test:extended
 func TestRefusedStopIsNeverGivenUp(t *testing.T) {
 	random := rand.New(rand.NewPCG(87, 1))
 	for range testkit.Cases(1, 10) {
@@ -111,8 +113,9 @@ func TestRefusedStopIsNeverGivenUp(t *testing.T) {
 					assert.Equal(t, alarms, AlarmsOf(s.ReportedState()))
 					_, events := s.TakeEvents()
 					assert.Empty(t, events, "refused retries")
-					const retryPeriod = 10 * time.Second
-					assert.InDelta(t, float64((2*time.Minute+duration)/retryPeriod), accept(), 4, "refusals")
+					// The first retries come sooner.
+					slowRetries := int((2*time.Minute + duration) / (10 * time.Second))
+					assert.InDelta(t, slowRetries+3, accept(), 3, "refusals")
 
 					After(retryBound)
 					assert.Regexp(t, c.writes, plc.Writes())

@@ -51,6 +51,7 @@ func (o *Outputs) beginRepetition(m *mode, busy map[string]bool) (*stopAttempt, 
 		if d := a.deliveries[module]; d.Pending || resumeAt == 0 || m.firstCommand(steps, module) >= resumeAt {
 			r.modules[module] = true
 			r.refused[module] = d.RetriesRefusal()
+			d.Begin()
 		}
 	}
 	r.steps = m.stepsToRepeat(resumeAt, r.modules)

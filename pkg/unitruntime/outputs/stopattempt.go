@@ -229,7 +229,7 @@ func (a *stopAttempt) hasStopped(module string) bool {
 // markPending makes the stop commands of a device due again. It ignores a device that has no stop commands.
 func (a *stopAttempt) markPending(module string) {
 	if d := a.deliveries[module]; d != nil {
-		d.Pending = true
+		d.RecordUndone()
 	}
 }
 

@@ -38,6 +38,8 @@ type Tracker struct {
 	WasSafe bool
 	// Recovered is the time of the last recovery that RecordRecovery has handled, so that each recovery counts only once.
 	Recovered time.Time
+	// undone is true if something may have undone the commands since the last attempt began.
+	undone bool
 }
 
 // Inputs has the inputs of Due that do not come from the attempts.
@@ -104,9 +106,18 @@ func (d *Tracker) Undeliverable(lost bool) bool {
 	return d.Refused() || d.MissedResponses >= FailureThreshold
 }
 
+// RecordUndone makes the commands due again. An attempt that is in progress does not count for that.
+func (d *Tracker) RecordUndone() {
+	d.Pending = true
+	d.undone = true
+}
+
+// Begin records the beginning of an attempt.
+func (d *Tracker) Begin() { d.undone = false }
+
 // Record records the end of an attempt. An attempt can have several commands: result belongs to the failed command, or else to the last.
 func (d *Tracker) Record(at time.Time, result Result) {
-	d.Pending = false
+	d.Pending = d.undone
 	d.TriedAt = at
 	d.WasSafe = false
 	d.Failure = result.Problem()

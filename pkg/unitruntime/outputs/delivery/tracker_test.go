@@ -43,6 +43,17 @@ func TestRetriesFollowTheLastResult(t *testing.T) {
 	}
 }
 
+func TestUndoneCommandsOutlastTheirAttempt(t *testing.T) {
+	d := &Tracker{Pending: true, Needed: true}
+	d.Begin()
+	d.RecordUndone()
+	d.Record(start, acceptance)
+	assert.True(t, d.Due(Inputs{Now: start, Safe: true}))
+	d.Begin()
+	d.Record(start, acceptance)
+	assert.False(t, d.Due(Inputs{Now: start, Safe: true}))
+}
+
 func TestOnlyNewIncidentsRenewRepetitions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		event func(*Tracker)

@@ -122,7 +122,9 @@ func Compare(h History, c Inputs) Comparison {
 // parameter readback has the value NoReading if that reading has expired. lapsed is true if the refreshes have failed for too long.
 func (h History) state(readback Observation, lapsed bool, c Inputs) (State, delivery.Problem) {
 	var none delivery.Problem
-	writeFails := h.Response == delivery.Refused || h.MissedResponses >= delivery.FailureThreshold
+	// One lost packet between two refusals must not end the report, and raise its alarm again.
+	missedAfterRefusal := h.MissedResponses > 0 && h.responses > h.acceptances
+	writeFails := h.Response == delivery.Refused || missedAfterRefusal || h.MissedResponses >= delivery.FailureThreshold
 	switch {
 	case c.Lost != none:
 		return Unreachable, c.Lost

@@ -256,6 +256,7 @@ func (w *writer) sendPendingCommands(ctx context.Context, s *pendingStop) {
 	}
 	w.locked(func() {
 		r.refused = map[string]bool{w.module: s.commands.RetriesRefusal()}
+		r.skipServedWaits(m)
 		s.commands.Begin()
 	})
 	w.sendStopCommands(ctx, m, r)

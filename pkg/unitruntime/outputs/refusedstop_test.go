@@ -220,3 +220,43 @@ func TestRetryNeverSendsALaterCommandAlone(t *testing.T) {
 		assert.Equal(t, "fan=4", fan.Writes())
 	})
 }
+
+// Req: S-24
+func TestRetriesKeepTheOrderOfTheDevices(t *testing.T) {
+	for offset := range 5 {
+		Bubble(t, func(t *testing.T, s *Site) {
+			burner, fan := burnerWithFan(s, 4*time.Second)
+			acceptAtBurner, acceptAtFan := refuse(burner, "code"), refuse(fan, "fan")
+			var fanStopped, burnerStopped time.Time
+			burner.With(func(f *FakeDevice) { f.OnWrite = func(string, any) { burnerStopped = time.Now() } })
+			fan.With(func(f *FakeDevice) { f.OnWrite = func(string, any) { fanStopped = time.Now() } })
+			s.Next(isa88.Holding)
+			After(20*time.Second + time.Duration(2*offset)*time.Second)
+			acceptAtBurner()
+			acceptAtFan()
+			After(retryBound + 4*time.Second)
+			assert.GreaterOrEqual(t, fanStopped.Sub(burnerStopped), 4*time.Second, offset)
+		})
+	}
+}
+
+// The stop steps are the fallback of a complete sequence. The fan keeps safeWhen false until the end of its run-on.
+//
+// Req: E-05
+func TestRunOnOfAFallbackFailsNoStop(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		burner, fan := s.Device("uid-burner"), s.Device("uid-fan")
+		fan.Set("state", Executes)
+		fan.Set("level", uint16(0))
+		obey(fan, true)
+		logic := fmt.Sprintf(`%s,"completeWhen":{"tag":"m/level","above":90},"sequences":{"complete":[%s],"stop":[%s,{"wait":"1m"},%s]}`,
+			safeWhenStopped, WriteStep("burner", "9"), WriteStep("burner", "4"), WriteStep("command", "4"))
+		s.RunDevices([]string{ModuleEntry("burner", 1), ModuleEntry("fan", 1)}, logic, TagEntry("m/burner", "burner", CommandWord),
+			TagEntry("m/command", "fan", CommandWord), TagEntry("m/state", "fan", ""), TagEntry("m/level", "fan", ""))
+		fan.With(Fill)
+		After(80 * time.Second)
+		assert.Equal(t, "burner=9 burner=4", burner.Writes())
+		assert.Equal(t, "command=4", fan.Writes())
+		assert.Nil(t, s.ReportedState().FailedStop)
+	})
+}

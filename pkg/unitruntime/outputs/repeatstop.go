@@ -3,7 +3,6 @@ package outputs
 import (
 	"context"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -11,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -35,12 +35,15 @@ func (o *Outputs) beginRepetition(m *mode, busy map[string]bool) (*stopAttempt, 
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.assessStop(o.now())
+	a := o.stop.attempt
 	due := maps.Clone(o.stop.due)
-	maps.DeleteFunc(due, func(module string, _ bool) bool { return busy[module] })
+	if busy != nil {
+		// The run-on is not over, so a false safeWhen is no reason to repeat accepted commands.
+		maps.DeleteFunc(due, func(module string, _ bool) bool { return busy[module] || a.deliveries[module].Delivered() })
+	}
 	if len(due) == 0 || o.current.epoch != m.epoch {
 		return nil, repetition{}
 	}
-	a := o.stop.attempt
 	r := repetition{modules: map[string]bool{}, refused: map[string]bool{}, busy: busy, record: a.record}
 	// If this runtime took over a finished stop (lateTakeover), the first run was the previous runtime's.
 	r.firstRun = !a.sequenceRan && !a.lateTakeover
@@ -55,6 +58,7 @@ func (o *Outputs) beginRepetition(m *mode, busy map[string]bool) (*stopAttempt, 
 		}
 	}
 	r.steps = m.stepsToRepeat(resumeAt, r.modules)
+	r.skipServedWaits(m)
 	return a, r
 }
 
@@ -76,7 +80,7 @@ type repetition struct {
 	modules map[string]bool
 	// refused is true for the devices that get a retry because they have refused their last attempt.
 	refused map[string]bool
-	// busy has the devices of the repetitions during whose waits this one runs.
+	// busy has the devices that an outer repetition still has to stop. It is nil unless this one runs during a wait of that one.
 	busy map[string]bool
 	// firstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
 	firstRun bool
@@ -84,17 +88,22 @@ type repetition struct {
 	record func(module string, result delivery.Result, now time.Time)
 }
 
-// firstStep returns the index at which a repetition begins. A refused attempt has already waited for the steps before the device's first
-// command, so its retry skips them.
-func (r repetition) firstStep(m *mode) int {
+// skipServedWaits lets a retry of refusals begin with its first command, because the refused attempts have already waited for the steps
+// before it. The waits stay while an Output resists its safe value, because they may be for that Output. The caller holds the lock.
+func (r *repetition) skipServedWaits(m *mode) {
+	for w, p := range m.points() {
+		if w.service.state != schedule.Released && p.ResistsStop() {
+			return
+		}
+	}
 	first := len(r.steps)
 	for module := range r.modules {
 		if !r.refused[module] {
-			return 0
+			return
 		}
 		first = min(first, m.firstCommand(r.steps, module))
 	}
-	return max(first, 0)
+	r.steps = r.steps[max(first, 0):]
 }
 
 // sendStopCommands runs the waits of r.steps, and the Commands for the devices in r.modules. It skips the steps that write Outputs,
@@ -105,9 +114,9 @@ func (r repetition) firstStep(m *mode) int {
 func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 	waits, cancel := o.limitWaits(ctx, m, r.firstRun)
 	defer cancel()
-	steps := r.steps[r.firstStep(m):]
+	steps := r.steps
 	due := maps.Clone(r.modules)
-	// withheld has the events of the retries after a refusal. They enter the journal unless the device refuses again.
+	// withheld has the events of the retries after a refusal. They enter the journal and the log unless the device refuses again.
 	withheld := map[string][]runtimeapi.Event{}
 	for i := range steps {
 		if len(due) == 0 || ctx.Err() != nil {
@@ -127,10 +136,11 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 		}
 		event := runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand}
 		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event, record)
-		if refusedAgain := r.refused[t.IOModule] && result.Response == delivery.Refused; refusedAgain {
-			delete(withheld, t.IOModule)
-		} else {
+		if !r.refused[t.IOModule] {
 			o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.Outcome())
+		}
+		if result.Response == delivery.Refused {
+			delete(withheld, t.IOModule)
 		}
 		// The attempt for a device ends with its first failure or its last command.
 		if result.Response != delivery.Accepted || m.lastCommand(steps, t.IOModule) == i {
@@ -138,19 +148,22 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 			delete(due, t.IOModule)
 		}
 	}
-	for _, event := range slices.Concat(slices.Collect(maps.Values(withheld))...) {
-		o.recordEvent(event)
+	for _, events := range withheld {
+		for _, event := range events {
+			o.options.Log.Info("Stop command after a refusal", "tag", event.Subject, "outcome", event.Outcome)
+			o.recordEvent(event)
+		}
 	}
 }
 
 // waitInRepetition calls wait. A run-on can take minutes, so the devices that do not wait for it get their retries meanwhile: a burner
-// that has refused its stop must not wait until its fan has stopped. waiting has the devices whose commands follow the wait.
-func (o *Outputs) waitInRepetition(ctx context.Context, m *mode, r repetition, waiting map[string]bool, wait func()) {
+// that has refused its stop must not wait until its fan has stopped. due has the devices that get commands after the wait.
+func (o *Outputs) waitInRepetition(ctx context.Context, m *mode, r repetition, due map[string]bool, wait func()) {
 	if !r.firstRun || !m.stopsWithRunOn() {
 		wait()
 		return
 	}
-	busy := maps.Clone(waiting)
+	busy := maps.Clone(due)
 	maps.Copy(busy, r.busy)
 	untilEnd, end := context.WithCancel(context.Background())
 	go func() {

@@ -29,6 +29,9 @@ func (s *stop) retryInputs(check stopCheck, now time.Time) delivery.Inputs {
 // dueCommands first records reconnects and safe periods in each delivery, because both allow further repetitions.
 func (a *stopAttempt) dueCommands(p *plan, s delivery.Inputs) map[string]bool {
 	due := map[string]bool{}
+	// refusing has the devices that wait for a retry after a refusal.
+	refusing := map[string]bool{}
+	retryIsDue := false
 	s.TimeToStop = p.config.Logic.TimeToStop()
 	for module, d := range a.deliveries {
 		device := p.devices[module]
@@ -46,6 +49,14 @@ func (a *stopAttempt) dueCommands(p *plan, s delivery.Inputs) map[string]bool {
 		if d.Due(ofDevice) {
 			due[module] = true
 		}
+		if d.AwaitsRetry(ofDevice) {
+			refusing[module] = true
+			retryIsDue = retryIsDue || due[module]
+		}
+	}
+	// Retry all refusals in one repetition, to keep the order of the steps. One switch may lock the pump and its valve.
+	if retryIsDue {
+		maps.Copy(due, refusing)
 	}
 	return due
 }

@@ -67,7 +67,8 @@ func (a *stopAttempt) beginRepetition(timeToStop time.Duration, now time.Time) (
 // For example, after the steps "write stop, wait 5s", the time to stop begins 5 s after the write.
 func (a *stopAttempt) endRepetition(steps []v1alpha1.Step, now time.Time) {
 	a.repetitions--
-	if !a.clockStart.IsZero() || a.hasPendingCommands() {
+	firstRunGoesOn := a.repetitions > 0 || a.hasPendingCommands()
+	if !a.clockStart.IsZero() || firstRunGoesOn {
 		return
 	}
 	a.clockStart = now

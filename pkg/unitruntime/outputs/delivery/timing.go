@@ -16,8 +16,8 @@ const (
 	// FailureThreshold is the number of failed reads in a row after which an output counts as unreadable, and the number of unanswered
 	// writes in a row after which its write counts as failed.
 	FailureThreshold = 2
-	// MaxRewrites limits the accepted writes after the first one. Late writes surprise people at the equipment, and some registers are
-	// EEPROM. A refused write does neither, and has no limit.
+	// MaxRewrites limits the accepted attempts after the first one. Late writes surprise people at the equipment, and some registers are
+	// EEPROM. Attempts that end in a refusal have no limit.
 	MaxRewrites = 3
 	// LostRetry is the time between attempts for a lost device. It is long, because each attempt blocks the line (such as a serial bus) for
 	// other devices until it times out.

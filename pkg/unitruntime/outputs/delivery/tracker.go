@@ -30,7 +30,7 @@ type Tracker struct {
 	TriedAt time.Time
 	// Failure is the error of the last attempt, or the zero value.
 	Failure Problem
-	// Responses counts the attempts that the device has accepted or refused.
+	// Responses counts the attempts that the device has accepted or refused. It begins again with the first accepted one.
 	// Acceptances counts those that it has accepted. Only these use up the limited repetitions.
 	// MissedResponses counts the attempts in a row that got no response.
 	Responses, Acceptances, MissedResponses int
@@ -87,15 +87,21 @@ func (d *Tracker) ResetRepetitions() {
 	d.Acceptances = min(d.Acceptances, 1)
 }
 
-// PrecautionsDone reports whether the commands need no further repetition only because a sensor is missing. Refusals count here: some
-// PLCs accept the first stop, and refuse to stop equipment that has already stopped.
-func (d *Tracker) PrecautionsDone() bool { return d.Responses > MaxRewrites }
+// PrecautionsDone reports whether the repetitions that replace a missing sensor are used up. Refusals count here: some PLCs accept the
+// first stop, and refuse to stop equipment that has already stopped.
+func (d *Tracker) PrecautionsDone() bool { return d.Acceptances > 0 && d.Responses > MaxRewrites }
 
 // Refused reports whether the device has responded to the last attempt with an error.
 func (d *Tracker) Refused() bool { return d.Failure != Problem{} && d.MissedResponses == 0 }
 
+// Delivered reports whether no attempt is pending, and the last one has not failed.
+func (d *Tracker) Delivered() bool { return !d.Pending && d.Failure == Problem{} }
+
 // RetriesRefusal reports whether the next attempt only follows a refusal, and has no new cause.
 func (d *Tracker) RetriesRefusal() bool { return d.Refused() && !d.Pending }
+
+// AwaitsRetry reports whether a retry after a refusal is due, now or later.
+func (d *Tracker) AwaitsRetry(s Inputs) bool { return d.RetriesRefusal() && (d.Needed || !s.Safe) }
 
 // Undeliverable reports whether the device refuses the commands, or repeatedly does not respond to them. If the device is known to be
 // disconnected (lost), one unanswered attempt is enough.
@@ -106,7 +112,7 @@ func (d *Tracker) Undeliverable(lost bool) bool {
 	return d.Refused() || d.MissedResponses >= FailureThreshold
 }
 
-// RecordUndone makes the commands due again. An attempt that is in progress does not count for that.
+// RecordUndone makes the commands due again. They stay pending after an attempt that is already in progress.
 func (d *Tracker) RecordUndone() {
 	d.Pending = true
 	d.undone = true
@@ -123,6 +129,9 @@ func (d *Tracker) Record(at time.Time, result Result) {
 	d.Failure = result.Problem()
 	if result.Response == Accepted {
 		d.Needed = false
+		if d.Acceptances == 0 {
+			d.Responses = 0
+		}
 		d.Acceptances++
 	}
 	if result.Response == NotSent || result.Response == NoResponse {

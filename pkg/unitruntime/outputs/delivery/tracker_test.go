@@ -43,6 +43,16 @@ func TestRetriesFollowTheLastResult(t *testing.T) {
 	}
 }
 
+func TestEarlyRefusalsLeaveAllPrecautions(t *testing.T) {
+	d := &Tracker{Pending: true, Needed: true}
+	attempts(d, Inputs{Unsafe: true}, refusal)
+	for range 1 + MaxRewrites {
+		assert.False(t, d.PrecautionsDone())
+		d.Record(start, acceptance)
+	}
+	assert.True(t, d.PrecautionsDone())
+}
+
 func TestUndoneCommandsOutlastTheirAttempt(t *testing.T) {
 	d := &Tracker{Pending: true, Needed: true}
 	d.Begin()

@@ -30,7 +30,7 @@ type History struct {
 	Response delivery.Response
 	failure  delivery.Problem
 	WroteAt  time.Time
-	// responses counts the writes that the device has accepted or refused, and acceptances those that it has accepted.
+	// acceptances counts the writes that the device has accepted. responses adds those that it has refused since the last of them.
 	// MissedResponses counts the writes in a row that got no response.
 	responses, acceptances, MissedResponses int
 	// interrupted is true if the value is unknown after a reconnect: the device may have restarted, and the output can neither be read nor
@@ -81,6 +81,7 @@ func (h *History) countResponse() {
 	h.responses++
 	if h.Response == delivery.Accepted {
 		h.acceptances++
+		h.responses = h.acceptances
 	}
 }
 

@@ -29,6 +29,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 			Now: time.Unix(1e9, 0), Readable: seed%5 > 0, WriteOnce: seed%7 == 0, ReadPeriod: time.Second, MaxAge: 7 * time.Second,
 		}
 		var h History
+		var pendingFor time.Duration
 		var accepted []time.Time
 		var lastRead Observation
 		var lastReadAt, lastWriteAt time.Time
@@ -37,6 +38,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 			c.AliveAt = c.Now
 			result := Compare(h, c)
 			seen[result.State] = true
+			pendingFor = pick(result.State == Pending, pendingFor+Tick, 0)
 			switch {
 			case step == 0 && !result.Write:
 				t.Fatalf("seed %d: the hold does not begin with a write", seed)
@@ -44,7 +46,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 				t.Fatalf("seed %d: confirmed without a recent reading: %+v", seed, h)
 			case result.State == Sent && (lastResponse != delivery.Accepted || lastRead != NoReading):
 				t.Fatalf("seed %d: sent, but the output was read or the write failed: %+v", seed, h)
-			case result.State == Pending && step > 200:
+			case pendingFor > 15*time.Second:
 				t.Fatalf("seed %d: still pending: %+v", seed, h)
 			case lastResponse == delivery.Refused && !result.Safe && !result.Write && c.Now.Sub(lastWriteAt) >= 10*time.Second:
 				t.Fatalf("seed %d: a refused write is not retried: %+v", seed, h)

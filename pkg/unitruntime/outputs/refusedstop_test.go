@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -223,19 +224,25 @@ func TestRetryNeverSendsALaterCommandAlone(t *testing.T) {
 
 // Req: S-24
 func TestRetriesKeepTheOrderOfTheDevices(t *testing.T) {
-	for offset := range 5 {
+	for refusals := range int32(5) {
 		Bubble(t, func(t *testing.T, s *Site) {
 			burner, fan := burnerWithFan(s, 4*time.Second)
-			acceptAtBurner, acceptAtFan := refuse(burner, "code"), refuse(fan, "fan")
+			// One switch releases both devices, directly after a refusal by the fan.
+			var refused atomic.Int32
 			var fanStopped, burnerStopped time.Time
-			burner.With(func(f *FakeDevice) { f.OnWrite = func(string, any) { burnerStopped = time.Now() } })
-			fan.With(func(f *FakeDevice) { f.OnWrite = func(string, any) { fanStopped = time.Now() } })
+			burner.With(func(f *FakeDevice) {
+				f.RefusesWrite = func(string) bool { return refused.Load() <= refusals }
+				f.OnWrite = func(string, any) { burnerStopped = time.Now() }
+			})
+			fan.With(func(f *FakeDevice) {
+				f.RefusesWrite = func(string) bool { return refused.Add(1) <= refusals+1 }
+				f.OnWrite = func(string, any) { fanStopped = time.Now() }
+			})
 			s.Next(isa88.Holding)
-			After(20*time.Second + time.Duration(2*offset)*time.Second)
-			acceptAtBurner()
-			acceptAtFan()
-			After(retryBound + 4*time.Second)
-			assert.GreaterOrEqual(t, fanStopped.Sub(burnerStopped), 4*time.Second, offset)
+			After(time.Minute)
+			require.NotEmpty(t, burner.Writes())
+			require.NotEmpty(t, fan.Writes())
+			assert.Equal(t, 4*time.Second, fanStopped.Sub(burnerStopped), refusals)
 		})
 	}
 }
@@ -254,8 +261,9 @@ func TestRunOnOfAFallbackFailsNoStop(t *testing.T) {
 		s.RunDevices([]string{ModuleEntry("burner", 1), ModuleEntry("fan", 1)}, logic, TagEntry("m/burner", "burner", CommandWord),
 			TagEntry("m/command", "fan", CommandWord), TagEntry("m/state", "fan", ""), TagEntry("m/level", "fan", ""))
 		fan.With(Fill)
-		After(80 * time.Second)
+		After(time.Minute)
 		assert.Equal(t, "burner=9 burner=4", burner.Writes())
+		After(20 * time.Second)
 		assert.Equal(t, "command=4", fan.Writes())
 		assert.Nil(t, s.ReportedState().FailedStop)
 	})

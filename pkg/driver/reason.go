@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -153,6 +154,16 @@ func LinkError(err error, format string, args ...any) *Error {
 	}
 	return &Error{Reason: reason, Err: fmt.Errorf(format+": %w", append(args, cause)...)}
 }
+
+// connecting begins the message of each error from before the peer has accepted the TCP connection.
+const connecting = "connecting to "
+
+// ConnectError returns the error of a dial.
+func ConnectError(err error, address string) *Error { return LinkError(err, connecting+"%s", address) }
+
+// IsConnectMessage reports whether the message of a status is that of a ConnectError. The reason does not show that: an absent host and a
+// device that ignores its requests both have ReasonTimeout, because they need the same handling.
+func IsConnectMessage(message string) bool { return strings.Contains(message, connecting) }
 
 // hungUpError means that the peer closed the connection.
 type hungUpError struct{ cause error }

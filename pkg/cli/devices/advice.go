@@ -9,14 +9,27 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// adviceFor returns what an engineer can do about the reason of a device. It does not ask for a setting that the IOModule already has, or
-// that its protocol does not have.
-func adviceFor(module *v1alpha1.IOModule, problem remedy) string {
-	advice := problem.advice
-	if network := protocol.NetworkOf(&module.Spec); network != nil && network.Advise != nil {
-		advice = cmp.Or(network.Advise(&module.Spec, driver.Reason(module.Status.Reason)), advice)
+// adaptedTo returns the remedy for the reason of one device. It does not ask for a setting that the IOModule already has, or that its
+// protocol does not have.
+func (r remedy) adaptedTo(module *v1alpha1.IOModule) remedy {
+	network := protocol.NetworkOf(&module.Spec)
+	reason := driver.Reason(module.Status.Reason)
+	timedOut := reason == driver.ReasonTimeout
+	if network == nil {
+		return r
 	}
-	return securityAdvice(module, advice)
+	if timedOut && driver.IsConnectMessage(module.Status.Message) {
+		return remedy{checkAddress, "Check power, cable, IP address and firewall. For a slow network, set a longer spec.probe.timeout."}
+	}
+	if timedOut && !network.ScansUnitIDs {
+		// The other protocols begin with a handshake.
+		r.check = checkProtocol
+	}
+	if network.Advise != nil {
+		r.advice = cmp.Or(network.Advise(&module.Spec, reason), r.advice)
+	}
+	r.advice = securityAdvice(module, r.advice)
+	return r
 }
 
 // securityAdvice adapts the general advice for a reason to the security settings of an OPC UA device. For example, "correct the

@@ -142,7 +142,8 @@ func problemOf(module *v1alpha1.IOModule) statusProblem {
 		// An unknown reason belongs to no check, so report it as a problem of the probe.
 		remedy, _ = remedyOf(string(driver.ReasonProbeUnavailable))
 	}
-	problem := statusProblem{reason: reason, advice: adviceFor(module, remedy), check: remedy.check, failsCheck: true}
+	remedy = remedy.adaptedTo(module)
+	problem := statusProblem{reason: reason, advice: remedy.advice, check: remedy.check, failsCheck: true}
 	if online {
 		// The connection to an Online device works, even if the device refuses the probe's test read. So the reason can fail only the last
 		// two checks, checkValue and checkTiming.

@@ -50,8 +50,9 @@ var remedies = map[string]remedy{
 		advice: "Correct the host name in the endpoint, or use the IP address."},
 	string(driver.ReasonHostUnreachable): {check: checkAddress,
 		advice: "Check the IP address, and whether the probe's node has a route to it. For another network zone, set spec.probePlacement."},
-	string(driver.ReasonTimeout): {check: checkAddress,
-		advice: "Check power, cable, IP address and firewall. Many Modbus devices also ignore a wrong unit id. " +
+	// This is for a host that accepts the connection. adaptedTo has the remedy for one that does not.
+	string(driver.ReasonTimeout): {check: checkUnitIDOrCPU,
+		advice: "Check whether the device speaks this protocol on this port, and has a free connection. " +
 			"For a slow device, set a longer spec.probe.timeout."},
 	string(driver.ReasonRefused): {check: checkPort,
 		advice: "Check the port in the endpoint, and whether the device has this protocol enabled."},

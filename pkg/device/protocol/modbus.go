@@ -68,10 +68,15 @@ var modbusRow = Protocol{
 }
 
 func adviseModbus(spec *v1alpha1.IOModuleSpec, reason driver.Reason) string {
-	if reason == driver.ReasonProtocolError && spec.Modbus.Framing != v1alpha1.ModbusFramingRTU {
+	switch {
+	case reason == driver.ReasonTimeout:
+		return "Check spec.modbus.unitID: many devices ignore a wrong one. With a gateway, also check its wiring, its baud rate and " +
+			"spec.modbus.framing. For a slow device, set a longer spec.probe.timeout."
+	case reason == driver.ReasonProtocolError && spec.Modbus.Framing != v1alpha1.ModbusFramingRTU:
 		return "Check whether the device speaks this protocol on this port. For Modbus RTU over TCP, set spec.modbus.framing to RTU."
+	default:
+		return ""
 	}
-	return ""
 }
 
 func modbusSettings(spec *v1alpha1.IOModuleSpec) Settings {

@@ -96,7 +96,7 @@ var s7Row = Protocol{
 }
 
 var s7Advice = map[driver.Reason]string{
-	driver.ReasonTimeout: "Check power, cable, IP address and firewall, and then spec.s7.rack and slot. " +
+	driver.ReasonTimeout: "Check whether a Siemens CPU has this address and port, and then spec.s7.rack and slot. " +
 		"For a slow CPU, set a longer spec.probe.timeout.",
 	driver.ReasonPathRejected: "Set spec.s7.slot: 1 for an S7-1200 or S7-1500, 2 for an S7-300, and as in the project for an S7-400. " +
 		"A LOGO! needs localTSAP and remoteTSAP. If these are right, disconnect other clients, or set spec.s7.maxConnections.",

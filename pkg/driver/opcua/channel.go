@@ -161,7 +161,7 @@ func (o opener) openChannel(ctx context.Context, s security) (*channel, error) {
 	defer cancel()
 	conn, err := o.dial(helloCtx, "tcp", o.hostPort)
 	if err != nil {
-		return nil, linkError(err, o.hostPort, noStep)
+		return nil, dialError(err, o.hostPort)
 	}
 	c := &channel{
 		conn:     conn,

@@ -117,6 +117,8 @@ type attempt struct {
 	unreachable bool
 	// first is true if no earlier attempt of this connection has dialed.
 	first bool
+	// accepted becomes true when the server accepts the TCP connection.
+	accepted atomic.Bool
 	// acknowledged becomes true when the server responds to the Hello, which is the first message of a connection.
 	acknowledged atomic.Bool
 	started      time.Time
@@ -190,6 +192,9 @@ func (c *connection) unfinishedAttemptError(ctx context.Context, a *attempt, joi
 	firstLogin := a.first && a.acknowledged.Load()
 	if firstLogin && joined {
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("still logging in to %s", c.opener.hostPort)}
+	}
+	if !a.accepted.Load() {
+		return dialError(ctx.Err(), c.opener.hostPort)
 	}
 	return linkError(ctx.Err(), c.opener.hostPort, noStep)
 }
@@ -344,6 +349,7 @@ func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, l
 		if err != nil {
 			return nil, err
 		}
+		a.accepted.Store(true)
 		// A dial that takes long gives its slot up, so that dead hosts do not block other connects. Get a slot again, because the handshake
 		// costs both sides much more than the dial.
 		if err := slot.Reacquire(ctx); err != nil {

@@ -3,6 +3,7 @@ package opcua
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/gopcua/opcua/ua"
@@ -131,6 +132,15 @@ func linkError(err error, hostPort, step string) *driver.Error {
 		return &driver.Error{Reason: reason, Err: fmt.Errorf("%s does not respond in time", hostPort)}
 	}
 	return driver.LinkError(err, "%s", where)
+}
+
+// dialError returns the error of a server that has not accepted the TCP connection. All timeouts have the same text.
+func dialError(err error, hostPort string) *driver.Error {
+	failure := linkError(err, hostPort, noStep)
+	if failure.Reason == driver.ReasonTimeout {
+		return driver.ConnectError(os.ErrDeadlineExceeded, hostPort)
+	}
+	return failure
 }
 
 // atStep returns the error of one step of connecting. It clears Responded, because the caller's own request has not reached the server yet.

@@ -45,7 +45,7 @@ func (d *Dialer) Connect(ctx context.Context, timeout time.Duration, onFailure f
 	if err == nil {
 		return conn, deadline, nil
 	}
-	failure := driver.LinkError(err, "connecting to %s", d.Address)
+	failure := driver.ConnectError(err, d.Address)
 	if ctx.Err() == nil {
 		d.Unreachable = true
 		if onFailure != nil {

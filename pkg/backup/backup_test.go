@@ -305,8 +305,9 @@ func TestS3ServerMustBeTrusted(t *testing.T) {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	defer server.Close()
+	target := server.URL + "/bucket/prefix"
 	summary := func(ca []byte) string {
-		data := s3Secret(t, server.URL+"/bucket/prefix")
+		data := s3Secret(t, target)
 		data[backup.KeyCA] = ca
 		settings, err := backup.ParseSettings(data, "")
 		require.NoError(t, err)
@@ -323,4 +324,6 @@ func TestS3ServerMustBeTrusted(t *testing.T) {
 	assert.Contains(t, summary(nil), "the certificate of the S3 server is not trusted")
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	assert.Equal(t, "the S3 server responds with status 403, AccessDenied", summary(ca))
+	target = strings.Replace(target, "127.0.0.1", "localhost", 1)
+	assert.Contains(t, summary(ca), "subjectAltName")
 }

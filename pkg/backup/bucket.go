@@ -144,7 +144,11 @@ func bucketError(err error) error {
 		}
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		summary = fmt.Sprintf("the certificate of the S3 server is not trusted: check the keys %q and %q", KeyTarget, KeyCA)
+		summary = fmt.Sprintf("the certificate of the S3 server is not trusted or has expired: check it, and the key %q", KeyCA)
+	}
+	if _, ok := errors.AsType[x509.HostnameError](err); ok {
+		summary = fmt.Sprintf("the certificate of the S3 server has no subjectAltName for the host in %q: add one, or correct the host",
+			KeyTarget)
 	}
 	return &TargetError{Summary: summary, Cause: err}
 }

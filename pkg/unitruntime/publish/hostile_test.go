@@ -217,7 +217,7 @@ func TestPasswordGoesOnlyToVerifiedBroker(t *testing.T) {
 	for name, reason := range map[string]string{
 		"valid": v1alpha1.ReasonBrokerConnected, "wrong password": v1alpha1.ReasonBrokerNotAuthorized,
 		"other CA": v1alpha1.ReasonBrokerTLSFailed, "other host": v1alpha1.ReasonBrokerTLSFailed, "expired": v1alpha1.ReasonBrokerTLSFailed,
-		"no client certificate": v1alpha1.ReasonBrokerTLSFailed,
+		"no client certificate": v1alpha1.ReasonBrokerTLSFailed, "only a CN": v1alpha1.ReasonBrokerTLSFailed,
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -232,6 +232,8 @@ func TestPasswordGoesOnlyToVerifiedBroker(t *testing.T) {
 					ca = probetest.NewAuthority(t)
 				case "other host":
 					served = ca.Issue(t, "other.example", "test:broker", time.Hour)
+				case "only a CN":
+					served = ca.Issue(t, "", "broker.example", time.Hour)
 				case "expired":
 					served = ca.Issue(t, "broker.example", "test:broker", -time.Minute)
 				case "no client certificate":
@@ -251,6 +253,7 @@ func TestPasswordGoesOnlyToVerifiedBroker(t *testing.T) {
 				after(10 * time.Second)
 				assert.Equal(t, reason, s.reason(), s.Status().Message)
 				assert.Equal(t, reason == v1alpha1.ReasonBrokerTLSFailed, len(s.broker.Connects()) == 0)
+				assert.Equal(t, name == "only a CN" || name == "other host", strings.Contains(s.Status().Message, "subjectAltName"))
 			})
 		})
 	}

@@ -76,7 +76,8 @@ func linkError(err error) error {
 	}
 	switch {
 	case is[x509.HostnameError](err):
-		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the broker's certificate is for another host. Use a name that it has")
+		return Errorf(v1alpha1.ReasonBrokerTLSFailed,
+			"the broker's certificate has no subjectAltName for this host, and a CN does not count. Add one, or use a host that has one")
 	case is[x509.UnknownAuthorityError](err):
 		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the CA of the broker's certificate is unknown. Set ca in the credentials")
 	case is[*tls.CertificateVerificationError](err):

@@ -57,7 +57,7 @@ func (c *bypassCommand) run(ctx context.Context) error {
 	if err != nil {
 		return frontend.ReadRequest("read the Unit", c.Namespace, c.Name).Explain(err)
 	}
-	// Check the name here, because with --end the server would accept a mistyped name and end nothing.
+	// Check the name here, because with --end the server only warns about a mistyped name.
 	if !slices.Contains(unit.BypassSubjects(), c.Subject) {
 		return frontend.NewError(fmt.Sprintf("Unit %s has no interlock or tag of safeWhen %q", c.Name, c.Subject),
 			"List its conditions with: "+frontend.PluginCommand(c.Namespace, "status", c.Name))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -13,17 +14,21 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const (
 	// maxSubjectLength is in characters. maxUnlocks limits the users for whom one Unit is unlocked.
 	maxSubjectLength = 512
 	maxUnlocks       = 16
+	// maxNamed limits the overrides that a warning names.
+	maxNamed = 8
 )
 
 // errNothingToEnd aborts the update of the status if the override to end is not active. The client still gets a success. Without the abort,
@@ -70,9 +75,11 @@ func (o *Override) Create(
 		// Give this request priority over other writes. Otherwise a user could postpone the end of their unlock by writing continuously.
 		ctx = precedence.Urgent(ctx)
 	}
+	var remaining []string
 	_, err = o.status.ChangeStatus(ctx, name, options.DryRun, func(stored runtime.Object) (err error) {
 		if spec.End {
 			request.Status.TimedOverrides, err = endOverrides(stored, spec, o.clock.Now())
+			remaining = describeActive(*overridesOf(stored), o.clock.Now())
 		} else {
 			request.Status.TimedOverrides, err = beginOverride(stored, spec, actorOf(ctx), o.clock.Now())
 		}
@@ -81,7 +88,22 @@ func (o *Override) Create(
 	if err != nil && !errors.Is(err, errNothingToEnd) {
 		return nil, err
 	}
+	if err != nil && len(remaining) > 0 {
+		// The type or the subject may be mistyped.
+		warning.AddWarning(ctx, "", "no such override is active, so nothing has ended. Still active: "+shortlist.Join(remaining, maxNamed))
+	}
 	return request, nil
+}
+
+// describeActive returns the type and the subject of each override that is in effect.
+func describeActive(overrides []physical.TimedOverride, now time.Time) []string {
+	var all []string
+	for _, o := range overrides {
+		if o.ActiveAt(now) {
+			all = append(all, strings.TrimSpace(string(o.Type)+" "+o.Subject))
+		}
+	}
+	return all
 }
 
 func (o *Override) validate(spec *physical.OverrideRequestSpec) field.ErrorList {

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/warning"
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/randfill"
 
@@ -30,7 +31,11 @@ type overridden struct {
 	clock  *clocktesting.FakeClock
 	denied error
 	dryRun []string
+	// warnings are those of the last request.
+	warnings []string
 }
+
+func (o *overridden) AddWarning(_, text string) { o.warnings = append(o.warnings, text) }
 
 func newOverridden(stored runtime.Object, types ...physical.OverrideType) *overridden {
 	o := &overridden{stored: stored, clock: clocktesting.NewFakeClock(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))}
@@ -56,7 +61,8 @@ func (o *overridden) ChangeStatus(_ context.Context, _ string, dryRun []string, 
 
 // send returns the overrides of the response.
 func (o *overridden) send(actor string, spec physical.OverrideRequestSpec) (string, error) {
-	ctx := request.WithUser(context.Background(), &user.DefaultInfo{Name: actor})
+	o.warnings = nil
+	ctx := warning.WithWarningRecorder(request.WithUser(context.Background(), &user.DefaultInfo{Name: actor}), o)
 	// The server ignores the status of a request.
 	sent := &physical.OverrideRequest{Spec: spec, Status: physical.OverrideRequestStatus{TimedOverrides: make([]physical.TimedOverride, 1)}}
 	admit := func(context.Context, runtime.Object) error { return o.denied }
@@ -116,6 +122,25 @@ func TestRequestChangesOnlyItsOverride(t *testing.T) {
 		}
 		require.Equal(t, step.stored, listOverrides(*overridesOf(o.stored)), i)
 	}
+}
+
+// Req: A-13
+func TestEndingNothingWarnsOfRemainingOverrides(t *testing.T) {
+	const bypass, unlock = physical.OverrideBypass, physical.OverrideUnlock
+	o := overriddenUnit()
+	warningsOf := func(spec physical.OverrideRequestSpec) string {
+		_, err := o.send("ada", spec)
+		require.NoError(t, err)
+		return strings.Join(o.warnings, "\n")
+	}
+	assert.Empty(t, warningsOf(beginning(bypass, "door", 2*time.Hour)))
+	assert.Empty(t, warningsOf(beginning(unlock, "flux", time.Hour)))
+	for _, mistyped := range []physical.OverrideRequestSpec{ending(bypass, "dor"), ending(unlock, "flox"), ending(unlock, "door")} {
+		assert.Contains(t, warningsOf(mistyped), "Bypass door, Unlock flux")
+	}
+	assert.Empty(t, warningsOf(ending(bypass, "door")))
+	o.clock.Step(time.Hour)
+	assert.Empty(t, warningsOf(ending(bypass, "door")), "only an expired unlock remains")
 }
 
 // Req: A-13

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -31,4 +32,21 @@ func TestPageOffersOnlyThePossibleStep(t *testing.T) {
 	page = pageOf([]permission{permissionCommand, permissionStart}, overfilled)
 	assert.Empty(t, page.Command)
 	assert.NotContains(t, buttons(page), "MANUAL")
+}
+
+// Req: E-13
+func TestFormWarnsOfCommandThatIsNotAdvised(t *testing.T) {
+	for advised, warns := range map[physical.UnitCommandName]bool{physical.CommandStop: true, physical.CommandRestart: false} {
+		page := pageOf([]permission{permissionCommand, permissionStart}, func(u *physical.Unit) {
+			plugintest.HeldByInterlock("overfill")(u)
+			u.Status.Blockers = nil
+			u.Status.Advice = plugintest.AdviceTo(advised)
+		})
+		warned := slices.DeleteFunc(page.Commands, func(c AllowedCommand) bool { return c.Warning == "" })
+		assert.Equal(t, warns, len(warned) > 0, advised)
+		for _, command := range warned {
+			assert.Equal(t, "RESTART", command.Name)
+			assert.Contains(t, command.Warning, "STOP")
+		}
+	}
 }

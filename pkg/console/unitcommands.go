@@ -64,6 +64,12 @@ func automaticCommand(unit *physical.Unit, name isa88.Command, next isa88.State)
 		// It is enough to check the first blocker, because those that cannot be overridden are sorted first.
 		command.Overridable = unit.Status.Blockers[0].Overridable
 	}
+	// A command without blockers can still fail, for example a RESTART of a drive that needs its reset sequence.
+	advised := unit.Status.Advice.Next()
+	isAdvised := advised.Command == physical.UnitCommandName(name) && !advised.Manual
+	if starts && !command.Blocked && !isAdvised && advised.Action != "" {
+		command.Warning = string(name) + " is not the advised next step. " + plantconfig.AdvisedSteps(unit)
+	}
 	return command
 }
 

@@ -4,7 +4,7 @@ import { check, run, step } from './page.mjs'
 await run(async page => {
   const button = name => page.getByRole('button', { name, exact: true })
   await page.getByRole('link', { name: 'START mixing' }).click()
-  await page.getByText('is possible. Check the equipment first').waitFor()
+  await page.getByText('Check the equipment first.', { exact: true }).waitFor()
   await page.getByLabel('Batch id').fill('B-4711')
   await button('START').click()
   await page.locator('.title', { hasText: 'Running' }).getByText('Batch B-4711').waitFor()
@@ -28,7 +28,7 @@ await run(async page => {
   await page.locator('.alarm', { hasText: 'Mixing is held: overfill' }).waitFor()
   await step('drain')
   await page.getByRole('link', { name: 'RESTART', exact: true }).click()
-  await page.getByText('is possible. Check the equipment first').waitFor()
+  await page.getByText('Check the equipment first.', { exact: true }).waitFor()
   await page.getByLabel('Reason').fill('drained by hand')
   await button('RESTART').click()
   await page.locator('.title', { hasText: 'Running' }).waitFor()

@@ -8,7 +8,7 @@ await run(async page => {
 
   // START shows first what it does.
   await unit.getByRole('link', { name: 'START mixing' }).click()
-  await page.getByText('is possible. Check the equipment first').waitFor()
+  await page.getByText('Check the equipment first.', { exact: true }).waitFor()
   await page.getByLabel('Reason').fill('batch 4711')
   await button('START').click()
   await page.locator('.title', { hasText: 'Running' }).waitFor()
@@ -66,7 +66,7 @@ await run(async page => {
   await picture(page, 'restart-refused')
   await complete(page, 'the review of RESTART')
   await step('repair')
-  await page.getByText('is possible. Check the equipment first').waitFor({ timeout: 60_000 })
+  await page.getByText('Check the equipment first.', { exact: true }).waitFor({ timeout: 60_000 })
   await button('RESTART').click()
   await page.locator('.title', { hasText: 'Running' }).waitFor()
 

@@ -103,7 +103,7 @@ await run(async page => {
 
   await go('unit/done?do=RESET')
   await page.locator('.review', { hasText: 'RESET executes these steps' }).getByText('write 60 to done/pump').waitFor()
-  await page.getByText('RESET is possible. Check the equipment first.').waitFor()
+  await page.getByText('Check the equipment first.', { exact: true }).waitFor()
   await check('reset')
 
   await go('unit/leaking')

@@ -21,7 +21,7 @@ async function logIn(page, name) {
 
 async function restart(page) {
   await page.getByRole('link', { name: 'RESTART mixing' }).click()
-  await page.getByText('is possible. Check the equipment first').waitFor()
+  await page.getByText('Check the equipment first.', { exact: true }).waitFor()
   await button(page, 'RESTART').click()
   await page.locator('.title', { hasText: 'Running' }).waitFor()
   await page.getByRole('link', { name: 'Plant' }).click()

@@ -94,7 +94,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
             {unit.unlistedBlockers && <p>The Unit has {unit.unlistedBlockers} more problems.</p>}
           </>
         ) : (
-          !unsafe && !bypassWarnings && <p>{label} is possible. Check the equipment first.</p>
+          !unsafe && !bypassWarnings && <p>Check the equipment first.</p>
         ))}
       {(!refused || overridable) && (
         <>

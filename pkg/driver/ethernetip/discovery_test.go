@@ -153,7 +153,7 @@ func TestDeclaredChannelsComeFirst(t *testing.T) {
 				Address:  "Gone",
 				Declared: true,
 				Problem:  driver.ReasonConfigurationError,
-				Message:  "there is no such tag or member (CIP status 0x04)",
+				Message:  noSuchTag + " (CIP status 0x04)",
 			},
 			{
 				Name:       "whole",

@@ -56,6 +56,8 @@ type meaning struct {
 	text      string
 }
 
+const noSuchTag = "there is no such tag or member. Check its name, and write a tag of a Logix program as Program:NAME.TAG"
+
 // requestStatuses maps the status of a reply. All others are device failures.
 var requestStatuses = map[cipStatus]meaning{
 	{0x01, 0}:      {driver.ReasonConnectionLost, false, "the connection behind the device failed"},
@@ -64,8 +66,8 @@ var requestStatuses = map[cipStatus]meaning{
 	{0x01, 0x0204}: {driver.ReasonUnitNotResponding, false, "the CPU behind the device does not respond"},
 	{0x02, 0}:      {driver.ReasonDeviceBusy, true, "the device has no resources for the request now"},
 	{0x03, 0}:      {driver.ReasonConfigurationError, true, "a value is not allowed"},
-	{0x04, 0}:      {driver.ReasonConfigurationError, true, "there is no such tag or member"},
-	{0x05, 0}:      {driver.ReasonConfigurationError, true, "there is no such tag or member"},
+	{0x04, 0}:      {driver.ReasonConfigurationError, true, noSuchTag},
+	{0x05, 0}:      {driver.ReasonConfigurationError, true, noSuchTag},
 	{0x07, 0}:      {driver.ReasonConnectionLost, false, "the connection is lost"},
 	{0x08, 0}:      {driver.ReasonNotSupported, true, "the device has no such service"},
 	{0x09, 0}:      {driver.ReasonConfigurationError, true, "the value is not allowed"},

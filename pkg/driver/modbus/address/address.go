@@ -179,7 +179,7 @@ func parseSunSpec(text string) (p parsed, rule string) {
 	n, err := strconv.ParseUint(text[strings.LastIndexByte(text, ':')+1:], 10, 16)
 	hasModel := ok && strings.Count(text, ":") == 2
 	if !hasModel || err != nil {
-		return p, `must be sunspec:MODEL:OFFSET, such as "sunspec:103:14", "sunspec:103[1]:14" for the second model 103, ` +
+		return p, `must be sunspec:MODEL:OFFSET in decimal, such as "sunspec:103:14", "sunspec:103[1]:14" for the second model 103, ` +
 			`or "sunspec:101-103:14" for models with the same registers`
 	}
 	p.table = Table(sunSpec + model.String())
@@ -196,10 +196,22 @@ func parseTableOffset(name, number string) (p parsed, rule string) {
 	}
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil {
-		return p, "must be TABLE:OFFSET with an offset from 0 to 65535"
+		return p, offsetRule(name, number)
 	}
 	p.offset = int(n)
 	return p, ""
+}
+
+// offsetRule returns the rule for an invalid offset. It converts the other notations of data sheets.
+func offsetRule(table, number string) string {
+	hex := strings.TrimSuffix(strings.TrimPrefix(strings.ToLower(number), "0x"), "h")
+	if n, err := strconv.ParseUint(hex, 16, 16); err == nil {
+		return fmt.Sprintf(`must have a decimal offset: hexadecimal %s is "%s:%d"`, number, table, n)
+	}
+	if same, rule := parseReference(number, Reference); rule == "" {
+		return fmt.Sprintf("must have an offset from 0 to 65535: the reference number %s is %q", number, same.String())
+	}
+	return "must be TABLE:OFFSET with a decimal offset from 0 to 65535"
 }
 
 // parseReference parses a reference number such as "40101".

@@ -43,7 +43,7 @@ spec:
     scaling:
       factor: 0.1
     engineeringUnit: l
-    # 4 to 20 mA are 0 to 100 l. At 3.6 mA (-2.5 l) or less, the sensor has failed. The interlock trips on a high level, so omit high.
+    # 4 to 20 mA are 0 to 100 l. At 3.6 mA (-2.5 l) or less, the sensor has failed.
     validRange:
       low: -2.4
 ---

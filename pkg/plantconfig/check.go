@@ -108,7 +108,8 @@ func (c Channels) checkUse(t *Tag, r *Resolved, path *field.Path) field.ErrorLis
 		}
 	case t.RefreshPeriod != nil && t.RefreshPeriod.Duration < minRefreshPeriod(c.module):
 		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
-			"must be at least %s: raise it, or lower the IOModule's probe.timeout or delays", minRefreshPeriod(c.module)))}
+			"must be at least %s: lower the IOModule's probe.timeout or delays, or raise it within the device's fallback timeout",
+			minRefreshPeriod(c.module)))}
 	}
 	return nil
 }

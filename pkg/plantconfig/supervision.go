@@ -84,7 +84,8 @@ func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.
 	mayHaltUnnoticed := protocol.Of(&module.Spec).Network != nil && !reportsProgramState
 	if mayHaltUnnoticed && hasRole(v1alpha1.TagRoleCommand) {
 		noHeartbeat = fmt.Sprintf(
-			"IOModule %q gets Commands, but has not reported whether its program runs. Set its spec.heartbeat", module.Name)
+			"IOModule %q gets Commands, but has not reported whether its program runs. If it is a PLC, set its spec.heartbeat. "+
+				"A drive without a program needs none", module.Name)
 	}
 	return sharedWatchdogs, noHeartbeat
 }

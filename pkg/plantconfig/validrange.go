@@ -50,7 +50,7 @@ func (r *Resolved) inheritValidRange(part string) *field.Error {
 func (l Logic) checkValidRange(r Reference, tag *Resolved) field.ErrorList {
 	if end := l.CompleteWhen; end != nil && end.Counter != "" && end.Tag == r.Tag.Path() && tag.HasValidRange() {
 		return field.ErrorList{field.Invalid(r.Path, r.Tag.Path(),
-			"is a counter, which cannot have validRange: remove it from the tag and its channel, and use range")}
+			`is a counter, which cannot have validRange: use a second tag here, a copy with "validRange: {}"`)}
 	}
 	comparison := r.Condition.Comparisons()[0]
 	fieldName, limits := l.LimitsOf(comparison)

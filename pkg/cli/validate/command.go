@@ -25,7 +25,7 @@ const long = `Validate manifests as the server does, and against each other. No 
 Directories are read recursively. Objects of other APIs are skipped, and so are Helm charts and kustomize patches: validate their rendered
 output instead.
 
-Exit codes: 0 means no findings. 1 means an error or a warning.`
+Exit codes: 0 means no findings, or only notes. 1 means an error or a warning.`
 
 const example = `  # Validate all manifests in a directory
   kubectl fieldplane validate -f manifests

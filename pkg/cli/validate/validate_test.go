@@ -209,6 +209,13 @@ func TestWarningsFailUnlessAllowed(t *testing.T) {
 	newSession(edit(tags, "input", "inpt", "uint16", "a")).RunUnrecorded("validate", "-f", "-", "--allow-warnings").WantRefused(t)
 }
 
+// Req: A-14
+func TestDriveWithoutHeartbeatPasses(t *testing.T) {
+	const logic = `spec: {safeWhen: [{tag: pump/flow, below: 1}], sequences: {stop: [{write: {tag: pump/word, value: "6"}}]}}`
+	const command = `  - {name: word, ioModuleRef: {name: drive}, address: "holding:0", dataType: uint16, access: Write, role: Command}`
+	newSession(edit(plant, "spec: {}", logic)+command).Run(t, "validate", "-f", "-").WantOK(t)
+}
+
 func TestDirectoriesAreReadAsUsersMeanThem(t *testing.T) {
 	type files = map[string]string
 	for _, tc := range []struct {

@@ -93,7 +93,7 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 	case r.several:
 		// The read has returned more than one value. A tag that an engineer has forced to a fixed value can look like that too.
 		return driver.ChannelError(channel,
-			errors.New("the tag is a whole array, or it is forced: name one of its elements, or remove the force"))
+			errors.New("the tag is a whole array, or it is forced: name one of its elements, or find out why it is forced"))
 	case at.Attribute && len(r.data) != len(v.reading.data):
 		// The value has fewer bytes than its attribute, and an attribute can be written only as a whole.
 		return partOfAttributeError(channel)

@@ -40,7 +40,8 @@ func (c *check) contradictions(logic plantconfig.Logic) {
 		c.warnIfNeverTrue(path, trip)
 		switch {
 		case interlock.Armed != v1alpha1.ArmedRunning && implies(safe, trip):
-			c.warn(path, interlock.Name, `is tripped whenever safeWhen is true, so it refuses START: set "armed: Running", or correct it`)
+			c.warn(path, interlock.Name, `is tripped whenever safeWhen is true, so it refuses START: correct it, or limit it with "and". `+
+				`Set "armed: Running" only if the start sequence is safe without it`)
 		case implies(complete, trip):
 			c.warn(path, interlock.Name, "is tripped whenever completeWhen is true, so it holds each run: correct one of the limits")
 		case implies(afterStart, trip):

@@ -123,7 +123,7 @@ func (c *check) warnIfReadTwice(path *field.Path, tag *v1alpha1.Tag, r *plantcon
 	}
 	value := readValue{r.Address, r.DataType, r.WordOrder, plantconfig.ScalingOf(r.Scaling), r.ValidReadings()}
 	if first := firstReaders[value]; first != "" {
-		c.warn(path, cmp.Or(tag.Address, tag.Channel), "is also the value of tag %s: correct the address or channel", first)
+		c.warn(path, cmp.Or(tag.Address, tag.Channel), "is also the value of tag %s: correct the address or channel, or use that tag", first)
 		return
 	}
 	firstReaders[value] = tag.Name
@@ -152,7 +152,6 @@ func (c *check) rangeAndAlarm(path *field.Path, tag *v1alpha1.Tag, channels plan
 	if alarm == nil {
 		return
 	}
-	c.boundsOfAlarm(path.Child("alarm"), alarm, r)
 	const noTolerance = 0
 	values := valuesOf(channels, r)
 	warnIfOutside(values, noTolerance, fixOfTag, alarm.LowLow, "alarm", "lowLow")
@@ -199,7 +198,8 @@ func (c *check) outputs(m *v1alpha1.ControlModule) {
 			continue
 		}
 		if i := slices.IndexFunc(m.Spec.Tags, func(tag v1alpha1.Tag) bool { return tag.Name == own.Name }); i >= 0 {
-			c.fail(field.Invalid(tagPath(i), field.OmitValueType{}, conflict.String()+". Correct the address, or remove one of the tags"))
+			const fix = ". Correct the address, or keep only the tag that stops the equipment"
+			c.fail(field.Invalid(tagPath(i), field.OmitValueType{}, conflict.String()+fix))
 		}
 	}
 }

@@ -106,15 +106,13 @@ func (c *check) addresses(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel
 	}
 }
 
-// supervision warns about a missing heartbeat, and about watchdogs of several Units at one device. edited is a ControlModule to assume
-// instead of its stored version, or nil.
+// supervision notes a missing heartbeat, and watchdogs of several Units at one device. Both can be correct. edited is a ControlModule to
+// assume instead of its stored version, or nil.
 func (c *check) supervision(path *field.Path, module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) {
 	sharedWatchdogs, noHeartbeat := c.Index.SupervisionWarnings(module, edited)
-	if noHeartbeat != "" {
-		c.warn(path, field.OmitValueType{}, "%s", noHeartbeat)
-	}
-	// Warn about shared watchdogs only at an edit. They can be correct, so they must not fail the check of a set of manifests.
-	if sharedWatchdogs != "" && c.edited != nil {
-		c.warn(path, field.OmitValueType{}, "%s", sharedWatchdogs)
+	for _, text := range []string{noHeartbeat, sharedWatchdogs} {
+		if text != "" {
+			c.findings = append(c.findings, Finding{c.object, Note, field.Invalid(path, field.OmitValueType{}, text)})
+		}
 	}
 }

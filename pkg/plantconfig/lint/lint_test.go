@@ -307,7 +307,8 @@ spec:
 		"watchdog for a Unit": strings.Replace(correct, ", role: Command}", secondWatchdog, 1) + secondUnit,
 	} {
 		require.NotEqual(t, correct, text, name)
-		assert.Empty(t, texts(All(t.Context(), parse(t, text))), name)
+		isNote := func(f Finding) bool { return f.Severity == Note }
+		assert.Empty(t, texts(slices.DeleteFunc(All(t.Context(), parse(t, text)), isNote)), name)
 	}
 }
 

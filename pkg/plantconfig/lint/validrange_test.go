@@ -35,6 +35,7 @@ spec:
   tags:
   - {name: a, ioModuleRef: {name: plc}, channel: a, %s}
   - {name: b, ioModuleRef: {name: plc}, channel: b}
+  - {name: fill, ioModuleRef: {name: plc}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false"}
 ---
 kind: Unit
 metadata: {name: u}
@@ -55,13 +56,15 @@ func TestValidRangeMustNotHideOrDelayTrips(t *testing.T) {
 		{"listed value", "", interlock(`tag: m/a, in: ["-4"]`), ""},
 		{"not inherited", "validRange: {}", counter, ""},
 		{"writable tag", "access: ReadWrite, role: Setpoint", interlock("tag: m/a, below: -9"), ""},
+		{"bound of a limit tag", "range: {low: 0, high: 9}", interlock("tag: m/b, aboveTag: m/a"), ""},
+		{"bound of completeWhen", "", "completeWhen: {tag: m/a, below: 20}", ""},
+		{"bounds of an alarm", "validRange: {low: -4, high: 100}, alarm: {low: 0, high: 70}", "", ""},
 		{"inherited bound", "", interlock("tag: m/a, below: 5"), Warning},
 		{"reversed bound", "scaling: {factor: -1}", interlock("tag: m/a, above: 2"), Warning},
 		{"bound in and", "", interlock("tag: m/b, above: 1, and: [{tag: m/a, belowParameter: p}]"), Warning},
-		{"bound of a limit tag", "range: {low: 0, high: 9}", interlock("tag: m/b, aboveTag: m/a"), Warning},
-		{"bound of completeWhen", "validRange: {high: 100}", "completeWhen: {tag: m/a, above: 80}", Warning},
-		{"bound of a low alarm", "alarm: {low: 0}", "", Warning},
-		{"bound of a high alarm", "validRange: {high: 100}, alarm: {high: 70}", "", Warning},
+		{"both bounds", "validRange: {low: -4, high: 100}", interlock("tag: m/a, above: 80, for: 2s"), Warning},
+		{"armed later", "", interlock("tag: m/a, below: 5, armed: Running"), Warning},
+		{"cleared manually", "", interlock("tag: m/a, below: 5, allows: [m/fill]"), Warning},
 		{"unsafe high side", "validRange: {high: 1500}", "safeWhen: [{tag: m/a, below: 1}]", Warning},
 		{"unsafe low side", "", "safeWhen: [{tag: m/a, above: 1}]", Warning},
 		{"unreachable low", "dataType: uint16, scaling: {factor: 0.1}, validRange: {low: -2.4}", "", Warning},

@@ -17,7 +17,7 @@ import (
 func (t *tagAlarms) take(current values.Current) (all []runtimeapi.Alarm) {
 	for _, o := range t.bad.take() {
 		a := t.alarmFor(o, v1alpha1.ReasonBadMeasurement, "" /* limit */)
-		a.Instruction = "Check the sensor and its wiring. Until it works, watch the equipment locally."
+		a.Instruction = "Check the real value locally, then the sensor and its wiring. Until it works, watch the equipment."
 		if o.problem != "" {
 			a.Summary = t.generatedSummary(current, "has no valid value")
 			a.Details = t.details("has no valid value: " + o.problem)

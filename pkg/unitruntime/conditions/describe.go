@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -59,6 +60,12 @@ func (m *Monitor) display(key runtimeapi.TagKey, value reading.Value) string {
 		return physicalrules.Cut(fmt.Sprintf("%s (%s)", text, t.TextFor(text)))
 	}
 	return physicalrules.Cut(strings.TrimSpace(text + " " + m.store.Current(key).Unit))
+}
+
+// withReading returns the problem of a tag with the reading that was rejected, if there is one. A real excursion can look like a failed
+// sensor, and only the number shows the difference. The text changes with each reading, so it suits no message that is kept up to date.
+func (m *Monitor) withReading(key runtimeapi.TagKey, problem string) string {
+	return cmp.Or(m.store.Current(key).SensorFailure, problem)
 }
 
 func describeProblem(key runtimeapi.TagKey, problem string) string {

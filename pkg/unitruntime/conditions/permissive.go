@@ -135,6 +135,6 @@ func (m *Monitor) missingReading(w *watch, since time.Time) string {
 	case problem == "":
 		return key.Path() + " cannot be read now"
 	default:
-		return describeProblem(key, problem)
+		return describeProblem(key, m.withReading(key, problem))
 	}
 }

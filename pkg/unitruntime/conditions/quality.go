@@ -55,7 +55,7 @@ func (m *Monitor) updateQualityTimers(i *interlock, now time.Time) (first badTag
 		faultTimeEnd := i.badSince[in.key].Add(faultTime)
 		tripsAt := faultTimeEnd.Add(m.gracePeriod(in, d, faultTimeEnd))
 		if first.path == "" || tripsAt.Before(first.tripsAt) {
-			message := fmt.Sprintf("%s had no good value for %s (%s)", in.key.Path(), faultTime, problem)
+			message := fmt.Sprintf("%s had no good value for %s (%s)", in.key.Path(), faultTime, m.withReading(in.key, problem))
 			first = badTag{path: in.key.Path(), message: message, since: i.badSince[in.key], tripsAt: tripsAt}
 		}
 	}

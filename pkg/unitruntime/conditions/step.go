@@ -81,7 +81,7 @@ func (s *Step) Observed() string {
 		return key.Path()
 	}
 	if key, problem := s.monitor.problem(&s.watch); problem != "" {
-		return fmt.Sprintf("%s had no good value (%s)", subject(key), problem)
+		return fmt.Sprintf("%s had no good value (%s)", subject(key), s.monitor.withReading(key, problem))
 	}
 	var texts []string
 	for _, in := range s.watch.inputs {

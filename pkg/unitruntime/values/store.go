@@ -155,6 +155,8 @@ type Current struct {
 	Unresponsive bool
 	// UncertainReason explains a status that is Uncertain because of the device. It is empty for a value that is only old.
 	UncertainReason string
+	// SensorFailure explains the status Bad_SensorFailure, for example with the reading that is outside validRange.
+	SensorFailure string
 	// Raw is the last usable raw value, or nil.
 	Raw any
 	// Value is in engineering units. It does not exist if the quality is Bad.
@@ -204,6 +206,9 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	// quality.periods is set only if the value is too old. Without it, the device has caused the Uncertain quality.
 	if status.Uncertain() && quality.periods == 0 {
 		current.UncertainReason = cmp.Or(c.source.halt, status.String())
+	}
+	if status == driver.StatusBadSensorFailure {
+		current.SensorFailure = quality.reason
 	}
 	if status.Bad() {
 		current.Unresponsive = c.isUnresponsive(now)

@@ -45,7 +45,7 @@ func (c connection) advice() string {
 	if c.oldTags == "" {
 		return ""
 	}
-	return ". Raise the tags' period and spec.probe.period"
+	return ". Raise spec.probe.period, and the period of tags that no interlock reads"
 }
 
 // unreachable reports whether the runtime cannot reach the device now.

@@ -21,6 +21,6 @@ func TestMessagesOfSlowLineNameBothPeriods(t *testing.T) {
 		m.connection = connectionOf(reported)
 		have, text := new(statusBuilder).healthOf(m)
 		assert.Equal(t, reason, have)
-		assert.Contains(t, text, "tags' period and spec.probe.period")
+		assert.Contains(t, text, "spec.probe.period, and the period of tags")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -54,11 +55,18 @@ func serverPeak(b *testing.B) float64 {
 	return peakMiB(b, serverPID(b))
 }
 
-// fillStore writes new IOModules directly into the store of the stopped server, which is a hundred times faster than the API.
-func fillStore(b *testing.B, modules []*v1alpha1.IOModule) {
+// storable is an object of a fieldplane kind.
+type storable interface {
+	runtime.Object
+	metav1.Object
+	Size() int
+}
+
+// fillStore writes new objects of similar size directly into the store of the stopped server. That is a hundred times faster than the API.
+func fillStore[T storable](b *testing.B, kind string, objects []T) {
 	b.Helper()
-	// etcd accepts at most 128 operations in a transaction.
-	const batch = 128
+	// etcd accepts at most 128 operations in a transaction, and little more than 1 MiB.
+	batch := min(128, max(1, (1<<20)/objects[0].Size()))
 	// etcd would log the keys of each slow transaction.
 	klog.SetSlogLogger(slog.New(slog.DiscardHandler))
 	defer klog.ClearLogger()
@@ -70,18 +78,18 @@ func fillStore(b *testing.B, modules []*v1alpha1.IOModule) {
 	defer client.Close()
 
 	encoder := protobuf.NewSerializer(scheme.Scheme, scheme.Scheme)
-	batches := slices.Collect(slices.Chunk(modules, batch))
+	batches := slices.Collect(slices.Chunk(objects, batch))
 	require.NoError(b, inParallel(b.Context(), 0, len(batches), func(ctx context.Context, i int) error {
 		var puts []clientv3.Op
-		for _, module := range batches[i] {
-			module.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("IOModule"))
-			module.UID = uuid.NewUUID()
-			module.ResourceVersion = ""
-			encoded, err := runtime.Encode(encoder, module)
+		for _, object := range batches[i] {
+			object.GetObjectKind().SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind(kind))
+			object.SetUID(uuid.NewUUID())
+			object.SetResourceVersion("")
+			encoded, err := runtime.Encode(encoder, object)
 			if err != nil {
 				return err
 			}
-			key := path.Join("/fieldplane", v1alpha1.GroupName, "iomodules", module.Namespace, module.Name)
+			key := path.Join("/fieldplane", v1alpha1.GroupName, strings.ToLower(kind)+"s", object.GetNamespace(), object.GetName())
 			puts = append(puts, clientv3.OpPut(key, string(encoded)))
 		}
 		_, err := client.Txn(ctx).Then(puts...).Commit()

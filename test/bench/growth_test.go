@@ -68,7 +68,7 @@ func storeModules(b *testing.B, template *v1alpha1.IOModule, from, to int) {
 		}
 	}
 	env.Installation.Stop(b.Context())
-	fillStore(b, modules)
+	fillStore(b, "IOModule", modules)
 	// Until its probe has a pod, the controller iomodule would write the status of each IOModule twice more.
 	startServer(b, "--controllers=networkprobe")
 	// The template has a probe too.

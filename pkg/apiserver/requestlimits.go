@@ -7,10 +7,11 @@ import (
 	"io"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 
-	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -28,10 +29,6 @@ const (
 	maxSelectorBytes = 4096
 	// maxDeleteBytes limits the options of a deletion.
 	maxDeleteBytes = 4096
-	// largeBody is the size in bytes from which requests run one at a time.
-	largeBody = 64 << 10
-	// maxLargeRequests limits the large requests that run or wait. Each occupies memory, and a seat of API Priority and Fairness.
-	maxLargeRequests = 32
 	// maxCopyBytes limits the bytes that the copy operations of one JSON patch add.
 	maxCopyBytes = 64 << 10
 )
@@ -58,40 +55,29 @@ func (t bodyTypes) of(r *http.Request) reflect.Type {
 }
 
 // checkRequests refuses requests that would cause too much work, before a decoder sees them. It also explains values of the wrong type.
-// The server's own requests pass: it must be able to store any status.
-//
-// Requests with large bodies run one at a time. API Priority and Fairness ignores the size of a write, so it would admit enough of them
-// to occupy all cores and delay a HOLD.
+// The other requests wait for their turn in the queue. The server's own requests pass at once: it must be able to store any status.
 func checkRequests(
-	handler http.Handler, scheme *runtime.Scheme, bodies bodyTypes, codecs runtime.NegotiatedSerializer, maxBytes int64,
+	handler http.Handler, queue *requestQueue, scheme *runtime.Scheme, bodies bodyTypes, codecs runtime.NegotiatedSerializer,
+	maxBytes int64,
 ) http.Handler {
-	// A large request first takes a slot in queued, and is refused if none is free. It then waits for the only slot in running.
-	queued := semaphore.NewWeighted(maxLargeRequests)
-	running := semaphore.NewWeighted(1)
-	serve := func(w http.ResponseWriter, r *http.Request) error {
+	serve := func(w http.ResponseWriter, r *http.Request, info *request.RequestInfo) error {
 		if err := checkSelectors(r); err != nil {
+			return err
+		}
+		if err := restrictResponseFormat(r, info); err != nil {
 			return err
 		}
 		body, err := readBody(r, maxBytes)
 		if err != nil {
 			return err
 		}
-		if len(body) >= largeBody {
-			busy := apierrors.NewTooManyRequests("too many large objects are being written: try again", 1)
-			if !queued.TryAcquire(1) {
-				return busy
+		return queue.run(r, info, len(body), func() error {
+			if err := checkBody(mediaType(r), body, scheme, bodies.of(r)); err != nil {
+				return err
 			}
-			defer queued.Release(1)
-			if err := running.Acquire(r.Context(), 1); err != nil {
-				return busy
-			}
-			defer running.Release(1)
-		}
-		if err := checkBody(mediaType(r), body, scheme, bodies.of(r)); err != nil {
-			return err
-		}
-		handler.ServeHTTP(w, r)
-		return nil
+			handler.ServeHTTP(w, r)
+			return nil
+		})
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Other paths, such as the health checks, never read a body.
@@ -101,7 +87,7 @@ func checkRequests(
 			handler.ServeHTTP(w, r)
 			return
 		}
-		if err := serve(w, r); err != nil {
+		if err := serve(w, r, info); err != nil {
 			responsewriters.ErrorNegotiated(err, codecs, schema.GroupVersion{}, w, r)
 		}
 	})
@@ -114,6 +100,29 @@ func checkSelectors(r *http.Request) error {
 				len(values[0]), maxSelectorBytes))
 		}
 	}
+	return nil
+}
+
+// restrictResponseFormat removes the formats from a request that the library cannot stream. It builds such a response in memory, which for
+// YAML takes many times its size. kubectl asks for JSON, also with -o yaml.
+func restrictResponseFormat(r *http.Request, info *request.RequestInfo) error {
+	// The library would indent JSON for curl and for browsers. It uses the first value of a parameter.
+	if info.Verb == "list" || info.Verb == "deletecollection" {
+		r.URL.RawQuery = "pretty=false&" + r.URL.RawQuery
+	}
+	isYAML := func(accepted string) bool { return strings.Contains(accepted, runtime.ContentTypeYAML) }
+	accept := r.Header.Get("Accept")
+	if !isYAML(accept) {
+		return nil
+	}
+	others := slices.DeleteFunc(strings.Split(accept, ","), isYAML)
+	if len(others) == 0 {
+		return &apierrors.StatusError{ErrStatus: metav1.Status{
+			Status: metav1.StatusFailure, Code: http.StatusNotAcceptable, Reason: metav1.StatusReasonNotAcceptable,
+			Message: "the server does not respond in application/yaml: accept application/json, or use kubectl get -o yaml",
+		}}
+	}
+	r.Header.Set("Accept", strings.Join(others, ","))
 	return nil
 }
 

@@ -153,6 +153,10 @@ func New(settings Settings) (*Server, error) {
 	}
 
 	config.AddReadyzChecks(healthz.NamedCheck("installation", func(*http.Request) error { return settings.Installation.Problem() }))
+	queue, err := newRequestQueue(server.Informers)
+	if err != nil {
+		return nil, err
+	}
 	// checkRequests needs the Go type of each resource, but the handler chain is built before the resources are installed. So it gets an
 	// empty map, which bodies.add fills below, before the first request.
 	bodies := bodyTypes{}
@@ -160,7 +164,7 @@ func New(settings Settings) (*Server, error) {
 		// A request passes the library's filters first, and then these from the last to the first.
 		handler = physicalregistry.WithTagPatterns(handler)
 		handler = endRevokedWatches(handler, chain.LongRunningFunc, chain.Authorization.Authorizer.Authorize)
-		handler = checkRequests(handler, scheme, bodies, codecs, chain.MaxRequestBodyBytes)
+		handler = checkRequests(handler, queue, scheme, bodies, codecs, chain.MaxRequestBodyBytes)
 		return genericapiserver.DefaultBuildHandlerChain(settings.Installation.guard(handler, codecs), chain)
 	}
 

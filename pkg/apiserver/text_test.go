@@ -69,7 +69,7 @@ func TestUnquotedTextIsExplained(t *testing.T) {
 				body, err := io.ReadAll(r.Body)
 				assert.NoError(t, err)
 				arrived = string(body)
-			}), scheme, bodies, serializer.NewCodecFactory(scheme), limit)
+			}), queueWith(t), scheme, bodies, serializer.NewCodecFactory(scheme), limit)
 			r := httptest.NewRequest(http.MethodPatch, "/", strings.NewReader(tc.body))
 			r.Header.Set("Content-Type", tc.contentType)
 			group := "physical.fieldplane.dev"

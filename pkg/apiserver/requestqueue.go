@@ -1,0 +1,171 @@
+package apiserver
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+const (
+	// largeBytes is the size from which requests run one at a time. It also limits the total size of the running requests of a flow.
+	largeBytes = 64 << 10
+	// minRequestBytes is the size at which smaller requests count. So a flow runs at most 16 requests at once.
+	minRequestBytes = largeBytes / 16
+	// maxLargeBodies limits the requests with large bodies that run or wait, because each body occupies memory.
+	maxLargeBodies = 32
+	// abandonedWriteTime is how long a write keeps its turn after its client has given up. The library then returns at once, but continues
+	// the work in the background. Clients with short timeouts could otherwise start any number of writes.
+	abandonedWriteTime = time.Second
+)
+
+// requestQueue keeps users' requests from occupying all cores or all memory. API Priority and Fairness counts a write or a get as one
+// seat whatever its size, so it would admit enough of them to delay a HOLD.
+//
+// The size of a request is that of its body and of the stored objects that it reads, changes or deletes. A request waits twice:
+//   - for the earlier requests of its flow. So a flood delays mostly itself, and so does a client that reads a list slowly.
+//   - if it is a large write, for the large writes of all users. Each flow has at most one of them waiting, so flows take turns.
+type requestQueue struct {
+	// stored has the informers' caches, which omit managedFields.
+	stored      map[schema.GroupResource]cache.GenericLister
+	largeBodies *semaphore.Weighted
+	largeWrite  *semaphore.Weighted
+
+	mu    sync.Mutex
+	flows map[flowKey]*flow
+}
+
+// flowKey identifies a flow: the similar requests of one user.
+type flowKey struct{ user, verb, namespace, resource, subresource, name string }
+
+type flow struct {
+	runningBytes *semaphore.Weighted
+	// requests counts those that run or wait. The flow is deleted when it has none.
+	requests int
+}
+
+func newRequestQueue(factory informers.SharedInformerFactory) (*requestQueue, error) {
+	q := &requestQueue{
+		stored:      map[schema.GroupResource]cache.GenericLister{},
+		largeBodies: semaphore.NewWeighted(maxLargeBodies),
+		largeWrite:  semaphore.NewWeighted(1),
+		flows:       map[flowKey]*flow{},
+	}
+	for _, resource := range resources() {
+		objects, err := factory.ForResource(resource.WithVersion("v1alpha1"))
+		if err != nil {
+			return nil, fmt.Errorf("cache of %s: %w", resource, err)
+		}
+		q.stored[resource] = objects.Lister()
+	}
+	return q, nil
+}
+
+// run calls serve when it is the turn of a request.
+func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes int, serve func() error) error {
+	if bodyBytes < largeBytes && skipsQueue(info) {
+		return serve()
+	}
+	ctx := r.Context()
+	busy := apierrors.NewTooManyRequests("too many large requests are waiting: try again", 1)
+	if bodyBytes >= largeBytes {
+		if !q.largeBodies.TryAcquire(1) {
+			return busy
+		}
+		defer q.largeBodies.Release(1)
+	}
+
+	size := max(bodyBytes+q.storedBytes(info), minRequestBytes)
+	weight := int64(min(size, largeBytes))
+	runningBytes, leave := q.join(flowOf(object.UserName(ctx), info))
+	defer leave()
+	if err := runningBytes.Acquire(ctx, weight); err != nil {
+		return busy
+	}
+	defer runningBytes.Release(weight)
+
+	// Reads and deletions do not take the shared turn. They are cheaper for each object, but can last a minute for a collection.
+	writes := slices.Contains([]string{"create", "update", "patch"}, info.Verb)
+	if writes && size >= largeBytes {
+		if err := q.largeWrite.Acquire(ctx, 1); err != nil {
+			return busy
+		}
+		defer q.largeWrite.Release(1)
+	}
+
+	err := serve()
+	if r.Method != http.MethodGet && ctx.Err() != nil {
+		time.Sleep(abandonedWriteTime)
+	}
+	return err
+}
+
+// skipsQueue reports whether a request must not wait, such as a command or a tag write, or has no end, such as a watch.
+func skipsQueue(info *request.RequestInfo) bool {
+	isAction := info.Verb == "create" && info.Subresource != ""
+	writesTags := info.Verb == "update" && info.Subresource == "tags"
+	return isAction || writesTags || info.Verb == "watch"
+}
+
+func flowOf(user string, info *request.RequestInfo) flowKey {
+	key := flowKey{user: user, verb: info.Verb, namespace: info.Namespace, resource: info.Resource, subresource: info.Subresource}
+	// The other subresources ask a pod or a machine. One that does not respond must not delay the requests for other objects.
+	if !slices.Contains([]string{"", "status", "approval"}, info.Subresource) {
+		key.name = info.Name
+	}
+	return key
+}
+
+// join adds a request to a flow. Call leave when the request has ended.
+func (q *requestQueue) join(key flowKey) (runningBytes *semaphore.Weighted, leave func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	joined := q.flows[key]
+	if joined == nil {
+		joined = &flow{runningBytes: semaphore.NewWeighted(largeBytes)}
+		q.flows[key] = joined
+	}
+	joined.requests++
+	return joined.runningBytes, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		joined.requests--
+		if joined.requests == 0 {
+			delete(q.flows, key)
+		}
+	}
+}
+
+// storedBytes returns the size as protobuf of the objects of a request. It ignores selectors, and stops counting at largeBytes.
+func (q *requestQueue) storedBytes(info *request.RequestInfo) int {
+	lister := q.stored[schema.GroupResource{Group: info.APIGroup, Resource: info.Resource}]
+	if lister == nil || info.Verb == "create" {
+		return 0
+	}
+	var objects []runtime.Object
+	if info.Name == "" {
+		objects, _ = lister.ByNamespace(info.Namespace).List(labels.Everything()) // A cache does not fail.
+	} else if named, err := lister.ByNamespace(info.Namespace).Get(info.Name); err == nil {
+		objects = append(objects, named)
+	}
+	size := 0
+	for _, stored := range objects {
+		size += stored.(interface{ Size() int }).Size()
+		if size >= largeBytes {
+			break
+		}
+	}
+	return size
+}

@@ -1,7 +1,7 @@
-# Seats that no other tenant can take, in the kube-apiserver and in this server, which follows the same objects. Each user has a queue
-# of their own.
+# Priority levels for the kube-apiserver and for this server, which follows the same objects.
 #
-# Commands to Units and timed overrides: an operator's HOLD, or the end of a bypass, does not wait for others.
+# Commands to Units and timed overrides have seats that other requests cannot take. All users share these seats, with fair queueing.
+# So a user who deliberately keeps many commands open can delay a HOLD, also in another namespace.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: PriorityLevelConfiguration
 metadata:

@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/audit"
 	"k8s.io/apiserver/pkg/authentication/user"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
@@ -146,6 +147,7 @@ func TestCertificatesAreRecordedWithoutKeys(t *testing.T) {
 	issuer := &recordingIssuer{certificate: string(certificate)}
 	storage := &Access{subresource: talos.SubresourceTalosconfig, issuer: issuer, journal: issuer}
 	ctx := genericapirequest.WithUser(genericapirequest.WithNamespace(t.Context(), "site-a"), &user.DefaultInfo{Name: "alice"})
+	ctx = audit.WithAuditContext(ctx)
 	forbid := func(context.Context, runtime.Object) error {
 		return apierrors.NewForbidden(talos.Resource("talosclusters"), "plant", assert.AnError)
 	}
@@ -167,4 +169,5 @@ func TestCertificatesAreRecordedWithoutKeys(t *testing.T) {
 	done.Until = &metav1.MicroTime{Time: issued[0].NotAfter}
 	done.CorrelationID = issued[0].SerialNumber.Text(16)
 	assert.Equal(t, []*physical.JournalRecord{&refused, &done}, issuer.records)
+	assert.Equal(t, map[string]string{auditKey: `groups ["os:reader"] for 3600 seconds`}, audit.AuditContextFrom(ctx).GetEventAnnotations())
 }

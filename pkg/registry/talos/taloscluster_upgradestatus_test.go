@@ -46,7 +46,7 @@ func TestNewKubernetesVersionHoldsComponents(t *testing.T) {
 func TestOnlyTheEndOfAPauseResumes(t *testing.T) {
 	for _, pauses := range [][2]bool{{false, false}, {false, true}, {true, true}, {true, false}} {
 		stored := &talos.TalosCluster{Status: talos.TalosClusterStatus{Upgrade: &talos.ClusterUpgradeStatus{
-			Talos:      &talos.UpgradeProgress{Phase: talos.UpgradeFailed, Step: "Failed"},
+			Talos:      &talos.UpgradeProgress{Phase: talos.UpgradeFailed, Step: "Failed", Message: "timeout"},
 			Kubernetes: &talos.UpgradeProgress{Phase: talos.UpgradeComplete},
 		}}}
 		stored.Status.UnverifiedChange = &talos.UnverifiedChange{}
@@ -58,6 +58,7 @@ func TestOnlyTheEndOfAPauseResumes(t *testing.T) {
 		assert.Equal(t, pauses[0] && !pauses[1], status.Talos.Phase == talos.UpgradeWaiting, pauses)
 		assert.Equal(t, pauses[0] && !pauses[1], cluster.Status.UnverifiedChange == nil, pauses)
 		assert.Equal(t, pauses[0] && !pauses[1], cluster.Status.ResumeCount == 1, pauses)
+		assert.Equal(t, pauses[0] && !pauses[1], status.Talos.Message != "timeout", pauses)
 		assert.Equal(t, "Failed", status.Talos.Step)
 		assert.Equal(t, talos.UpgradeComplete, status.Kubernetes.Phase)
 	}

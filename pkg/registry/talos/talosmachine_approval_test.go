@@ -203,6 +203,16 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 		machine.Status.TalosVersion = "v1.13.9"
 		machine.Status.NodeName = "n1"
 		machine.Status.Conditions = conditions(back)
+		machine.Status.SourceHash = "s1"
+		machine.Status.PendingConfigHash = "h2"
+		machine.Status.Drift = "d1"
+		machine.Status.Trial = &talos.ConfigTrial{}
+		machine.Status.Rollback = &talos.ConfigRollback{}
+		machine.Status.KubernetesVersion = "v1.36.2"
+		machine.Status.Components = &talos.KubernetesComponents{Kubelet: "v1.36.2"}
+		machine.Status.ClusterNetwork = &talos.ClusterNetwork{}
+		machine.Status.Blockers = []talos.Blocker{{Reason: talos.ReasonUnreachable}}
+		machine.Status.Warnings = []talos.Blocker{{Reason: talos.ReasonUnitMoves}}
 		return machine
 	}
 	unapproved := func(back metav1.ConditionStatus) *talos.TalosMachine {
@@ -244,15 +254,18 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 				want := tc.stored.DeepCopy().Status
 				want.Approval = machine.Status.Approval
 				if tc.renewed {
-					want.Configuration = nil
-					want.ConfigHash = ""
-					want.NodeName = ""
-					want.Phase = talos.MachineApproved
+					want = talos.TalosMachineStatus{
+						Phase: talos.MachineApproved, Approval: want.Approval,
+						ObservedEndpoint: want.ObservedEndpoint, TalosVersion: want.TalosVersion,
+					}
 					want.Conditions = []metav1.Condition{{Type: "Rendered", Status: "True"}, {Type: "SharesHardware", Status: "False"}}
 				}
-				// Conditions that no controller updates any longer are removed.
+				// Conditions and findings that no controller updates any longer are removed.
 				if talos.IsApproved(tc.stored) && !tc.approve {
 					want.PreviousApproval = tc.stored.Status.Approval
+					want.PendingConfigHash = ""
+					want.Drift = ""
+					want.Blockers = nil
 					want.Conditions = []metav1.Condition{
 						{Type: "Rendered", Status: "True"}, {Type: "BackInMaintenance", Status: "True"},
 						{Type: "SharesHardware", Status: "False"},

@@ -100,6 +100,7 @@ func TestConfigReturnsConfigurationOrDifference(t *testing.T) {
 			assert.Equal(t, http.StatusOK, recorder.Code)
 			assert.Equal(t, tc.text, recorder.Body.String())
 			assert.True(t, strings.HasPrefix(recorder.Header().Get("Content-Type"), "text/yaml"))
+			assert.Equal(t, "no-store", recorder.Header().Get("Cache-Control"))
 		})
 	}
 	_, err := (&Config{machines: one{}}).Connect(as("ada", "get", "config"), "other", nil, &responder{})

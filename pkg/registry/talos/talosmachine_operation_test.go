@@ -105,6 +105,9 @@ func (w *world) CheckRemoval(ctx context.Context, _, _ string, _ talos.Operation
 }
 
 func (w *world) CheckReboot(ctx context.Context, _, _ string) (talos.Assessment, error) {
+	if w.duringCheck != nil {
+		w.duringCheck()
+	}
 	if w.silent {
 		<-ctx.Done()
 		return talos.Assessment{}, ctx.Err()
@@ -266,6 +269,17 @@ func TestDryRunOfRebootReturnsItsBlockers(t *testing.T) {
 	w.checkErr = errors.New("no bundle")
 	require.Len(t, preview(false).Warnings, 1)
 	assert.Equal(t, talos.ReasonRequestFailed, preview(false).Warnings[0].Reason)
+}
+
+// Afterwards, the machine may already be down.
+//
+// Req: A-12, L-09
+func TestRebootIsCheckedBeforeItIsStored(t *testing.T) {
+	w := running(nil)
+	var stored []*talos.MachineOperation
+	w.duringCheck = func() { stored = append(stored, w.machine.Status.Operation) }
+	require.NoError(t, w.reboot(talos.RebootRequestSpec{}))
+	assert.Equal(t, []*talos.MachineOperation{nil}, stored)
 }
 
 // Otherwise a client would see the old blockers until the controller has asked all machines.

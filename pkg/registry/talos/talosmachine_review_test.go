@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/generic"
 	"k8s.io/apiserver/pkg/registry/rest"
@@ -34,11 +35,15 @@ type reviewedStore struct {
 	machine *talos.TalosMachine
 	// result is the result of a write that has passed all checks. reviewError makes each review fail.
 	result, reviewError error
+	// reviewed, if set, gets the machine of each review.
+	reviewed *talos.TalosMachine
 }
 
 func (s reviewedStore) GetRESTOptions(resource schema.GroupResource, _ runtime.Object) (generic.RESTOptions, error) {
+	// A dry run copies its result with the codec.
+	codec := serializer.NewCodecFactory(scheme()).LegacyCodec(talos.SchemeGroupVersion)
 	return generic.RESTOptions{
-		StorageConfig:  (&storagebackend.Config{}).ForResource(resource),
+		StorageConfig:  (&storagebackend.Config{Codec: codec}).ForResource(resource),
 		ResourcePrefix: resource.Resource,
 		Decorator: func(*storagebackend.ConfigForResource, string, func(runtime.Object) (string, error), func() runtime.Object,
 			func() runtime.Object, storage.AttrFunc, storage.IndexerFuncs, *cache.Indexers,
@@ -49,6 +54,14 @@ func (s reviewedStore) GetRESTOptions(resource schema.GroupResource, _ runtime.O
 }
 
 func (reviewedStore) Versioner() storage.Versioner { return storage.APIObjectVersioner{} }
+
+func (s reviewedStore) Get(_ context.Context, key string, _ storage.GetOptions, into runtime.Object) error {
+	if s.machine == nil {
+		return storage.NewKeyNotFoundError(key, 0)
+	}
+	s.machine.DeepCopyInto(into.(*talos.TalosMachine))
+	return nil
+}
 
 func (s reviewedStore) Create(context.Context, string, runtime.Object, runtime.Object, uint64) error {
 	return s.result
@@ -63,7 +76,10 @@ func (s reviewedStore) GuaranteedUpdate(
 	return s.result
 }
 
-func (s reviewedStore) Review(context.Context, *talos.TalosMachine) (*talos.MachineReview, error) {
+func (s reviewedStore) Review(_ context.Context, machine *talos.TalosMachine) (*talos.MachineReview, error) {
+	if s.reviewed != nil {
+		machine.DeepCopyInto(s.reviewed)
+	}
 	return &talos.MachineReview{
 		Hash: "current", Blockers: []talos.ReviewWarning{{Message: "a blocker"}}, Warnings: []talos.ReviewWarning{{Message: "two\nlines"}},
 	}, s.reviewError
@@ -124,6 +140,45 @@ func TestSentReviewHashIsCheckedOnEveryPath(t *testing.T) {
 		}
 		assert.ErrorIs(t, update("talosmachines", worker(true, "1"), sent(true)), errStored, "unchanged approval, hash %q", hash)
 		assert.ErrorIs(t, update("talosmachines", worker(true, "1"), sent(false)), errStored, "withdrawal, hash %q", hash)
+
+		// A user without the verb approve can move a configured machine, and must not learn whether a hash is right.
+		configured := inPhase(worker(true, "1"), talos.MachineRunning, true)
+		moved := sent(true)
+		moved.Spec.Endpoint = "192.0.2.2"
+		assert.ErrorIs(t, update("talosmachines/endpoint", configured, moved), errStored, "endpoint, hash %q", hash)
+	}
+}
+
+// Req: T-13, T-20
+func TestOnlyDryRunOfApprovalReturnsReview(t *testing.T) {
+	ctx := genericapirequest.WithNamespace(as("ada", "update", ""), "site-a")
+	for _, tc := range []struct {
+		path   string
+		dryRun []string
+		shown  bool
+	}{
+		{"talosmachines/approval", dryRun, true},
+		{"talosmachines/approval", nil, false},
+		{"talosmachines", dryRun, false},
+	} {
+		wiped := inPhase(reviewedWorker(false, "1"), talos.MachineRunning, true)
+		wiped.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
+		sent := reviewedWorker(true, "1")
+		sent.Status.Review = &talos.MachineReview{Hash: "current"}
+		store := reviewedStore{machine: wiped, reviewed: &talos.TalosMachine{}}
+		response, _, err := store.serve(t, tc.path).(rest.Updater).Update(ctx, uuid, rest.DefaultUpdatedObjectInfo(sent),
+			rest.ValidateAllObjectFunc, rest.ValidateAllObjectUpdateFunc, false, &metav1.UpdateOptions{DryRun: tc.dryRun})
+		require.NoError(t, err)
+		assert.Equal(t, sent.Spec, store.reviewed.Spec, tc)
+		assert.Equal(t, wiped.Status, store.reviewed.Status, "the review depends on the sent hash: %v", tc)
+
+		review := response.(*talos.TalosMachine).Status.Review
+		require.Equal(t, tc.shown, review != nil, tc)
+		if tc.shown {
+			assert.Equal(t, "current", review.Hash)
+			require.NotNil(t, review.Renewal)
+			assert.EqualValues(t, talos.ReasonBackInMaintenance, review.Renewal.Reason)
+		}
 	}
 }
 
@@ -227,4 +282,15 @@ func TestApprovalWithoutHashReturnsWarnings(t *testing.T) {
 			assert.Equal(t, tc.want, []string(got))
 		})
 	}
+}
+
+// Req: T-13, T-20
+func TestMachineCreatedAsApprovedReturnsWarnings(t *testing.T) {
+	var got approvalWarnings
+	ctx := warning.WithWarningRecorder(genericapirequest.WithNamespace(as("ada", "create", ""), "site-a"), &got)
+	store := reviewedStore{}.serve(t, "talosmachines").(rest.Creater)
+	_, err := store.Create(ctx, reviewedWorker(true, ""), rest.ValidateAllObjectFunc, &metav1.CreateOptions{})
+	require.NoError(t, err)
+	const summary = "this approves a worker at 192.0.2.1, and erases the first disk that matches spec.install"
+	assert.Equal(t, approvalWarnings{summary, "a blocker", "two lines"}, got)
 }

@@ -298,11 +298,15 @@ func TestStatusSubresourceCannotWriteApproval(t *testing.T) {
 		machine.Spec.Approved = ptr.To(true)
 		machine.Spec.Role = talos.RoleWorker
 		machine.Status.Approval = &talos.MachineApproval{User: "mallory", ApprovedAt: metav1.NewTime(now)}
+		machine.Status.PreviousApproval = machine.Status.Approval
+		machine.Status.Review = &talos.MachineReview{Hash: "forged"}
 		machine.Status.Phase = talos.MachineRunning
 		machine.Status.NodeName = "n1"
 		machine.Generation = 9
 		newStatusOnly(scheme()).PrepareForUpdate(as("mallory", "update", "status"), machine, stored)
 		assert.Equal(t, stored.Status.Approval, machine.Status.Approval, name)
+		assert.Nil(t, machine.Status.PreviousApproval, name)
+		assert.Nil(t, machine.Status.Review, name)
 		assert.Equal(t, stored.Spec, machine.Spec, "%s: the spec was changed through status", name)
 		assert.EqualValues(t, 3, machine.Generation, name)
 		assert.Equal(t, talos.MachineRunning, machine.Status.Phase, name)

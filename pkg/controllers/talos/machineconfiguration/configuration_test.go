@@ -21,7 +21,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -79,6 +81,8 @@ func TestApprovedMachineIsConfiguredOnce(t *testing.T) {
 				require.NotNil(t, c)
 				assert.Equal(t, hash, c.Hash)
 				assert.Equal(t, endpoint, c.Endpoint)
+				assert.Equal(t, consoleFingerprint, c.Fingerprint)
+				assert.Equal(t, inventory.Describe(n.hardware), recorded.Hardware, "the approval takes its disk from it before the request")
 				assert.NotNil(t, c.IntendedAt)
 				require.Nil(t, c.AppliedAt)
 				assert.Equal(t, v1alpha1.MachineConfiguring, recorded.Phase)
@@ -127,6 +131,21 @@ func TestFirstConfigurationRecordsTaintsOfWorkers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Req: T-15
+func TestPatchInSecretReachesTheMachine(t *testing.T) {
+	data := bundleYAML(t)
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode()
+		withPatch := secret(data, func(s *corev1.Secret) { s.Data["patch"] = []byte("machine: {env: {TOKEN: hunter2}}") })
+		w := start(t, n, cluster(), withPatch, machine(func(m *v1alpha1.TalosMachine) {
+			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{SecretRef: &v1alpha1.SecretKeyReference{Name: withPatch.Name, Key: "patch"}}}
+		}))
+		w.settle()
+		require.Equal(t, 1, n.sends())
+		assert.Contains(t, string(n.sent[0]), "TOKEN: hunter2")
+	})
 }
 
 // Req: T-11
@@ -263,6 +282,7 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 				eventLines := w.events.Lines()
 				require.Len(t, eventLines, 1)
 				assert.Contains(t, eventLines[0], " "+c.want+": ")
+				assert.Contains(t, eventLines[0], machinestate.NextStep(w.machine(), c.want))
 				assert.LessOrEqual(t, n.dialed(), 30, "want at most 30")
 				// Now the approved machine responds, and its fingerprint is accepted.
 				n.set(func(n *node) {
@@ -445,7 +465,9 @@ func TestPausedOrMissingClusterStopsConfiguration(t *testing.T) {
 		n := newNode()
 		paused := cluster()
 		paused.Spec.Paused = true
-		w := start(t, n, paused, secret(data), machine())
+		w := start(t, n, paused, secret(data), machine(func(m *v1alpha1.TalosMachine) {
+			m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: no, Reason: v1alpha1.ReasonUnreachable}}
+		}))
 		w.pass(10 * time.Minute)
 		w.expect(v1alpha1.ReasonPaused)
 		assert.Zero(t, n.dialed())
@@ -574,6 +596,7 @@ func TestUnverifiedChangeReachesOnlyAReplacement(t *testing.T) {
 					objects = append(objects, machine(func(m *v1alpha1.TalosMachine) {
 						m.Name = o.name
 						m.Spec.Identity = v1alpha1.MachineIdentity{UUID: o.name}
+						m.Status.NodeName = "node-" + o.name
 						m.Spec.Role = o.role
 						m.Spec.Endpoint = ""
 						if o.age > 0 {
@@ -586,6 +609,11 @@ func TestUnverifiedChangeReachesOnlyAReplacement(t *testing.T) {
 				if c.waits {
 					w.expect(v1alpha1.ReasonChangeUnverified)
 					w.expectSends(0)
+					shown := c.changed
+					if len(c.others) > 0 && c.others[0].name == c.changed {
+						shown = "node-" + c.changed
+					}
+					assert.Contains(t, w.machine().Status.Blockers[0].Message, "TalosMachine "+shown+" ")
 					clusters := w.api.Fake.TalosV1alpha1().TalosClusters(namespace)
 					_, err := clusters.UpdateStatus(t.Context(), cluster(), metav1.UpdateOptions{})
 					require.NoError(t, err)

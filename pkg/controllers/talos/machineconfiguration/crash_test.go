@@ -146,6 +146,7 @@ func TestLostConnectionIsResolvedInSameProcess(t *testing.T) {
 			n.set(func(n *node) { n.dialErr = maintenanceError(nodeerror.Unreachable, "dial") })
 			w.pass(10 * time.Minute)
 			w.expect(v1alpha1.ReasonOutcomeUnknown)
+			assert.Contains(t, w.machine().Status.Blockers[0].Message, "does not know whether "+endpoint)
 			n.set(func(n *node) {
 				n.dialErr = nil
 				n.accepted = true

@@ -31,6 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	talosmachine "github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
@@ -250,6 +251,26 @@ func (s *session) Close() error {
 	return nil
 }
 
+// configuredSession is a session with a configured machine. It counts as open until it is closed.
+type configuredSession struct {
+	talosmachine.Client
+	node *node
+}
+
+func (n *node) dialConfigured(ctx context.Context, address string, access talosmachine.Access) (talosmachine.Client, error) {
+	client, err := n.configured.Dial(ctx, address, access)
+	if err != nil {
+		return nil, err
+	}
+	n.set(func(n *node) { n.open++ })
+	return configuredSession{Client: client, node: n}, nil
+}
+
+func (s configuredSession) Close() error {
+	s.node.set(func(n *node) { n.open-- })
+	return s.Client.Close()
+}
+
 // fixture is a running controller with its environment, in a synctest bubble.
 type fixture struct {
 	t      *testing.T
@@ -305,7 +326,7 @@ func (w *fixture) run() {
 		},
 		Bundles:        bundles,
 		Dial:           w.node.Dial,
-		DialConfigured: w.node.configured.Dial,
+		DialConfigured: w.node.dialConfigured,
 	})
 	factory.Start(ctx.Done())
 	done := make(chan error, 1)
@@ -371,6 +392,16 @@ func (w *fixture) expect(r string) {
 	require.NotNil(w.t, configured)
 	assert.Equal(w.t, r, configured.Reason)
 	assert.Equal(w.t, meaning.configured, configured.Status)
+	assert.Equal(w.t, w.machine().Generation, status.ObservedGeneration)
+	if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady); r == v1alpha1.ReasonPaused {
+		assert.Nil(w.t, ready)
+	} else if assert.NotNil(w.t, ready) {
+		assert.Equal(w.t, no, ready.Status)
+		assert.Equal(w.t, r, ready.Reason)
+	}
+	if meaning.configured == yes {
+		assert.Empty(w.t, status.Blockers)
+	}
 	assert.Equal(w.t, meaning.configured != yes, v1alpha1.FindBlocker(status.Blockers, r) != nil, "blockers %v", status.Blockers)
 	for _, kind := range []string{v1alpha1.ConditionRenderFailed, v1alpha1.ConditionBundleNotForThisCluster} {
 		assert.Equal(w.t, kind == r, meta.IsStatusConditionTrue(status.Conditions, kind), "condition %s: %s", kind, r)

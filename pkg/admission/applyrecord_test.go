@@ -116,3 +116,11 @@ func TestManagerOfTheAnnotationIsKept(t *testing.T) {
 	keepApplyRecords(stored, sent, nil)
 	assert.Equal(t, stored, sent)
 }
+
+// Req: I-13
+func TestRestoredRecordKeepsOtherAnnotations(t *testing.T) {
+	stored := &metav1.ObjectMeta{Annotations: map[string]string{lastApplied: `{"spec":{"metrics":true}}`}}
+	sent := &metav1.ObjectMeta{Annotations: map[string]string{"note": "new"}}
+	keepApplyRecords(stored, sent, nil)
+	assert.Equal(t, map[string]string{lastApplied: stored.Annotations[lastApplied], "note": "new"}, sent.Annotations)
+}

@@ -210,8 +210,42 @@ func TestSimultaneousClusterChangeAndApprovalConflict(t *testing.T) {
 			err := second(false)
 			assert.Equal(t, tc.code, code(err))
 			assert.Equal(t, tc.code == http.StatusConflict, apierrors.HasStatusCause(err, talos.CauseClusterChanged))
+			switch tc.code {
+			case http.StatusConflict:
+				assert.NoError(t, edit(false), "the refused approval blocks changes")
+			case http.StatusForbidden:
+				assert.ErrorContains(t, err, "first approved machine")
+			}
 		})
 	}
+}
+
+// Req: T-13
+func TestEachPendingWriteEndsSeparately(t *testing.T) {
+	clock := clocktesting.NewFakePassiveClock(time.Unix(1000, 0))
+	writes := newPendingWrites()
+	writes.clock = clock
+	writes.add("site-a/c1")
+	remove := writes.add("site-a/c1")
+	remove()
+	assert.True(t, writes.exist("site-a/c1"), "the first write has ended with the second")
+
+	clock.SetTime(clock.Now().Add(storeTimeout + time.Second))
+	writes.add("site-a/c2")
+	assert.NotContains(t, writes.writes, "site-a/c1", "stored writes use memory")
+}
+
+func TestApprovedMachinesAreSortedByShownName(t *testing.T) {
+	named := func(name, hostname string) *talos.TalosMachine {
+		machine := approved()
+		machine.Name = name
+		machine.Spec.Network.Hostname = hostname
+		return machine
+	}
+	client := fake.NewSimpleClientset(named("m1", "press"), named("m2", "mixer"))
+	names, err := approvedMachineNames(t.Context(), client, "site-a", "c1")
+	require.NoError(t, err)
+	assert.Equal(t, []string{"mixer", "press"}, names)
 }
 
 func validateCluster(plugin *MachineApproval, stored, cluster *talos.TalosCluster, subresource string, dryRun bool, who string) error {

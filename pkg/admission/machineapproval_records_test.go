@@ -42,9 +42,16 @@ func TestRecordsAreGuardedLikeTheirFields(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.JSONEq(t, tc.ofEditor, record, name)
 
-		record, err = admit(&approvalAuthorizer{decision: authorizer.DecisionAllow}, "approver")
+		allowed := &approvalAuthorizer{decision: authorizer.DecisionAllow}
+		record, err = admit(allowed, "approver")
 		require.NoError(t, err, name)
 		assert.JSONEq(t, sentRecord, record, name)
+		// A role may name single machines. The records of a cluster need the verb for all of them.
+		asked := "approver approve talosmachines.talos.fieldplane.dev/approval site-a/"
+		if tc.sent != cluster {
+			asked += machineName
+		}
+		assert.Equal(t, []string{asked}, allowed.asked, name)
 
 		_, err = admit(&approvalAuthorizer{err: assert.AnError}, "editor")
 		assert.ErrorContains(t, err, "try again", name)

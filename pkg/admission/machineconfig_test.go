@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -161,6 +162,7 @@ func TestSweepsDoNotStarveClusterEdits(t *testing.T) {
 	assert.True(t, isChecked(request))
 
 	p.cluster.Status.Discovery = &v1alpha1.DiscoveryStatus{Asked: 100}
+	p.cluster.Status.Machines.Pending++
 	assert.False(t, isChecked(request), "after the progress of a sweep")
 	assert.True(t, isChecked(t.Context()), "in another request")
 
@@ -168,6 +170,14 @@ func TestSweepsDoNotStarveClusterEdits(t *testing.T) {
 	assert.True(t, isChecked(request), "after another change of the status")
 	p.cluster.Spec.KubernetesVersion = "v1.35.3"
 	assert.True(t, isChecked(request), "after the edit of another user")
+	p.cluster.Spec.ConfigPatches = inline("machine: {env: {A: c}}")
+	assert.True(t, isChecked(request), "after another user's edit of the same field")
+
+	cancel()
+	testkit.Eventually(t, "the ended request is forgotten", func() bool {
+		_, remembered := plugin.accepted.Load(request)
+		return !remembered
+	})
 }
 
 // expect checks that an error is a 422 with the text, or nil if the text is empty.

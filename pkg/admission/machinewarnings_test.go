@@ -197,6 +197,18 @@ func TestNewVersionReturnsTheFindingsOfItsPlan(t *testing.T) {
 }
 
 // Req: L-01
+func TestPlannedRequestIsForgottenWhenItEnds(t *testing.T) {
+	u := newWarnedUser(sent(approved(), true))
+	stored := toVersions(runningCluster(), "v1.13.8", "v1.35.1")
+	// The request ends with the context of this test.
+	synctest.Test(t, func(t *testing.T) { u.write(t, stored, toVersions(stored, "v1.13.9", "v1.35.1")) })
+	require.Len(t, u.planned, 1)
+	for request := range u.plugin.planned.Range {
+		t.Errorf("the plugin remembers %v", request)
+	}
+}
+
+// Req: L-01
 func TestWarningsOfALargeUpgradeAreBounded(t *testing.T) {
 	u := newWarnedUser(sent(approved(), true))
 	blocked := talos.PlannedMachine{Name: machineName, Assessment: talos.Assessment{Blockers: make([]talos.Blocker, 64)}}

@@ -93,6 +93,14 @@ func TestRequire(t *testing.T) {
 	}
 }
 
+func TestRefusalNamesClusterScopeAndCause(t *testing.T) {
+	attributes := admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "",
+		admission.Create, nil, false, &user.DefaultInfo{Name: "alice"})
+	err := requirePermission(t.Context(), &approvalAuthorizer{}, attributes, permission{AllNamespaces: true, Cause: "Example"})
+	assert.ErrorContains(t, err, "at the cluster scope")
+	assert.True(t, apierrors.HasStatusCause(err, "Example"), err)
+}
+
 func TestRequestWithoutUserIsRefused(t *testing.T) {
 	attributes := admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "", "", schema.GroupVersionResource{}, "",
 		admission.Create, nil, false, nil)

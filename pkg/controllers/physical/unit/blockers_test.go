@@ -236,3 +236,10 @@ func TestBadQualityKeepsUnitUnreadyAfterServerStart(t *testing.T) {
 	f.runtime = runtime{pod: pod, awaited: true}
 	assert.Equal(t, "False BadMeasurement", condition(decide(f), v1alpha1.ConditionReady))
 }
+
+// Parts of a blocker come from the runtime, which may be compromised.
+func TestStoredBlockersArePrintableAndShort(t *testing.T) {
+	long := strings.Repeat("x", maxReportedText)
+	listed, _ := storableBlockers([]v1alpha1.UnitBlocker{{Object: "\x1b" + long + "x", Message: "a\x1bb"}})
+	assert.Equal(t, []v1alpha1.UnitBlocker{{Object: long, Message: "ab"}}, listed)
+}

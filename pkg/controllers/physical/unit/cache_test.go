@@ -2,11 +2,16 @@ package unit
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // Req: P-16c
@@ -33,4 +38,41 @@ func TestNewestPrefersNewerObject(t *testing.T) {
 	step("deleted object", "9", "9")
 	n.remember(at("new"))
 	step("version without a number", "9", "9")
+}
+
+func TestDeletedObjectsLeaveNoData(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.module("flow", v1alpha1.ModuleOnline)
+		p.unit("reactor", isa88.Running, "flow")
+		c := p.lead().units
+		// No single state of a Unit has all of this data.
+		key := nn("reactor")
+		c.cache.newestUnits.remember(p.want("reactor", isa88.Running))
+		c.cache.newestModules.remember(c.Modules.Get(ns, "flow"))
+		c.cache.invalid.get(p.get("reactor"), func() []v1alpha1.UnitBlocker { return nil })
+		c.skipped.add(key, nil)
+		c.timers.unknownAges.since[key] = map[types.UID]time.Time{}
+		c.timers.blockerAges.age(key, observedState{})
+		c.timers.runtimesLost.age(key, observedState{})
+		c.timers.failures.set(key, time.Now())
+
+		require.NoError(t, p.fake.Tracker().Delete(unitResource, ns, "reactor"))
+		synctest.Wait()
+		p.deleteModule("flow")
+		synctest.Wait()
+		for name, data := range map[string]any{
+			"Units":                c.cache.newestUnits.objects,
+			"IOModules":            c.cache.newestModules.objects,
+			"configuration errors": c.cache.invalid.results,
+			"desired states":       c.cache.desired.last,
+			"skipped tags":         c.skipped.units,
+			"state ages":           c.timers.unitAges.seen,
+			"unknown devices":      c.timers.unknownAges.since,
+			"blocker ages":         c.timers.blockerAges.seen,
+			"lost runtimes":        c.timers.runtimesLost.seen,
+			"failures":             c.timers.failures.since,
+		} {
+			assert.Empty(t, data, name)
+		}
+	})
 }

@@ -393,6 +393,7 @@ type leader struct {
 	plant   *plant
 	informs informers.SharedInformerFactory
 	index   *sharedindex.Index
+	units   *Controller
 }
 
 func newTracker() *failure.Tracker {
@@ -439,6 +440,7 @@ func (p *plant) lead() *leader {
 			return "episode-" + strconv.Itoa(p.episodes)
 		},
 	})
+	l.units = c
 	p.runtimes.mu.Lock()
 	p.runtimes.holdPlan = func(unit types.NamespacedName) string {
 		return c.cachedHoldPlan(&v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}})

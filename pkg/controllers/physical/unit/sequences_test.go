@@ -2,11 +2,13 @@ package unit
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -24,4 +26,36 @@ func TestFaultAfterCompleteSequenceHoldsNothing(t *testing.T) {
 		s.unit.Status = decide(s.facts(true)).status
 		assert.Equal(t, v1alpha1.UnitCompleting, s.unit.Status.State)
 	}
+}
+
+// Req: E-03
+func TestCompletionDuringRestartEndsTheHold(t *testing.T) {
+	s := newScene(isa88.Running)
+	for _, event := range []string{"has completeWhen", "HOLD", "runtime done", "RESTART"} {
+		require.Empty(t, s.apply([]string{event}))
+	}
+	require.NotNil(t, s.unit.Status.Hold)
+	require.Empty(t, s.apply([]string{"completeWhen true"}))
+	assert.Equal(t, v1alpha1.UnitCompleting, s.unit.Status.State)
+	assert.Nil(t, s.unit.Status.Hold)
+}
+
+// Req: E-02
+func TestControllerForbidsALateStartSequence(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.module("flow", v1alpha1.ModuleOnline)
+		p.unit("reactor", isa88.Starting, "flow")
+		p.change("reactor", func(unit *v1alpha1.Unit) {
+			unit.Spec.Sequences = &v1alpha1.Sequences{Start: []v1alpha1.Step{{Wait: &scalar.Duration{Duration: time.Minute}}}}
+		})
+		p.runtimes.slow["reactor"] = true
+		p.lead()
+		policy := func() runtimeapi.StepPolicy {
+			p.want("reactor", isa88.Starting)
+			return p.runtimes.Contacts(nn("reactor"))[0].Reported.Desired.Steps
+		}
+		assert.Empty(t, policy())
+		time.Sleep(commandLifetime + time.Second)
+		assert.Equal(t, runtimeapi.StepsExpired, policy())
+	})
 }

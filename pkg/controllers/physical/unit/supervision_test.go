@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,4 +98,46 @@ func TestPanicWithholdsDesiredStateOfOneUnit(t *testing.T) {
 		p.wantDesired("reactor", isa88.Held)
 		assert.True(t, p.tracker.Empty(), "the Unit still reports the failure")
 	})
+}
+
+// Each cause must stop the desired state by itself: the store refuses all writes, so the Unit is never held.
+//
+// Req: I-09, P-16b
+func TestPossiblyMissedFaultWithholdsDesiredState(t *testing.T) {
+	refuse := func(p *plant, calls ...string) {
+		p.hook(func(call string, _ int) error {
+			if slices.Contains(calls, call) {
+				return assert.AnError
+			}
+			return nil
+		}, nil)
+	}
+	for name, test := range map[string]struct {
+		cause func(*plant)
+		// mixer is the desired state of the other Unit.
+		mixer isa88.State
+	}{
+		"failed controller": {func(p *plant) {
+			object := failure.Object{Kind: failure.IOModule, Namespace: ns, Name: "flow"}
+			bug := failure.Failure{Reason: v1alpha1.ReasonInternalError, Message: "bug"}
+			p.tracker.Set(object, failure.Source{Controller: "iomodule", Step: "events"}, bug)
+		}, isa88.Running},
+		"hold is not stored":  {func(p *plant) { p.module("flow", v1alpha1.ModuleFault) }, isa88.Running},
+		"fault is not stored": {func(p *plant) { p.fails("flow", true) }, isa88.Running},
+		"store cannot be read": {func(p *plant) {
+			refuse(p, "update units", "list iomodules")
+			time.Sleep(storePollPeriod)
+		}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPlant(t, func(t *testing.T, p *plant) {
+				p.runTwoUnits()
+				refuse(p, "update units")
+				test.cause(p)
+				p.wantDesired("reactor", "")
+				p.wantDesired("mixer", test.mixer)
+				p.want("reactor", isa88.Running)
+			})
+		})
+	}
 }

@@ -191,3 +191,18 @@ func TestNewWriteSettingsRepeatUnconfirmedWrites(t *testing.T) {
 		})
 	}
 }
+
+// Req: S-13
+func TestRepeatedHoldEndsTheRetryPause(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		d := s.RunWith(ModuleEntry("io", 1), OutputEntry("pump", ""))
+		d.Cut()
+		s.PutState(2, isa88.Holding, "e")
+		After(35 * time.Second)
+		require.Equal(t, "unreachable", s.Holding())
+		d.Restore()
+		s.PutDesired(runtimeapi.DesiredState{Revision: 3, State: isa88.Holding, Episode: "e", Command: "again"})
+		After(time.Millisecond)
+		assert.Equal(t, "pump=0", d.Writes())
+	})
+}

@@ -225,3 +225,20 @@ func TestOtherPathWaitsForHangingWrite(t *testing.T) {
 		assert.Equal(t, "taken", s.Holding())
 	})
 }
+
+// Req: E-08
+func TestAddedStopCommandIsOnlyAFallback(t *testing.T) {
+	const atRest = `"safeWhen":[{"tag":"m/flow","below":1}]`
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := s.Equip(atRest, time.Second)
+		s.Next(isa88.Running)
+		s.Next(isa88.Stopping)
+		After(5 * time.Second)
+		s.Configure(strings.Replace(string(s.Config().File), atRest, atRest+`,"sequences":{"stop":[`+WriteStep("command", "4")+`]}`, 1))
+		After(5 * time.Second)
+		assert.NotContains(t, plc.Writes(), "command")
+		plc.Set("flow", uint16(5))
+		After(15 * time.Second)
+		assert.Contains(t, plc.Writes(), "command=4")
+	})
+}

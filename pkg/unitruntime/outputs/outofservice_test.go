@@ -146,6 +146,25 @@ func TestPendingStopPrecedesWatchdogInEachState(t *testing.T) {
 	}
 }
 
+// Neither the override nor a sensor reminds the new runtime of the stop.
+//
+// Req: E-13
+func TestNewRuntimeInheritsPendingStop(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := missStop(s, 10*time.Second)
+		stored := storedService(s)
+		s.Next(isa88.Idle, stored)
+		After(10 * time.Second)
+		s.ReplacePod()
+		s.Next(isa88.Idle, stored)
+		plc.Set("state", Stopped)
+		plc.Writes()
+		plc.Restore()
+		After(30 * time.Second)
+		assert.Contains(t, plc.Writes(), "command=4")
+	})
+}
+
 // Req: E-13
 func TestRestartedRuntimeSendsPendingStopWithoutServer(t *testing.T) {
 	Bubble(t, func(t *testing.T, s *Site) {

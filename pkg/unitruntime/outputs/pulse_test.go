@@ -248,3 +248,17 @@ func TestRuntimeThatStepsDownEndsItsPulse(t *testing.T) {
 		})
 	}
 }
+
+// Req: E-08
+func TestPressedButtonIsNotASafeState(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := s.Equip(Overfill, time.Second, TagEntry("m/on", "plc", pushButton))
+		s.Next(isa88.Running)
+		result, _ := s.WriteTag("m/on", "true")
+		require.True(t, result.Done)
+		plc.With(func(f *FakeDevice) { f.Refused["on"] = deviceRefusal })
+		s.Next(isa88.Holding)
+		After(5 * time.Second)
+		assert.NotEqual(t, "True", s.Outputs().UnitStatus().SafeState)
+	})
+}

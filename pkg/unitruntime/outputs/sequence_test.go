@@ -506,3 +506,21 @@ func TestStepShowsTextOfItsValue(t *testing.T) {
 		assert.Equal(t, "wait until m/state is 6 (Execute) or 7, at most 1m0s", s.ReportedState().Sequence.Message)
 	})
 }
+
+// Req: E-02
+func TestEarlyStepAsksForRangeOfDevice(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := s.Device("uid-plc")
+		plc.Ranges = map[string]*driver.Range{"speed": {Low: 0, High: 1000}}
+		plc.Delay = 100 * time.Millisecond
+		module := ModuleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)
+		file := ConfigFile([]string{module}, Speed(""))
+		s.Configure(strings.TrimSuffix(file, "}") + `,"logic":{"sequences":{"start":[` + WriteStep("speed", "2000") + `]}}}`)
+		s.PutState(1, isa88.Idle, "")
+		s.PutState(2, isa88.Starting, "")
+		After(2 * time.Second)
+		assert.Empty(t, plc.Writes())
+		require.NotNil(t, s.ReportedState().LocalDecision)
+		assert.Contains(t, s.ReportedState().LocalDecision.Causes[0].Message, "outside the range")
+	})
+}

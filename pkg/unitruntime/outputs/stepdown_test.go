@@ -200,3 +200,17 @@ func TestRuntimeStepsDownWhileStoringDesiredState(t *testing.T) {
 		assert.Empty(t, got)
 	})
 }
+
+// Req: E-01
+func TestNextRuntimeContinuesTheDelayOfAnInterlock(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		s.Equip(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"for":"10s"}]`, time.Second)
+		s.Next(isa88.Running)
+		s.Measure(93)
+		After(6 * time.Second)
+		s.TakeOver(isa88.Running, runtimeapi.PhaseSwitchover)
+		require.Nil(t, s.ReportedState().LocalDecision)
+		After(5 * time.Second)
+		assert.NotNil(t, s.ReportedState().LocalDecision)
+	})
+}

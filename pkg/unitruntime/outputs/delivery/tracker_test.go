@@ -80,3 +80,21 @@ func TestOnlyNewIncidentsRenewRepetitions(t *testing.T) {
 		assert.Equal(t, tc.due, d.Due(Inputs{Now: start.Add(time.Hour), Unsafe: true}), name)
 	}
 }
+
+func TestStandstillEndsFailureOfNeedlessCommands(t *testing.T) {
+	for _, needed := range []bool{false, true} {
+		d := &Tracker{Needed: needed, MissedResponses: 1, Failure: timeout.Problem()}
+		d.RecordSafe(0)
+		assert.Equal(t, needed, d.Failure != Problem{}, "needed: %v", needed)
+		assert.Equal(t, needed, d.MissedResponses > 0, "needed: %v", needed)
+	}
+}
+
+func TestEachRecoveryCountsOnce(t *testing.T) {
+	d := &Tracker{}
+	unsafe := Inputs{Unsafe: true}
+	d.RecordRecovery(start)
+	assert.NotEmpty(t, attempts(d, unsafe, acceptance))
+	d.RecordRecovery(start)
+	assert.Empty(t, attempts(d, unsafe, acceptance))
+}

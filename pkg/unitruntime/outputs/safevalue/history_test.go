@@ -50,6 +50,7 @@ func TestStateAndWriteAfterEachHistory(t *testing.T) {
 		"not written":               {"s", readable, Pending, true},
 		"not read yet":              {"a", readable, Pending, false},
 		"read back":                 {"as", readable, Confirmed, false},
+		"read before the rewrite":   {"asa", readable, Pending, false},
 		"only the response is lost": {"ns", readable, Confirmed, false},
 		"expired reading":           {"as...", readable, Unreachable, false},
 		"refused":                   {"r", readable, Differs, true},

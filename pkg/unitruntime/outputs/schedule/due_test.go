@@ -122,3 +122,13 @@ func TestDisconnectingOutputsAreRefreshedLast(t *testing.T) {
 	assert.Equal(t, points[:1], work.LastRefreshes)
 	assert.Equal(t, points, work.Reads)
 }
+
+func TestOnlyUnsentSafeValuesCountAsFirst(t *testing.T) {
+	p := pointOf(t, `"safeValue":"0"`, "", start)
+	in := inputsAfter(time.Minute, PhaseSafeValues)
+	assert.True(t, DueHoldWork([]*Point{p}, in).First)
+	p.Hold.RecordWrite(start, delivery.Refused, delivery.Problem{})
+	retry := DueHoldWork([]*Point{p}, in)
+	assert.True(t, retry.HasWrites())
+	assert.False(t, retry.First)
+}

@@ -44,6 +44,8 @@ func TestCommandedValueFollowsWritesAndReadings(t *testing.T) {
 		"frequent writes":      {"a5 5 0 a5 0", "5", true},
 		"refused write":        {"a5 5 r6", "5", false},
 		"lost request":         {"a5 5 n6 5 5 5 5", "5", false},
+		"two lost requests":    {"a5 5 n6 n7 5 5 5 5", "5", false},
+		"loss, then no reply":  {"a5 5 0 0 n6", "6", true},
 		"lost response":        {"a5 5 n6 6 5 5", "6", true},
 		"inherited value":      {"i5 0 0", "5", true},
 		"on without any write": {"a5 e 5 5", "0", true},

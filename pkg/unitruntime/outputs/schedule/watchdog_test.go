@@ -55,3 +55,13 @@ func TestWatchdogPausesWithoutSafeValue(t *testing.T) {
 		assert.Equal(t, tc.feeds, Feeds([]*Point{p}, in), name)
 	}
 }
+
+// Req: S-12
+func TestFailedWatchdogWriteIsRetriedSoon(t *testing.T) {
+	const short = delivery.RetryDelay / 2
+	for period, want := range map[time.Duration]time.Duration{short: short, time.Minute: delivery.RetryDelay} {
+		var dog Watchdog
+		dog.Record(start, period, time.Minute, timeout)
+		assert.Equal(t, start.Add(want), dog.Due, period)
+	}
+}

@@ -5190,7 +5190,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"validRange": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. To trip at once beyond a bound, give the interlock a second tag without that bound, and keep both bounds on this one.",
+							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. To trip at once beyond a bound, keep the interlock, and repeat it with a second tag without that bound.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},

@@ -88,8 +88,10 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 		klog.ErrorS(err, "Cannot check an object for mistakes", "object", klog.KObj(after), "stack", panics.Stack(err))
 	}
 	findings = w.readableFindings(ctx, a, after, findings)
-	// Errors come first.
-	slices.SortStableFunc(findings, func(a, b lint.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
+	order := []lint.Severity{lint.Error, lint.Warning, lint.Note}
+	slices.SortStableFunc(findings, func(a, b lint.Finding) int {
+		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
+	})
 	for _, finding := range findings[:min(len(findings), maxWarnings)] {
 		warning.AddWarning(ctx, "", finding.String())
 	}

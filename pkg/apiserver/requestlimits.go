@@ -103,7 +103,7 @@ func checkSelectors(r *http.Request) error {
 	return nil
 }
 
-// restrictResponseFormat removes the formats from a request that the library cannot stream. It builds such a response in memory, which for
+// restrictResponseFormat removes the formats that the library cannot stream from a request. It builds such a response in memory, which for
 // YAML takes many times its size. kubectl asks for JSON, also with -o yaml.
 func restrictResponseFormat(r *http.Request, info *request.RequestInfo) error {
 	// The library would indent JSON for curl and for browsers. It uses the first value of a parameter.

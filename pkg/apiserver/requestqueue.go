@@ -47,8 +47,9 @@ type requestQueue struct {
 	flows map[flowKey]*flow
 }
 
-// flowKey identifies a flow: the similar requests of one user.
-type flowKey struct{ user, verb, namespace, resource, subresource, name string }
+// flowKey identifies a flow: the similar requests of one user and one program. So a script does not delay the list that "hold --all"
+// reads, even if both use the same kubeconfig.
+type flowKey struct{ user, userAgent, verb, namespace, resource, subresource, name string }
 
 type flow struct {
 	runningBytes *semaphore.Weighted
@@ -73,7 +74,7 @@ func newRequestQueue(factory informers.SharedInformerFactory) (*requestQueue, er
 	return q, nil
 }
 
-// run calls serve when it is the turn of a request.
+// run waits for the request's turn, and then calls serve.
 func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes int, serve func() error) error {
 	if bodyBytes < largeBytes && skipsQueue(info) {
 		return serve()
@@ -89,7 +90,7 @@ func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes
 
 	size := max(bodyBytes+q.storedBytes(info), minRequestBytes)
 	weight := int64(min(size, largeBytes))
-	runningBytes, leave := q.join(flowOf(object.UserName(ctx), info))
+	runningBytes, leave := q.join(flowOf(r, info))
 	defer leave()
 	if err := runningBytes.Acquire(ctx, weight); err != nil {
 		return busy
@@ -119,8 +120,11 @@ func skipsQueue(info *request.RequestInfo) bool {
 	return isAction || writesTags || info.Verb == "watch"
 }
 
-func flowOf(user string, info *request.RequestInfo) flowKey {
-	key := flowKey{user: user, verb: info.Verb, namespace: info.Namespace, resource: info.Resource, subresource: info.Subresource}
+func flowOf(r *http.Request, info *request.RequestInfo) flowKey {
+	key := flowKey{
+		user: object.UserName(r.Context()), userAgent: r.UserAgent(),
+		verb: info.Verb, namespace: info.Namespace, resource: info.Resource, subresource: info.Subresource,
+	}
 	// The other subresources ask a pod or a machine. One that does not respond must not delay the requests for other objects.
 	if !slices.Contains([]string{"", "status", "approval"}, info.Subresource) {
 		key.name = info.Name

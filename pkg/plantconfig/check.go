@@ -108,7 +108,7 @@ func (c Channels) checkUse(t *Tag, r *Resolved, path *field.Path) field.ErrorLis
 		}
 	case t.RefreshPeriod != nil && t.RefreshPeriod.Duration < minRefreshPeriod(c.module):
 		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
-			"must be at least %s: lower the IOModule's probe.timeout or delays, or raise it within the device's fallback timeout",
+			"must be at least %s: lower the IOModule's probe.timeout or delays, or raise refreshPeriod within the fallback timeout",
 			minRefreshPeriod(c.module)))}
 	}
 	return nil

@@ -34,7 +34,7 @@ const (
 	floodModules = 241
 	floodTags    = 1000
 	floodClients = 200
-	// floodName names the namespace of a flood, and its ServiceAccount.
+	// floodName names the namespace of a flood, and the ServiceAccounts.
 	floodName = "flood"
 	// floodHoldGoal is in milliseconds. A HOLD that takes longer than maxFloodHold counts with that time.
 	floodHoldGoal = 2000
@@ -130,7 +130,7 @@ type floodSite struct {
 func startFloodSite(b *testing.B) *floodSite {
 	b.Helper()
 	keptNamespace(b, floodName)
-	config := floodAccount(b)
+	config := accountWith(b, floodName, "fieldplane-edit", "fieldplane-view")
 	client, err := rest.HTTPClientFor(config)
 	require.NoError(b, err)
 
@@ -157,6 +157,9 @@ func startFloodSite(b *testing.B) *floodSite {
 
 	site := startSite(b, siteSize{units: 1, devices: 1, tagsPerDevice: 100}, v1alpha1.UnitSpec{})
 	site.command(b, v1alpha1.CommandStart, v1alpha1.UnitRunning)
+	// An administrator would be exempt from API Priority and Fairness.
+	operator := accountWith(b, site.namespace, "fieldplane-unit-operator", "fieldplane-view")
+	site.units = versioned.NewForConfigOrDie(operator).PhysicalV1alpha1().Units(site.namespace)
 	url := fmt.Sprintf("%s/apis/%s/namespaces/%s/controlmodules", config.Host, v1alpha1.SchemeGroupVersion, floodName)
 	return &floodSite{liveSite: site, client: client, url: url, peakMiB: peakMiB}
 }
@@ -174,26 +177,26 @@ func floodModule(name string, tags int) *v1alpha1.ControlModule {
 	return module
 }
 
-// floodAccount creates the ServiceAccount of an editor. ServiceAccounts have more seats of API Priority and Fairness than other users.
-func floodAccount(b *testing.B) *rest.Config {
+// accountWith creates a ServiceAccount with some roles. ServiceAccounts have more seats of API Priority and Fairness than other users.
+func accountWith(b *testing.B, namespace string, roles ...string) *rest.Config {
 	b.Helper()
 	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: floodName}}
-	_, err := env.Host().CoreV1().ServiceAccounts(floodName).Create(b.Context(), account, metav1.CreateOptions{})
+	_, err := env.Host().CoreV1().ServiceAccounts(namespace).Create(b.Context(), account, metav1.CreateOptions{})
 	require.NoError(b, err)
-	for _, role := range []string{"fieldplane-edit", "fieldplane-view"} {
-		_, err := env.Host().RbacV1().RoleBindings(floodName).Create(b.Context(), &rbacv1.RoleBinding{
+	for _, role := range roles {
+		_, err := env.Host().RbacV1().RoleBindings(namespace).Create(b.Context(), &rbacv1.RoleBinding{
 			ObjectMeta: metav1.ObjectMeta{Name: role},
 			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role},
-			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: floodName, Name: floodName}},
+			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: namespace, Name: floodName}},
 		}, metav1.CreateOptions{})
 		require.NoError(b, err)
 	}
-	config, err := env.Cluster.ServiceAccountConfig(b.Context(), floodName, floodName)
+	config, err := env.Cluster.ServiceAccountConfig(b.Context(), namespace, floodName)
 	require.NoError(b, err)
 	client, err := versioned.NewForConfig(config)
 	require.NoError(b, err)
 	harness.Within(time.Minute).NoError(b, func() error {
-		_, err := client.PhysicalV1alpha1().ControlModules(floodName).List(b.Context(), metav1.ListOptions{})
+		_, err := client.PhysicalV1alpha1().ControlModules(namespace).List(b.Context(), metav1.ListOptions{})
 		return err
 	})
 	return config
@@ -283,11 +286,13 @@ func (s *floodSite) resume(b *testing.B, limit time.Duration) bool {
 	return false
 }
 
-// start starts the clients of a flood. stop fails the benchmark if the server has found their request invalid.
+// start starts the clients of a flood. stop fails the benchmark if the server has found their request invalid, or has served none.
 func (s *floodSite) start(b *testing.B, f flood) (stop func()) {
 	ctx, cancel := context.WithCancel(b.Context())
 	var clients sync.WaitGroup
-	var sent, invalid atomic.Int64
+	var sent, served, invalid atomic.Int64
+	// A refused format and an expired timeout are regular responses to some floods.
+	regular := []int{http.StatusOK, http.StatusNotAcceptable, http.StatusGatewayTimeout}
 	mistakes := []int{
 		http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed,
 		http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity,
@@ -298,6 +303,8 @@ func (s *floodSite) start(b *testing.B, f flood) (stop func()) {
 				numbers := strings.NewReplacer("CLIENT", fmt.Sprint(client), "COUNT", fmt.Sprint(sent.Add(1)))
 				if code := s.send(ctx, f, numbers); slices.Contains(mistakes, code) {
 					invalid.Store(int64(code))
+				} else if slices.Contains(regular, code) {
+					served.Add(1)
 				}
 			}
 		})
@@ -306,6 +313,7 @@ func (s *floodSite) start(b *testing.B, f flood) (stop func()) {
 		cancel()
 		clients.Wait()
 		assert.Zero(b, invalid.Load(), "status code of %+v", f)
+		assert.NotZero(b, served.Load(), "regular responses to %+v", f)
 	}
 }
 

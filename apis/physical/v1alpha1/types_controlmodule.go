@@ -193,7 +193,7 @@ type Tag struct {
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,15,rep,name=noValue"`
 	// Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not
 	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. To trip at once beyond a
-	// bound, give the interlock a second tag without that bound, and keep both bounds on this one.
+	// bound, keep the interlock, and repeat it with a second tag without that bound.
 	// +optional
 	// +k8s:optional
 	ValidRange *ValueRange `json:"validRange,omitempty" protobuf:"bytes,23,opt,name=validRange"`

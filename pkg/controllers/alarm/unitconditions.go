@@ -177,7 +177,7 @@ func instructionFor(reason string) string {
 	case v1alpha1.ReasonNameTaken:
 		return "Rename or remove the other object."
 	case v1alpha1.ReasonValuesTooOld:
-		return "Raise the period of tags that no interlock reads, and spec.probe.period of each IOModule on the line."
+		return "Raise the period of tags that no condition or step reads, and spec.probe.period of each IOModule on the line."
 	case v1alpha1.ReasonRestored:
 		return "Check the equipment before you start the Unit."
 	default:

@@ -93,7 +93,8 @@ func (e *diagnosis) diagnoseLoad() {
 	evidence := fmt.Sprintf("the tags do not fit into their periods: they need %.0f requests a second, and the line has time for %.1f",
 		rate, 1/median.Seconds())
 	finding := Finding{
-		Evidence: evidence, Remedy: "Raise the period of tags that no interlock reads, and spec.probe.period of each IOModule on the line",
+		Evidence: evidence,
+		Remedy:   "Raise the period of tags that no condition or step reads, and spec.probe.period of each IOModule on the line",
 	}
 	if gap, helps := e.Blocks.betterGap(e.groups, load); helps {
 		// The gap is only the second choice: it saves requests, but longer responses take more time on a serial line.

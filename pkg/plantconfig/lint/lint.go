@@ -28,7 +28,7 @@ const (
 	Error Severity = "error"
 	// Warning means that the object works, but probably not as intended.
 	Warning Severity = "warning"
-	// Note means that only the user knows whether the object is correct. No edit need end it, so it fails no validation.
+	// Note means that only the user knows whether the object is correct. It never fails a validation.
 	Note Severity = "note"
 )
 

@@ -113,6 +113,6 @@ func (c *check) warnIfStartIsIneffective(references []plantconfig.Reference, tag
 	}
 	if ineffective != nil {
 		c.warn(ineffective.Parent.Child("value"), ineffective.Write.Value,
-			"is the safeValue of the tag, so start switches nothing on: correct or remove the step. Change only an unsafe safeValue")
+			"is the safeValue of the tag, so start switches nothing on: correct or remove the step. Keep the safeValue if it is safe")
 	}
 }

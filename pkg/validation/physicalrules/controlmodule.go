@@ -139,7 +139,8 @@ func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
 		}
 		errs = append(errs, forbid(path, `must be absent for an Output. For a button, replace safeValue by "role: Command"`, pulse)...)
 	case physical.TagRoleSetpoint:
-		errs = forbid(path, "must be absent for a Setpoint, which keeps its value in a hold: change the role, unless the value may stay",
+		errs = forbid(path,
+			"must be absent for a Setpoint, which keeps its value in a hold: remove it if the value may stay, or else change the role",
 			safeValue, pulse)
 	case physical.TagRoleCommand:
 		errs = forbid(path, "must be absent for a Command, which is a momentary event. To release a button, set pulse",

@@ -50,7 +50,7 @@ type TagApplyConfiguration struct {
 	NoValue []string `json:"noValue,omitempty"`
 	// Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not
 	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. To trip at once beyond a
-	// bound, give the interlock a second tag without that bound, and keep both bounds on this one.
+	// bound, keep the interlock, and repeat it with a second tag without that bound.
 	ValidRange *ValueRangeApplyConfiguration `json:"validRange,omitempty"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.

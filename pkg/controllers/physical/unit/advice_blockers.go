@@ -170,7 +170,7 @@ func (a advisor) adviseOnSensor(tag string, fallback *v1alpha1.AdviceStep) *v1al
 		device := a.tagOf(tag).IOModuleRef.Name
 		return adviseRepair(tag, "Repair "+device+", which is out of service and has no value for "+tag+".", fallback)
 	}
-	return adviseRepair(tag, "Check "+tag+" locally: the real value may be beyond the sensor's range. If not, repair the sensor.", fallback)
+	return adviseRepair(tag, "Check the real value of "+tag+" locally. If it is normal, repair the sensor.", fallback)
 }
 
 // badTagOfCommand returns a tag without a good value that only the automatic form of a command needs, or "".

@@ -45,7 +45,7 @@ func (c connection) advice() string {
 	if c.oldTags == "" {
 		return ""
 	}
-	return ". Raise spec.probe.period, and the period of tags that no interlock reads"
+	return ". Raise spec.probe.period, and the period of tags that no condition or step reads"
 }
 
 // unreachable reports whether the runtime cannot reach the device now.

@@ -123,7 +123,8 @@ func (c *check) warnIfReadTwice(path *field.Path, tag *v1alpha1.Tag, r *plantcon
 	}
 	value := readValue{r.Address, r.DataType, r.WordOrder, plantconfig.ScalingOf(r.Scaling), r.ValidReadings()}
 	if first := firstReaders[value]; first != "" {
-		c.warn(path, cmp.Or(tag.Address, tag.Channel), "is also the value of tag %s: correct the address or channel, or use that tag", first)
+		c.warn(path, cmp.Or(tag.Address, tag.Channel),
+			"is also the value of tag %s: correct the address or channel, or use that tag", first)
 		return
 	}
 	firstReaders[value] = tag.Name

@@ -21,7 +21,7 @@ func onlyEvent(s *Site, action string) runtimeapi.Event {
 	var found []runtimeapi.Event
 	lines, all := s.TakeEvents()
 	for _, event := range all {
-		if string(event.Action) == action {
+		if event.Action == action {
 			found = append(found, event)
 		}
 	}

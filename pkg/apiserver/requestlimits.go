@@ -71,7 +71,7 @@ func checkRequests(
 		if err != nil {
 			return err
 		}
-		return queue.run(r, info, len(body), func() error {
+		return queue.run(r, info, len(body), func(r *http.Request) error {
 			if err := checkBody(mediaType(r), body, scheme, bodies.of(r)); err != nil {
 				return err
 			}

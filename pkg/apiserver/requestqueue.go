@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/util/flowcontrol"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/generated/informers"
@@ -26,6 +28,9 @@ const (
 	minRequestBytes = largeBytes / 16
 	// maxLargeBodies limits the requests with large bodies that run or wait, because each body occupies memory.
 	maxLargeBodies = 32
+	// maxLargeCollections limits the requests of a flow for a large collection that run or wait. Each occupies up to 15 % of the seats of
+	// its priority level, also while it waits.
+	maxLargeCollections = 4
 	// abandonedWriteTime is how long a write keeps its turn after its client has given up. The library then returns at once, but continues
 	// the work in the background. Clients with short timeouts could otherwise start any number of writes.
 	abandonedWriteTime = time.Second
@@ -37,6 +42,8 @@ const (
 // The size of a request is that of its body and of the stored objects that it reads, changes or deletes. A request waits twice:
 //   - for the earlier requests of its flow. So a flood delays mostly itself, and so does a client that reads a list slowly.
 //   - if it is a large write, for the large writes of all users. Each flow has at most one of them waiting, so flows take turns.
+//
+// A watch waits only if it is for a large collection. Its turn ends after its initial events.
 type requestQueue struct {
 	// stored has the informers' caches, which omit managedFields.
 	stored      map[schema.GroupResource]cache.GenericLister
@@ -75,9 +82,14 @@ func newRequestQueue(factory informers.SharedInformerFactory) (*requestQueue, er
 }
 
 // run waits for the request's turn, and then calls serve.
-func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes int, serve func() error) error {
-	if bodyBytes < largeBytes && skipsQueue(info) {
-		return serve()
+func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes int, serve func(*http.Request) error) error {
+	if bodyBytes < largeBytes && isUrgent(info) {
+		return serve(r)
+	}
+	storedBytes := q.storedBytes(info)
+	largeCollection := info.Name == "" && storedBytes >= largeBytes
+	if info.Verb == "watch" && !largeCollection {
+		return serve(r)
 	}
 	ctx := r.Context()
 	busy := apierrors.NewTooManyRequests("too many large requests are waiting: try again", 1)
@@ -88,14 +100,22 @@ func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes
 		defer q.largeBodies.Release(1)
 	}
 
-	size := max(bodyBytes+q.storedBytes(info), minRequestBytes)
+	size := max(bodyBytes+storedBytes, minRequestBytes)
 	weight := int64(min(size, largeBytes))
-	runningBytes, leave := q.join(flowOf(r, info))
-	defer leave()
-	if err := runningBytes.Acquire(ctx, weight); err != nil {
+	runningBytes, ahead, leave := q.join(flowOf(r, info))
+	tooMany := largeCollection && ahead >= maxLargeCollections
+	if tooMany || runningBytes.Acquire(ctx, weight) != nil {
+		leave()
 		return busy
 	}
-	defer runningBytes.Release(weight)
+	endTurn := sync.OnceFunc(func() {
+		runningBytes.Release(weight)
+		leave()
+	})
+	defer endTurn()
+	if info.Verb == "watch" {
+		return serve(r.WithContext(afterInitialEvents(ctx, endTurn)))
+	}
 
 	// Reads and deletions do not take the shared turn. They are cheaper for each object, but can last a minute for a collection.
 	writes := slices.Contains([]string{"create", "update", "patch"}, info.Verb)
@@ -106,18 +126,32 @@ func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes
 		defer q.largeWrite.Release(1)
 	}
 
-	err := serve()
+	err := serve(r)
 	if r.Method != http.MethodGet && ctx.Err() != nil {
 		time.Sleep(abandonedWriteTime)
 	}
 	return err
 }
 
-// skipsQueue reports whether a request must not wait, such as a command or a tag write, or has no end, such as a watch.
-func skipsQueue(info *request.RequestInfo) bool {
+// isUrgent reports whether a request must not wait, such as a command or a tag write.
+func isUrgent(info *request.RequestInfo) bool {
 	isAction := info.Verb == "create" && info.Subresource != ""
 	writesTags := info.Verb == "update" && info.Subresource == "tags"
-	return isAction || writesTags || info.Verb == "watch"
+	return isAction || writesTags
+}
+
+// afterInitialEvents returns the context for a watch. The storage calls done when it has sent the existing objects.
+func afterInitialEvents(ctx context.Context, done func()) context.Context {
+	signal := flowcontrol.NewInitializationSignal()
+	stop := context.AfterFunc(ctx, signal.Signal)
+	go func() {
+		signal.Wait()
+		stop()
+		// API Priority and Fairness waits for the same signal.
+		flowcontrol.WatchInitialized(ctx)
+		done()
+	}()
+	return flowcontrol.WithInitializationSignal(ctx, signal)
 }
 
 func flowOf(r *http.Request, info *request.RequestInfo) flowKey {
@@ -132,8 +166,8 @@ func flowOf(r *http.Request, info *request.RequestInfo) flowKey {
 	return key
 }
 
-// join adds a request to a flow. Call leave when the request has ended.
-func (q *requestQueue) join(key flowKey) (runningBytes *semaphore.Weighted, leave func()) {
+// join adds a request to a flow. ahead is the number of its other requests. Call leave when the request's turn has ended.
+func (q *requestQueue) join(key flowKey) (runningBytes *semaphore.Weighted, ahead int, leave func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	joined := q.flows[key]
@@ -142,7 +176,7 @@ func (q *requestQueue) join(key flowKey) (runningBytes *semaphore.Weighted, leav
 		q.flows[key] = joined
 	}
 	joined.requests++
-	return joined.runningBytes, func() {
+	return joined.runningBytes, joined.requests - 1, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		joined.requests--

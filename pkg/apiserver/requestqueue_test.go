@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/util/flowcontrol"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
@@ -48,6 +49,8 @@ type slowServer struct {
 	queue   *requestQueue
 	handler http.Handler
 	started atomic.Int64
+	// initializesWatches makes the server report at once that it has sent the initial events.
+	initializesWatches bool
 }
 
 // newSlowServer returns a server with Units of several sizes. Those in the namespace many are only large together.
@@ -64,6 +67,9 @@ func newSlowServer(t *testing.T) *slowServer {
 	scheme := NewScheme()
 	s.handler = checkRequests(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		s.started.Add(1)
+		if s.initializesWatches {
+			flowcontrol.WatchInitialized(r.Context())
+		}
 		select {
 		case <-time.After(time.Second):
 		case <-r.Context().Done():
@@ -112,15 +118,13 @@ func TestSizeDecidesHowManyRequestsRun(t *testing.T) {
 		{"PATCH", "namespaces/a/units/small", 100, 16},
 		{"PATCH", "namespaces/a/units/missing", 100, 16},
 		{"DELETE", "namespaces/a/units/large", 0, 1},
-		{"DELETE", "namespaces/many/units", 0, 1},
 		{"GET", "namespaces/a/units/large", 0, 1},
 		{"GET", "namespaces/a/units/small/tags", 0, 16},
-		{"GET", "namespaces/many/units", 0, 1},
 		{"GET", "namespaces/few/units", 0, 16},
-		{"GET", "units?labelSelector=a", 0, 1},
 		{"GET", "namespaces/a/units?fieldSelector=metadata.name%3Dsmall", 0, 16},
 		{"GET", "namespaces/a/journalrecords", 0, 16},
-		{"GET", "namespaces/a/units?watch=true", 0, all},
+		{"GET", "namespaces/few/units?watch=true", 0, all},
+		{"GET", "namespaces/a/units?watch=true&fieldSelector=metadata.name%3Dlarge", 0, all},
 		{"GET", "watch/namespaces/a/units/large/tags", 0, all},
 		{"POST", "namespaces/a/units/large/command", 100, all},
 		{"POST", "namespaces/a/units/large/command", largeBytes, 1},
@@ -136,6 +140,43 @@ func TestSizeDecidesHowManyRequestsRun(t *testing.T) {
 			assert.Empty(t, s.queue.flows)
 		})
 	}
+}
+
+// Req: I-08
+func TestFewRequestsWaitForALargeCollection(t *testing.T) {
+	for _, c := range []call{
+		{"alice", "GET", "namespaces/many/units", 0},
+		{"alice", "GET", "units?labelSelector=a", 0},
+		{"alice", "GET", "namespaces/many/units?watch=true", 0},
+		{"alice", "DELETE", "namespaces/many/units", 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSlowServer(t)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			wait := s.flood(ctx, maxLargeCollections, c)
+			assert.EqualValues(t, 1, s.started.Load(), "at once: %v", c)
+			code, _ := s.send(ctx, c)
+			assert.Equal(t, http.StatusTooManyRequests, code, c)
+			wait()
+			assert.EqualValues(t, maxLargeCollections, s.started.Load(), "in the end: %v", c)
+			assert.Empty(t, s.queue.flows)
+		})
+	}
+}
+
+// Req: I-08
+func TestWatchEndsItsTurnAfterInitialEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSlowServer(t)
+		s.initializesWatches = true
+		fairness := flowcontrol.NewInitializationSignal()
+		for range 2 * maxLargeCollections {
+			defer s.flood(flowcontrol.WithInitializationSignal(t.Context(), fairness), 1, call{"alice", "GET", "units?watch=true", 0})()
+		}
+		assert.EqualValues(t, 2*maxLargeCollections, s.started.Load())
+		fairness.Wait()
+	})
 }
 
 // Req: I-08, I-15

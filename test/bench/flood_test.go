@@ -241,6 +241,7 @@ func (s *floodSite) slowestHold(b *testing.B, f flood) float64 {
 		slowest = max(slowest, s.timeHold(b))
 		// An overloaded server lets commands expire. The result is then known.
 		if slowest >= maxFloodHold || !s.resume(b, 2*maxFloodHold) {
+			b.Log("the Unit is not held or restarted in time. The slowest HOLD so far took", slowest)
 			slowest = maxFloodHold
 			break
 		}

@@ -106,9 +106,10 @@ type Monitor struct {
 type history struct {
 	// debounce counts successes and failures, and has the resulting state: undetermined, connected or disconnected.
 	debounce debounce
-	// failing, reason and message are the fields of State with the same names.
+	// The next four are the fields of State with the same names.
 	failing         bool
 	reason, message string
+	connectTimedOut bool
 	// lastMeasurement is the end of the last exchange that counted as measured, whether it succeeded or failed. Options.UnmeasuredLimit
 	// refers to this time.
 	lastMeasurement time.Time
@@ -130,6 +131,8 @@ type State struct {
 	Failing bool
 	// Reason and Message are those of the last failure. They are empty once the device is connected.
 	Reason, Message string
+	// ConnectTimedOut is true if the last failure was a timeout before the host had accepted the connection.
+	ConnectTimedOut bool
 }
 
 // Lost reports whether the device is known to be disconnected.
@@ -180,7 +183,10 @@ func (m *Monitor) State() State {
 		return State{Known: true, Failing: true, Reason: string(ErrStalled.Reason), Message: driver.CauseOf(ErrStalled)}
 	}
 	current := m.debounce.connectivity
-	return State{Known: current != undetermined, Connected: current == connected, Failing: m.failing, Reason: m.reason, Message: m.message}
+	return State{
+		Known: current != undetermined, Connected: current == connected, Failing: m.failing,
+		Reason: m.reason, Message: m.message, ConnectTimedOut: m.connectTimedOut,
+	}
 }
 
 // Interval returns the time from the start of one check to the next.
@@ -272,9 +278,11 @@ func (m *Monitor) recordResult(started, now time.Time, err error) Change {
 	case err != nil:
 		m.reason = string(driver.ReasonOf(err))
 		m.message = driver.CauseOf(err)
+		m.connectTimedOut = driver.IsConnectTimeout(err)
 	case current != disconnected:
 		m.reason = ""
 		m.message = ""
+		m.connectTimedOut = false
 	}
 	change.Connectivity = current != before
 	if change.Connectivity {

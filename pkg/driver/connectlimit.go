@@ -72,7 +72,7 @@ func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, p
 			// Keep reporting a timeout, because the peer did not respond last time and nothing newer is known.
 			reason = ReasonTimeout
 		}
-		return nil, &Error{Reason: reason, Err: fmt.Errorf(connecting+"%s: no free slot: %w", peer, err)}
+		return nil, &Error{Reason: reason, Err: notAcceptedError{fmt.Errorf("connecting to %s: no free slot: %w", peer, err)}}
 	}
 	return s, nil
 }

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 )
 
@@ -155,15 +154,24 @@ func LinkError(err error, format string, args ...any) *Error {
 	return &Error{Reason: reason, Err: fmt.Errorf(format+": %w", append(args, cause)...)}
 }
 
-// connecting begins the message of each error from before the peer has accepted the TCP connection.
-const connecting = "connecting to "
+// notAcceptedError marks an error from before the peer has accepted the TCP connection.
+type notAcceptedError struct{ error }
+
+func (e notAcceptedError) Unwrap() error { return e.error }
 
 // ConnectError returns the error of a dial.
-func ConnectError(err error, address string) *Error { return LinkError(err, connecting+"%s", address) }
+func ConnectError(err error, address string) *Error {
+	failure := LinkError(err, "connecting to %s", address)
+	failure.Err = notAcceptedError{failure.Err}
+	return failure
+}
 
-// IsConnectMessage reports whether the message of a status is that of a ConnectError. The reason does not show that: an absent host and a
-// device that ignores its requests both have ReasonTimeout, because they need the same handling.
-func IsConnectMessage(message string) bool { return strings.Contains(message, connecting) }
+// IsConnectTimeout reports whether the peer has not accepted the TCP connection in time. The reason does not show that: an absent host and
+// a device that ignores its requests both have ReasonTimeout, because they need the same handling.
+func IsConnectTimeout(err error) bool {
+	_, notAccepted := errors.AsType[notAcceptedError](err)
+	return notAccepted && ReasonOf(err) == ReasonTimeout
+}
 
 // hungUpError means that the peer closed the connection.
 type hungUpError struct{ cause error }

@@ -229,6 +229,10 @@ func TestTimesToFaultAndBack(t *testing.T) {
 	}{
 		{"silent device", unresponsive, driver.ReasonTimeout},
 		{"refused connection", refuses, driver.ReasonRefused},
+		{"absent host", func(ctx context.Context) (driver.CheckResult, error) {
+			result, _ := unresponsive(ctx)
+			return result, driver.ConnectError(context.DeadlineExceeded, "a:502")
+		}, driver.ReasonHostUnreachable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

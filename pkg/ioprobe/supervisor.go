@@ -238,6 +238,10 @@ func (s *supervisor) updateReason(current device.State, checkResult driver.Check
 		s.state.Health = cmp.Or(checkResult.Health, driver.HealthNormal)
 	case current.Lost() && err != nil:
 		s.state.Reason = current.Reason
+		if current.ConnectTimedOut {
+			// An absent host needs other advice than a device that accepts the connection and ignores its requests.
+			s.state.Reason = string(driver.ReasonHostUnreachable)
+		}
 		s.state.Message = printable(current.Message)
 		s.state.Health = driver.HealthFailure
 	}

@@ -14,14 +14,10 @@ import (
 func (r remedy) adaptedTo(module *v1alpha1.IOModule) remedy {
 	network := protocol.NetworkOf(&module.Spec)
 	reason := driver.Reason(module.Status.Reason)
-	timedOut := reason == driver.ReasonTimeout
 	if network == nil {
 		return r
 	}
-	if timedOut && driver.IsConnectMessage(module.Status.Message) {
-		return remedy{checkAddress, "Check power, cable, IP address and firewall. For a slow network, set a longer spec.probe.timeout."}
-	}
-	if timedOut && !network.ScansUnitIDs {
+	if reason == driver.ReasonTimeout && !network.ScansUnitIDs {
 		// The other protocols begin with a handshake.
 		r.check = checkProtocol
 	}

@@ -49,8 +49,9 @@ var remedies = map[string]remedy{
 	string(driver.ReasonNameResolutionFailed): {check: checkAddress,
 		advice: "Correct the host name in the endpoint, or use the IP address."},
 	string(driver.ReasonHostUnreachable): {check: checkAddress,
-		advice: "Check the IP address, and whether the probe's node has a route to it. For another network zone, set spec.probePlacement."},
-	// This is for a host that accepts the connection. adaptedTo has the remedy for one that does not.
+		advice: "Check power, cable, IP address, firewall, and the route from the probe's node. " +
+			"For another network zone, set spec.probePlacement. For a slow network, set a longer spec.probe.timeout."},
+	// This is for a host that accepts the connection. The probe reports one that does not as HostUnreachable.
 	string(driver.ReasonTimeout): {check: checkUnitIDOrCPU,
 		advice: "Check whether the device speaks this protocol on this port, and has a free connection. " +
 			"For a slow device, set a longer spec.probe.timeout."},

@@ -42,7 +42,11 @@ func blamedChecks(t *testing.T, spec string, dial func(context.Context, string, 
 	for range 3 {
 		_, err := device.Check(t.Context())
 		require.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err), err)
-		module.Status.Message = driver.CauseOf(err)
+		module.Status.Reason = string(driver.ReasonTimeout)
+		if driver.IsConnectTimeout(err) {
+			// The probe does the same.
+			module.Status.Reason = string(driver.ReasonHostUnreachable)
+		}
 		for _, r := range diagnose(module, nil, nil) {
 			if r.result == resultFailed {
 				blamed = append(blamed, r.check)

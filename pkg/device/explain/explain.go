@@ -52,7 +52,7 @@ var explanations = map[string]Explanation{
 	string(driver.ReasonNameResolutionFailed): {What: "has a host name that does not resolve",
 		Todo: "Check the name HOST."},
 	string(driver.ReasonHostUnreachable): {What: "cannot be reached",
-		Todo: "Check the network between the probe and HOST."},
+		Todo: "Check power and cable of HOST, and the network to it."},
 	string(driver.ReasonTimeout): {What: "does not respond", Todo: "Check power and cable of HOST."},
 	string(driver.ReasonRefused): {What: "refuses the connection",
 		Todo: "Check whether the server of HOST runs, and its port."},

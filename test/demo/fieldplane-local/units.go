@@ -62,7 +62,7 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 	wasIdle := false
 	return wait.PollUntilContextCancel(ctx, 250*time.Millisecond, true, func(ctx context.Context) (bool, error) {
 		unit, err := units.Get(ctx, name, metav1.GetOptions{})
-		if err != nil || !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy) {
+		if err != nil || !devicesRespond(unit) {
 			return false, nil
 		}
 		switch state := unit.Status.State; {
@@ -84,7 +84,7 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 func resetExampleUnit(ctx context.Context, units typed.UnitInterface) error {
 	return wait.PollUntilContextCancel(ctx, 250*time.Millisecond, true, func(ctx context.Context) (bool, error) {
 		unit, err := units.Get(ctx, exampleUnit, metav1.GetOptions{})
-		if err != nil || !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy) {
+		if err != nil || !devicesRespond(unit) {
 			return false, nil
 		}
 		if unit.Status.State != v1alpha1.UnitIdle {
@@ -94,6 +94,12 @@ func resetExampleUnit(ctx context.Context, units typed.UnitInterface) error {
 		i := slices.IndexFunc(unit.Status.Writes, func(last v1alpha1.TagWriteRecord) bool { return last.Tag == exampleSetpoint })
 		return i < 0 || repeatWrite(ctx, units, unit, unit.Status.Writes[i]) == nil, nil
 	})
+}
+
+// devicesRespond reports whether a Unit has reached its devices. On a busy computer, their values can be late for minutes.
+func devicesRespond(unit *v1alpha1.Unit) bool {
+	healthy := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
+	return healthy != nil && (healthy.Status == metav1.ConditionTrue || healthy.Reason == v1alpha1.ReasonValuesTooOld)
 }
 
 // moveTowardsIdle sends the next command, unless the Unit is still executing one.

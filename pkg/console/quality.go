@@ -69,7 +69,7 @@ func qualityProblem(quality physical.TagQuality, status, reason string) string {
 	case driver.StatusBadDeviceFailure.String():
 		return "The device reports a failure."
 	case driver.StatusBadSensorFailure.String():
-		return "The sensor has failed, or is out of range."
+		return "Failed or out of range."
 	case driver.StatusBadNoData.String():
 		return "The device has no value."
 	}

@@ -36,7 +36,7 @@ func TestBadValueHasShortSentence(t *testing.T) {
 		{physical.QualityBad, "Bad_NoCommunication", "Refused: a message has no effect", "The device sends no current value."},
 		{physical.QualityBad, "Bad_NotReadable", "the tag is write-only", "The value cannot be read."},
 		{physical.QualityBad, "Bad_WaitingForInitialData", "not read yet", "The value is not read yet."},
-		{physical.QualityBad, "Bad_SensorFailure", "the wire is broken", "The sensor has failed, or is out of range."},
+		{physical.QualityBad, "Bad_SensorFailure", "the wire is broken", "Failed or out of range."},
 		{physical.QualityBad, "0x80AB0000", "", "The device has no usable value."},
 		{physical.QualityUncertain, "0x40930000", "", "The device reports an uncertain value."},
 	} {

@@ -89,7 +89,7 @@ await run(async page => {
     unit: async () => {
       await page.locator('.tag .hatched').first().waitFor()
       await page.getByText('pump has no current value for 2 tags.').waitFor()
-      assert.deepEqual(await page.locator('.tag .cause summary').allTextContents(), ['The sensor has failed, or is out of range.'])
+      assert.deepEqual(await page.locator('.tag .cause summary').allTextContents(), ['Failed or out of range.'])
       await page.getByText('write Off to feed/P101_RUN').waitFor()
       await urgent('.now')
     },

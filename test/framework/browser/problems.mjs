@@ -24,7 +24,7 @@ await run(async page => {
   // A failed device has one line. A tag has a line only for a problem of its own.
   await page.getByText('doser has no current value for 2 tags.').click()
   await page.getByText('connect: connection refused').waitFor()
-  await page.locator('.tag .cause').getByText('The sensor has failed, or is out of range.').click()
+  await page.locator('.tag .cause').getByText('Failed or out of range.').click()
   await page.getByText('0123456789').waitFor()
   await check('unit')
 

@@ -75,7 +75,12 @@ func TestEditorCannotSteerTheApplyOfApprovers(t *testing.T) {
 			_, err := m.admin.Patch(t.Context(), name, types.MergePatchType, wipe, metav1.PatchOptions{})
 			require.NoError(t, err)
 			asEditor(wiping, apply...)
-			env.MustKubectl(t, plain, apply...)
+			if slices.Contains(how, "--server-side") {
+				// spec.install is atomic, and the patch has taken all of it.
+				kubectlFails(t, plain, apply, "conflict", ".spec.install")
+			} else {
+				env.MustKubectl(t, plain, apply...)
+			}
 			assert.True(t, m.read(t, name).Spec.Install.Wipe, "the editor has made the approver remove a field")
 		})
 	}

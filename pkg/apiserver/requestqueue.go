@@ -140,7 +140,7 @@ func isUrgent(info *request.RequestInfo) bool {
 	return isAction || writesTags
 }
 
-// afterInitialEvents returns the context for a watch. The storage calls done when it has sent the existing objects.
+// afterInitialEvents returns the context for a watch. It calls done when the storage has sent the existing objects, or when ctx ends.
 func afterInitialEvents(ctx context.Context, done func()) context.Context {
 	signal := flowcontrol.NewInitializationSignal()
 	stop := context.AfterFunc(ctx, signal.Signal)

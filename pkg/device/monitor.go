@@ -106,7 +106,7 @@ type Monitor struct {
 type history struct {
 	// debounce counts successes and failures, and has the resulting state: undetermined, connected or disconnected.
 	debounce debounce
-	// The next four are the fields of State with the same names.
+	// failing, reason, message and connectTimedOut are the fields of State with the same names.
 	failing         bool
 	reason, message string
 	connectTimedOut bool

@@ -80,7 +80,7 @@ type repetition struct {
 	modules map[string]bool
 	// refused is true for the devices that get a retry because they have refused their last attempt.
 	refused map[string]bool
-	// busy has the devices that an outer repetition still has to stop. It is nil unless this one runs during a wait of that one.
+	// busy has the devices that an outer repetition still has to stop. It is nil outside the waits of a run-on.
 	busy map[string]bool
 	// firstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
 	firstRun bool

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -54,9 +55,8 @@ type requestQueue struct {
 	flows map[flowKey]*flow
 }
 
-// flowKey identifies a flow: the similar requests of one user and one program. So a script does not delay the list that "hold --all"
-// reads, even if both use the same kubeconfig.
-type flowKey struct{ user, userAgent, verb, namespace, resource, subresource, name string }
+// flowKey identifies a flow: the similar requests of one user and one program.
+type flowKey struct{ user, program, verb, namespace, resource, subresource, name string }
 
 type flow struct {
 	runningBytes *semaphore.Weighted
@@ -92,10 +92,9 @@ func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes
 		return serve(r)
 	}
 	ctx := r.Context()
-	busy := apierrors.NewTooManyRequests("too many large requests are waiting: try again", 1)
 	if bodyBytes >= largeBytes {
 		if !q.largeBodies.TryAcquire(1) {
-			return busy
+			return tooManyRequests("%d requests of %d KiB or more are in progress", maxLargeBodies, largeBytes>>10)
 		}
 		defer q.largeBodies.Release(1)
 	}
@@ -103,10 +102,13 @@ func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes
 	size := max(bodyBytes+storedBytes, minRequestBytes)
 	weight := int64(min(size, largeBytes))
 	runningBytes, ahead, leave := q.join(flowOf(r, info))
-	tooMany := largeCollection && ahead >= maxLargeCollections
-	if tooMany || runningBytes.Acquire(ctx, weight) != nil {
+	if largeCollection && ahead >= maxLargeCollections {
 		leave()
-		return busy
+		return tooManyRequests("you have %d requests for the large collection of %s in progress", maxLargeCollections, info.Resource)
+	}
+	if err := runningBytes.Acquire(ctx, weight); err != nil {
+		leave()
+		return tooManyRequests("the request timed out behind your other requests for %s", info.Resource)
 	}
 	endTurn := sync.OnceFunc(func() {
 		runningBytes.Release(weight)
@@ -121,7 +123,7 @@ func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes
 	writes := slices.Contains([]string{"create", "update", "patch"}, info.Verb)
 	if writes && size >= largeBytes {
 		if err := q.largeWrite.Acquire(ctx, 1); err != nil {
-			return busy
+			return tooManyRequests("the request timed out behind other writes of %d KiB or more", largeBytes>>10)
 		}
 		defer q.largeWrite.Release(1)
 	}
@@ -131,6 +133,11 @@ func (q *requestQueue) run(r *http.Request, info *request.RequestInfo, bodyBytes
 		time.Sleep(abandonedWriteTime)
 	}
 	return err
+}
+
+// tooManyRequests returns a 429 that client-go retries after one second.
+func tooManyRequests(format string, args ...any) error {
+	return apierrors.NewTooManyRequests(fmt.Sprintf(format, args...)+". Try again later", 1)
 }
 
 // isUrgent reports whether a request must not wait, such as a command or a tag write.
@@ -156,7 +163,7 @@ func afterInitialEvents(ctx context.Context, done func()) context.Context {
 
 func flowOf(r *http.Request, info *request.RequestInfo) flowKey {
 	key := flowKey{
-		user: object.UserName(r.Context()), userAgent: r.UserAgent(),
+		user: object.UserName(r.Context()), program: programOf(r),
 		verb: info.Verb, namespace: info.Namespace, resource: info.Resource, subresource: info.Subresource,
 	}
 	// The other subresources ask a pod or a machine. One that does not respond must not delay the requests for other objects.
@@ -164,6 +171,16 @@ func flowOf(r *http.Request, info *request.RequestInfo) flowKey {
 		key.name = info.Name
 	}
 	return key
+}
+
+// programOf returns the name of kubectl or of our plugin and console, or "" for all other programs. So a script does not delay the list
+// that "hold --all" reads, even with the same kubeconfig. And a client cannot get any number of flows by changing its User-Agent.
+func programOf(r *http.Request) string {
+	program, _, _ := strings.Cut(r.UserAgent(), "/")
+	if program == "kubectl" || program == "fieldplane" {
+		return program
+	}
+	return ""
 }
 
 // join adds a request to a flow. ahead is the number of its other requests. Call leave when the request's turn has ended.

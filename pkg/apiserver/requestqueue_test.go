@@ -39,6 +39,7 @@ func queueWith(t *testing.T, units ...*physical.Unit) *requestQueue {
 
 // call is a request. Its path begins after the version of the group.
 type call struct {
+	// user can end with a space and a User-Agent.
 	user, method, path string
 	bodyBytes          int
 }
@@ -84,7 +85,9 @@ func (s *slowServer) send(ctx context.Context, c call) (int, time.Duration) {
 	r := httptest.NewRequest(c.method, fmt.Sprintf("/apis/%s/%s", physical.SchemeGroupVersion, c.path), body)
 	info, err := (&request.RequestInfoFactory{APIPrefixes: sets.NewString("apis")}).NewRequestInfo(r)
 	assert.NoError(s, err)
-	ctx = request.WithRequestInfo(request.WithUser(ctx, &user.DefaultInfo{Name: c.user}), info)
+	name, userAgent, _ := strings.Cut(c.user, " ")
+	r.Header.Set("User-Agent", userAgent)
+	ctx = request.WithRequestInfo(request.WithUser(ctx, &user.DefaultInfo{Name: name}), info)
 	w := httptest.NewRecorder()
 	began := time.Now()
 	s.handler.ServeHTTP(w, r.WithContext(ctx))
@@ -199,6 +202,9 @@ func TestFloodDelaysFewOtherRequests(t *testing.T) {
 		"a large body":             {patch, call{"bob", "POST", "namespaces/a/units", largeBytes}, 1},
 		"another namespace":        {patch, call{"alice", "PUT", "namespaces/b/units/large", 100}, 1},
 		"another user's list":      {list, call{"bob", "GET", list.path, 0}, 0},
+		"a list with kubectl":      {list, call{"alice kubectl/v1.34.1 (linux/amd64)", "GET", list.path, 0}, 0},
+		"a list with the plugin":   {list, call{"alice fieldplane", "GET", list.path, 0}, 0},
+		"another User-Agent":       {patch, call{"alice client-2", "PATCH", large, 100}, 200},
 		"a list elsewhere":         {list, call{"alice", "GET", "namespaces/b/units", 0}, 0},
 		"a write beside lists":     {list, patch, 0},
 		"the tags of another Unit": {call{"alice", "GET", large + "/tags", 0}, call{"alice", "GET", "namespaces/a/units/small/tags", 0}, 0},

@@ -326,6 +326,7 @@ func (s *floodSite) send(ctx context.Context, f flood, numbers *strings.Replacer
 	}
 	request.Header.Set("Content-Type", f.contentType)
 	request.Header.Set("Accept", f.accept)
+	request.Header.Set("User-Agent", numbers.Replace("client-CLIENT"))
 	request.Header.Set("Accept-Encoding", "gzip")
 	response, err := s.client.Do(request)
 	if err != nil {

@@ -116,8 +116,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 	defer cancel()
 	steps := r.steps
 	due := maps.Clone(r.modules)
-	// withheld has the events of the retries after a refusal. They enter the journal and the log unless the device refuses again.
-	withheld := map[string][]runtimeapi.Event{}
+	withheld := withheldEvents{}
 	for i := range steps {
 		if len(due) == 0 || ctx.Err() != nil {
 			break
@@ -130,17 +129,12 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 		if t == nil || !due[t.IOModule] {
 			continue
 		}
-		record := o.recordEvent
+		var result delivery.Result
 		if r.refused[t.IOModule] {
-			record = func(e runtimeapi.Event) { withheld[t.IOModule] = append(withheld[t.IOModule], e) }
-		}
-		event := runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand}
-		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event, record)
-		if !r.refused[t.IOModule] {
+			result = o.retryStopCommand(ctx, m, &steps[i], t.IOModule, withheld)
+		} else {
+			result = o.sendStopCommand(ctx, m, &steps[i], o.recordEvent)
 			o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.Outcome())
-		}
-		if result.Response == delivery.Refused {
-			delete(withheld, t.IOModule)
 		}
 		// The attempt for a device ends with its first failure or its last command.
 		if result.Response != delivery.Accepted || m.lastCommand(steps, t.IOModule) == i {
@@ -148,6 +142,27 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 			delete(due, t.IOModule)
 		}
 	}
+	o.recordWithheld(withheld)
+}
+
+func (o *Outputs) sendStopCommand(ctx context.Context, m *mode, step *v1alpha1.Step, record func(runtimeapi.Event)) delivery.Result {
+	event := runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand}
+	return o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, step, event, record)
+}
+
+// withheldEvents has the events of each device's retry after a refusal. They enter the journal and the log unless it refuses again.
+type withheldEvents map[string][]runtimeapi.Event
+
+// retryStopCommand sends a command to a device that has refused its last attempt.
+func (o *Outputs) retryStopCommand(ctx context.Context, m *mode, step *v1alpha1.Step, module string, w withheldEvents) delivery.Result {
+	result := o.sendStopCommand(ctx, m, step, func(e runtimeapi.Event) { w[module] = append(w[module], e) })
+	if result.Response == delivery.Refused {
+		delete(w, module)
+	}
+	return result
+}
+
+func (o *Outputs) recordWithheld(withheld withheldEvents) {
 	for _, events := range withheld {
 		for _, event := range events {
 			o.options.Log.Info("Stop command after a refusal", "tag", event.Subject, "outcome", event.Outcome)

@@ -63,8 +63,10 @@ func TestSafeValuesUseOtherPathAfterLoss(t *testing.T) {
 				opened := s.Opened["uid-io"]
 				s.Mu.Unlock()
 				d.With(func(d *FakeDevice) { assert.Equal(t, opened-1, d.Closed) })
+				d.With(func(d *FakeDevice) { d.Reads = 0 })
 				After(time.Minute)
 				assert.Empty(t, d.Writes(), "written again")
+				d.With(func(d *FakeDevice) { assert.LessOrEqual(t, d.Reads, 61, "reads in a minute") })
 				// The other path also observes the output.
 				d.Set("speed", int16(9))
 				After(10 * time.Second)
@@ -163,6 +165,31 @@ func TestDeviceLostOnAllPathsIsReported(t *testing.T) {
 			assert.Equal(t, "taken", s.Holding(), "shared %t, with the other path", shared)
 		})
 	}
+}
+
+// Without their probe, the runtimes of a shared device take turns at its only connection.
+//
+// Req: S-02
+func TestSlowFailuresLeaveSharedDeviceToOthers(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
+		d := s.RunPump(true)
+		s.SetPaths(ProbeLost, nil)
+		writes := 0
+		d.With(func(d *FakeDevice) {
+			d.Delay = 500 * time.Millisecond
+			d.Ignored = map[string]bool{"speed": true}
+			// Each write disconnects the device for a moment.
+			d.OnIgnored = func() {
+				writes++
+				d.Link = LinkDown
+				time.AfterFunc(100*time.Millisecond, d.Restore)
+			}
+		})
+		s.PutState(2, isa88.Holding, "e")
+		After(time.Minute)
+		d.With(func(*FakeDevice) { assert.InDelta(t, 20, writes, 5, "writes in a minute") })
+	})
 }
 
 // Req: S-02

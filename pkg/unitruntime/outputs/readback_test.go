@@ -120,3 +120,20 @@ func TestDelayedReadbackIsNotReported(t *testing.T) {
 		assert.True(t, s.ReportedState().Applied)
 	})
 }
+
+// Req: S-06
+func TestPendingReadbackDoesNotFloodItsDevice(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		defer s.KeepAlive()()
+		d := s.RunPump(false)
+		s.PutState(2, isa88.Holding, "e")
+		After(5 * time.Second)
+		d.With(func(d *FakeDevice) {
+			d.OnRead = func(_ string, sample *driver.Sample) { *sample = driver.PendingSample() }
+			d.Reads = 0
+		})
+		After(10 * time.Second)
+		// The reader asks for a pending value ten times a second. The hold may add one read.
+		d.With(func(d *FakeDevice) { assert.LessOrEqual(t, d.Reads, 110) })
+	})
+}

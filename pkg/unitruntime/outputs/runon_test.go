@@ -2,6 +2,7 @@ package outputs_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -141,6 +142,27 @@ func TestFailedDeviceEndsRunOn(t *testing.T) {
 			s.Next(isa88.Stopping)
 			After(20 * time.Second)
 			assert.Equal(t, !overridden, sequenceOf(s) == "hold sequence done", sequenceOf(s))
+		})
+	}
+}
+
+// The attempts for a lost device are seconds apart, but an Output that the run-on releases must not wait for the next one.
+//
+// Req: E-02
+func TestRunOnStepEndsTheRetryPause(t *testing.T) {
+	for wait := 15 * time.Second; wait < 25*time.Second; wait += 5 * time.Second {
+		Bubble(t, func(t *testing.T, s *Site) {
+			steps := fmt.Sprintf(`"sequences":{"hold":[{"wait":%q},%s,{"wait":"1m"}]}`, wait, WriteStep("fan", "false"))
+			s.RunDevices([]string{strings.TrimSuffix(ModuleEntry("plc", 1), "}") + `,"probe":"127.0.0.1:9443"}`}, steps,
+				TagEntry("m/fan", "plc", `"dataType":"bool","access":"ReadWrite","safeValue":"false"`),
+				TagEntry("m/valve", "plc", `"dataType":"uint16","access":"ReadWrite","safeValue":"0"`))
+			defer s.KeepAlive()()
+			s.SetPaths(ProbeLost, LinkDown)
+			s.Next(isa88.Holding)
+			After(wait - 100*time.Millisecond)
+			s.SetPaths(nil, LinkDown)
+			After(time.Second)
+			assert.Contains(t, s.Device("uid-plc").Writes(), "valve=0", "after %s", wait)
 		})
 	}
 }

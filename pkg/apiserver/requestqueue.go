@@ -177,6 +177,7 @@ func flowOf(r *http.Request, info *request.RequestInfo) flowKey {
 // that "hold --all" reads, even with the same kubeconfig. And a client cannot get any number of flows by changing its User-Agent.
 func programOf(r *http.Request) string {
 	program, _, _ := strings.Cut(r.UserAgent(), "/")
+	program = strings.TrimSuffix(program, ".exe")
 	if program == "kubectl" || program == "fieldplane" {
 		return program
 	}

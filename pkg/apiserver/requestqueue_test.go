@@ -203,6 +203,7 @@ func TestFloodDelaysFewOtherRequests(t *testing.T) {
 		"another namespace":        {patch, call{"alice", "PUT", "namespaces/b/units/large", 100}, 1},
 		"another user's list":      {list, call{"bob", "GET", list.path, 0}, 0},
 		"a list with kubectl":      {list, call{"alice kubectl/v1.34.1 (linux/amd64)", "GET", list.path, 0}, 0},
+		"a list from Windows":      {list, call{"alice kubectl.exe/v1.34.1", "GET", list.path, 0}, 0},
 		"a list with the plugin":   {list, call{"alice fieldplane", "GET", list.path, 0}, 0},
 		"another User-Agent":       {patch, call{"alice client-2", "PATCH", large, 100}, 200},
 		"a list elsewhere":         {list, call{"alice", "GET", "namespaces/b/units", 0}, 0},

@@ -62,8 +62,10 @@ func TestSafeValuesUseOtherPathAfterLoss(t *testing.T) {
 				s.Mu.Lock()
 				opened := s.Opened["uid-io"]
 				s.Mu.Unlock()
-				d.With(func(d *FakeDevice) { assert.Equal(t, opened-1, d.Closed) })
-				d.With(func(d *FakeDevice) { d.Reads = 0 })
+				d.With(func(d *FakeDevice) {
+					assert.Equal(t, opened-1, d.Closed)
+					d.Reads = 0
+				})
 				After(time.Minute)
 				assert.Empty(t, d.Writes(), "written again")
 				d.With(func(d *FakeDevice) { assert.LessOrEqual(t, d.Reads, 61, "reads in a minute") })

@@ -133,7 +133,7 @@ func TestPendingReadbackDoesNotFloodItsDevice(t *testing.T) {
 			d.Reads = 0
 		})
 		After(10 * time.Second)
-		// The reader asks for a pending value ten times a second. The hold may add one read.
+		// The reader asks for a pending value ten times a second. The hold may add one read per second.
 		d.With(func(d *FakeDevice) { assert.LessOrEqual(t, d.Reads, 110) })
 	})
 }

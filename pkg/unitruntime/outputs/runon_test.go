@@ -150,7 +150,7 @@ func TestFailedDeviceEndsRunOn(t *testing.T) {
 //
 // Req: E-02
 func TestRunOnStepEndsTheRetryPause(t *testing.T) {
-	for wait := 15 * time.Second; wait < 25*time.Second; wait += 5 * time.Second {
+	for _, wait := range []time.Duration{15 * time.Second, 20 * time.Second} {
 		Bubble(t, func(t *testing.T, s *Site) {
 			steps := fmt.Sprintf(`"sequences":{"hold":[{"wait":%q},%s,{"wait":"1m"}]}`, wait, WriteStep("fan", "false"))
 			s.RunDevices([]string{strings.TrimSuffix(ModuleEntry("plc", 1), "}") + `,"probe":"127.0.0.1:9443"}`}, steps,

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apiserver/pkg/admission/plugin/resourcequota"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 )
 
 // ExemptSafety returns a decorator that exempts safety-relevant requests from a Kubernetes admission plugin, so that the configuration of
@@ -15,7 +16,7 @@ import (
 // end of a timed override, nor the server's writes to the status of Units and IOModules. ResourceQuota sees no writes of the server.
 // NamespaceLifecycle still checks the Alarms that the server creates, so a terminating namespace gets no new Alarm. The fieldplane plugins
 // see all requests.
-func ExemptSafety(server ServerIdentity) admission.Decorator {
+func ExemptSafety(server request.ServerIdentity) admission.Decorator {
 	return admission.DecoratorFunc(func(handler admission.Interface, name string) admission.Interface {
 		return &exemptPlugin{Interface: handler, server: server, name: name}
 	})
@@ -24,7 +25,7 @@ func ExemptSafety(server ServerIdentity) admission.Decorator {
 // exemptPlugin is an admission plugin that does not see exempt requests.
 type exemptPlugin struct {
 	admission.Interface
-	server ServerIdentity
+	server request.ServerIdentity
 	name   string
 }
 

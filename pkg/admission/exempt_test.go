@@ -13,6 +13,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -36,7 +37,7 @@ func TestOtherPluginsDoNotSeeStatusWrites(t *testing.T) {
 		server = "system:serviceaccount:fieldplane-system:fieldplane-apiserver"
 		alice  = "alice"
 	)
-	decorate := ExemptSafety(NewServerIdentity(server, "system:apiserver")).Decorate
+	decorate := ExemptSafety(request.NewServerIdentity(server, "system:apiserver")).Decorate
 	for _, tc := range []struct {
 		name        string
 		user        user.Info
@@ -84,7 +85,7 @@ func TestOtherPluginsDoNotSeeStatusWrites(t *testing.T) {
 
 // Req: S-09
 func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
-	decorate := ExemptSafety(NewServerIdentity("server", "system:apiserver")).Decorate
+	decorate := ExemptSafety(request.NewServerIdentity("server", "system:apiserver")).Decorate
 	stop := map[physical.UnitCommandName]bool{physical.CommandHold: true, physical.CommandStop: true, physical.CommandAbort: true}
 	command := func(name physical.UnitCommandName) runtime.Object {
 		return &physical.UnitCommand{Spec: physical.UnitCommandSpec{Command: name}}
@@ -92,12 +93,12 @@ func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
 	labelled := &physical.UnitCommand{Spec: physical.UnitCommandSpec{Command: physical.CommandStart, Reason: "HOLD", ID: "HOLD"}}
 	labelled.Name = "HOLD"
 	labelled.Labels = map[string]string{"command": "HOLD"}
-	type request struct {
+	type testCase struct {
 		name, resource, subresource string
 		object                      runtime.Object
 		exempt                      bool
 	}
-	requests := []request{
+	requests := []testCase{
 		{"START with the label of HOLD", "units", "command", labelled, false},
 		{"no command", "units", "command", &physical.Unit{}, false},
 		{"end of an override", "iomodules", "override", &physical.OverrideRequest{Spec: physical.OverrideRequestSpec{End: true}}, true},
@@ -107,7 +108,7 @@ func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
 		{"HOLD of another kind", "iomodules", "command", command(physical.CommandHold), false},
 	}
 	for _, name := range append(physicalrules.UnitCommands(), "", "hold") {
-		requests = append(requests, request{string(name), "units", "command", command(name), stop[name]})
+		requests = append(requests, testCase{string(name), "units", "command", command(name), stop[name]})
 	}
 	for _, r := range requests {
 		for _, dryRun := range []bool{false, true} {
@@ -127,7 +128,7 @@ func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
 
 // Quotas apply only to users. The server must always be able to register machines and store faults.
 func TestQuotaDoesNotLimitServer(t *testing.T) {
-	decorate := ExemptSafety(NewServerIdentity("system:apiserver")).Decorate
+	decorate := ExemptSafety(request.NewServerIdentity("system:apiserver")).Decorate
 	for name, exempt := range map[string]bool{"system:apiserver": true, "alice": false} {
 		a := admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "plant", "m",
 			talos.Resource("talosmachines").WithVersion("v1alpha1"), "",
@@ -139,7 +140,8 @@ func TestQuotaDoesNotLimitServer(t *testing.T) {
 
 // An Alarm in a namespace that is gone would stay forever.
 func TestNewAlarmNeedsItsNamespace(t *testing.T) {
-	lifecycle := ExemptSafety(NewServerIdentity("server")).Decorate(mutating{admission.NewHandler(admission.Create)}, "NamespaceLifecycle")
+	decorate := ExemptSafety(request.NewServerIdentity("server")).Decorate
+	lifecycle := decorate(mutating{admission.NewHandler(admission.Create)}, "NamespaceLifecycle")
 	a := admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "plant", "mixing.held",
 		physical.Resource("alarms").WithVersion("v1alpha1"), "", admission.Create, nil, false, &user.DefaultInfo{Name: "server"})
 	assert.ErrorIs(t, lifecycle.(admission.MutationInterface).Admit(t.Context(), a, nil), errNo)

@@ -15,7 +15,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/admission"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/namespacebudget"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -38,10 +39,10 @@ func TestInformersBeginWithPlainList(t *testing.T) {
 func TestStoredChangesReachInstallationAndBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := fake.NewSimpleClientset()
-		fullAfterOneObject := admission.Memory{Limit: 1 << 10, InUse: func() int64 { return 0 }}
+		fullAfterOneObject := namespacebudget.Memory{Limit: 1 << 10, InUse: func() int64 { return 0 }}
 		server := Server{
 			Informers: informers.NewSharedInformerFactory(client, 0),
-			budget:    admission.NewNamespaceBudget(admission.NewServerIdentity(), fullAfterOneObject, time.Now),
+			budget:    namespacebudget.New(request.NewServerIdentity(), fullAfterOneObject, time.Now),
 		}
 		var installation Installation
 		require.NoError(t, server.followStore(&installation))

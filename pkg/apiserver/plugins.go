@@ -14,6 +14,7 @@ import (
 	genericoptions "k8s.io/apiserver/pkg/server/options"
 
 	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/unitguard"
 )
 
 // withOwnPlugins puts fieldplane's plugins before those of Kubernetes. They are not among the options, so no flag can disable them:
@@ -24,7 +25,7 @@ func withOwnPlugins(d fieldplaneadmission.Dependencies, kubernetes admission.Int
 		chain = append(chain, admissionmetrics.WithControllerMetrics(own.Validator, own.Name))
 		// UnitGuard decides by the current state of a Unit, which can change while a slow webhook runs. So the guard checks the request
 		// again if the Kubernetes plugins took long.
-		if guard, ok := own.Validator.(*fieldplaneadmission.UnitGuard); ok {
+		if guard, ok := own.Validator.(*unitguard.Plugin); ok {
 			kubernetes = guard.RecheckAfter(kubernetes)
 		}
 	}

@@ -14,6 +14,9 @@ import (
 	"k8s.io/client-go/rest"
 
 	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
+	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/namespacebudget"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 )
 
 // applyRecommended applies the RecommendedOptions of k8s.io/apiserver, and adds fieldplane's admission plugins. It replaces three parts:
@@ -27,8 +30,8 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := applyStorage(settings, config, scheme, codecs); err != nil {
 		return err
 	}
-	identity := fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
-	server.budget = fieldplaneadmission.NewNamespaceBudget(identity, settings.Memory, settings.Clock.Now)
+	identity := request.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
+	server.budget = namespacebudget.New(identity, settings.Memory, settings.Clock.Now)
 
 	cached, uncached, err := newHostAuthorizers(settings)
 	if err != nil {
@@ -40,13 +43,14 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := server.connectLoopback(config.LoopbackClientConfig); err != nil {
 		return err
 	}
+	namespaces := lookup.NewNamespaces(server.HostClient.CoreV1().Namespaces(), server.HostInformers.Core().V1().Namespaces().Informer())
 	config.AdmissionControl = withOwnPlugins(fieldplaneadmission.Dependencies{
 		Client:           server.Client,
 		Informers:        server.Informers,
 		Index:            server.index,
 		Authorizer:       uncached,
 		Server:           identity,
-		Namespaces:       fieldplaneadmission.NewNamespaces(server.HostClient, server.HostInformers),
+		Namespaces:       namespaces,
 		ClusterSecrets:   server.bundles,
 		Planner:          &server.inspector,
 		Budget:           server.budget,
@@ -101,7 +105,7 @@ func newHostAuthorizers(settings Settings) (cached, uncached authorizer.Authoriz
 
 // applyOtherOptions lets the library apply the options that fieldplane does not replace, and installs the authorizer.
 func applyOtherOptions(settings Settings, config *genericapiserver.RecommendedConfig,
-	identity fieldplaneadmission.ServerIdentity, hostAuthorizer authorizer.Authorizer,
+	identity request.ServerIdentity, hostAuthorizer authorizer.Authorizer,
 ) error {
 	// Remove the three replaced parts from a copy of the options, so that ApplyTo skips them.
 	others := *settings.Recommended

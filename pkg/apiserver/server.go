@@ -28,7 +28,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
-	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/namespacebudget"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
@@ -74,7 +75,7 @@ type Settings struct {
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
 	LoopbackMachines bool
 	// Memory is the memory of this process. The budgets of namespaces depend on it.
-	Memory fieldplaneadmission.Memory
+	Memory namespacebudget.Memory
 	// Journal gets the records of what happens, and serves them. The log gets them too.
 	Journal *journal.Journal
 	// Order lets holds and faults go before other writes of the same object.
@@ -109,7 +110,7 @@ type Server struct {
 	bundles *bundle.Store
 	// authorities is nil if client certificates are not used.
 	authorities *authorities
-	budget      *fieldplaneadmission.NamespaceBudget
+	budget      *namespacebudget.Plugin
 	inspector   inspector
 	journal     *journal.Journal
 	marks       restoreMarks
@@ -198,7 +199,7 @@ func (s *Server) installAPI(
 	// the same object. The inner one (recorded) creates the journal records of each write.
 	recorded := &recording.Stores{
 		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Index: s.index.Index, Clock: settings.Clock,
-		IsServer: fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is,
+		IsServer: request.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is,
 	}
 	ordered := precedence.Stores{RESTOptionsGetter: recorded, Order: settings.Order}
 	return InstallGroups(s.Generic, scheme, codecs, ordered, settings.Clock, subresources)

@@ -17,7 +17,7 @@ import (
 	aggregator "k8s.io/kube-aggregator/pkg/client/clientset_generated/clientset"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/admission"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/namespacebudget"
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/journal"
@@ -233,7 +233,7 @@ func newServer(
 		Runtimes:           runtimeclient.DialRuntimes(podCredentials, apiserver.DialProbe, clock),
 		DialMachine:        machine.Dial,
 		LoopbackMachines:   options.LoopbackMachines,
-		Memory:             admission.Memory{Limit: memoryLimit(), InUse: memoryInUse},
+		Memory:             namespacebudget.Memory{Limit: memoryLimit(), InUse: memoryInUse},
 		StoreHealth:        storeHealth,
 		Installation:       installation,
 		Journal:            records,

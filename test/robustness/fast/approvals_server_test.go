@@ -41,6 +41,9 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
+	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/namespacebudget"
+	admissionrequest "github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
@@ -135,13 +138,14 @@ func startMachineServer(t *testing.T, machines *rack) *machineServer {
 			Configurations: reader, Reviewer: reader, Operations: taloscluster.NewInspector(options), Events: host.CoreV1(),
 		}),
 	))
-	identity := fieldplaneadmission.NewServerIdentity(serverUser)
-	memory := fieldplaneadmission.Memory{Limit: 1 << 30, InUse: func() int64 { return 0 }}
+	identity := admissionrequest.NewServerIdentity(serverUser)
+	memory := namespacebudget.Memory{Limit: 1 << 30, InUse: func() int64 { return 0 }}
 	plugins := []admission.Interface{s}
 	for _, plugin := range fieldplaneadmission.Plugins(fieldplaneadmission.Dependencies{
 		Client: client, Informers: factory, Index: must(sharedindex.New(factory)), Authorizer: machineRoles{}, Server: identity,
-		Namespaces: fieldplaneadmission.NewNamespaces(host, hostInformers), ClusterSecrets: bundles,
-		Budget:         fieldplaneadmission.NewNamespaceBudget(identity, memory, time.Now),
+		Namespaces:     lookup.NewNamespaces(host.CoreV1().Namespaces(), hostInformers.Core().V1().Namespaces().Informer()),
+		ClusterSecrets: bundles,
+		Budget:         namespacebudget.New(identity, memory, time.Now),
 		PendingRestore: func(context.Context) (string, error) { return "", nil },
 	}) {
 		plugins = append(plugins, plugin.Validator)

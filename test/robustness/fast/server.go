@@ -19,7 +19,12 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
+	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/deleteguard"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/iomodulerules"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/permissionrules"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/unitguard"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
@@ -91,7 +96,7 @@ func (s *server) registry() map[string]rest.Storage {
 	recorder := recording.Logged{Journal: s.journal}
 	stores := &recording.Stores{
 		RESTOptionsGetter: c.store, Journal: recorder, Index: s.index.Index, Clock: now,
-		IsServer: fieldplaneadmission.NewServerIdentity(serverUser).Is,
+		IsServer: request.NewServerIdentity(serverUser).Is,
 	}
 	group := object.NewGroup(c.scheme, stores, now)
 	return must(group.Served, errors.Join(
@@ -110,21 +115,16 @@ func (s *server) registry() map[string]rest.Storage {
 }
 
 func (s *server) admission() admission.Interface {
-	d := fieldplaneadmission.Dependencies{
-		Client:     s.client,
-		Informers:  s.informers,
-		Index:      s.index,
-		Authorizer: allButEditor{},
-		Server:     fieldplaneadmission.NewServerIdentity(serverUser),
-		Namespaces: fieldplaneadmission.NewNamespaces(s.cluster.host, s.hostInformers),
-
-		PendingRestore: func(context.Context) (string, error) { return "", nil },
-	}
+	identity := request.NewServerIdentity(serverUser)
+	namespaces := lookup.NewNamespaces(s.cluster.host.CoreV1().Namespaces(), s.hostInformers.Core().V1().Namespaces().Informer())
 	return admission.NewChainHandler(
-		fieldplaneadmission.NewIOModuleRules(d),
-		fieldplaneadmission.NewPermissionRules(d),
-		fieldplaneadmission.NewDeleteGuard(d),
-		fieldplaneadmission.NewUnitGuard(d),
+		iomodulerules.New(s.client, s.index),
+		permissionrules.New(allButEditor{}, identity, namespaces),
+		deleteguard.New(s.client, namespaces),
+		unitguard.New(unitguard.Dependencies{
+			Client: s.client, Informers: s.informers, Index: s.index, Authorizer: allButEditor{}, Server: identity, Namespaces: namespaces,
+			PendingRestore: func(context.Context) (string, error) { return "", nil },
+		}),
 	)
 }
 

@@ -83,13 +83,13 @@ func mutants() []mutant {
 		rule:    `Quiet/resumed`,
 	}, {
 		name:    "the guard ignores ControlModules",
-		file:    "pkg/admission/unitguard_effects.go",
+		file:    "pkg/admission/plugin/unitguard/effects.go",
 		correct: `if len(current.effects) == 0 {`,
 		faulty:  `if len(current.effects) == 0 || e.kind == "ControlModule" {`,
 		rule:    `Guarded/edited`,
 	}, {
 		name:    "a commit changes what a stopped Unit writes",
-		file:    "pkg/admission/unitguard_units.go",
+		file:    "pkg/admission/plugin/unitguard/units.go",
 		correct: ` || len(effects.Rewrites(u)) > 0`,
 		faulty:  ``,
 		rule:    `Guarded/written`,

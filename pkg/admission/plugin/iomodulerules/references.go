@@ -1,0 +1,138 @@
+package iomodulerules
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/admission"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// validateReferences checks how a new or changed Unit uses the tags of its ControlModules. For example, it refuses a sequence that writes
+// 1.5 to an integer tag, or that starts a pump which no sequence stops.
+//
+// It tolerates two kinds of errors, which the Unit's condition ReferencesResolved reports instead:
+//   - A reference to an object that does not exist yet, because users may apply manifests in any order.
+//   - An error that the stored Unit already has, because this write has not caused it.
+func (r *Plugin) validateReferences(ctx context.Context, a admission.Attributes) error {
+	after, ok := a.GetObject().(*v1alpha1.Unit)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected a Unit, have %T", PluginName, a.GetObject()))
+	}
+	before, exists := a.GetOldObject().(*v1alpha1.Unit)
+	if !exists {
+		before = &v1alpha1.Unit{}
+	}
+	sameLogic := equality.Semantic.DeepEqual(plantconfig.LogicOf(&before.Spec), plantconfig.LogicOf(&after.Spec))
+	sameReferences := sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues)
+	if exists && sameReferences {
+		return nil
+	}
+	controlModules, err := r.controlModulesOf(ctx, a.GetNamespace(), after.Name)
+	if err != nil {
+		return err
+	}
+	// modules reads IOModules on demand. A lookup cannot return an error, so a failed read is kept in modules.err.
+	modules := r.newModuleReader(a.GetNamespace())
+	errs := slices.DeleteFunc(checkReferences(after, controlModules, modules.lookup(ctx)), isMissingObject)
+	if len(errs) > 0 {
+		errs = addedErrors(checkReferences(before, controlModules, modules.lookup(ctx)), errs)
+	}
+	switch {
+	case modules.err != nil:
+		return modules.err
+	case len(errs) > 0:
+		return apierrors.NewInvalid(v1alpha1.Kind("Unit"), after.Name, errs)
+	}
+	return nil
+}
+
+func checkReferences(unit *v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup) field.ErrorList {
+	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: controlModules})
+	return config.CheckReferences(plantconfig.ReferencesOf(&unit.Spec), specOf)
+}
+
+// controlModulesOf reads the ControlModules of a Unit. Those that are being deleted count as missing, because the user may be about to
+// replace them.
+func (r *Plugin) controlModulesOf(ctx context.Context, namespace, unit string) ([]*v1alpha1.ControlModule, error) {
+	options := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(v1alpha1.ControlModuleUnitRef, unit).String()}
+	list, err := r.client.PhysicalV1alpha1().ControlModules(namespace).List(ctx, options)
+	if err != nil {
+		return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("could not read the ControlModules of Unit %s, try again: %v", unit, err))
+	}
+	var found []*v1alpha1.ControlModule
+	for i := range list.Items {
+		if list.Items[i].DeletionTimestamp == nil {
+			found = append(found, &list.Items[i])
+		}
+	}
+	return found, nil
+}
+
+// validateUnitCanStop refuses a new ControlModule if its Unit could start equipment with the new tags, but could not stop that equipment
+// again. For example, the start sequence sends a Command to a pump, and the stop sequences send none.
+//
+// validateReferences normally finds this mistake in the Unit. But it cannot if the Unit is applied first, because the tags are then
+// unknown. Updates of a ControlModule are not checked, because the user's next request may adapt the Unit.
+func (r *Plugin) validateUnitCanStop(ctx context.Context, modules *moduleReader, created *v1alpha1.ControlModule) error {
+	// If a read fails, admit the ControlModule. The Unit's condition ReferencesResolved still reports any errors.
+	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, created.Spec.UnitRef.Name, metav1.GetOptions{})
+	refersToCreated := func(r plantconfig.Reference) bool { return r.Tag.ControlModule == created.Name }
+	if err != nil || !slices.ContainsFunc(plantconfig.LogicOf(&unit.Spec).References(), refersToCreated) {
+		return nil
+	}
+	var others []*v1alpha1.ControlModule
+	// Sequences and safeWhen can combine the tags of several ControlModules, so their check needs the other ControlModules too. For a Unit
+	// with neither, save that read.
+	if unit.Spec.Sequences != nil || len(unit.Spec.SafeWhen) > 0 {
+		if others, err = r.controlModulesOf(ctx, modules.namespace, unit.Name); err != nil {
+			return nil
+		}
+		others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == created.Name })
+	}
+	before := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: others})
+	after := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: append(others, created)})
+	// Blame the new ControlModule only for errors that the Unit does not have without it.
+	errorsBefore := before.CheckStop(modules.lookup(ctx))
+	errorsAfter := after.CheckStop(modules.lookup(ctx))
+	if unsafe := addedErrors(errorsBefore, errorsAfter); len(unsafe) > 0 {
+		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), created.Name, field.ErrorList{field.Invalid(
+			field.NewPath("spec", "unitRef", "name"), unit.Name,
+			"correct the tags, or first this Unit: "+shortlist.JoinWith(plantconfig.Messages(unsafe), 3, "; "))})
+	}
+	return nil
+}
+
+// isMissingObject reports whether an error is about an object that does not exist yet.
+func isMissingObject(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
+
+// listIndex matches an index in a field path, such as "[2]" in "spec.safeWhen[2]".
+var listIndex = regexp.MustCompile(`\[\d+\]`)
+
+// addedErrors returns the errors of after that before does not have. An error stays the same if its entry moves in a list.
+func addedErrors(before, after field.ErrorList) field.ErrorList {
+	keyOf := func(err *field.Error) string { return listIndex.ReplaceAllString(err.Field, "") + err.ErrorBody() }
+	known := map[string]int{}
+	for _, err := range before {
+		known[keyOf(err)]++
+	}
+	// Each error of before cancels one equal error of after. If before has an error once and after has it twice, one of the two is new.
+	return slices.DeleteFunc(after, func(err *field.Error) bool {
+		key := keyOf(err)
+		if known[key] == 0 {
+			return false
+		}
+		known[key]--
+		return true
+	})
+}

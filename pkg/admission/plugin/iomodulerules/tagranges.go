@@ -1,0 +1,64 @@
+package iomodulerules
+
+import (
+	"context"
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/admission"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+)
+
+// validateControlModule checks the tags of a ControlModule, and their effect on its Unit.
+func (r *Plugin) validateControlModule(ctx context.Context, a admission.Attributes) error {
+	updated, ok := a.GetObject().(*v1alpha1.ControlModule)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected a ControlModule, have %T", PluginName, a.GetObject()))
+	}
+	stored, _ := a.GetOldObject().(*v1alpha1.ControlModule)
+	modules := r.newModuleReader(a.GetNamespace())
+	// Check the tags only if the write changes them. Stored tags can become invalid when their IOModule changes, and that must not block
+	// other writes, such as the removal of a finalizer.
+	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec.Tags, updated.Spec.Tags) {
+		if err := validateTags(ctx, modules, updated); err != nil {
+			return err
+		}
+	}
+	if stored != nil {
+		return nil
+	}
+	// The ControlModule is new: check that its Unit can stop its equipment with these tags.
+	return r.validateUnitCanStop(ctx, modules, updated)
+}
+
+// validateTags refuses tags that can never be read, or whose range or safe value is outside the range of their channel. If the IOModule
+// does not exist yet, the ControlModule's status reports such tags later.
+func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.ControlModule) error {
+	specOf := modules.lookup(ctx)
+	// channels caches the channels of each IOModule by its name. A missing IOModule gets the zero value, which CheckAdmitted supports.
+	channels := map[string]plantconfig.Channels{}
+	var errs field.ErrorList
+	for i := range module.Spec.Tags {
+		tag := &module.Spec.Tags[i]
+		name := tag.IOModuleRef.Name
+		declared, known := channels[name]
+		if !known {
+			if spec := specOf(name); spec != nil {
+				declared = plantconfig.ChannelsOf(spec)
+			}
+			channels[name] = declared
+		}
+		errs = append(errs, declared.CheckAdmitted(tag, field.NewPath("spec", "tags").Index(i))...)
+	}
+	switch {
+	case modules.err != nil:
+		return modules.err
+	case len(errs) > 0:
+		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), module.Name, errs)
+	}
+	return nil
+}

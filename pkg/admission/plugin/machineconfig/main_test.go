@@ -1,0 +1,9 @@
+package machineconfig
+
+import (
+	"testing"
+
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+)
+
+func TestMain(m *testing.M) { golden.Main(m) }

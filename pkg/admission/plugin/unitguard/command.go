@@ -1,0 +1,38 @@
+package unitguard
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apiserver/pkg/admission"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
+)
+
+// validateCommand requires the verbs for a start, a manual run and an override. It asks nothing for HOLD, STOP and ABORT.
+func (g *Plugin) validateCommand(ctx context.Context, a admission.Attributes) error {
+	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected a UnitCommand, have %T", PluginName, a.GetObject()))
+	}
+	if command.Spec.Command.Stops() {
+		return nil
+	}
+	// Use the name in the path, because the body may have none.
+	require := func(verb, with string) error {
+		return request.RequirePermission(ctx, g.authorizer, a, request.Permission{
+			Verb: verb, Resource: unitsResource, Subresource: commandSubresource, Name: a.GetName(),
+			To: fmt.Sprintf("%s Unit %q%s", command.Spec.Command, a.GetName(), with),
+		})
+	}
+	err := require(request.StartVerb, "")
+	if err == nil && command.Spec.Manual {
+		err = require(request.ManualVerb, " with spec.manual")
+	}
+	if err == nil && command.Spec.Override {
+		err = require(request.OverrideVerb, " with spec.override")
+	}
+	return err
+}

@@ -1,0 +1,9 @@
+package unitguard
+
+import (
+	"testing"
+
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+)
+
+func TestMain(m *testing.M) { golden.Main(m) }

@@ -7,7 +7,7 @@ toolchain go1.26.10
 require (
 	github.com/KimMachineGun/automemlimit v1.0.2
 	github.com/cosi-project/runtime v1.16.2
-	github.com/danomagnum/gologix v0.41.0-beta
+	github.com/danomagnum/gologix v0.42.0-beta
 	github.com/dustin/go-humanize v1.1.0
 	github.com/eclipse/paho.golang v0.24.0
 	github.com/eclipse/paho.mqtt.golang v1.5.2

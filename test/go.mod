@@ -31,7 +31,7 @@ exclude (
 )
 
 require (
-	github.com/danomagnum/gologix v0.41.0-beta
+	github.com/danomagnum/gologix v0.42.0-beta
 	github.com/eclipse/paho.golang v0.24.0
 	github.com/fieldplane/fieldplane v0.0.0
 	github.com/fluxcd/cli-utils v1.2.2

@@ -4,9 +4,10 @@ package ethernetip
 // and update docs/architecture/libraries/gologix.md.
 
 import (
+	"bytes"
 	"log/slog"
 	"net/netip"
-	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -32,16 +33,23 @@ func libraryClient(t *testing.T) (*gologix.Client, *ethernetiptest.Device) {
 	return client, controller
 }
 
-func TestLibraryAcceptsNoConnectionOrContext(t *testing.T) {
-	const transportTypes = `net\.Conn|Dialer|io\.ReadWrite|context\.Context`
-	for field := range reflect.TypeFor[gologix.Client]().Fields() {
-		if field.IsExported() {
-			assert.NotRegexp(t, transportTypes, field.Type.String())
-		}
+func TestLibraryAcceptsReplyToEarlierRequest(t *testing.T) {
+	client, controller := libraryClient(t)
+	controller.Add("Speed", ethernetiptest.REAL).Set("Level", float32(12.5))
+	require.NoError(t, client.Connect())
+	read := func(tag string) []byte {
+		const symbolic = 0x91
+		path := slices.Concat([]byte{symbolic, byte(len(tag))}, []byte(tag), make([]byte, len(tag)%2))
+		reply, err := client.GenericCIPMessage(gologix.CIPService_Read, path, []byte{1, 0} /* one element */)
+		require.NoError(t, err)
+		return reply.Rest()
 	}
-	for method := range reflect.TypeFor[*gologix.Client]().Methods() {
-		assert.NotRegexp(t, transportTypes, method.Type.String())
-	}
+	level := read("Level")
+	require.NotEqual(t, level, read("Speed"))
+
+	controller.Mutate(func(reply []byte) []byte { return bytes.Repeat(reply, 2) })
+	read("Level")
+	assert.Equal(t, level, read("Speed"))
 }
 
 func TestLibraryConfusesWrongSlotAndBusyDevice(t *testing.T) {
@@ -55,14 +63,13 @@ func TestLibraryConfusesWrongSlotAndBusyDevice(t *testing.T) {
 	assert.Equal(t, wrongSlot, connect(0x0113))
 }
 
-func TestLibraryWaitsTwiceForUnresponsiveDevice(t *testing.T) {
+func TestLibraryDisconnectsAfterTimeout(t *testing.T) {
 	client, controller := libraryClient(t)
 	require.NoError(t, client.Connect())
 	controller.Blackhole(true)
-	client.SocketTimeout = 100 * time.Millisecond
-	start := time.Now()
+	client.SocketTimeout = 10 * time.Millisecond
 	require.Error(t, client.Read("Level", new(float32)))
-	assert.GreaterOrEqual(t, time.Since(start), 2*client.SocketTimeout)
+	assert.False(t, client.Connected())
 }
 
 func TestLibraryIdentityNeedsForwardOpen(t *testing.T) {
@@ -74,32 +81,6 @@ func TestLibraryIdentityNeedsForwardOpen(t *testing.T) {
 	assert.Panics(t, func() { _, _ = unconnected.ListIdentity() })
 }
 
-func TestLibraryListsSamePageWithoutEnd(t *testing.T) {
-	client, controller := libraryClient(t)
-	require.NoError(t, client.Connect())
-	controller.EndlessList(true)
-	result := make(chan error, 1)
-	go func() { result <- client.ListAllTags(0) }()
-	assert.Eventually(t, func() bool { return controller.Requests() > 200 }, 30*time.Second, time.Millisecond)
-	controller.EndlessList(false)
-	assert.NoError(t, <-result)
-}
-
-func TestLibraryPanicsOnReplyWithoutItems(t *testing.T) {
-	client, controller := libraryClient(t)
-	require.NoError(t, client.Connect())
-	controller.Malform(ethernetiptest.NoItems)
-	assert.Panics(t, func() { _ = client.ListAllTags(2) })
-}
-
-func TestLibraryTruncatesStructureNames(t *testing.T) {
-	client, controller := libraryClient(t)
-	controller.Add("Mixer", controller.Define("Motor", ethernetiptest.Member{Name: "Speed", Type: ethernetiptest.REAL}))
-	require.NoError(t, client.Connect())
-	require.NoError(t, client.ListAllTags(0))
-	assert.Contains(t, client.KnownTypes, "Moto")
-}
-
 func TestLibraryPathBuilderMisencodesLargeIndex(t *testing.T) {
 	assert.Equal(t, address.Logical(nil, address.SegmentElement, 65535), gologix.NewPathBuilder().Element(65535).Bytes())
 	assert.NotEqual(t, address.Logical(nil, address.SegmentElement, 65536), gologix.NewPathBuilder().Element(65536).Bytes())
@@ -109,20 +90,4 @@ func TestLibraryDoesNotPadRoutes(t *testing.T) {
 	route, err := gologix.ParsePath("2,192.0.2.1,1,0")
 	require.NoError(t, err)
 	assert.Equal(t, 1, route.Len()%2, "a valid route consists of whole words")
-}
-
-func TestLibraryFailsWholeListForUnknownTag(t *testing.T) {
-	client, controller := libraryClient(t)
-	controller.Add("Speed", ethernetiptest.REAL)
-	require.NoError(t, client.Connect())
-	readLevelAnd := func(tag string) ([]any, error) {
-		return client.ReadList([]string{"Level", tag}, []any{float32(0), float32(0)}, []int{1, 1})
-	}
-	values, err := readLevelAnd("Speed")
-	require.NoError(t, err)
-	require.Len(t, values, 2)
-
-	values, err = readLevelAnd("Sped")
-	require.Error(t, err)
-	assert.Empty(t, values)
 }

@@ -60,3 +60,25 @@ func TestUnitHoldsWithDisabledController(t *testing.T) {
 	waitForHeld("")
 	assert.Contains(t, other.written(1), "3=7")
 }
+
+// Req: E-01, S-08
+func TestInterlockFollowsOutputOfAnotherUnit(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.addModule(t, "pump", newDevice(t, 1), 1)
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, outputTag("speed", "pump", speed, "0"))
+	noSupply := v1alpha1.Interlock{Name: "no-supply"}
+	noSupply.Tag = "bottling/pump"
+	noSupply.In = []string{"0"}
+	s.addUnit(t, "bottling", v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{noSupply}}, readOnlyTag("pump", "pump", speed))
+	s.ready(t, "mixing")
+	s.run(t, "mixing", v1alpha1.CommandStart)
+	s.set(t, "mixing", "speed", "1200")
+	s.ready(t, "bottling")
+	s.run(t, "bottling", v1alpha1.CommandStart)
+
+	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandStop))
+	hold := s.waitForState(t, settleLimit, "bottling", v1alpha1.UnitHeld).Status.Hold
+	assert.True(t, hasCause(hold, v1alpha1.HoldCauseInterlock, noSupply.Name, noSupply.Tag), "%+v", hold)
+	expectConflict(t, "RESTART", s.command(t, "bottling", v1alpha1.CommandRestart), noSupply.Name)
+}

@@ -16,7 +16,7 @@ data:
     end
     local ready, safe = conditions.Ready, conditions.SafeState
     local function health(code, message) return {status = code, message = message} end
-    local fault = conditions.ReconcileFailed or conditions.WatchdogFailed or conditions.TransientStateTimeout or conditions.DeviceExchanged
+    local fault = conditions.ReconcileFailed or conditions.WatchdogFailed or conditions.TransientStateTimeout or conditions.DeviceReplaced
     local halted = status.health == "Failure" or status.reason == "ProgramStopped" or
       (status.reason == "ServerNotRunning" and status.health ~= "Normal")
     local operation, upToDate = status.operation or {}, conditions.UpToDate or {}

@@ -1957,7 +1957,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceOutOfService(ref common.Refe
 							Format:      "",
 						},
 					},
-					"owedStop": {
+					"pendingStop": {
 						SchemaProps: spec.SchemaProps{
 							Description: "State of the pending stop that the device missed. Absent if it has missed none. The runtime then writes nothing to it.\n\nPossible enum values:\n - `\"Overdue\"` means that the device responds, but has refused or contradicted the stop for safeWithin.\n - `\"Pending\"` means that the runtime sends the stop when the device responds, in any state of the Unit.",
 							Type:        []string{"string"},
@@ -6070,7 +6070,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.Refere
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
-					"blindTag": {
+					"badQualityTag": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. Absent if the condition has tripped it.",
 							Type:        []string{"string"},
@@ -6216,7 +6216,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Machine-readable reason, for example ModuleFault, DeviceExchanged or InterlockTripped.",
+							Description: "Machine-readable reason, for example ModuleFault, DeviceReplaced or InterlockTripped.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6671,7 +6671,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 							Format:      "",
 						},
 					},
-					"blindTag": {
+					"badQualityTag": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Set if an interlock has tripped because a tag has no good-quality value. It names that tag, as CONTROLMODULE/TAG. If the condition of the same interlock becomes true, the hold lists that as a separate cause.",
 							Type:        []string{"string"},

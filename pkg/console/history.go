@@ -88,7 +88,7 @@ func (r records) entries(zone *time.Location) []Entry {
 			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
 			User: record.Actor, Text: frontend.DescribeRecord(record, zone),
 		}
-		if frontend.AlarmBegan(record) {
+		if frontend.AlarmRaised(record) {
 			entries[i].Priority = record.Priority.Rank()
 		}
 	}

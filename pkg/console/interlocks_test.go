@@ -48,7 +48,7 @@ func TestPageShowsOnlyBlockersOfServer(t *testing.T) {
 	assert.Empty(t, head(plugintest.HeldByFault("pump"), plugintest.Overfilled).Blockers)
 
 	blocked := head(plugintest.Blocked(
-		physical.UnitBlocker{Reason: physical.ReasonDeviceExchanged, Object: "pump", Message: "pump: another device answers"},
+		physical.UnitBlocker{Reason: physical.ReasonDeviceReplaced, Object: "pump", Message: "pump: another device answers"},
 		physical.UnitBlocker{Reason: "OfALaterVersion", Overridable: true, Message: "the lid is open"},
 	), func(u *physical.Unit) { u.Status.BlockerCount = 9 })
 	assert.Equal(t, []Blocker{{What: "pump: another device answers."}, {What: "the lid is open.", Overridable: true}}, blocked.Blockers)

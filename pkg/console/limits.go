@@ -97,8 +97,8 @@ func alarmLimits(alarm *physical.TagAlarm, state physical.UnitState) (limits []L
 //  5. An exceeded end of the tag's range.
 func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 	for _, interlock := range interlocks {
-		// BlindTag is set if a missing value has tripped the interlock. No limit was exceeded in that case.
-		trippedByValue := interlock.Trip != nil && interlock.Trip.BlindTag == ""
+		// BadQualityTag is set if a missing value has tripped the interlock. No limit was exceeded in that case.
+		trippedByValue := interlock.Trip != nil && interlock.Trip.BadQualityTag == ""
 		if interlock.Tag == v.Name && trippedByValue {
 			v.Outside = interlock.Name
 			v.Tripped = true

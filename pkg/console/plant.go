@@ -64,7 +64,7 @@ type UnitRow struct {
 	// BypassWarnings has a sentence for each bypassed interlock whose condition is still true.
 	BypassWarnings []string `json:"bypassWarnings,omitempty"`
 	// PendingStops has a sentence for each device that has missed its stop while it was out of service.
-	PendingStops []string `json:"owedStops,omitempty"`
+	PendingStops []string `json:"pendingStops,omitempty"`
 	// Tolerated has the names of the tripped interlocks that do not hold a manual run.
 	Tolerated []string `json:"tolerated,omitempty"`
 	// RunParameters is a text such as "size = 40 l".

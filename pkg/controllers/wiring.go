@@ -110,7 +110,7 @@ func newIOModule(s *shared) *iomodule.Controller {
 		Follow:          iomodule.FollowProbes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
 		CanHold:         unit.CanHold(s.Index, s.units),
 		Problems:        &s.probeProblems,
-		Distrusted:      s.probeCertificateErrors.Publish,
+		Untrusted:       s.probeCertificateErrors.Publish,
 		UnstoredChanged: s.unstoredChanges.Publish,
 	})
 }
@@ -119,7 +119,7 @@ func newRuntimeLink(s *shared) *runtimelink.Controller {
 	return runtimelink.New(runtimelink.Options{
 		Pods: s.runtimes.Pods, Units: s.units, Journal: s.Journal, Clock: s.Clock,
 		Connect:      runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
-		Distrusted:   s.runtimeCertificateErrors.Publish,
+		Untrusted:    s.runtimeCertificateErrors.Publish,
 		Changed:      s.contactChanges.Publish,
 		ProbeAddress: runtimelink.ProbeAddresses(s.probes.Modules, s.probes.Pods),
 		StoredAlarms: runtimelink.StoredAlarms(s.alarms, s.Index.ModulesOf),

@@ -30,7 +30,7 @@ func DeviceReplaced(module *physical.IOModule) *metav1.Condition {
 	if module.Status.State != physical.ModuleOnline {
 		return nil
 	}
-	return meta.FindStatusCondition(module.Status.Conditions, physical.ConditionDeviceExchanged)
+	return meta.FindStatusCondition(module.Status.Conditions, physical.ConditionDeviceReplaced)
 }
 
 // FoundName returns the address of a found device as users write it: host:port, and the unit id of a Modbus device.

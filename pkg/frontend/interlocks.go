@@ -59,7 +59,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 		case trip >= 0:
 			interlock.State = InterlockTripped
 			interlock.Trip = &status.Interlocks[trip]
-			if interlock.Trip.BlindTag != "" {
+			if interlock.Trip.BadQualityTag != "" {
 				interlock.State = InterlockBadQuality
 			}
 		case interlock.Tolerated:
@@ -90,7 +90,7 @@ func BypassWarnings(unit *physical.Unit, now time.Time) []string {
 		i.For = nil // The warning is about the condition, without its delay.
 		switch {
 		case i.Bypass == nil:
-		case i.Trip != nil && i.Trip.BlindTag == "":
+		case i.Trip != nil && i.Trip.BadQualityTag == "":
 			warnings = append(warnings, Clean(plantconfig.BypassWarning(i.Name, "at the trip, "+i.Trip.Message)))
 		case reminded:
 			// The interlock is not armed yet, or its delay still runs. Only the advice shows that its condition is true.

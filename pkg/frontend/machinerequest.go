@@ -78,7 +78,7 @@ func (r MachineRequest) Explain(err error) error {
 		failed.Advice = "Nothing was written. Correct the request and run the command again."
 	case apierrors.IsUnauthorized(err):
 		failed.Problem = "authentication failed: " + Clean(err.Error())
-	case apierrors.HasStatusCause(err, talos.CauseMachineSilent):
+	case apierrors.HasStatusCause(err, talos.CauseMachineUnresponsive):
 		failed.Advice = fmt.Sprintf(
 			"The server runs, but the machine does not respond. Check the machine: kubectl -n %s describe talosmachine %s",
 			r.Namespace, r.Machine)

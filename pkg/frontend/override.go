@@ -56,10 +56,10 @@ func ActiveOverrides(all []physical.TimedOverride, now time.Time) []physical.Tim
 func DescribePendingStops(unit *physical.Unit) []string {
 	var all []string
 	for _, device := range unit.Status.OutOfService {
-		switch device.OwedStop {
-		case physical.OwedStopPending:
+		switch device.PendingStop {
+		case physical.PendingStopPending:
 			all = append(all, device.Name+" may still run. The stop is sent when it responds")
-		case physical.OwedStopOverdue:
+		case physical.PendingStopOverdue:
 			all = append(all, device.Name+" responds, but does not accept its stop")
 		}
 	}

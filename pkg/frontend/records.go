@@ -68,13 +68,13 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 	switch {
 	case record.Type == physical.RecordAlarm:
 		return describeAlarm(record), "", ""
-	case record.Type == physical.RecordInterlock && record.Outcome == "Blind":
+	case record.Type == physical.RecordInterlock && record.Outcome == "BadQuality":
 		return "A missing value tripped " + record.Subject, "", record.Message
 	case record.Type == physical.RecordInterlock:
 		return join(" ", record.Subject, verb, outcome), "", record.Message
 	case record.Type == physical.RecordStep:
 		return join(" ", "Step of sequence", record.Action, outcome), "", record.Message
-	case record.Type == physical.RecordStop && record.Action != physical.ActionCommand: // SafeValues, or HoldValues in older records
+	case record.Type == physical.RecordStop && record.Action == physical.ActionSafeValues:
 		return "Safe values written", RecordChanges(record), ""
 	case record.Type == physical.RecordStop:
 		return join(" ", "Stop command", outcome, "sent"), "", cmp.Or(record.Message, RecordChanges(record))
@@ -140,8 +140,8 @@ func ListsValues(record *physical.JournalRecord) bool {
 	return record.Action == physical.ActionCreated || record.Action == physical.ActionRules
 }
 
-// AlarmBegan reports whether a record is the beginning of an alarm that is not suppressed.
-func AlarmBegan(record *physical.JournalRecord) bool {
+// AlarmRaised reports whether a record is the beginning of an alarm that is not suppressed.
+func AlarmRaised(record *physical.JournalRecord) bool {
 	began := record.Type == physical.RecordAlarm && record.Action == physical.ActionBegan
 	return began && record.Outcome != physical.ActionSuppressed
 }

@@ -58,8 +58,8 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 
 // DescribeCause returns a text such as "Interlock overfill" or "No value for tank/level".
 func DescribeCause(cause physical.UnitHoldCause) string {
-	if cause.BlindTag != "" {
-		return "No value for " + cause.BlindTag
+	if cause.BadQualityTag != "" {
+		return "No value for " + cause.BadQualityTag
 	}
 	return join(" ", string(cause.Cause), cause.Object)
 }

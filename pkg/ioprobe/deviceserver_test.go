@@ -78,7 +78,7 @@ func TestClientsReadAndWriteThroughProbe(t *testing.T) {
 		}
 		code, reply := post(t, url+probeapi.ReadPath("uid-a"), probeapi.ReadRequest{Channels: channels})
 		const want = `{"samples":[{"value":{"type":"int16","text":"-2"},"status":3145728},{"status":2156462080,` +
-			`"error":{"reason":"ConfigurationError","answered":true,"message":"no such register"}}]}`
+			`"error":{"reason":"ConfigurationError","responded":true,"message":"no such register"}}]}`
 		assert.Equal(t, http.StatusOK, code, "read")
 		assert.Equal(t, want, reply, "read")
 		require.Len(t, asked, 2, "want the 2 requested channels")
@@ -108,7 +108,7 @@ func TestClientsReadAndWriteThroughProbe(t *testing.T) {
 		}
 		code, reply = post(t, url+probeapi.WritePath("uid-a"), write(2, "open"))
 		assert.Equal(t, http.StatusOK, code, "refused write")
-		assert.Equal(t, `{"error":{"reason":"AccessDenied","answered":true,"message":"not you"}}`, reply, "refused write")
+		assert.Equal(t, `{"error":{"reason":"AccessDenied","responded":true,"message":"not you"}}`, reply, "refused write")
 		code, reply = post(t, url+probeapi.CheckPath("uid-a"), probeapi.CheckRequest{})
 		assert.Equal(t, http.StatusOK, code, "check")
 		assert.Equal(t, "{}", reply, "check")

@@ -71,7 +71,7 @@ func nextSteps() map[string]string {
 		talos.ReasonNodeError:          toReach,
 		talos.ReasonIdentityMismatch:   toSetEndpoint,
 		talos.ReasonUntrusted:          "Check spec.endpoint. If the cluster's secrets bundle was replaced, restore it",
-		talos.ReasonClockWrong:         "Check the clocks and time servers of the machine and of fieldplane's server",
+		talos.ReasonClockSkew:          "Check the clocks and time servers of the machine and of fieldplane's server",
 		talos.ReasonInstallationFailed: "Read its console. To start over, wipe the machine and boot it into maintenance mode",
 		talos.ReasonBackInMaintenance:  talos.HowToRenew,
 	}

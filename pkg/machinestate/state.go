@@ -264,7 +264,7 @@ func needFor(reason string) Need {
 
 func isContactProblem(readyReason string) bool {
 	switch readyReason {
-	case talos.ReasonUnreachable, talos.ReasonNodeError, talos.ReasonUntrusted, talos.ReasonIdentityMismatch, talos.ReasonClockWrong,
+	case talos.ReasonUnreachable, talos.ReasonNodeError, talos.ReasonUntrusted, talos.ReasonIdentityMismatch, talos.ReasonClockSkew,
 		talos.ReasonEndpointInvalid, talos.ReasonLeavingMaintenance:
 		return true
 	}

@@ -60,5 +60,5 @@ func BypassedSensors(unit *v1alpha1.Unit, now time.Time) []string {
 // SendsNoStop reports whether a Unit is Idle, and has no stop left to deliver to a device. In all other cases its runtime uses the hold
 // plan.
 func SendsNoStop(unit *v1alpha1.Unit) bool {
-	return unit.Status.State == v1alpha1.UnitIdle && len(unit.Status.OwedStops()) == 0
+	return unit.Status.State == v1alpha1.UnitIdle && len(unit.Status.PendingStops()) == 0
 }

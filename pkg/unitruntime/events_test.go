@@ -178,12 +178,12 @@ func TestLostDeviceIsRecordedWithoutTheServer(t *testing.T) {
 		plc := s.Equip(Overfill, time.Second)
 		plc.Cut()
 		After(time.Minute)
-		assert.Equal(t, "m/level", s.ReportedState().Interlocks[0].BlindTag)
+		assert.Equal(t, "m/level", s.ReportedState().Interlocks[0].BadQualityTag)
 		plc.Restore()
 		After(time.Minute)
 		lines, _ := s.TakeEvents()
 		assert.ElementsMatch(t, []string{
-			"Device/Fault plc", "Interlock/Tripped overfill Blind", "Interlock/Cleared overfill", "Device/Online plc",
+			"Device/Fault plc", "Interlock/Tripped overfill BadQuality", "Interlock/Cleared overfill", "Device/Online plc",
 		}, lines)
 	})
 }

@@ -24,7 +24,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 	m := &metrics{
 		exchanges: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_reads_total",
-			Help: "Device reads and checks by result: Answered or the failure reason.",
+			Help: "Device reads and checks by result: Done or the failure reason.",
 		}, []string{"reason"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "fieldplane_runtime_read_duration_seconds",
@@ -40,7 +40,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 			Help: "Desired states from the controllers: Accepted or Refused.",
 		}, []string{"outcome"}),
 		localDecisions: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "fieldplane_runtime_latches_total",
+			Name: "fieldplane_runtime_local_holds_total",
 			Help: "How often the runtime held the Unit without the server.",
 		}),
 		configErrors: prometheus.NewCounter(prometheus.CounterOpts{
@@ -84,7 +84,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 }
 
 func (m *metrics) recordRead(err error, took time.Duration) {
-	reason := "Answered"
+	reason := "Done"
 	if err != nil {
 		reason = string(driver.ReasonOf(err))
 	}

@@ -282,8 +282,8 @@ func TestBrokerGetsTheAlarmsOfTheServer(t *testing.T) {
 
 		listed := s.ReportedState().Alarms
 		require.Nil(t, s.PutAlarms(runtimeapi.StoredAlarms{Dismissed: []string{listed[1].Occurrence}, Alarms: []runtimeapi.StoredAlarm{
-			{Name: outer, State: v1alpha1.AlarmAcknowledged, Alarm: listed[0]},
-			{Name: "held", State: v1alpha1.AlarmShelved},
+			{AlarmName: outer, State: v1alpha1.AlarmAcknowledged, Alarm: listed[0]},
+			{AlarmName: "held", State: v1alpha1.AlarmShelved},
 		}}))
 		assert.Equal(t, map[string]string{outer: "Acknowledged", "held": "Shelved"}, PublishedAlarms(t, history))
 		assert.Equal(t, "1 Good", history.Current("AlarmCount"))
@@ -313,15 +313,15 @@ func TestBrokerGetsRootCausesWithoutTheServer(t *testing.T) {
 		defer s.KeepAlive()()
 		require.Nil(t, resumeAlarms(s))
 		assert.Equal(t, want, PublishedAlarms(t, history), "the server has returned, and has not decided yet")
-		held := runtimeapi.StoredAlarm{Name: unit + ".held", State: v1alpha1.AlarmAcknowledged}
+		held := runtimeapi.StoredAlarm{AlarmName: unit + ".held", State: v1alpha1.AlarmAcknowledged}
 		require.Nil(t, s.PutAlarms(runtimeapi.StoredAlarms{Alarms: []runtimeapi.StoredAlarm{held}}))
 		After(time.Minute)
-		want = map[string]string{unit + ".not-safe": "Unacknowledged", held.Name: "Acknowledged"}
+		want = map[string]string{unit + ".not-safe": "Unacknowledged", held.AlarmName: "Acknowledged"}
 		assert.Equal(t, want, PublishedAlarms(t, history), "the server has suppressed the device, and has not stored NotSafe")
 
 		s.Device("uid-io").Restore()
 		After(time.Minute)
-		assert.Equal(t, map[string]string{held.Name: "Acknowledged"}, PublishedAlarms(t, history))
+		assert.Equal(t, map[string]string{held.AlarmName: "Acknowledged"}, PublishedAlarms(t, history))
 	})
 }
 

@@ -266,6 +266,7 @@ func (r *Runtime) ReportedState() runtimeapi.ReportedState {
 	// Read the info first, so that the rest of the report is not older than the config that the info names.
 	info := r.Info()
 	reported := r.outputs.ReportedState()
+	reported.Format = runtimeapi.Format
 	reported.Runtime = info
 	reported.Modules = r.devices.Connections()
 	// Report the step down only after the devices are closed, because the alarms can change until then.

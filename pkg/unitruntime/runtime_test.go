@@ -445,8 +445,8 @@ func TestHealthAndMetricsHaveNoNames(t *testing.T) {
 			`fieldplane_runtime_tags{quality="Good"} 1`, `fieldplane_runtime_modules{state="Connected"} 1`,
 			`fieldplane_runtime_desired_states_total{outcome="Accepted"} 1`,
 			`fieldplane_runtime_config_errors_total 1`, `fieldplane_runtime_config_valid 0`,
-			`fieldplane_runtime_reads_total{reason="Answered"}`,
-			`fieldplane_runtime_since_desired_state_seconds`, `fieldplane_runtime_latches_total 0`,
+			`fieldplane_runtime_reads_total{reason="Done"}`,
+			`fieldplane_runtime_since_desired_state_seconds`, `fieldplane_runtime_local_holds_total 0`,
 			`fieldplane_runtime_state_file_errors_total 0`,
 		} {
 			assert.Contains(t, text, want)

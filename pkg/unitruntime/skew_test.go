@@ -2,6 +2,7 @@ package unitruntime_test
 
 import (
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,7 +32,7 @@ func TestUnknownConfigLeavesPreviousPlanInForce(t *testing.T) {
 	next := strings.Replace(fullConfig, `"safeValue":"0"`, `"safeValue":"7"`, 1)
 	variants := skewtest.Variants([]byte(next))
 	variants["unknown access"] = []byte(strings.Replace(next, "ReadWrite", "Pulse", 1))
-	variants["former key"] = []byte(strings.Replace(next, "safeValue", "holdValue", 1))
+	variants["renamed key"] = []byte(strings.Replace(next, "safeValue", "otherValue", 1))
 	variants["missing profile"] = []byte(strings.Replace(next, `{"name":"p"}`, `{"name":"q"}`, 1))
 	for path, variant := range variants {
 		t.Run(path, func(t *testing.T) {
@@ -88,14 +89,14 @@ func TestUnknownFieldsAllowOnlySafeValues(t *testing.T) {
 }
 
 // Req: S-16
-func TestConfigWithFormerKeyCannotSwitchOutputsOn(t *testing.T) {
-	for _, former := range []string{`"holdValue"`, `"role":"Output","holdValue"`} {
+func TestConfigWithRenamedKeyCannotSwitchOutputsOn(t *testing.T) {
+	for _, renamed := range []string{`"otherValue"`, `"role":"Output","otherValue"`} {
 		Bubble(t, func(t *testing.T, s *Site) {
 			// The second pass starts with the state file and the saved config of the first.
 			for range 2 {
-				s.Configure(strings.Replace(fullConfig, `"safeValue"`, former, 1))
+				s.Configure(strings.Replace(fullConfig, `"safeValue"`, renamed, 1))
 				reported := s.PutState(1, isa88.Running, "")
-				assert.Contains(t, reported.Runtime.ConfigError, "holdValue")
+				assert.Contains(t, reported.Runtime.ConfigError, "otherValue")
 				assert.Empty(t, reported.HoldPlan, "the server must not accept this hold plan")
 				s.WriteTag("m/pump", "5")
 				After(time.Second)
@@ -110,7 +111,53 @@ func TestConfigWithFormerKeyCannotSwitchOutputsOn(t *testing.T) {
 	}
 }
 
-// If the server missed this key in the report of an older runtime, it would confirm the safe state too early.
-func TestReportKeepsKeyForUnwrittenSafeValues(t *testing.T) {
-	assert.Contains(t, InJSON(runtimeapi.ReportedState{BeforeSafeValues: true}), `"beforeHoldValues":true`)
+// restartWithStateFile restarts the program with another content of its state file.
+func restartWithStateFile(s *Site, content string) {
+	s.Shutdown()
+	require.NoError(s.T, os.WriteFile(s.StatePath, []byte(content), 0o600))
+	s.Boot()
+	s.Configure(fullConfig)
+}
+
+// Req: S-16
+func TestStateFileOfOtherFormatHoldsTheRun(t *testing.T) {
+	for name, file := range map[string]string{
+		"older": `{"desired":{"uid":"unit-1","revision":1,"state":"Running"},
+			"latch":{"id":"l","at":"2000-01-01T00:00:00Z","causes":[{"cause":"Device","object":"io","message":"io failed"}]}}`,
+		"newer": `{"format":99,"desired":{"uid":"unit-1","revision":1,"state":"Running"}}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			Bubble(t, func(t *testing.T, s *Site) {
+				restartWithStateFile(s, file)
+				After(time.Second)
+				assert.Equal(t, "holding:0=0", s.Device("uid-io").Writes(), "without the server")
+
+				s.Revision = 1
+				reported := s.Next(isa88.Running)
+				assert.True(t, reported.LocalDecision.Holds(), "the server has not stored the hold")
+				assert.Equal(t, runtimeapi.Format, reported.Format)
+				_, refusal := s.WriteTag("m/pump", "5")
+				assert.NotNil(t, refusal)
+
+				for _, state := range []isa88.State{isa88.Holding, isa88.Held, isa88.Restarting, isa88.Running} {
+					s.Next(state)
+					After(time.Second)
+				}
+				result, refusal := s.WriteTag("m/pump", "5")
+				require.Nil(t, refusal, "after RESTART")
+				assert.True(t, result.Done, "after RESTART")
+			})
+		})
+	}
+}
+
+// Req: S-16, E-13
+func TestStateFileOfOtherFormatKeepsPendingStop(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		restartWithStateFile(s, `{"desired":{"uid":"unit-1","revision":1,"state":"Idle",
+			"outOfService":[{"name":"io","owedStop":"Pending"}]}}`)
+		After(5 * time.Second)
+		assert.Equal(t, "holding:0=0", s.Device("uid-io").Writes())
+		assert.Nil(t, s.ReportedState().LocalDecision)
+	})
 }

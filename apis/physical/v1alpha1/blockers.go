@@ -9,7 +9,7 @@ const (
 	ReasonLogicInvalid      = "LogicInvalid"
 	ReasonRuntimeHolds      = "RuntimeHolds"
 	ReasonStopFailed        = "StopFailed"
-	ReasonStopOwed          = "StopOwed"
+	ReasonStopPending       = "StopPending"
 	ReasonStopUnproven      = "StopUnproven"
 	ReasonAlreadyComplete   = "AlreadyComplete"
 	ReasonInterlockTripped  = "InterlockTripped"

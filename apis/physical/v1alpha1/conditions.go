@@ -12,8 +12,8 @@ const ConditionReconcileFailed = "ReconcileFailed"
 const (
 	// ConditionControllerFound is False when the Controller that spec.controllerRef names does not exist.
 	ConditionControllerFound = "ControllerFound"
-	// ConditionDeviceExchanged is True while the device identity is not allowed. Otherwise it is absent.
-	ConditionDeviceExchanged = "DeviceExchanged"
+	// ConditionDeviceReplaced is True while the device identity is not allowed. Otherwise it is absent.
+	ConditionDeviceReplaced = "DeviceReplaced"
 	// ConditionNamespacesChanged is True while an OPC UA namespace has a different index, or no longer exists. Otherwise it is absent.
 	ConditionNamespacesChanged = "NamespacesChanged"
 )
@@ -23,8 +23,8 @@ const (
 	// ConditionReferencesResolved is True when the Unit and the IOModules of all tags exist and each tag is compatible with its IOModule. A
 	// Unit has it if it has conditions or steps. It is True when their tags exist and suit their use.
 	ConditionReferencesResolved = "ReferencesResolved"
-	// ConditionOutputTaken is True while a tag writes an output that an older tag writes. Neither of their Units can start.
-	ConditionOutputTaken = "OutputTaken"
+	// ConditionOutputConflict is True while a tag writes an output that an older tag writes. Neither of their Units can start.
+	ConditionOutputConflict = "OutputConflict"
 )
 
 // Condition types of a Unit.

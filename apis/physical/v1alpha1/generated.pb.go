@@ -1893,9 +1893,9 @@ func (m *DeviceOutOfService) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i -= len(m.OwedStop)
-	copy(dAtA[i:], m.OwedStop)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.OwedStop)))
+	i -= len(m.PendingStop)
+	copy(dAtA[i:], m.PendingStop)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.PendingStop)))
 	i--
 	dAtA[i] = 0x12
 	i -= len(m.Name)
@@ -5879,9 +5879,9 @@ func (m *TrippedInterlock) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	}
 	i--
 	dAtA[i] = 0x28
-	i -= len(m.BlindTag)
-	copy(dAtA[i:], m.BlindTag)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BlindTag)))
+	i -= len(m.BadQualityTag)
+	copy(dAtA[i:], m.BadQualityTag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BadQualityTag)))
 	i--
 	dAtA[i] = 0x22
 	if m.TrippedAt != nil {
@@ -6476,9 +6476,9 @@ func (m *UnitHoldCause) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i -= len(m.BlindTag)
-	copy(dAtA[i:], m.BlindTag)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BlindTag)))
+	i -= len(m.BadQualityTag)
+	copy(dAtA[i:], m.BadQualityTag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BadQualityTag)))
 	i--
 	dAtA[i] = 0x3a
 	i--
@@ -8207,7 +8207,7 @@ func (m *DeviceOutOfService) Size() (n int) {
 	_ = l
 	l = len(m.Name)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.OwedStop)
+	l = len(m.PendingStop)
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
@@ -9722,7 +9722,7 @@ func (m *TrippedInterlock) Size() (n int) {
 		l = m.TrippedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	l = len(m.BlindTag)
+	l = len(m.BadQualityTag)
 	n += 1 + l + sovGenerated(uint64(l))
 	n += 2
 	l = len(m.IdleActivity)
@@ -9939,7 +9939,7 @@ func (m *UnitHoldCause) Size() (n int) {
 	l = len(m.Message)
 	n += 1 + l + sovGenerated(uint64(l))
 	n += 2
-	l = len(m.BlindTag)
+	l = len(m.BadQualityTag)
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
@@ -10809,7 +10809,7 @@ func (this *DeviceOutOfService) String() string {
 	}
 	s := strings.Join([]string{`&DeviceOutOfService{`,
 		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
-		`OwedStop:` + fmt.Sprintf("%v", this.OwedStop) + `,`,
+		`PendingStop:` + fmt.Sprintf("%v", this.PendingStop) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11867,7 +11867,7 @@ func (this *TrippedInterlock) String() string {
 		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`TrippedAt:` + strings.Replace(fmt.Sprintf("%v", this.TrippedAt), "Time", "v1.Time", 1) + `,`,
-		`BlindTag:` + fmt.Sprintf("%v", this.BlindTag) + `,`,
+		`BadQualityTag:` + fmt.Sprintf("%v", this.BadQualityTag) + `,`,
 		`Simultaneous:` + fmt.Sprintf("%v", this.Simultaneous) + `,`,
 		`IdleActivity:` + fmt.Sprintf("%v", this.IdleActivity) + `,`,
 		`}`,
@@ -12034,7 +12034,7 @@ func (this *UnitHoldCause) String() string {
 		`DetectedAt:` + strings.Replace(fmt.Sprintf("%v", this.DetectedAt), "Time", "v1.Time", 1) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`Simultaneous:` + fmt.Sprintf("%v", this.Simultaneous) + `,`,
-		`BlindTag:` + fmt.Sprintf("%v", this.BlindTag) + `,`,
+		`BadQualityTag:` + fmt.Sprintf("%v", this.BadQualityTag) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -17758,7 +17758,7 @@ func (m *DeviceOutOfService) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 2:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field OwedStop", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field PendingStop", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -17786,7 +17786,7 @@ func (m *DeviceOutOfService) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.OwedStop = OwedStopState(dAtA[iNdEx:postIndex])
+			m.PendingStop = PendingStopState(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -31206,7 +31206,7 @@ func (m *TrippedInterlock) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 4:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field BlindTag", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field BadQualityTag", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -31234,7 +31234,7 @@ func (m *TrippedInterlock) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.BlindTag = string(dAtA[iNdEx:postIndex])
+			m.BadQualityTag = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 5:
 			if wireType != 0 {
@@ -33239,7 +33239,7 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 			m.Simultaneous = bool(v != 0)
 		case 7:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field BlindTag", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field BadQualityTag", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -33267,7 +33267,7 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.BlindTag = string(dAtA[iNdEx:postIndex])
+			m.BadQualityTag = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

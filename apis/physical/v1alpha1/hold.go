@@ -29,14 +29,14 @@ func (h *UnitHold) Modules() []string {
 }
 
 // ByDevice reports whether a device is behind the cause. Either the device has failed, or an interlock has tripped because the device has
-// not delivered a value. BlindTag then names the tag without a value.
-func (c UnitHoldCause) ByDevice() bool { return c.Cause == HoldCauseDevice || c.BlindTag != "" }
+// not delivered a value. BadQualityTag then names the tag without a value.
+func (c UnitHoldCause) ByDevice() bool { return c.Cause == HoldCauseDevice || c.BadQualityTag != "" }
 
 // Label returns the kind and the object that a summary shows. For an interlock that has tripped on a missing value, they are NoValue and
 // the tag, because a name such as "overfill" would claim a state of the plant that no sensor has measured.
 func (c UnitHoldCause) Label() (kind, object string) {
-	if c.BlindTag != "" {
-		return "NoValue", c.BlindTag
+	if c.BadQualityTag != "" {
+		return "NoValue", c.BadQualityTag
 	}
 	return string(c.Cause), c.Object
 }

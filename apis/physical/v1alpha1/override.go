@@ -46,11 +46,11 @@ func (u *Unit) SafeWhenTags() []string {
 	return tags
 }
 
-// OwedStops returns the names of the IOModules with a pending stop, which they missed while out of service.
-func (s *UnitStatus) OwedStops() []string {
+// PendingStops returns the names of the IOModules with a pending stop, which they missed while out of service.
+func (s *UnitStatus) PendingStops() []string {
 	var names []string
 	for _, device := range s.OutOfService {
-		if device.OwedStop != "" {
+		if device.PendingStop != "" {
 			names = append(names, device.Name)
 		}
 	}

@@ -21,8 +21,8 @@ const (
 	ReasonProbePending = "ProbePending"
 	// ReasonProbeUnschedulable: the probe pod cannot be scheduled.
 	ReasonProbeUnschedulable = "ProbeUnschedulable"
-	// ReasonProbeDistrusted: the probe and the server refuse each other's certificate.
-	ReasonProbeDistrusted = "ProbeDistrusted"
+	// ReasonProbeUntrusted: the probe and the server refuse each other's certificate.
+	ReasonProbeUntrusted = "ProbeUntrusted"
 	// ReasonProbeNodeLost: neither the probe nor its node responds.
 	ReasonProbeNodeLost = "ProbeNodeLost"
 	// ReasonNotConnected: the probe has lost its connection to the device and reports no cause.
@@ -35,8 +35,8 @@ const (
 	ReasonControllerNotReady = "ControllerNotReady"
 	// ReasonControllerAlive: the simulation Controller has a recent heartbeat. The IOModule is Online.
 	ReasonControllerAlive = "ControllerAlive"
-	// ReasonControllerSilent: the last heartbeat of the simulation Controller is too old.
-	ReasonControllerSilent = "ControllerSilent"
+	// ReasonControllerUnresponsive: the last heartbeat of the simulation Controller is too old.
+	ReasonControllerUnresponsive = "ControllerUnresponsive"
 	// ReasonNeverSeen: the simulation Controller has no heartbeat yet, or none since the server started.
 	ReasonNeverSeen = "NeverSeen"
 )
@@ -59,7 +59,7 @@ const (
 	ReasonNodeNotReady = "NodeNotReady"
 )
 
-// Reasons of ReferencesResolved and OutputTaken of a ControlModule.
+// Reasons of ReferencesResolved and OutputConflict of a ControlModule.
 const (
 	ReasonResolved          = "Resolved"
 	ReasonReferenceNotFound = "ReferenceNotFound"
@@ -74,7 +74,7 @@ const (
 	ReasonModuleUnknown      = "ModuleUnknown"
 	ReasonModuleOutOfService = "ModuleOutOfService"
 	ReasonDeviceUnreadable   = "DeviceUnreadable"
-	ReasonDeviceExchanged    = "DeviceExchanged"
+	ReasonDeviceReplaced     = "DeviceReplaced"
 	ReasonDeviceLost         = "DeviceLost"
 	ReasonDeviceHalted       = "DeviceHalted"
 	ReasonValuesTooOld       = "ValuesTooOld"
@@ -85,11 +85,11 @@ const (
 // Reasons of RuntimeDeployed of a Unit.
 const (
 	ReasonConfigTooLarge       = "ConfigTooLarge"
-	ReasonNameTaken            = "NameTaken"
+	ReasonNameConflict         = "NameConflict"
 	ReasonRuntimeReplaced      = "RuntimeReplaced"
 	ReasonRuntimeMoving        = "RuntimeMoving"
 	ReasonRuntimeUnschedulable = "RuntimeUnschedulable"
-	ReasonOutputsLeaving       = "OutputsLeaving"
+	ReasonOutputsRemoved       = "OutputsRemoved"
 	ReasonHoldPlanIncomplete   = "HoldPlanIncomplete"
 )
 
@@ -147,7 +147,7 @@ const (
 	ReasonStateChanged       = "StateChanged"
 	ReasonCommandRefused     = "CommandRefused"
 	ReasonCommandExpired     = "CommandExpired"
-	ReasonAlarmBegan         = "AlarmBegan"
+	ReasonAlarmRaised        = "AlarmRaised"
 	ReasonRestored           = "Restored"
 )
 

@@ -392,7 +392,7 @@ type TrippedInterlock struct {
 	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. Absent if the condition has tripped it.
 	// +optional
 	// +k8s:optional
-	BlindTag string `json:"blindTag,omitempty" protobuf:"bytes,4,opt,name=blindTag"`
+	BadQualityTag string `json:"badQualityTag,omitempty" protobuf:"bytes,4,opt,name=badQualityTag"`
 	// Evidence that the equipment ran although the Unit was Idle and this interlock was tripped, for example "dosing/flow was not below 1".
 	// It raises an alarm.
 	// +optional

@@ -409,20 +409,20 @@ type DeviceOutOfService struct {
 	// State of the pending stop that the device missed. Absent if it has missed none. The runtime then writes nothing to it.
 	// +optional
 	// +k8s:optional
-	OwedStop OwedStopState `json:"owedStop,omitempty" protobuf:"bytes,2,opt,name=owedStop,casttype=OwedStopState"`
+	PendingStop PendingStopState `json:"pendingStop,omitempty" protobuf:"bytes,2,opt,name=pendingStop,casttype=PendingStopState"`
 }
 
-// OwedStopState is the state of a pending stop. The Unit must still deliver it, because the device was taken out of service before it had
-// accepted the stop.
+// PendingStopState is the state of a pending stop. The Unit must still deliver it, because the device was taken out of service before it
+// had accepted the stop.
 // +enum
 // +k8s:enum
-type OwedStopState string
+type PendingStopState string
 
 const (
-	// OwedStopPending means that the runtime sends the stop when the device responds, in any state of the Unit.
-	OwedStopPending OwedStopState = "Pending"
-	// OwedStopOverdue means that the device responds, but has refused or contradicted the stop for safeWithin.
-	OwedStopOverdue OwedStopState = "Overdue"
+	// PendingStopPending means that the runtime sends the stop when the device responds, in any state of the Unit.
+	PendingStopPending PendingStopState = "Pending"
+	// PendingStopOverdue means that the device responds, but has refused or contradicted the stop for safeWithin.
+	PendingStopOverdue PendingStopState = "Overdue"
 )
 
 // StopState is the result of a stop.
@@ -476,7 +476,7 @@ type FailedStop struct {
 
 // UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
 type UnitBlocker struct {
-	// Machine-readable reason, for example ModuleFault, DeviceExchanged or InterlockTripped.
+	// Machine-readable reason, for example ModuleFault, DeviceReplaced or InterlockTripped.
 	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
@@ -585,7 +585,7 @@ type UnitHoldCause struct {
 	// the same interlock becomes true, the hold lists that as a separate cause.
 	// +optional
 	// +k8s:optional
-	BlindTag string `json:"blindTag,omitempty" protobuf:"bytes,7,opt,name=blindTag"`
+	BadQualityTag string `json:"badQualityTag,omitempty" protobuf:"bytes,7,opt,name=badQualityTag"`
 }
 
 // UnitCommandName is an ISA-88 command.

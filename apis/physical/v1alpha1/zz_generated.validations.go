@@ -3792,10 +3792,10 @@ func Validate_DeviceOutOfService(
 		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
 	}
 
-	{ // field DeviceOutOfService.OwedStop
+	{ // field DeviceOutOfService.PendingStop
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *OwedStopState,
+			obj, oldObj *PendingStopState,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -3812,14 +3812,14 @@ func Validate_DeviceOutOfService(
 				return // do not proceed
 			}
 			// call the type's validation function
-			errs = append(errs, Validate_OwedStopState(ctx, op, fldPath, obj, oldObj)...)
+			errs = append(errs, Validate_PendingStopState(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *DeviceOutOfService) *OwedStopState {
-				return &oldObj.OwedStop
+			func(oldObj *DeviceOutOfService) *PendingStopState {
+				return &oldObj.PendingStop
 			})
-		errs = append(errs, fn(fldPath.Child("owedStop"), &obj.OwedStop, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("pendingStop"), &obj.PendingStop, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -8763,21 +8763,6 @@ func Validate_OverrideType(
 	return errs
 }
 
-var symbolsForOwedStopState = sets.New(OwedStopOverdue, OwedStopPending)
-
-// Validate_OwedStopState validates an instance of OwedStopState according
-// to declarative validation rules in the API schema.
-func Validate_OwedStopState(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *OwedStopState) (errs field.ErrorList) {
-
-	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForOwedStopState, nil); len(e) != 0 {
-		errs = append(errs, e...)
-	}
-
-	return errs
-}
-
 // Validate_ParameterValue validates an instance of ParameterValue according
 // to declarative validation rules in the API schema.
 func Validate_ParameterValue(
@@ -8817,6 +8802,21 @@ func Validate_ParameterValue(
 	}
 
 	// field ParameterValue.Value has no validation
+	return errs
+}
+
+var symbolsForPendingStopState = sets.New(PendingStopOverdue, PendingStopPending)
+
+// Validate_PendingStopState validates an instance of PendingStopState according
+// to declarative validation rules in the API schema.
+func Validate_PendingStopState(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *PendingStopState) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForPendingStopState, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
 	return errs
 }
 
@@ -13129,7 +13129,7 @@ func Validate_TrippedInterlock(
 		errs = append(errs, fn(fldPath.Child("trippedAt"), obj.TrippedAt, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TrippedInterlock.BlindTag
+	{ // field TrippedInterlock.BadQualityTag
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -13152,9 +13152,9 @@ func Validate_TrippedInterlock(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *TrippedInterlock) *string {
-				return &oldObj.BlindTag
+				return &oldObj.BadQualityTag
 			})
-		errs = append(errs, fn(fldPath.Child("blindTag"), &obj.BlindTag, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("badQualityTag"), &obj.BadQualityTag, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TrippedInterlock.IdleActivity
@@ -14705,7 +14705,7 @@ func Validate_UnitHoldCause(
 		errs = append(errs, fn(fldPath.Child("simultaneous"), &obj.Simultaneous, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitHoldCause.BlindTag
+	{ // field UnitHoldCause.BadQualityTag
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -14728,9 +14728,9 @@ func Validate_UnitHoldCause(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitHoldCause) *string {
-				return &oldObj.BlindTag
+				return &oldObj.BadQualityTag
 			})
-		errs = append(errs, fn(fldPath.Child("blindTag"), &obj.BlindTag, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("badQualityTag"), &obj.BadQualityTag, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -58,8 +58,8 @@ const (
 	ConditionBundleNotForThisCluster = "BundleNotForThisCluster"
 )
 
-// CauseMachineSilent is in the details of a server error if the machine did not respond to the server.
-const CauseMachineSilent metav1.CauseType = "MachineSilent"
+// CauseMachineUnresponsive is in the details of a server error if the machine did not respond to the server.
+const CauseMachineUnresponsive metav1.CauseType = "MachineUnresponsive"
 
 // CauseClusterChanged is in the details of a conflict if the TalosCluster has changed, and not the machine.
 const CauseClusterChanged metav1.CauseType = "ClusterChanged"

@@ -80,7 +80,7 @@ const (
 	ReasonInstallDiskNotFound       = "InstallDiskNotFound"
 	ReasonInstallDiskChanged        = "InstallDiskChanged"
 	ReasonBootMediumChanged         = "BootMediumChanged"
-	ReasonNoFittingInstaller        = "NoFittingInstaller"
+	ReasonNoMatchingInstaller       = "NoMatchingInstaller"
 	ReasonSharedHardwareNotAccepted = "SharedHardwareNotAccepted"
 	ReasonDuplicateValue            = "DuplicateValue"
 	ReasonMachineBusy               = "MachineBusy"
@@ -98,7 +98,7 @@ const (
 	ReasonInstallationFailed = "InstallationFailed"
 	ReasonUntrusted          = "Untrusted"
 	ReasonWaitingForTime     = "WaitingForTime"
-	ReasonClockWrong         = "ClockWrong"
+	ReasonClockSkew          = "ClockSkew"
 )
 
 // Reasons of UpToDate of a TalosMachine. It also uses OperationFailed.

@@ -1,4 +1,4 @@
 apiVersion: v2
 name: stations
-description: Identical pumping stations from a list of addresses. An example to copy.
+description: Identical pump stations from a list of addresses. An example to copy.
 version: 0.1.0

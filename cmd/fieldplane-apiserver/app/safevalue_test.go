@@ -19,41 +19,18 @@ func ovenWith(fields string) []byte {
 "tags":[{"name":"heater","ioModuleRef":{"name":"io"},"address":"holding:0","dataType":"uint16","access":"ReadWrite",%s}]}}`, fields)
 }
 
-func TestFormerNameOfSafeValueIsRefused(t *testing.T) {
-	const (
-		collection = "/apis/physical.fieldplane.dev/v1alpha1/namespaces/default/controlmodules"
-		oven       = collection + "/oven"
-		strategic  = "application/strategic-merge-patch+json"
-		advice     = "rename it to safeValue"
-	)
+// Without strict field validation, the decoder drops a misspelled safeValue. The tag must not become an Output without one.
+// Req: S-16
+func TestOutputWithoutSafeValueIsRefused(t *testing.T) {
+	const collection = "/apis/physical.fieldplane.dev/v1alpha1/namespaces/default/controlmodules"
 	s := startServer(t)
+	for _, fields := range []string{`"role":"Output"`, `"role":"Output","saveValue":"0"`, `"saveValue":"0"`} {
+		code, response := s.send(t, http.MethodPost, collection+"?fieldValidation=Ignore", "application/json", ovenWith(fields))
+		assert.Equal(t, http.StatusUnprocessableEntity, code, fields)
+		assert.Contains(t, string(response), "safeValue", fields)
+		// The commands validate and plant simulate use this check.
+		assert.NotEmpty(t, manifest.Check(t.Context(), ovenWith(fields), &physical.ControlModule{}, "default"), fields)
+	}
 	code, response := s.send(t, http.MethodPost, collection, "application/json", ovenWith(`"safeValue":"0"`))
 	require.Equal(t, http.StatusCreated, code, "%s", response)
-
-	requests := []struct{ method, path, media string }{
-		{http.MethodPost, collection, "application/json"},
-		{http.MethodPut, oven, "application/yaml"},
-		{http.MethodPatch, oven, strategic},
-		{http.MethodPatch, oven, "application/merge-patch+json"},
-		{http.MethodPatch, oven, "application/apply-patch+yaml"},
-	}
-	for _, others := range []string{"", `,"role":"Output"`, `,"role":"Setpoint"`, `,"role":"Command","pulse":"1s"`, `,"safeValue":"0"`} {
-		old := ovenWith(`"holdValue":"1"` + others)
-		for _, request := range requests {
-			for _, validation := range []string{"Ignore", "Warn", "Strict"} {
-				code, response = s.send(t, request.method, request.path+"?fieldManager=a&fieldValidation="+validation, request.media, old)
-				assert.Equal(t, http.StatusBadRequest, code, "%v %s %s", request, validation, others)
-				assert.Contains(t, string(response), advice)
-			}
-		}
-		// The commands validate and plant simulate use this check.
-		errs := manifest.Check(t.Context(), old, &physical.ControlModule{}, "default")
-		require.Len(t, errs, 1, others)
-		assert.Contains(t, errs[0].Detail, advice)
-	}
-
-	// kubectl apply sends this patch after the user has renamed the field.
-	code, response = s.send(t, http.MethodPatch, oven+"?fieldValidation=Strict", strategic, ovenWith(`"holdValue":null,"safeValue":"2"`))
-	require.Equal(t, http.StatusOK, code, "%s", response)
-	assert.Contains(t, string(response), `"safeValue":"2"`)
 }

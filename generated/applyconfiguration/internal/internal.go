@@ -512,7 +512,7 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-    - name: owedStop
+    - name: pendingStop
       type:
         scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceProfile
@@ -1598,7 +1598,7 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TrippedInterlock
   map:
     fields:
-    - name: blindTag
+    - name: badQualityTag
       type:
         scalar: string
     - name: idleActivity
@@ -1750,7 +1750,7 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHoldCause
   map:
     fields:
-    - name: blindTag
+    - name: badQualityTag
       type:
         scalar: string
     - name: cause

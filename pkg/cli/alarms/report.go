@@ -132,7 +132,7 @@ func (c *reportCommand) readBeginnings(ctx context.Context, since time.Time) (ma
 			gaps++
 		case record.Action == v1alpha1.ActionSuppressed:
 			suppressed[record.CorrelationID] = true
-		case frontend.AlarmBegan(record):
+		case frontend.AlarmRaised(record):
 			beginnings = append(beginnings, *record)
 		}
 	})

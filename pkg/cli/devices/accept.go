@@ -92,7 +92,7 @@ func (c *acceptCommand) unitReportsReplacement(ctx context.Context) bool {
 	units, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).List(ctx, metav1.ListOptions{})
 	return err == nil && slices.ContainsFunc(units.Items, func(unit v1alpha1.Unit) bool {
 		health := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
-		return health != nil && health.Reason == v1alpha1.ReasonDeviceExchanged
+		return health != nil && health.Reason == v1alpha1.ReasonDeviceReplaced
 	})
 }
 
@@ -103,7 +103,7 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 		return err
 	}
 	if identity != shown {
-		return frontend.NewError("nothing was changed: now "+plantconfig.DescribeIdentity(identity)+" answers",
+		return frontend.NewError("nothing was changed: now "+plantconfig.DescribeIdentity(identity)+" responds",
 			"Check that only one device has this address, and run the command again.")
 	}
 	spec := map[string]any{"allowedIdentities": append(module.Spec.AllowedIdentities, identity)}

@@ -25,7 +25,7 @@ func replacedPLC(serial string) *v1alpha1.IOModule {
 	module.Status.State = v1alpha1.ModuleOnline
 	module.Status.Baseline = &v1alpha1.DeviceBaseline{Identity: &v1alpha1.DeviceIdentity{Vendor: "Acme", Serial: "1"}}
 	module.Status.Identity = &v1alpha1.DeviceIdentity{Vendor: "Acme", Serial: serial, Revision: "7"}
-	module.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDeviceExchanged, Status: metav1.ConditionTrue}}
+	module.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDeviceReplaced, Status: metav1.ConditionTrue}}
 	return module
 }
 
@@ -97,7 +97,7 @@ func TestAcceptAddsOnlyConfirmedIdentity(t *testing.T) {
 // Req: S-15
 func TestStatusAndDoctorShowReplacedDevice(t *testing.T) {
 	module := replacedPLC("3")
-	assert.Contains(t, ModuleRow(module, time.Now()).State, "Online DeviceExchanged")
+	assert.Contains(t, ModuleRow(module, time.Now()).State, "Online DeviceReplaced")
 	findings := diagnose(module, nil, nil)
 	failed := findings[slices.IndexFunc(findings, func(f checkResult) bool { return f.result == resultFailed })]
 	golden.Record(t, failed.detail+"\n"+failed.advice)

@@ -173,7 +173,7 @@ func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 
 // Severity returns how urgent a record is.
 func Severity(record *v1alpha1.JournalRecord) terminal.Severity {
-	alarmBegan := frontend.AlarmBegan(record)
+	alarmRaised := frontend.AlarmRaised(record)
 	// An outcome other than Done is a failure, except for runs and alarms. They use the field for other things, such as Suppressed.
 	canFail := record.Type != v1alpha1.RecordRun && record.Type != v1alpha1.RecordAlarm
 	notDone := record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
@@ -182,9 +182,9 @@ func Severity(record *v1alpha1.JournalRecord) terminal.Severity {
 	switch {
 	case record.Type == v1alpha1.RecordGap, record.Type == v1alpha1.RecordHold:
 		return terminal.Alarm
-	case alarmBegan && record.Priority == v1alpha1.AlarmHigh:
+	case alarmRaised && record.Priority == v1alpha1.AlarmHigh:
 		return terminal.Alarm
-	case alarmBegan || record.Action == v1alpha1.ActionTripped:
+	case alarmRaised || record.Action == v1alpha1.ActionTripped:
 		return terminal.Warning
 	case failed:
 		return terminal.Warning

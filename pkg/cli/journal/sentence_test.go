@@ -41,7 +41,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Run", Action: "Rules", Changes: changed("interlock overfill", "", "tank/level is above 90")},
 		{Type: "Run", Action: "Result", Outcome: "Complete", Message: "pump/dosed is above 40", Changes: changed("pump/dosed", "", "41 l")},
 		{Type: "Interlock", Action: "Tripped", Subject: "overfill", Message: "tank/level is 93, above 90"},
-		{Type: "Interlock", Action: "Tripped", Subject: "overfill", Outcome: "Blind", Count: 12, Until: until},
+		{Type: "Interlock", Action: "Tripped", Subject: "overfill", Outcome: "BadQuality", Count: 12, Until: until},
 		{Type: "Interlock", Action: "Cleared", Subject: "overfill"},
 		{Type: "Step", Action: "start", Outcome: "Done", Message: "write true to pump/on"},
 		{Type: "Step", Action: "stop", Outcome: "Failed", Message: "wait until pump/flow is 0", OccurredAt: ago(time.Minute), Until: until},

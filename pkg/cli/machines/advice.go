@@ -15,7 +15,7 @@ func approvalAdvice(machine *v1alpha1.TalosMachine) frontend.AdviceByCause {
 	return frontend.AdviceByCause{
 		"spec.install":                     chooseDisk,
 		v1alpha1.ReasonInstallDiskNotFound: chooseDisk,
-		v1alpha1.ReasonNoFittingInstaller:  "Then run the command again. After a reboot, wait until discovery has seen the machine.",
+		v1alpha1.ReasonNoMatchingInstaller: "Then run the command again. After a reboot, wait until discovery has seen the machine.",
 
 		"spec.trust": readFingerprint + " To go without it, add --accept-unverified-fingerprint. This is recorded.",
 		v1alpha1.ReasonFingerprintMismatch: "Another machine may respond at this address, or the fingerprint is out of date: " +

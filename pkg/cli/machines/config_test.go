@@ -16,7 +16,7 @@ import (
 // unresponsiveMachine returns the server's error if the machine does not respond.
 func unresponsiveMachine() error {
 	err := apierrors.NewServiceUnavailable("the machine did not send its configuration: nothing answers")
-	err.ErrStatus.Details = &metav1.StatusDetails{Causes: []metav1.StatusCause{{Type: v1alpha1.CauseMachineSilent}}}
+	err.ErrStatus.Details = &metav1.StatusDetails{Causes: []metav1.StatusCause{{Type: v1alpha1.CauseMachineUnresponsive}}}
 	return err
 }
 

@@ -28,13 +28,13 @@ func TestErrorsEndWithTheNextStep(t *testing.T) {
 
 func TestBadQualityInterlockIsNotCalledTripped(t *testing.T) {
 	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.Overfilled)
-	unit.Status.Interlocks[0].BlindTag = "tank/level"
+	unit.Status.Interlocks[0].BadQualityTag = "tank/level"
 	shown := fmt.Sprint(Row(unit, nil, plugintest.Now()), Details(unit, plugintest.Now()))
 	assert.Contains(t, shown, "tank/level has no value")
 	assert.NotContains(t, shown, "tripped")
 
 	plugintest.HeldByInterlock("overfill")(unit)
-	unit.Status.Hold.Causes[0].BlindTag = "tank/level"
+	unit.Status.Hold.Causes[0].BadQualityTag = "tank/level"
 	assert.NotContains(t, fmt.Sprint(Row(unit, nil, plugintest.Now())), "overfill")
 }
 

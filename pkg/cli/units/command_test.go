@@ -293,7 +293,7 @@ func TestWaitingSurvivesServerRestart(t *testing.T) {
 func TestOverrideShowsBlockersOfServer(t *testing.T) {
 	fault := v1alpha1.UnitBlocker{Reason: "ModuleFault", Object: "plc-1", Overridable: true, Message: "plc-1 is Fault\x1b"}
 	later := v1alpha1.UnitBlocker{Reason: "OfALaterVersion", Overridable: true, Message: "something else is wrong"}
-	replaced := v1alpha1.UnitBlocker{Reason: "DeviceExchanged", Object: "plc-2", Message: "plc-2: another device answers"}
+	replaced := v1alpha1.UnitBlocker{Reason: "DeviceReplaced", Object: "plc-2", Message: "plc-2: another device answers"}
 	unit := plugintest.Mixer(plugintest.HeldByFault("plc-1"), plugintest.Blocked(replaced, fault, later))
 	unit.Status.BlockerCount += 5
 	s := newSession(unit).HandleUnits(func(c *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {

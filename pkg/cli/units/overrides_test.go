@@ -32,7 +32,7 @@ func TestStartAsksIfBypassedInterlockIsTrue(t *testing.T) {
 	type edits = []func(*v1alpha1.Unit)
 	bypassed := plugintest.Bypassed(time.Hour)
 	forgotten := edits{plugintest.Overfilled, bypassed}
-	badQuality := func(u *v1alpha1.Unit) { u.Status.Interlocks[0].BlindTag = "tank/level" }
+	badQuality := func(u *v1alpha1.Unit) { u.Status.Interlocks[0].BadQualityTag = "tank/level" }
 	reminded := func(u *v1alpha1.Unit) {
 		u.Status.Advice = &v1alpha1.UnitAdvice{Steps: []v1alpha1.AdviceStep{{Action: v1alpha1.AdviceCheck, Object: "overfill"}}}
 	}

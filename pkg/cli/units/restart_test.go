@@ -94,9 +94,10 @@ func (o *outage) expect(args string, code int, restarted ...string) {
 	assert.Equal(o.t, restarted, o.restarted, args)
 }
 
-func alsoHeldBy(cause v1alpha1.HoldCause, object, blindTag string) func(*v1alpha1.Unit) {
+func alsoHeldBy(cause v1alpha1.HoldCause, object, badQualityTag string) func(*v1alpha1.Unit) {
 	return func(u *v1alpha1.Unit) {
-		u.Status.Hold.Causes = append(u.Status.Hold.Causes, v1alpha1.UnitHoldCause{Cause: cause, Object: object, BlindTag: blindTag})
+		added := v1alpha1.UnitHoldCause{Cause: cause, Object: object, BadQualityTag: badQualityTag}
+		u.Status.Hold.Causes = append(u.Status.Hold.Causes, added)
 	}
 }
 

@@ -110,7 +110,7 @@ func TestRefusalAfterLostResponseIsUnknown(t *testing.T) {
 	assert.Equal(t, terminal.ExitUnfinished, s.Run(t, "hold", "a").Code)
 }
 
-// The server responds no HOLD before it has all of them, and allows no other request.
+// The server answers no HOLD before it has all of them, and allows no other request.
 // Req: P-16
 func TestNoHoldWaitsForAnother(t *testing.T) {
 	const count = 200

@@ -80,7 +80,7 @@ func protectionNotes(unit *v1alpha1.Unit, now time.Time) (notes []string, urgent
 			notes = append(notes, interlock.Name+" tolerated")
 		case interlock.State == frontend.InterlockBadQuality:
 			// Several interlocks can lack the same value.
-			if note := interlock.Trip.BlindTag + " has no value"; !slices.Contains(notes, note) {
+			if note := interlock.Trip.BadQualityTag + " has no value"; !slices.Contains(notes, note) {
 				notes = append(notes, note)
 			}
 		case interlock.Trip != nil:
@@ -94,7 +94,7 @@ func protectionNotes(unit *v1alpha1.Unit, now time.Time) (notes []string, urgent
 		notes = append(notes, tag+" bypassed")
 		urgent = true
 	}
-	for _, device := range unit.Status.OwedStops() {
+	for _, device := range unit.Status.PendingStops() {
 		notes = append(notes, "stop pending for "+device)
 		urgent = true
 	}

@@ -40,7 +40,7 @@ func TestAlarmOfTagHasItsTexts(t *testing.T) {
 		}, alarm.Status)
 		assert.EqualValues(t, 1, p.unit().Status.AlarmCount)
 		require.Len(t, p.events.Events, 1)
-		assert.Equal(t, "Warning AlarmBegan Pressure is above 80 bar (mixing/t0)", <-p.events.Events)
+		assert.Equal(t, "Warning AlarmRaised Pressure is above 80 bar (mixing/t0)", <-p.events.Events)
 	})
 }
 

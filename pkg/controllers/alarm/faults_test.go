@@ -87,8 +87,8 @@ func (d *drill) runtimesLose(connection runtimeapi.ModuleConnection) {
 		}
 		d.symptom(12, 8, func() { d.reportOn(site, unit, bad...) }, func() { d.reportOn(site, unit) })
 		badQuality := func(s *v1alpha1.UnitStatus) {
-			s.Interlocks = []v1alpha1.TrippedInterlock{{Name: "a", BlindTag: "t/a"}, {Name: "b", BlindTag: "t/b"}}
-			s.Hold.Causes[0].BlindTag = d.devices[len(d.devices)-1] + "/a"
+			s.Interlocks = []v1alpha1.TrippedInterlock{{Name: "a", BadQualityTag: "t/a"}, {Name: "b", BadQualityTag: "t/b"}}
+			s.Hold.Causes[0].BadQualityTag = d.devices[len(d.devices)-1] + "/a"
 			s.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceFailed}
 		}
 		d.symptom(8, 8, d.status(unit, heldBy(v1alpha1.HoldCauseInterlock, "a"), badQuality),

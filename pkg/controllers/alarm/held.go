@@ -95,7 +95,7 @@ func (e *evaluation) causesOfHeld(unit *v1alpha1.Unit) []v1alpha1.AlarmSpec {
 // holdingDevices returns the devices that have caused a hold, by failing or by leaving a tag without a value, oldest first. It returns nil
 // if the devices do not explain the whole hold, for example because a measured value has tripped an interlock too.
 func (e *evaluation) holdingDevices(unit *v1alpha1.Unit) []string {
-	byMeasuredValue := func(trip v1alpha1.TrippedInterlock) bool { return trip.BlindTag == "" }
+	byMeasuredValue := func(trip v1alpha1.TrippedInterlock) bool { return trip.BadQualityTag == "" }
 	if unit.Status.Hold == nil || slices.ContainsFunc(e.alarmingTrips(unit), byMeasuredValue) {
 		return nil
 	}
@@ -104,8 +104,8 @@ func (e *evaluation) holdingDevices(unit *v1alpha1.Unit) []string {
 		switch {
 		case cause.Cause == v1alpha1.HoldCauseDevice:
 			devices = append(devices, cause.Object)
-		case cause.BlindTag != "":
-			devices = append(devices, e.Index.ModuleOfTag(work.Key(unit), cause.BlindTag))
+		case cause.BadQualityTag != "":
+			devices = append(devices, e.Index.ModuleOfTag(work.Key(unit), cause.BadQualityTag))
 		case cause.Cause != v1alpha1.HoldCauseOperator:
 			// This fault has nothing to do with a device. An operator's HOLD is skipped, because it is no fault.
 			return nil
@@ -144,7 +144,7 @@ func (e *evaluation) tripNeedsAlarm(unit *v1alpha1.Unit, trip v1alpha1.TrippedIn
 	switch {
 	case !declared || unit.BypassAt(trip.Name, e.now) != nil:
 		return false
-	case inUse(unit) && trip.BlindTag == "":
+	case inUse(unit) && trip.BadQualityTag == "":
 		return true // A measured value has tripped the interlock while the Unit is in use.
 	case trip.IdleActivity != "":
 		return true // The equipment runs although the Unit is Idle.
@@ -192,7 +192,7 @@ func newestSeparateTrip(hold *v1alpha1.UnitHold, trips []v1alpha1.TrippedInterlo
 	after := timeOf(hold.StartedAt).Add(sameHoldWindow)
 	for _, trip := range trips {
 		// A Simultaneous trip was detected together with the first one, so it belongs to the same incident.
-		separate := trip.BlindTag == "" && !trip.Simultaneous
+		separate := trip.BadQualityTag == "" && !trip.Simultaneous
 		if at := timeOf(trip.TrippedAt); separate && at.After(after) {
 			newest = trip
 			after = at

@@ -19,7 +19,7 @@ const heldAlarm = "mixing.held"
 func heldByBadQuality(tag string) func(*v1alpha1.UnitStatus) {
 	return func(s *v1alpha1.UnitStatus) {
 		heldBy(v1alpha1.HoldCauseInterlock, "overfill")(s)
-		s.Hold.Causes[0].BlindTag = tag
+		s.Hold.Causes[0].BadQualityTag = tag
 	}
 }
 
@@ -57,8 +57,8 @@ func TestHeldUnitAlwaysHasOneAlarm(t *testing.T) {
 		connection runtimeapi.ModuleConnection
 		hold       func(*v1alpha1.UnitStatus)
 	}{
-		"lost":                    {runtimeapi.ModuleConnection{}, heldBy(v1alpha1.HoldCauseDevice, "plc")},
-		"blind before it is lost": {runtimeapi.ModuleConnection{Connected: true}, heldByBadQuality("plc/level")},
+		"lost":                          {runtimeapi.ModuleConnection{}, heldBy(v1alpha1.HoldCauseDevice, "plc")},
+		"bad quality before it is lost": {runtimeapi.ModuleConnection{Connected: true}, heldByBadQuality("plc/level")},
 		"without values": {
 			runtimeapi.ModuleConnection{Connected: true, Responds: true, Problem: runtimeapi.DeviceWithoutValues},
 			heldByBadQuality("plc/level"),
@@ -164,7 +164,7 @@ func TestLostProbeHidesNoHoldOfWorkingDevice(t *testing.T) {
 // Req: R-07
 func TestHeldNamesMissingValueInsteadOfInterlock(t *testing.T) {
 	trip := func(name, badQualityTag string) v1alpha1.UnitHoldCause {
-		return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, BlindTag: badQualityTag, Simultaneous: true}
+		return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, BadQualityTag: badQualityTag, Simultaneous: true}
 	}
 	badQuality := trip("full", "tank/level")
 	plc := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseDevice, Object: "plc"}

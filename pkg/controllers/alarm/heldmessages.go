@@ -39,8 +39,8 @@ func summarizeTrip(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) string {
 	switch {
 	case trip.IdleActivity != "":
 		return summarize(title(unit), "NAME ran in Idle: "+trip.Name+" has tripped", "NAME ran in Idle")
-	case trip.BlindTag != "":
-		return summarize(title(unit), "NAME has no value for "+trip.BlindTag, "An interlock of NAME has no value")
+	case trip.BadQualityTag != "":
+		return summarize(title(unit), "NAME has no value for "+trip.BadQualityTag, "An interlock of NAME has no value")
 	default:
 		return summarize(title(unit), "The interlock "+trip.Name+" of NAME has tripped", "An interlock of NAME has tripped")
 	}
@@ -52,7 +52,7 @@ func summarizeHold(unit *v1alpha1.Unit, later string) string {
 	first := unit.Status.Hold.Causes[0]
 	others := ""
 	for _, other := range unit.Status.Hold.Causes[1:] {
-		byValue := other.Cause == v1alpha1.HoldCauseInterlock && other.BlindTag == "" && other.Object != v1alpha1.ObjectCompleteWhen
+		byValue := other.Cause == v1alpha1.HoldCauseInterlock && other.BadQualityTag == "" && other.Object != v1alpha1.ObjectCompleteWhen
 		switch {
 		case !byValue:
 		case first.ByDevice():
@@ -67,8 +67,8 @@ func summarizeHold(unit *v1alpha1.Unit, later string) string {
 	switch {
 	case later != "" && later != why:
 		return summarize(title(unit), held+": "+why+", then "+later, held+": also "+later, held)
-	case first.BlindTag != "":
-		tagName := runtimeapi.ParseTagKey(first.BlindTag).Name
+	case first.BadQualityTag != "":
+		tagName := runtimeapi.ParseTagKey(first.BadQualityTag).Name
 		return summarize(title(unit), held+": "+why, held+": "+tagName+" had no value", held+": a tag had no value")
 	default:
 		return summarize(title(unit), held+": "+why, held)
@@ -78,8 +78,8 @@ func summarizeHold(unit *v1alpha1.Unit, later string) string {
 // summarizeCause returns the cause of a hold in a few words, which stay true after a repair.
 func summarizeCause(cause v1alpha1.UnitHoldCause) string {
 	switch {
-	case cause.BlindTag != "":
-		return cause.BlindTag + " had no value"
+	case cause.BadQualityTag != "":
+		return cause.BadQualityTag + " had no value"
 	case cause.Cause == v1alpha1.HoldCauseManual:
 		return "its manual run has ended"
 	case cause.Cause == v1alpha1.HoldCauseDevice:

@@ -251,7 +251,7 @@ func (c *Controller) announce(n *namespace, changes []change) {
 	}
 	for name, messages := range began {
 		if unit := c.Units.Get(n.name, name); unit != nil {
-			c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), isa18.KindUnit, unit), v1alpha1.ReasonAlarmBegan,
+			c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), isa18.KindUnit, unit), v1alpha1.ReasonAlarmRaised,
 				notice.Bounded(shortlist.JoinWith(messages, maxJoinedMessages, "; ")))
 		}
 	}

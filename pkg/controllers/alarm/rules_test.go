@@ -109,9 +109,9 @@ func unitCases() []ruleCase {
 		u.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "m/flow"}}
 		u.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: "m/flow", Until: *ago(-time.Hour)}}
 	}
-	withPendingStop := func(stop v1alpha1.OwedStopState) change {
+	withPendingStop := func(stop v1alpha1.PendingStopState) change {
 		return func(u *v1alpha1.Unit) {
-			u.Status.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "plc", OwedStop: stop}}
+			u.Status.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "plc", PendingStop: stop}}
 		}
 	}
 	failed := func(name v1alpha1.SequenceName) change {
@@ -121,7 +121,7 @@ func unitCases() []ruleCase {
 	}
 	undecided := []runtimelink.Contact{{InContact: true, Reported: runtimeapi.ReportedState{UndecidedInterlocks: []string{"full"}}}}
 	badQuality := func(u *v1alpha1.Unit) {
-		u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "full", BlindTag: "tank/level"}}
+		u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "full", BadQualityTag: "tank/level"}}
 	}
 	monitoring := func(u *v1alpha1.Unit) { u.Status = v1alpha1.UnitStatus{State: v1alpha1.UnitIdle, MonitorOnly: true} }
 	urgent := func(u *v1alpha1.Unit) { u.Spec.HoldPriority = v1alpha1.AlarmHigh }
@@ -133,7 +133,7 @@ func unitCases() []ruleCase {
 		{"held by a device with a long name", unit(held("Device", strings.Repeat("d", 253))),
 			"x.held Medium <" + isa18.Name(deviceSource(strings.Repeat("d", 253)))},
 		{"held by an interlock", unit(held("Interlock", "full"), tripped), "x.held Medium"},
-		{"held by a blind interlock", unit(held("Interlock", "full"), badQuality), "x.held Medium"},
+		{"held by bad quality", unit(held("Interlock", "full"), badQuality), "x.held Medium"},
 		{"spoiling hold", unit(held("Sequence", "start"), urgent), "x.held High"},
 		{"held without a runtime", unit(held("System", "runtime")), "x.held Medium"},
 		{"stopped after a hold", unit(held("Device", "plc"), in("Stopped")), ""},
@@ -141,7 +141,7 @@ func unitCases() []ruleCase {
 		{"tolerated in a manual run", unit(tolerated, tripped), "x.held Medium"},
 		{"still tripped after a manual run", unit(tolerated, tripped, in("Aborted")), "x.held Medium"},
 		{"tripped after another hold", unit(held("Interlock", "door"), tripped, in("Stopped")), ""},
-		{"blind while stopping", unit(badQuality, in("Stopping")), ""},
+		{"bad quality while stopping", unit(badQuality, in("Stopping")), ""},
 		{"held by an output", unit(held("Output", "valve/open")), "x.held Medium"},
 		{"end of a manual run", unit(held("Manual", "until"), urgent), "x.held Low"},
 		{"failed stop", unit(held("Operator", "alice"), with("SafeState", "False", "StopFailed", 0)), "x.not-safe High"},
@@ -151,8 +151,8 @@ func unitCases() []ruleCase {
 		{"bypassed", unit(tripped, bypassed), "x.full.interlock-bypassed Medium"},
 		{"bypassed at rest", unit(bypassed, in("")), "x.full.interlock-bypassed Low"},
 		{"sensor bypassed", unit(sensorBypassed, with("SafeState", "Unknown", "Bypassed", time.Hour)), "x.safe-when-bypassed Medium"},
-		{"stop owed", unit(in("Idle"), withPendingStop(v1alpha1.OwedStopPending)), ""},
-		{"owed stop ignored", unit(in("Idle"), withPendingStop(v1alpha1.OwedStopOverdue)), "x.not-safe High"},
+		{"pending stop", unit(in("Idle"), withPendingStop(v1alpha1.PendingStopPending)), ""},
+		{"overdue stop", unit(in("Idle"), withPendingStop(v1alpha1.PendingStopOverdue)), "x.not-safe High"},
 		{"not safe at rest", unit(in("Stopped"), with("SafeState", "False", "NotReached", 0)), "x.not-safe High"},
 		{"safe values unreachable", unit(with("SafeState", "False", "SafeValuesUnreachable", 0)), "x.not-safe High"},
 		{"plan is loading", unit(with("SafeState", "False", "HoldPlanOutdated", 0)), "x.not-safe High†"},
@@ -221,7 +221,7 @@ func infrastructureCases() []ruleCase {
 		{"reason with a long text", module("Fault", "CredentialsNotBound"), "x.not-online Low"},
 		{"unknown reason", module("Fault", "Invented"), "x.not-online Low"},
 		{"wrong settings", module("Unknown", "ConfigurationError"), "x.not-online Low†"},
-		{"silent simulation", module("Offline", "ControllerSilent", onRack),
+		{"stopped simulation", module("Offline", "ControllerUnresponsive", onRack),
 			"rack.not-measured Low <rack.node-not-ready, x.not-online Low <rack.not-measured"},
 		{"device out of service", module("Fault", "Timeout", outOfService), ""},
 		{"probe starts", module("Unknown", "ProbePending"), "site.probe-lost?, x.not-online?"},
@@ -297,7 +297,7 @@ func TestSummaryNamesTheKindOfTrip(t *testing.T) {
 	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixing"}}
 	for want, trip := range map[string]v1alpha1.TrippedInterlock{
 		"The interlock full of Mixing has tripped": {Name: "full"},
-		"Mixing has no value for tank/level":       {Name: "full", BlindTag: "tank/level"},
+		"Mixing has no value for tank/level":       {Name: "full", BadQualityTag: "tank/level"},
 		"Mixing ran in Idle: full has tripped":     {Name: "full", IdleActivity: "tank/flow is not below 1"},
 	} {
 		assert.Equal(t, want, summarizeTrip(unit, trip))

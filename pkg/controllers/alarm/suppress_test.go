@@ -172,7 +172,7 @@ func TestHeldRecursOnlyForRealTrips(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		trip := func(name, badQualityTag string) {
 			p.changeUnit(func(s *v1alpha1.UnitStatus) {
-				s.Interlocks = []v1alpha1.TrippedInterlock{{Name: name, BlindTag: badQualityTag, TrippedAt: new(metav1.Now())}}
+				s.Interlocks = []v1alpha1.TrippedInterlock{{Name: name, BadQualityTag: badQualityTag, TrippedAt: new(metav1.Now())}}
 				cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, DetectedAt: new(metav1.Now())}
 				s.Hold.Causes = append(s.Hold.Causes, cause)
 			})

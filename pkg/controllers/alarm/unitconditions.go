@@ -174,7 +174,7 @@ func instructionFor(reason string) string {
 		return "Correct the Unit or its ControlModule."
 	case v1alpha1.ReasonConfigTooLarge:
 		return "Spread the tags over several Units."
-	case v1alpha1.ReasonNameTaken:
+	case v1alpha1.ReasonNameConflict:
 		return "Rename or remove the other object."
 	case v1alpha1.ReasonValuesTooOld:
 		return "Raise the period of tags that no condition or step reads, and spec.probe.period of each IOModule on the line."

@@ -124,7 +124,7 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 // does not accept that stop.
 func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
 	for _, device := range unit.Status.OutOfService {
-		if device.OwedStop == v1alpha1.OwedStopOverdue {
+		if device.PendingStop == v1alpha1.PendingStopOverdue {
 			e.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
 				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
 				details:     "The device " + device.Name + " responds, but does not accept the stop that it has missed.",

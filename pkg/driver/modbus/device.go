@@ -30,7 +30,7 @@ type device struct {
 	limits         readLimits
 	// evidence collects the deviations from the protocol that "device doctor" reports.
 	evidence evidence
-	// identifies is true for each category of FC 43/14 that the device has responded last time.
+	// identifies is true for each category of FC 43/14 that the device has answered last time.
 	identifies [identifyRegular + 1]atomic.Bool
 	// otherFraming reports whether older IOModules use another framing at the same address.
 	otherFraming func() bool

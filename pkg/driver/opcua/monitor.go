@@ -48,7 +48,7 @@ const (
 
 // monitor keeps a monitored item for each value that the devices of a connection read.
 //
-// A read passes the monitor twice. First, serve responds as many channels as possible from notifications. The device sends a Read request
+// A read passes the monitor twice. First, serve answers as many channels as possible from notifications. The device sends a Read request
 // for the other channels. Then admit adds items for these channels, and withholds the results that may be frozen. Meanwhile a worker
 // (subscription.go) creates the items in the server, and passes their notifications to notify.
 type monitor struct {

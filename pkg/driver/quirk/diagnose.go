@@ -40,7 +40,7 @@ type Diagnoser struct {
 type diagnosis struct {
 	Diagnoser
 	groups []locatedGroup
-	// control is a call that the device responds. It distinguishes a faulty request from a dead device.
+	// control is a call that the device answers. It distinguishes a faulty request from a dead device.
 	control func(context.Context) error
 	// faulty are the channels without a usable response, and durations are those of the reads with a response.
 	faulty    map[driver.Channel]bool

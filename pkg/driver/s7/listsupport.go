@@ -16,7 +16,7 @@ const (
 // closes the connection when it is asked. The IOModule's settings cannot decide this: the same ones can reach an S7-1500, which must be
 // asked so that its STOP mode is noticed.
 //
-// A list that the CPU has responded once is always requested. For all other lists, the number of failures decides:
+// A list that the CPU has answered once is always requested. For all other lists, the number of failures decides:
 //
 //	0          the list is requested as usual
 //	1 to 3     uncertain: it is requested, but a failure does not count for other IOModules

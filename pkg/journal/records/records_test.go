@@ -157,7 +157,7 @@ func TestRecordsOfARun(t *testing.T) {
 		u.Status.Hold = &physical.UnitHold{StartedAt: after(0), Episode: "e1", Causes: []physical.UnitHoldCause{
 			{Cause: physical.HoldCauseInterlock, Object: "door", Message: "open", DetectedAt: after(-time.Hour)},
 			{Cause: physical.HoldCauseDevice, Object: "pump", DetectedAt: after(0)},
-			{Cause: physical.HoldCauseInterlock, Object: "full", BlindTag: "tank/level", DetectedAt: after(0)},
+			{Cause: physical.HoldCauseInterlock, Object: "full", BadQualityTag: "tank/level", DetectedAt: after(0)},
 		}}
 	},
 		"Hold Began Interlock(door) run=B7 id=e1 msg=open; since 2026-03-01T11:00:00Z",

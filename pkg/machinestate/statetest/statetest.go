@@ -148,7 +148,7 @@ func runningCases() []Case {
 		running("Unreachable", "power", "Unreachable", notReady("Unreachable")),
 		running("Untrusted", "secrets bundle", "Unreachable", notReady("Untrusted")),
 		running("IdentityMismatch", "Set spec.endpoint", "Unreachable", notReady("IdentityMismatch")),
-		running("ClockWrong", "time servers", "Unreachable", notReady("ClockWrong")),
+		running("ClockSkew", "time servers", "Unreachable", notReady("ClockSkew")),
 		running("NotReady", "logs", "", notReady("NotReady")),
 		running("RebootRequired", detail, "", condition("RebootRequired", "True", "RebootRequired", detail)),
 		running("DriftNotAccepted", detail, "", condition("UpToDate", "False", "DriftNotAccepted", detail)),

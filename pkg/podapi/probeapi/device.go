@@ -68,7 +68,7 @@ type Channel struct {
 type DeviceError struct {
 	Reason driver.Reason `json:"reason"`
 	// Responded is true if the device itself returned the error. It then concerns the request and not the link.
-	Responded bool   `json:"answered,omitempty"`
+	Responded bool   `json:"responded,omitempty"`
 	Message   string `json:"message,omitempty"`
 }
 

@@ -130,7 +130,7 @@ const AlarmNormal v1alpha1.AlarmState = "Normal"
 // StoredAlarm is an Alarm object. Its tag is empty unless the source is a tag, and it has no cause.
 type StoredAlarm struct {
 	Alarm
-	// Name is that of the object. TagKey has the name of the tag.
-	Name  string              `json:"alarm"`
-	State v1alpha1.AlarmState `json:"state"`
+	// AlarmName is the name of the object. TagKey has the name of the tag.
+	AlarmName string              `json:"alarmName"`
+	State     v1alpha1.AlarmState `json:"state"`
 }

@@ -75,7 +75,7 @@ type DesiredState struct {
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 	// AcknowledgedDecision is the ID of the runtime's LocalDecision that the server has stored as a hold. The runtime then releases the
 	// decision when the state allows it to.
-	AcknowledgedDecision string `json:"latchAcknowledged,omitempty"`
+	AcknowledgedDecision string `json:"acknowledgedDecision,omitempty"`
 
 	// ActiveRuntime is the UID of the pod whose runtime operates the Unit. Other runtimes that get this desired state write only safe
 	// values, and a previous active runtime steps down.
@@ -85,7 +85,7 @@ type DesiredState struct {
 	// LeaseStart is the RuntimeInfo.Uptime in the last reported state that the server received. The lease counts from that uptime, so a
 	// delay in the network cannot extend it. With LeaseStart at 100 s, the lease ends at an uptime of 103 s, whenever the message arrives.
 	// With 0, the desired state grants no lease.
-	LeaseStart time.Duration `json:"heard,omitempty"`
+	LeaseStart time.Duration `json:"leaseStart,omitempty"`
 	// Previous is the progress that the last active runtime has reported, or nil. A new active runtime continues it.
 	Previous *PreviousProgress `json:"previous,omitempty"`
 	// Probes has the host:port of the probes through which the runtime uses devices, by the name of the IOModule. The config file has

@@ -12,7 +12,7 @@ type ModuleConnection struct {
 	Known     bool `json:"known"`
 	Connected bool `json:"connected"`
 	// Responds is true if the last exchange succeeded. A lost device is Connected again after some seconds without a failure.
-	Responds bool   `json:"answers,omitempty"`
+	Responds bool   `json:"responds,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 	Message  string `json:"message,omitempty"`
 	// Via is "probe" if the runtime uses the device through its probe, because the device accepts fewer connections than it has clients.
@@ -38,7 +38,7 @@ const (
 	// DeviceUnreadable means that all reads have failed for the fault time of the IOModule.
 	DeviceUnreadable DeviceProblem = "Unreadable"
 	// DeviceReplaced means that the device reports an identity that its IOModule does not allow.
-	DeviceReplaced DeviceProblem = "Exchanged"
+	DeviceReplaced DeviceProblem = "Replaced"
 	// DeviceHalted means that the device reports a failure or a stopped program, or that its heartbeat value no longer changes. The
 	// problem ends 5 s after its cause.
 	DeviceHalted DeviceProblem = "Halted"

@@ -13,6 +13,8 @@ import (
 // While the Unit holds (isa88.Holds), the runtime writes the safe value of each output, sends the stop commands, and checks that
 // spec.safeWhen becomes true within spec.safeWithin.
 type ReportedState struct {
+	// Format is the runtime's value of the constant Format.
+	Format  int         `json:"format,omitempty"`
 	Runtime RuntimeInfo `json:"runtime"`
 	// Desired is the current desired state, or nil.
 	Desired *DesiredState `json:"desired,omitempty"`
@@ -66,7 +68,7 @@ type ReportedState struct {
 	// HoldPlan is a digest of the settings that decide what a hold does. It is empty if the Unit has no safe values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
 	// BeforeSafeValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
-	BeforeSafeValues bool `json:"beforeHoldValues,omitempty"`
+	BeforeSafeValues bool `json:"beforeSafeValues,omitempty"`
 	// Confirmed is the number of outputs that show their safe value now.
 	Confirmed int `json:"confirmed,omitempty"`
 	// Sent are the outputs that cannot be read, and whose devices have accepted their safe value.
@@ -78,7 +80,7 @@ type ReportedState struct {
 	// OutOfRange are the safe values and the values of steps outside the range that their device reports. START is then refused.
 	OutOfRange []HoldWrite `json:"outOfRange,omitempty"`
 	// LocalDecision is a hold or completion that the runtime has begun without the server, or nil. It survives a process restart.
-	LocalDecision *LocalDecision `json:"latch,omitempty"`
+	LocalDecision *LocalDecision `json:"localDecision,omitempty"`
 
 	// Devices, alarms and the runtime itself.
 
@@ -111,7 +113,7 @@ type MissingValues struct {
 // Outlook is what the last readings show about the next command, without delays and bypasses. The server bases its advice on it.
 type Outlook struct {
 	// BadQualityTags are the tags of conditions and steps that have no good value.
-	BadQualityTags []string `json:"blindTags,omitempty"`
+	BadQualityTags []string `json:"badQualityTags,omitempty"`
 	// UnsafeTags are the tags whose good value contradicts safeWhen.
 	UnsafeTags []string `json:"unsafeTags,omitempty"`
 	// TrueInterlocks are those whose condition is true, armed or not. UnreadInterlocks wait for their first reading in this state.
@@ -303,8 +305,8 @@ type HoldCause struct {
 	Message string             `json:"message"`
 	// Simultaneous is true if this cause may have come before the first one.
 	Simultaneous bool `json:"simultaneous,omitempty"`
-	// BlindTag is the tag whose missing value has tripped an interlock.
-	BlindTag string `json:"blindTag,omitempty"`
+	// BadQualityTag is the tag whose missing value has tripped an interlock.
+	BadQualityTag string `json:"badQualityTag,omitempty"`
 }
 
 // CauseOfTrip returns the cause of a hold by an interlock, or by a completeWhen that cannot be decided.
@@ -314,11 +316,12 @@ func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
 		condition = "interlock " + trip.Name
 	}
 	message := condition + ": " + trip.Message
-	if trip.BlindTag != "" {
+	if trip.BadQualityTag != "" {
 		// The missing value comes first, because a name such as "overfill" reads like a fact about the plant.
 		message = trip.Message + ", and " + condition + " needs it"
 	}
 	return HoldCause{
-		Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous, BlindTag: trip.BlindTag,
+		Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous,
+		BadQualityTag: trip.BadQualityTag,
 	}
 }

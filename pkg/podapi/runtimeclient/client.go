@@ -102,6 +102,9 @@ func (c *Client) WriteTags(ctx context.Context, writes runtimeapi.WriteRequest) 
 // WatchReportedState calls handle with the current reported state and every later one. It ends like wire.Watch.
 func (c *Client) WatchReportedState(ctx context.Context, handle func(runtimeapi.ReportedState)) error {
 	return wire.Watch(ctx, c.requests, runtimeapi.UnitPath, maxReportedState, func(reported runtimeapi.ReportedState) error {
+		if reported.Format != runtimeapi.Format {
+			reported.AssumeWorst()
+		}
 		handle(reported)
 		return nil
 	})

@@ -6,9 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/skewtest"
 )
@@ -36,6 +39,30 @@ func TestUnknownFieldsInResponsesAreIgnored(t *testing.T) {
 	})
 }
 
+// Req: S-16
+func TestReportOfOtherFormatIsReadSafely(t *testing.T) {
+	watch := func(report string) (last runtimeapi.ReportedState) {
+		c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { send(t, w, json.RawMessage(report)) })
+		// A watch always ends with an error.
+		_ = c.WatchReportedState(t.Context(), func(r runtimeapi.ReportedState) { last = r })
+		require.NotNil(t, last.Desired, report)
+		return last
+	}
+	running := watch(`{"desired":{"state":"Running"},"isActiveRuntime":true,"latch":{"id":"l"}}`)
+	assert.True(t, running.LocalDecision.Holds())
+
+	holding := watch(`{"desired":{"state":"Holding"},"isActiveRuntime":true,"beforeHoldValues":true}`)
+	assert.Equal(t, metav1.ConditionUnknown, holding.SafeState())
+
+	held := watch(`{"desired":{"state":"Held"},"isActiveRuntime":true,"applied":true,"outOfService":[{"name":"io","owedStop":"Pending"}]}`)
+	assert.Equal(t, metav1.ConditionTrue, held.SafeState())
+	assert.Equal(t, []v1alpha1.DeviceOutOfService{{Name: "io", PendingStop: v1alpha1.PendingStopPending}}, held.OutOfService)
+	assert.Nil(t, held.LocalDecision, "a decision would prevent the switchover to a new pod")
+
+	replaced := watch(`{"desired":{"state":"Running"}}`)
+	assert.Nil(t, replaced.LocalDecision, "a replaced runtime must not hold the next run")
+}
+
 func checkVariants[T any](t *testing.T, call func(*Client) (*T, error)) {
 	var message T
 	skewtest.Fill(&message)
@@ -43,6 +70,7 @@ func checkVariants[T any](t *testing.T, call func(*Client) (*T, error)) {
 		event.Type = runtimeapi.TagSnapshot
 	}
 	if reported, ok := any(&message).(*runtimeapi.ReportedState); ok {
+		reported.Format = runtimeapi.Format
 		// The keys of a map are no fields.
 		reported.Desired.Bypasses = nil
 		reported.Desired.Probes = nil

@@ -42,13 +42,13 @@ func newControlModuleTable(clock clock.PassiveClock) controlModuleTable {
 }
 
 // referencesCell returns the condition ReferencesResolved, or an empty one before it is known. If the references are resolved, a condition
-// OutputTaken replaces it.
+// OutputConflict replaces it.
 func referencesCell(m *physical.ControlModule) metav1.Condition {
 	resolved := meta.FindStatusCondition(m.Status.Conditions, physical.ConditionReferencesResolved)
 	if resolved == nil {
 		return metav1.Condition{}
 	}
-	outputConflict := meta.FindStatusCondition(m.Status.Conditions, physical.ConditionOutputTaken)
+	outputConflict := meta.FindStatusCondition(m.Status.Conditions, physical.ConditionOutputConflict)
 	if outputConflict != nil && resolved.Status == metav1.ConditionTrue {
 		return metav1.Condition{Reason: outputConflict.Type, Message: outputConflict.Message}
 	}

@@ -18,6 +18,6 @@ func resetBaseline(_ context.Context, module, stored *v1alpha1.IOModule) {
 	module.Status.Baseline = nil
 	module.Status.Identity = nil
 	module.Status.ReportsMode = false
-	meta.RemoveStatusCondition(&module.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
+	meta.RemoveStatusCondition(&module.Status.Conditions, v1alpha1.ConditionDeviceReplaced)
 	meta.RemoveStatusCondition(&module.Status.Conditions, v1alpha1.ConditionNamespacesChanged)
 }

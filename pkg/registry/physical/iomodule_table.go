@@ -84,17 +84,17 @@ func deviceReason(m *physical.IOModule, now time.Time) string {
 	case m.OutOfServiceAt(now) != nil:
 		return strings.TrimSuffix(string(physical.OverrideOutOfService)+", "+m.Status.Reason, ", ")
 	case replacedCondition(m) != nil:
-		return physical.ConditionDeviceExchanged
+		return physical.ConditionDeviceReplaced
 	}
 	return m.Status.Reason
 }
 
-// replacedCondition returns the condition DeviceExchanged of an Online IOModule, or nil.
+// replacedCondition returns the condition DeviceReplaced of an Online IOModule, or nil.
 func replacedCondition(m *physical.IOModule) *metav1.Condition {
 	if m.Status.State != physical.ModuleOnline {
 		return nil
 	}
-	return meta.FindStatusCondition(m.Status.Conditions, physical.ConditionDeviceExchanged)
+	return meta.FindStatusCondition(m.Status.Conditions, physical.ConditionDeviceReplaced)
 }
 
 func deviceMessage(m *physical.IOModule, now time.Time) string {

@@ -73,8 +73,8 @@ func TestSetpointOfTakenOutputIsRefused(t *testing.T) {
 	r := &runtimes{}
 	tags, _ := serve(in(physical.UnitIdle), r)
 	drive := tags.plant.ControlModules.(getter)["drive"].(*physical.ControlModule)
-	drive.Status.Conditions = []metav1.Condition{{Type: physical.ConditionOutputTaken, Status: metav1.ConditionTrue}}
-	assert.ErrorContains(t, writeOnes(tags, "size"), "OutputTaken")
+	drive.Status.Conditions = []metav1.Condition{{Type: physical.ConditionOutputConflict, Status: metav1.ConditionTrue}}
+	assert.ErrorContains(t, writeOnes(tags, "size"), "OutputConflict")
 	assert.Empty(t, r.sent)
 }
 

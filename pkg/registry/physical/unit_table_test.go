@@ -77,7 +77,7 @@ func TestTableOfUnits(t *testing.T) {
 func TestTableNamesInterlockAndStep(t *testing.T) {
 	overfill := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "overfill"}}}
 	badQuality := overfill.DeepCopy()
-	badQuality.Causes[0].BlindTag = "tank/level"
+	badQuality.Causes[0].BadQualityTag = "tank/level"
 	failed := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseSequence, Object: "start"}}}
 	sequence := func(name physical.SequenceName, phase physical.SequencePhase) *physical.SequenceStatus {
 		return &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: "wait 2s"}

@@ -60,9 +60,9 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			errs = append(errs, invalid)
 			continue
 		}
-		// Refuse the write if another tag writes the same output (condition OutputTaken). A Running Unit is exempt, because a user has
+		// Refuse the write if another tag writes the same output (condition OutputConflict). A Running Unit is exempt, because a user has
 		// accepted the conflict by an override.
-		taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken)
+		taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputConflict)
 		if taken != nil && unit.Status.State != physical.UnitRunning {
 			return nil, refuseCommand(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
 				write.Tag, taken.Type, taken.Message)

@@ -137,7 +137,7 @@ func (r *Reader) running(ctx context.Context, stored *v1alpha1.TalosMachine, sec
 // unresponsive adds the cause by which clients recognize that the machine, not the server, does not respond.
 func unresponsive(err *apierrors.StatusError) error {
 	err.ErrStatus.Details = cmp.Or(err.ErrStatus.Details, &metav1.StatusDetails{})
-	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes, metav1.StatusCause{Type: v1alpha1.CauseMachineSilent})
+	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes, metav1.StatusCause{Type: v1alpha1.CauseMachineUnresponsive})
 	return err
 }
 

@@ -257,8 +257,8 @@ func TestDifferenceToRunningConfiguration(t *testing.T) {
 				require.True(t, tc.fits(err), err)
 			}
 			unresponsive := apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err)
-			assert.Equal(t, unresponsive, apierrors.HasStatusCause(err, v1alpha1.CauseMachineSilent),
-				"want the cause MachineSilent only if the machine does not respond")
+			assert.Equal(t, unresponsive, apierrors.HasStatusCause(err, v1alpha1.CauseMachineUnresponsive),
+				"want the cause MachineUnresponsive only if the machine does not respond")
 			if err == nil && tc.says == nil {
 				assert.Empty(t, text)
 			}

@@ -345,7 +345,7 @@ func TestReviewShowsWhatRenewalWouldInstall(t *testing.T) {
 	result = review.Of(in)
 	assert.Empty(t, result.Installer)
 	require.Len(t, result.Blockers, 1)
-	assert.Equal(t, v1alpha1.ReasonNoFittingInstaller, result.Blockers[0].Reason)
+	assert.Equal(t, v1alpha1.ReasonNoMatchingInstaller, result.Blockers[0].Reason)
 
 	result = review.Of(withSecret(in, "machine: {install: {image: secret.example/siderolabs/installer:v1.13.77}}"))
 	assert.Empty(t, result.Blockers)

@@ -78,7 +78,7 @@ func open(ctx context.Context, address string, creds *credentials, tcp net.Conn)
 	if err := channel.Accepted(ctx); err != nil {
 		channel.Close()
 		if apid.RefusesValidity(err) {
-			return nil, dialError(ctx, address, nodeerror.ClockWrong, errClocksDiffer)
+			return nil, dialError(ctx, address, nodeerror.ClockSkew, errClocksDiffer)
 		}
 		return nil, dialError(ctx, address, acceptedClass(err), err)
 	}
@@ -123,7 +123,7 @@ func (e untrustedError) Unwrap() error { return e.cause }
 func handshakeClass(err error) nodeerror.Class {
 	switch {
 	case errors.As(err, new(clockError)):
-		return nodeerror.ClockWrong
+		return nodeerror.ClockSkew
 	case errors.Is(err, errNotRequested):
 		return nodeerror.Busy
 	case errors.As(err, new(maintenanceError)):

@@ -42,18 +42,18 @@ func TestDialClassifiesPeers(t *testing.T) {
 			[]func(*tls.Config){shows(sign(t, bundle, talosx509.IPAddresses([]net.IP{net.IPv4(198, 51, 100, 7)})))}, ""},
 		{"clock 4 minutes ahead", []func(*tls.Config){shows(sign(t, bundle, talosx509.NotBefore(time.Now().Add(4*time.Minute))))}, ""},
 		{"clock 55 minutes ahead", []func(*tls.Config){shows(sign(t, bundle, talosx509.NotBefore(time.Now().Add(55*time.Minute))))},
-			nodeerror.ClockWrong},
+			nodeerror.ClockSkew},
 		{"node of another cluster", []func(*tls.Config){shows(sign(t, other))}, nodeerror.Untrusted},
 		{
 			"expired certificate",
 			[]func(*tls.Config){
 				shows(sign(t, bundle, talosx509.NotBefore(time.Now().Add(-time.Hour)), talosx509.NotAfter(time.Now().Add(-time.Minute)))),
-			}, nodeerror.ClockWrong,
+			}, nodeerror.ClockSkew,
 		},
 		{
 			"certificate from 1970",
 			[]func(*tls.Config){shows(sign(t, bundle, talosx509.NotBefore(time.Unix(0, 0)), talosx509.NotAfter(time.Unix(86400, 0))))},
-			nodeerror.ClockWrong,
+			nodeerror.ClockSkew,
 		},
 		{
 			"certificate of another cluster from 1970",
@@ -77,10 +77,10 @@ func TestDialClassifiesPeers(t *testing.T) {
 			nodeerror.Denied},
 		{"node with a clock far behind", []func(*tls.Config){func(config *tls.Config) {
 			config.Time = func() time.Time { return time.Now().Add(-time.Hour) }
-		}}, nodeerror.ClockWrong},
+		}}, nodeerror.ClockSkew},
 		{"node with a clock far ahead", []func(*tls.Config){func(config *tls.Config) {
 			config.Time = func() time.Time { return time.Now().Add(time.Hour) }
-		}}, nodeerror.ClockWrong},
+		}}, nodeerror.ClockSkew},
 		{"node with a clock slightly behind", []func(*tls.Config){func(config *tls.Config) {
 			config.Time = func() time.Time { return time.Now().Add(-4 * time.Minute) }
 		}}, ""},

@@ -23,8 +23,8 @@ const (
 	NotInMaintenance Class = "NotInMaintenance"
 	// Untrusted: the peer has no valid server certificate under the cluster's OS CA.
 	Untrusted Class = "Untrusted"
-	// ClockWrong: the node belongs to the cluster, but one side finds the other's certificate not valid now. One of the clocks is wrong.
-	ClockWrong Class = "ClockWrong"
+	// ClockSkew: the node belongs to the cluster, but one side finds the other's certificate not valid now. One of the clocks is wrong.
+	ClockSkew Class = "ClockSkew"
 	// Denied: the node belongs to the cluster, but does not accept the client certificate, or not for this operation.
 	Denied Class = "Denied"
 	// IdentityAbsent: the node has no SMBIOS, or has not read it yet.

@@ -46,7 +46,7 @@ func checkInstaller(review *v1alpha1.MachineReview, in render.Input) {
 	}
 	installerKnown := reported || result.Declared
 	if result.Blocker != "" && installerKnown {
-		review.Blockers = append(review.Blockers, warning(v1alpha1.ReasonNoFittingInstaller, "%s", result.Blocker))
+		review.Blockers = append(review.Blockers, warning(v1alpha1.ReasonNoMatchingInstaller, "%s", result.Blocker))
 	}
 	if result.NewerTalos != "" {
 		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningNewerTalos, "%s", result.NewerTalos))

@@ -30,7 +30,7 @@ func (e *entry) needsOwnAlarm(now time.Time) bool {
 func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 	byName := map[string]runtimeapi.StoredAlarm{}
 	for _, s := range l.stored {
-		byName[s.Name] = s
+		byName[s.AlarmName] = s
 	}
 	unit := l.config.Load().Unit.Name
 	// Add the alarms of the Unit and its devices that an unreachable server could not raise.
@@ -72,9 +72,9 @@ func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 // for a time. previous is the alarm that it replaces, or the zero value.
 func newOccurrence(name string, a runtimeapi.Alarm, previous runtimeapi.StoredAlarm) runtimeapi.StoredAlarm {
 	if previous.State == v1alpha1.AlarmShelved {
-		return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmShelved}
+		return runtimeapi.StoredAlarm{Alarm: a, AlarmName: name, State: v1alpha1.AlarmShelved}
 	}
-	return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmUnacknowledged}
+	return runtimeapi.StoredAlarm{Alarm: a, AlarmName: name, State: v1alpha1.AlarmUnacknowledged}
 }
 
 // publish passes on the differences between the published alarms and the present ones. The caller holds updateMu.

@@ -93,11 +93,11 @@ func TestTripByValueReplacesBadQualityTrip(t *testing.T) {
 		s.Next(isa88.Running)
 		plc.With(func(f *FakeDevice) { f.Refused["level"] = DeviceFailure })
 		After(7 * time.Second)
-		assert.Equal(t, "m/level", s.ReportedState().Interlocks[0].BlindTag)
+		assert.Equal(t, "m/level", s.ReportedState().Interlocks[0].BadQualityTag)
 		plc.Set("level", uint16(95))
 		plc.With(func(f *FakeDevice) { delete(f.Refused, "level") })
 		After(2 * time.Second)
-		assert.Empty(t, s.ReportedState().Interlocks[0].BlindTag)
+		assert.Empty(t, s.ReportedState().Interlocks[0].BadQualityTag)
 		assert.Contains(t, s.ReportedState().Interlocks[0].Message, "95")
 	})
 }

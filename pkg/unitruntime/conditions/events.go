@@ -98,8 +98,8 @@ func (m *Monitor) outcomeOf(i *interlock, now time.Time) string {
 	switch {
 	case m.bypassed(i, now):
 		return "Bypassed"
-	case i.trip.BlindTag != "":
-		return "Blind"
+	case i.trip.BadQualityTag != "":
+		return "BadQuality"
 	case i.trip.Simultaneous:
 		return "Simultaneous"
 	default:

@@ -106,7 +106,7 @@ func (i *interlock) followOffDelay(now time.Time) {
 func (i *interlock) recentlyTrue(now time.Time) bool { return i.isTrue() || now.Before(i.clearsAt) }
 
 // trippedByValue reports whether the condition has tripped the interlock, and not a missing value.
-func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.BlindTag == "" }
+func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.BadQualityTag == "" }
 
 // setTripped trips the interlock. badTag is the tag without a value, or "" if a value has met the condition. An existing trip stays, so
 // that its message keeps the first value. The exception is a trip on bad quality, which a trip by a value replaces.
@@ -114,7 +114,7 @@ func (i *interlock) setTripped(now time.Time, at onset, message, badTag string) 
 	isFirstTripByValue := badTag == "" && !i.trippedByValue()
 	if i.trip == nil || isFirstTripByValue {
 		since := metav1.NewTime(now).Rfc3339Copy()
-		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since, BlindTag: badTag}
+		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since, BadQualityTag: badTag}
 		i.tripAt = now
 		i.onset = at
 		i.reported = false

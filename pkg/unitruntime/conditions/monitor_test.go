@@ -61,13 +61,13 @@ func TestBadQualityTripsAfterFaultTime(t *testing.T) {
 			r.wait(4 * time.Second)
 			require.Len(t, r.verdict.Tripped, 1)
 			assert.Equal(t, name, r.verdict.Tripped[0].Name)
-			assert.Equal(t, "m/level", r.verdict.Tripped[0].BlindTag)
+			assert.Equal(t, "m/level", r.verdict.Tripped[0].BadQualityTag)
 			r.wait(10 * time.Second)
 			assert.Equal(t, []string{"m/level"}, r.verdict.MissingValues.Overdue)
 
 			r.feed("level", 0)
 			assert.Empty(t, r.verdict.MissingValues)
-			assert.Equal(t, []string{"Tripped Blind", "Cleared"}, r.journal())
+			assert.Equal(t, []string{"Tripped BadQuality", "Cleared"}, r.journal())
 		})
 	}
 }

@@ -33,7 +33,7 @@ func TestBrokenWireHoldsAfterFaultTime(t *testing.T) {
 		After(10 * time.Second)
 		reported := s.ReportedState()
 		require.Len(t, reported.Interlocks, 1)
-		assert.Equal(t, "m/heat", reported.Interlocks[0].BlindTag)
+		assert.Equal(t, "m/heat", reported.Interlocks[0].BadQualityTag)
 		require.Len(t, reported.Alarms, 1)
 		assert.Equal(t, v1alpha1.ReasonBadMeasurement, reported.Alarms[0].Reason)
 		assert.Contains(t, reported.Alarms[0].Summary, "m/heat")

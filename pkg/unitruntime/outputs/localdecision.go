@@ -115,7 +115,7 @@ func (o *Outputs) announceDecision(m *mode, decision *runtimeapi.LocalDecision, 
 	decision.ID = o.options.NewID()
 	decision.At = now
 	decision.InCompleting = m.goal == v1alpha1.SequenceComplete
-	o.options.Log.Info("The runtime ends the run", "latch", decision.ID, "causes", decision.Causes, "completion", decision.Completion)
+	o.options.Log.Info("The runtime ends the run", "id", decision.ID, "causes", decision.Causes, "completion", decision.Completion)
 	// The metric counts only the holds that the runtime decides without the server's supervision.
 	if decision.Holds() && m.Unsupervised(now) {
 		o.options.Metrics.LocalDecisions.Inc()

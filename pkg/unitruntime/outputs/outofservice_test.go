@@ -88,9 +88,9 @@ func storedService(s *Site) func(*runtimeapi.DesiredState) {
 	return func(d *runtimeapi.DesiredState) { d.OutOfService = stored }
 }
 
-func wantPendingStop(s *Site, want v1alpha1.OwedStopState) {
+func wantPendingStop(s *Site, want v1alpha1.PendingStopState) {
 	s.T.Helper()
-	require.Equal(s.T, []v1alpha1.DeviceOutOfService{{Name: "plc", OwedStop: want}}, s.ReportedState().OutOfService)
+	require.Equal(s.T, []v1alpha1.DeviceOutOfService{{Name: "plc", PendingStop: want}}, s.ReportedState().OutOfService)
 }
 
 // missStop stops a Unit whose running machine is cut off, and takes that out of service.
@@ -102,7 +102,7 @@ func missStop(s *Site, duration time.Duration) *FakeDevice {
 	After(30 * time.Second)
 	s.Configure(outOfService(string(s.Config().File), duration))
 	After(2 * time.Second)
-	wantPendingStop(s, v1alpha1.OwedStopPending)
+	wantPendingStop(s, v1alpha1.PendingStopPending)
 	reported := s.ReportedState()
 	require.True(s.T, reported.AtGoal(), "a dead device must not block RESET")
 	require.EqualValues(s.T, "Unknown", reported.SafeState())
@@ -174,7 +174,7 @@ func TestRestartedRuntimeSendsPendingStopWithoutServer(t *testing.T) {
 		plc.Restore()
 		After(30 * time.Second)
 		assert.Contains(t, plc.Writes(), "command=4")
-		wantPendingStop(s, v1alpha1.OwedStopPending)
+		wantPendingStop(s, v1alpha1.PendingStopPending)
 		s.Next(isa88.Idle, storedService(s))
 		After(30 * time.Second)
 		wantPendingStop(s, "")
@@ -226,7 +226,7 @@ func TestLatchedDeviceLeavesServiceOnProbation(t *testing.T) {
 		After(2 * time.Minute)
 		if motor.Refused["command"] != nil {
 			motor.Expect(t, 0, "a device that refuses its stop gets no watchdog")
-			wantPendingStop(s, v1alpha1.OwedStopOverdue)
+			wantPendingStop(s, v1alpha1.PendingStopOverdue)
 			return
 		}
 		motor.Expect(t, 1, "CLEAR")
@@ -242,7 +242,7 @@ func TestIgnoredPendingStopGetsNoWatchdog(t *testing.T) {
 		obey(plc, false)
 		plc.Restore()
 		assert.Equal(t, Observed{Commands: 4}, s.ObserveFor(5*time.Minute, plc))
-		wantPendingStop(s, v1alpha1.OwedStopOverdue)
+		wantPendingStop(s, v1alpha1.PendingStopOverdue)
 
 		s.Next(isa88.Idle, bypassOf("m/state", time.Hour))
 		assert.Equal(t, Observed{Fed: true}, s.ObserveFor(time.Minute, plc), "only the sensor was wrong")

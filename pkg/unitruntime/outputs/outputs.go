@@ -144,7 +144,7 @@ func New(options Options) *Outputs {
 	}
 	if state.Desired != nil {
 		options.Log.Info("Loaded the previous desired state",
-			"state", state.Desired.State, "revision", state.Desired.Revision, "latched", state.LocalDecision != nil)
+			"state", state.Desired.State, "revision", state.Desired.Revision, "localDecision", state.LocalDecision != nil)
 	}
 	o.stop.adopt(state.FailedStop)
 	o.update(func(m *mode) {

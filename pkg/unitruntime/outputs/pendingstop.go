@@ -52,14 +52,14 @@ type probation struct {
 }
 
 // state returns the state for the Unit's status. s may be nil.
-func (s *pendingStop) state() v1alpha1.OwedStopState {
+func (s *pendingStop) state() v1alpha1.PendingStopState {
 	switch {
 	case s == nil:
 		return ""
 	case s.overdue:
-		return v1alpha1.OwedStopOverdue
+		return v1alpha1.PendingStopOverdue
 	default:
-		return v1alpha1.OwedStopPending
+		return v1alpha1.PendingStopPending
 	}
 }
 

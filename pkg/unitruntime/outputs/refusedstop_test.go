@@ -169,7 +169,7 @@ func TestRefusedPrecautionsEndThePendingStop(t *testing.T) {
 		})
 		plc.Restore()
 		After(15 * time.Second)
-		wantPendingStop(s, v1alpha1.OwedStopPending)
+		wantPendingStop(s, v1alpha1.PendingStopPending)
 		After(time.Minute)
 		wantPendingStop(s, "")
 	})

@@ -96,7 +96,7 @@ func (w *writer) inheritService() {
 	switch {
 	case i < 0:
 		w.inheritUnlisted()
-	case listed[i].OwedStop == "":
+	case listed[i].PendingStop == "":
 		w.setServiceState(schedule.Released)
 	default:
 		// The progress of the pending stop is unknown, so make all its writes due (beginHold).
@@ -233,7 +233,7 @@ func (w *writer) setServiceState(state schedule.ServiceState) {
 
 // leaveService enters schedule.AwaitingStop or released, and removes the device from the Unit's stop attempt.
 func (w *writer) leaveService(next schedule.ServiceState, now time.Time) {
-	w.options.Log.Info("A device is out of service", "ioModule", w.module, "stopOwed", next == schedule.AwaitingStop)
+	w.options.Log.Info("A device is out of service", "ioModule", w.module, "pendingStop", next == schedule.AwaitingStop)
 	w.setServiceState(next)
 	a := w.stop.attempt
 	switch {
@@ -311,7 +311,7 @@ func (m *mode) reportService() []v1alpha1.DeviceOutOfService {
 	var all []v1alpha1.DeviceOutOfService
 	for _, w := range m.sortedWriters {
 		if w.outOfService() {
-			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, OwedStop: w.service.stop.state()})
+			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, PendingStop: w.service.stop.state()})
 		}
 	}
 	return all

@@ -51,7 +51,7 @@ func (o *Outputs) HoldingDevices() []string {
 	}
 	var devices []string
 	for _, cause := range causes {
-		switch badTag := m.config.Tag(runtimeapi.ParseTagKey(cause.BlindTag)); {
+		switch badTag := m.config.Tag(runtimeapi.ParseTagKey(cause.BadQualityTag)); {
 		case cause.Cause == v1alpha1.HoldCauseDevice:
 			devices = append(devices, cause.Object)
 		case badTag != nil:

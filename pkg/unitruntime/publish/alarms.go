@@ -31,7 +31,7 @@ type alarmEvent struct {
 
 func sampleOfAlarm(a runtimeapi.StoredAlarm, now int64) queue.Sample {
 	event := alarmEvent{
-		Name: a.Name, State: a.State, Active: a.Active(), Priority: a.Priority, Summary: a.Summary, Instruction: a.Instruction,
+		Name: a.AlarmName, State: a.State, Active: a.Active(), Priority: a.Priority, Summary: a.Summary, Instruction: a.Instruction,
 		Details: a.Details, Reason: a.Reason, Limit: a.Limit, Occurrence: a.Occurrence,
 		Since: a.Since.UnixMilli(), Until: max(a.Until.UnixMilli(), 0), Time: now,
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 func highAlarm(name string) runtimeapi.StoredAlarm {
-	return runtimeapi.StoredAlarm{Name: name, State: v1alpha1.AlarmUnacknowledged, Alarm: runtimeapi.Alarm{
+	return runtimeapi.StoredAlarm{AlarmName: name, State: v1alpha1.AlarmUnacknowledged, Alarm: runtimeapi.Alarm{
 		TagKey: runtimeapi.TagKey{ControlModule: "tank", Name: name}, Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh,
 		Occurrence: "b.1", Summary: "above 80 %", Priority: "Low", Instruction: `Close "V7"`, Since: time.UnixMilli(5000),
 	}}

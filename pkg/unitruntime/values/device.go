@@ -183,7 +183,7 @@ func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
 	}
 	if !s.Known && !s.Failing {
 		m.Reason = probeapi.ReasonMeasuring
-		m.Message = "not enough exchanges yet"
+		m.Message = "not enough checks yet"
 	}
 	if module.Shared {
 		m.Via = viaProbe

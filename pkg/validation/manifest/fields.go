@@ -10,13 +10,12 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 
 // FirstWrongScalar returns an error for the first string, number or boolean that does not fit the type of its field, or nil. The JSON
 // decoder would refuse such a value too, but its error names Go types, which users do not know. content is the result of shape.ReadJSON,
-// and may be a patch. It also refuses holdValue, the former name of safeValue.
+// and may be a patch.
 func FirstWrongScalar(content any, objectType reflect.Type) *field.Error {
 	checker := fieldChecker{maxErrors: 1}
 	checker.check(content, objectType, nil)
@@ -78,12 +77,6 @@ func (c *fieldChecker) check(value any, fieldType reflect.Type, path *field.Path
 }
 
 func (c *fieldChecker) checkMembers(members map[string]any, objectType reflect.Type, path *field.Path) {
-	// Without strict field validation, the decoder would drop the former name, and a patch would silently keep the stored safe value.
-	// null passes, because kubectl apply sends it when it replaces an old manifest.
-	if objectType == reflect.TypeFor[physical.Tag]() && members["holdValue"] != nil {
-		c.add(path.Child("holdValue"), "unknown field: rename it to safeValue")
-		delete(members, "holdValue")
-	}
 	eachField(objectType, func(name string, fieldType reflect.Type) {
 		if member, written := members[name]; written {
 			members[name] = c.check(member, fieldType, path.Child(name))

@@ -54,11 +54,11 @@ func TestReplacedDeviceIsReportedAndAccepted(t *testing.T) {
 	}
 	for _, protocol := range devices.Protocols() {
 		name := string(protocol)
-		s.waitForDifference(t, name, v1alpha1.ConditionDeviceExchanged, true)
-		event := waitForEvent(t, s.name, "IOModule", name, "Warning", v1alpha1.ConditionDeviceExchanged)
+		s.waitForDifference(t, name, v1alpha1.ConditionDeviceReplaced, true)
+		event := waitForEvent(t, s.name, "IOModule", name, "Warning", v1alpha1.ConditionDeviceReplaced)
 		assert.True(t, containsAll(event, "Drive 100", "Drive 101"), "have Event %q, want both products", event)
 		mustPlugin(t, "device", "accept", "iomodule/"+name, "-n", s.name, "--yes")
-		s.waitForDifference(t, name, v1alpha1.ConditionDeviceExchanged, false)
+		s.waitForDifference(t, name, v1alpha1.ConditionDeviceReplaced, false)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestMachineInstallsWhatItHasBooted(t *testing.T) {
 	require.Error(t, err)
 	assert.Contains(t, output, "spec.installImage")
 	f.approveAs(t, "own-keys", v1alpha1.RoleWorker)
-	f.waitForConfigured(t, f.uuid("own-keys"), "False NoFittingInstaller")
+	f.waitForConfigured(t, f.uuid("own-keys"), "False NoMatchingInstaller")
 
 	f.run(t, "hardened")
 	assert.Equal(t, "factory.talos.dev/metal-installer-secureboot/"+schematic+":v1.14.0", f.node("hardened").Installation().Image)

@@ -178,7 +178,7 @@ func TestRunningControlPlaneShowsWhatIsInEffect(t *testing.T) {
 			offset time.Duration
 			ready  string
 		}{
-			{time.Until(time.Unix(0, 0)), "Unknown ClockWrong"}, {0, "False WaitingForTime"}, {10 * year, "Unknown ClockWrong"},
+			{time.Until(time.Unix(0, 0)), "Unknown ClockSkew"}, {0, "False WaitingForTime"}, {10 * year, "Unknown ClockSkew"},
 		} {
 			require.NoError(t, node.SetClock(step.offset))
 			f.wake(t)

@@ -72,10 +72,10 @@ func TestSimulationStaysOnlineAfterServerRestart(t *testing.T) {
 	// From here on, the test only waits, so others can run in parallel.
 	t.Parallel()
 
-	offline := s.waitForState(t, staleAfter+onlineLimit, "level", v1alpha1.ModuleOffline, "ControllerSilent").Status
+	offline := s.waitForState(t, staleAfter+onlineLimit, "level", v1alpha1.ModuleOffline, "ControllerUnresponsive").Status
 	// The stored time is in full seconds.
 	assert.GreaterOrEqual(t, offline.LastTransitionTime.Sub(killed), staleAfter-time.Second)
-	level.expectLines(t, "Online ControllerAlive", "Offline ControllerSilent")
+	level.expectLines(t, "Online ControllerAlive", "Offline ControllerUnresponsive")
 	flow.expectLines(t, "Online ControllerAlive")
 }
 
@@ -105,10 +105,10 @@ func TestSimulationFollowsHeartbeatOfController(t *testing.T) {
 			require.NoError(t, err)
 			assert.Equal(t, online.ResourceVersion, after.ResourceVersion)
 			s.changeController(t, "line", func(spec *v1alpha1.ControllerSpec) { spec.Heartbeat = v1alpha1.HeartbeatSuspended })
-			s.waitForState(t, staleAfter+onlineLimit, "level", v1alpha1.ModuleOffline, "ControllerSilent")
+			s.waitForState(t, staleAfter+onlineLimit, "level", v1alpha1.ModuleOffline, "ControllerUnresponsive")
 			s.changeController(t, "line", func(spec *v1alpha1.ControllerSpec) { spec.Heartbeat = v1alpha1.HeartbeatManaged })
 			s.waitForState(t, onlineLimit, "level", v1alpha1.ModuleOnline, "ControllerAlive")
-			states.expectLines(t, "Online ControllerAlive", "Offline ControllerSilent", "Online ControllerAlive")
+			states.expectLines(t, "Online ControllerAlive", "Offline ControllerUnresponsive", "Online ControllerAlive")
 
 			var last time.Time
 			seen := 0
@@ -141,7 +141,7 @@ func TestSimulationFollowsHeartbeatOfController(t *testing.T) {
 				[]byte(`{"spec":{"heartbeat":"Managed"}}`), metav1.PatchOptions{})
 			assert.True(t, apierrors.IsForbidden(err), "a simulator may change the specification: %v", err)
 			// The simulator stops. The server must not send heartbeats instead.
-			s.waitForState(t, staleAfter+onlineLimit, "level", v1alpha1.ModuleOffline, "ControllerSilent")
+			s.waitForState(t, staleAfter+onlineLimit, "level", v1alpha1.ModuleOffline, "ControllerUnresponsive")
 			s.sendHeartbeat(t, "line", time.Now())
 			s.waitForState(t, onlineLimit, "level", v1alpha1.ModuleOnline, "ControllerAlive")
 			require.NoError(t, s.client.PhysicalV1alpha1().Controllers(s.name).Delete(t.Context(), "line", metav1.DeleteOptions{}))

@@ -108,7 +108,7 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 	assert.Equal(t, "mixing.mixing.level0.high", first.Name)
 	assert.Equal(t, "Level of the tank – above 80 %", first.Status.Summary)
 	assert.Contains(t, first.Status.Details, "mixing/level0")
-	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
+	waitForEvents(t, s.name, "mixing", "Warning", "AlarmRaised")
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
 	s.runPlugin(t, 0, []string{"status", "mixing", "-o", "wide"}, "mixing/level0", "above 80 %", "Close valve V7.")

@@ -94,9 +94,9 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitIdle)
 	require.NoError(t, add("extra", "spare", "twin", speed))
 	harness.GetUntil(t, settleLimit, "extra", editor.ControlModules(s.name).Get, func(c *v1alpha1.ControlModule) string {
-		taken := meta.FindStatusCondition(c.Status.Conditions, "OutputTaken")
+		taken := meta.FindStatusCondition(c.Status.Conditions, "OutputConflict")
 		if taken == nil || !strings.Contains(taken.Message, "tag mixing/speed") {
-			return "does not show OutputTaken"
+			return "does not show OutputConflict"
 		}
 		return ""
 	})

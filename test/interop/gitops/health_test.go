@@ -94,7 +94,7 @@ func TestArgoCDShowsTheHealthOfThePlant(t *testing.T) {
 		{"DeviceScan/hall", "status.phase", string(v1alpha1.ScanRunning), "Progressing"},
 		{"Unit/pump-1", "status.conditions", readyBut(v1alpha1.ConditionWatchdogFailed, "True", "Any"), "Degraded"},
 		{"Unit/pump-1", "status.conditions", readyBut(v1alpha1.ConditionTransientStateTimeout, "True", "Any"), "Degraded"},
-		{"IOModule/pump-1", "status.conditions", readyBut(v1alpha1.ConditionDeviceExchanged, "True", "Any"), "Degraded"},
+		{"IOModule/pump-1", "status.conditions", readyBut(v1alpha1.ConditionDeviceReplaced, "True", "Any"), "Degraded"},
 		{"IOModule/pump-1", "status.health", string(v1alpha1.HealthFailure), "Degraded"},
 		{"IOModule/pump-1", "status.reason", string(driver.ReasonProgramStopped), "Degraded"},
 		{"IOModule/pump-1", "status", map[string]any{"reason": string(driver.ReasonServerNotRunning), "conditions": ready}, "Degraded"},

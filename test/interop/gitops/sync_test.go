@@ -131,7 +131,7 @@ func TestSyncKeepsTheEditsOfThePlugin(t *testing.T) {
 		})
 		require.NoError(t, drive.Replace(1))
 		harness.GetUntil(t, waitLimit, "drive", modules.Get, func(module *v1alpha1.IOModule) string {
-			replaced := meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
+			replaced := meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionDeviceReplaced)
 			return testkit.Unless(replaced, "is not replaced")
 		})
 		plugin(t, namespace, "device", "accept", "drive", "--yes")

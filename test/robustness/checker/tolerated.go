@@ -33,7 +33,7 @@ func (u *unit) heldByDeviceInRun() bool {
 		return false
 	}
 	first := u.Status.Hold.Causes[0]
-	byDevice := first.Cause == v1alpha1.HoldCauseDevice || first.BlindTag != ""
+	byDevice := first.Cause == v1alpha1.HoldCauseDevice || first.BadQualityTag != ""
 	return byDevice && u.stateBefore() == v1alpha1.UnitRunning
 }
 

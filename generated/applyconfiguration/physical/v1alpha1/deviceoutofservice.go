@@ -15,7 +15,7 @@ type DeviceOutOfServiceApplyConfiguration struct {
 	// Name of the IOModule.
 	Name *string `json:"name,omitempty"`
 	// State of the pending stop that the device missed. Absent if it has missed none. The runtime then writes nothing to it.
-	OwedStop *physicalv1alpha1.OwedStopState `json:"owedStop,omitempty"`
+	PendingStop *physicalv1alpha1.PendingStopState `json:"pendingStop,omitempty"`
 }
 
 // DeviceOutOfServiceApplyConfiguration constructs a declarative configuration of the DeviceOutOfService type for use with
@@ -32,10 +32,10 @@ func (b *DeviceOutOfServiceApplyConfiguration) WithName(value string) *DeviceOut
 	return b
 }
 
-// WithOwedStop sets the OwedStop field in the declarative configuration to the given value
+// WithPendingStop sets the PendingStop field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the OwedStop field is set to the value of the last call.
-func (b *DeviceOutOfServiceApplyConfiguration) WithOwedStop(value physicalv1alpha1.OwedStopState) *DeviceOutOfServiceApplyConfiguration {
-	b.OwedStop = &value
+// If called multiple times, the PendingStop field is set to the value of the last call.
+func (b *DeviceOutOfServiceApplyConfiguration) WithPendingStop(value physicalv1alpha1.PendingStopState) *DeviceOutOfServiceApplyConfiguration {
+	b.PendingStop = &value
 	return b
 }

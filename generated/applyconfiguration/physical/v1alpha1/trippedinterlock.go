@@ -18,7 +18,7 @@ type TrippedInterlockApplyConfiguration struct {
 	// When it tripped.
 	TrippedAt *v1.Time `json:"trippedAt,omitempty"`
 	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. Absent if the condition has tripped it.
-	BlindTag *string `json:"blindTag,omitempty"`
+	BadQualityTag *string `json:"badQualityTag,omitempty"`
 	// Evidence that the equipment ran although the Unit was Idle and this interlock was tripped, for example "dosing/flow was not below 1".
 	// It raises an alarm.
 	IdleActivity *string `json:"idleActivity,omitempty"`
@@ -57,11 +57,11 @@ func (b *TrippedInterlockApplyConfiguration) WithTrippedAt(value v1.Time) *Tripp
 	return b
 }
 
-// WithBlindTag sets the BlindTag field in the declarative configuration to the given value
+// WithBadQualityTag sets the BadQualityTag field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the BlindTag field is set to the value of the last call.
-func (b *TrippedInterlockApplyConfiguration) WithBlindTag(value string) *TrippedInterlockApplyConfiguration {
-	b.BlindTag = &value
+// If called multiple times, the BadQualityTag field is set to the value of the last call.
+func (b *TrippedInterlockApplyConfiguration) WithBadQualityTag(value string) *TrippedInterlockApplyConfiguration {
+	b.BadQualityTag = &value
 	return b
 }
 

@@ -7,7 +7,7 @@ package v1alpha1
 //
 // UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
 type UnitBlockerApplyConfiguration struct {
-	// Machine-readable reason, for example ModuleFault, DeviceExchanged or InterlockTripped.
+	// Machine-readable reason, for example ModuleFault, DeviceReplaced or InterlockTripped.
 	Reason *string `json:"reason,omitempty"`
 	// Name of the affected IOModule, ControlModule, tag, interlock or pod. The reason defines its kind. Absent for the Unit itself.
 	Object *string `json:"object,omitempty"`

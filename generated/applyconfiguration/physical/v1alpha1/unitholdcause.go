@@ -25,7 +25,7 @@ type UnitHoldCauseApplyConfiguration struct {
 	Simultaneous *bool `json:"simultaneous,omitempty"`
 	// Set if an interlock has tripped because a tag has no good-quality value. It names that tag, as CONTROLMODULE/TAG. If the condition of
 	// the same interlock becomes true, the hold lists that as a separate cause.
-	BlindTag *string `json:"blindTag,omitempty"`
+	BadQualityTag *string `json:"badQualityTag,omitempty"`
 }
 
 // UnitHoldCauseApplyConfiguration constructs a declarative configuration of the UnitHoldCause type for use with
@@ -74,10 +74,10 @@ func (b *UnitHoldCauseApplyConfiguration) WithSimultaneous(value bool) *UnitHold
 	return b
 }
 
-// WithBlindTag sets the BlindTag field in the declarative configuration to the given value
+// WithBadQualityTag sets the BadQualityTag field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the BlindTag field is set to the value of the last call.
-func (b *UnitHoldCauseApplyConfiguration) WithBlindTag(value string) *UnitHoldCauseApplyConfiguration {
-	b.BlindTag = &value
+// If called multiple times, the BadQualityTag field is set to the value of the last call.
+func (b *UnitHoldCauseApplyConfiguration) WithBadQualityTag(value string) *UnitHoldCauseApplyConfiguration {
+	b.BadQualityTag = &value
 	return b
 }

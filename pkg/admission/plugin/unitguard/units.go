@@ -28,7 +28,7 @@ type affectedUnit struct {
 }
 
 func newAffectedUnit(u *v1alpha1.Unit) affectedUnit {
-	return affectedUnit{name: u.Name, state: u.Status.State, notSafe: plantconfig.NotSafe(u), pendingStops: u.Status.OwedStops()}
+	return affectedUnit{name: u.Name, state: u.Status.State, notSafe: plantconfig.NotSafe(u), pendingStops: u.Status.PendingStops()}
 }
 
 // String returns the Unit and its state.

@@ -448,7 +448,7 @@ export interface UnitRow extends UnitSummary {
   bypassed?: string[]
   unlocked?: string[]
   bypassWarnings?: string[]
-  owedStops?: string[]
+  pendingStops?: string[]
   tolerated?: string[]
   runParameters?: string
   command?: string

@@ -99,7 +99,7 @@ function Flags({ unit }: { unit: UnitRow }) {
     unit.mark && markWords[unit.mark],
     unit.otherAlarms && counted(unit.otherAlarms, unit.fromAlarm ? 'more alarm' : 'alarm'),
     unit.bypassed && (unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`),
-    unit.owedStops && 'stop pending',
+    unit.pendingStops && 'stop pending',
     unit.unlocked && 'unlocked',
     unit.returned && counted(unit.returned, 'returned alarm'),
   ]

@@ -160,7 +160,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
         </div>
       ))}
       <ActiveOverrides of={unit} />
-      {unit.owedStops?.map(text => (
+      {unit.pendingStops?.map(text => (
         <p class="override" key={text}>
           <b>Pending stop:</b> {text}.
         </p>

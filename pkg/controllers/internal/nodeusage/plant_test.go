@@ -211,7 +211,7 @@ func otherRuntime(node string, phase corev1.PodPhase, age time.Duration) change 
 	return withPod(node, podspec.Unit, podspec.StandbyName("mixer", "1"), phase, age)
 }
 
-func blind(d time.Duration) change {
+func deviceLostFor(d time.Duration) change {
 	return failing(v1alpha1.ConditionEquipmentHealthy, v1alpha1.ReasonDeviceLost, d)
 }
 
@@ -258,8 +258,8 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"two connections, switchover": {
 			changes{connections(2), runtimeOnOld, selectsNodes, otherRuntime("new", running, 0)}, moving, false,
 		},
-		"device lost just now":          {changes{blind(0)}, moving, false},
-		"device lost for long":          {changes{blind(time.Hour)}, "DeviceLost", false},
+		"device lost just now":          {changes{deviceLostFor(0)}, moving, false},
+		"device lost for long":          {changes{deviceLostFor(time.Hour)}, "DeviceLost", false},
 		"no room just now":              {changes{runtimeOnOld, noCapacity(0)}, moving, false},
 		"no capacity for long":          {changes{runtimeOnOld, noCapacity(time.Minute)}, "next runtime cannot start", false},
 		"standby does not start":        {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
@@ -361,7 +361,7 @@ func TestOnlyTheUnitThatKeepsAProbeIsHeld(t *testing.T) {
 func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 	all := []change{
 		runtimeOnOld, probeOnNew, noOtherNode, overridden, pinned, connections(1), connections(2),
-		blind(time.Hour), otherRuntime("third", corev1.PodRunning, time.Hour),
+		deviceLostFor(time.Hour), otherRuntime("third", corev1.PodRunning, time.Hour),
 	}
 	r := rand.New(rand.NewPCG(1, 0))
 	for n := range 1000 {

@@ -175,7 +175,7 @@ func run(t *testing.T, objects ...runtime.Object) *fake.Clientset {
 }
 
 // Req: S-08
-func TestOnlyNewerTagHasOutputTaken(t *testing.T) {
+func TestOnlyNewerTagHasOutputConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		writes := func(name string, second int64) *v1alpha1.ControlModule {
 			out := tag("out", "flow", "holding:1")
@@ -196,10 +196,10 @@ func TestOnlyNewerTagHasOutputTaken(t *testing.T) {
 					return name + ": the generation is not observed"
 				}
 				have = ""
-				if condition := meta.FindStatusCondition(is.Status.Conditions, v1alpha1.ConditionOutputTaken); condition != nil {
+				if condition := meta.FindStatusCondition(is.Status.Conditions, v1alpha1.ConditionOutputConflict); condition != nil {
 					have = condition.Message
 				}
-				return testkit.Unless(have == want, "%s: have OutputTaken %q, want %q", name, have, want)
+				return testkit.Unless(have == want, "%s: have OutputConflict %q, want %q", name, have, want)
 			})
 		}
 		taken("newer", "tag newer/out writes the same output as tag older/out: holding:1 of IOModule flow")

@@ -53,7 +53,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return again, work.IgnoreNotFound(err)
 }
 
-// setConditions sets ReferencesResolved, OutputTaken and Ready. conflicts describes the outputs that another tag already writes, or is
+// setConditions sets ReferencesResolved, OutputConflict and Ready. conflicts describes the outputs that another tag already writes, or is
 // empty. The other two conditions begin as copies of references, so that all have the same generation and time.
 func setConditions(conditions *[]metav1.Condition, references metav1.Condition, conflicts string) {
 	meta.SetStatusCondition(conditions, references)
@@ -61,7 +61,7 @@ func setConditions(conditions *[]metav1.Condition, references metav1.Condition, 
 	ready := references
 	if conflicts != "" {
 		conflict := references
-		conflict.Type = v1alpha1.ConditionOutputTaken
+		conflict.Type = v1alpha1.ConditionOutputConflict
 		conflict.Status = metav1.ConditionTrue
 		conflict.Reason = v1alpha1.ReasonWrittenByOtherTag
 		conflict.Message = notice.Bounded(conflicts)
@@ -71,7 +71,7 @@ func setConditions(conditions *[]metav1.Condition, references metav1.Condition, 
 			ready.Status = metav1.ConditionFalse
 		}
 	} else {
-		meta.RemoveStatusCondition(conditions, v1alpha1.ConditionOutputTaken)
+		meta.RemoveStatusCondition(conditions, v1alpha1.ConditionOutputConflict)
 	}
 	ready.Type = v1alpha1.ConditionReady
 	meta.SetStatusCondition(conditions, ready)

@@ -35,7 +35,7 @@ func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOMod
 		status.Baseline = plantconfig.NextBaseline(&module.Spec, status.Baseline, identity, result.namespaces)
 	}
 	reason, message := identityDifference(module, status)
-	set(v1alpha1.ConditionDeviceExchanged, reason, message)
+	set(v1alpha1.ConditionDeviceReplaced, reason, message)
 	if len(result.namespaces) > 0 && status.Baseline != nil {
 		reason, message = namespaceDifference(status.Baseline.Namespaces, result.namespaces)
 		set(v1alpha1.ConditionNamespacesChanged, reason, message)
@@ -48,7 +48,7 @@ func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStat
 	if status.Identity == nil || allowed.Allow(*status.Identity) {
 		return "", ""
 	}
-	return v1alpha1.ReasonDeviceExchanged, fmt.Sprintf(
+	return v1alpha1.ReasonDeviceReplaced, fmt.Sprintf(
 		"%s responds instead of %s, and gets no writes. To use it: kubectl fieldplane device accept %s -n %s",
 		plantconfig.DescribeIdentity(*status.Identity), allowed, module.Name, module.Namespace)
 }
@@ -78,7 +78,7 @@ func namespaceDifference(baseline, current []string) (reason, message string) {
 
 // reportDifferences sends an Event for each difference from the baseline that is new in a stored status.
 func (c *Controller) reportDifferences(module *v1alpha1.IOModule, stored *v1alpha1.IOModuleStatus) {
-	for _, conditionType := range []string{v1alpha1.ConditionDeviceExchanged, v1alpha1.ConditionNamespacesChanged} {
+	for _, conditionType := range []string{v1alpha1.ConditionDeviceReplaced, v1alpha1.ConditionNamespacesChanged} {
 		before := meta.FindStatusCondition(module.Status.Conditions, conditionType)
 		after := meta.FindStatusCondition(stored.Conditions, conditionType)
 		if after == nil {

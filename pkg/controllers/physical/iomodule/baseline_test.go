@@ -24,7 +24,7 @@ func TestReplacedDeviceIsReportedUntilAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, clock.RealClock{}, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{modbus("flow")})
 		replaced := func() bool {
-			return meta.IsStatusConditionTrue(s.module("flow").Status.Conditions, v1alpha1.ConditionDeviceExchanged)
+			return meta.IsStatusConditionTrue(s.module("flow").Status.Conditions, v1alpha1.ConditionDeviceReplaced)
 		}
 		state := says("flow", true, true, probeapi.ReasonConnected)
 		state.Identity = &driver.Identity{Vendor: "Acme"}
@@ -34,7 +34,7 @@ func TestReplacedDeviceIsReportedUntilAccepted(t *testing.T) {
 		s.probe.say(state)
 		s.eventually("the condition", replaced)
 		s.eventually("an Event", func() bool { return len(s.events.All()) > 0 })
-		assert.Contains(t, s.events.Take()[0], "DeviceExchanged Other (serial 2) responds instead of Acme,")
+		assert.Contains(t, s.events.Take()[0], "DeviceReplaced Other (serial 2) responds instead of Acme,")
 		module := s.module("flow")
 		module.Spec.AllowedIdentities = []v1alpha1.DeviceIdentity{{Serial: "2"}}
 		_, err := s.ours.PhysicalV1alpha1().IOModules(ns).Update(s.ctx, module, metav1.UpdateOptions{})

@@ -54,8 +54,8 @@ type Options struct {
 	Nodes      caches.Nodes
 	// Follow opens the stream of results from a probe.
 	Follow Follow
-	// Distrusted is called with a namespace whenever a probe or the server refuses the other's certificate. It must not block.
-	Distrusted func(namespace string)
+	// Untrusted is called with a namespace whenever a probe or the server refuses the other's certificate. It must not block.
+	Untrusted func(namespace string)
 	// UnstoredChanged is called when the failure of a device cannot be stored, and when that problem ends (see Controller.Unstored). It
 	// must not block.
 	UnstoredChanged func(module types.NamespacedName)
@@ -105,7 +105,7 @@ func New(o Options) *Controller {
 		queue:       work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		probeQueue:  work.NewQueue(Name+"-probes", firstRetry, lastRetry, o.Clock),
 	}
-	c.streams = newStreams(o.Follow, o.Clock, c.enqueue, c.enqueueModulesOf, o.Distrusted)
+	c.streams = newStreams(o.Follow, o.Clock, c.enqueue, c.enqueueModulesOf, o.Untrusted)
 	c.sources = []work.Source{
 		work.OnChange(o.Modules, c.moduleChanged),
 		work.OnChange(o.Controllers, c.controllerChanged),

@@ -175,14 +175,14 @@ type site struct {
 	running    sync.WaitGroup
 	stop       func()
 	controller *Controller
-	// distrusted is the number of reports of a refused certificate.
-	distrusted      atomic.Int32
+	// untrusted is the number of reports of a refused certificate.
+	untrusted       atomic.Int32
 	unstoredChanges work.Topic[types.NamespacedName]
 }
 
-func (s *site) distrust(namespace string) {
+func (s *site) reportUntrusted(namespace string) {
 	assert.Equal(s.t, ns, namespace)
-	s.distrusted.Add(1)
+	s.untrusted.Add(1)
 }
 
 func holdsNoUnit(types.NamespacedName) bool { return false }
@@ -217,7 +217,7 @@ func siteAtRest(t *testing.T, c clock.WithTicker, hostObjects, objects []runtime
 		ConfigMaps:      caches.Of(s.kube.Core().V1().ConfigMaps()),
 		Nodes:           caches.Of(s.kube.Core().V1().Nodes()),
 		Follow:          s.probe.follow,
-		Distrusted:      s.distrust,
+		Untrusted:       s.reportUntrusted,
 		Clock:           c,
 		UnstoredChanged: s.unstoredChanges.Publish,
 		CanHold:         holdsNoUnit,
@@ -612,8 +612,8 @@ func TestModuleStatusFollowsController(t *testing.T) {
 		c.Step(29 * time.Second)
 		s.await("h", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
 		s.await("stopped", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
-		s.passes(c, "module that was Online at the start becomes Offline", s.is("stopped", v1alpha1.ReasonControllerSilent))
-		s.passes(c, "module with a heartbeat becomes Offline", s.is("h", v1alpha1.ReasonControllerSilent))
+		s.passes(c, "module that was Online at the start becomes Offline", s.is("stopped", v1alpha1.ReasonControllerUnresponsive))
+		s.passes(c, "module with a heartbeat becomes Offline", s.is("h", v1alpha1.ReasonControllerUnresponsive))
 		for _, name := range []string{"stopped", "h"} {
 			assert.Equal(t, v1alpha1.ModuleOffline, s.module(name).Status.State, "module %s", name)
 		}
@@ -697,7 +697,7 @@ func TestThousandModulesOfOneProbe(t *testing.T) {
 			ConfigMaps:      caches.Of(core.ConfigMaps()),
 			Nodes:           caches.Of(core.Nodes()),
 			Follow:          s.probe.follow,
-			Distrusted:      certificateErrors.Publish,
+			Untrusted:       certificateErrors.Publish,
 			Clock:           clock.RealClock{},
 			UnstoredChanged: s.unstoredChanges.Publish,
 			CanHold:         holdsNoUnit,

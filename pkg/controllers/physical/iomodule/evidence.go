@@ -27,8 +27,8 @@ const (
 	carriedOver
 	// probeUnresponsive: the probe does not respond.
 	probeUnresponsive
-	// probeDistrusted: the probe or the server refuses the other's certificate.
-	probeDistrusted
+	// probeUntrusted: the probe or the server refuses the other's certificate.
+	probeUntrusted
 	// probeNodeLost: neither the probe nor its node responds.
 	probeNodeLost
 	// notLoaded: the probe does not have the IOModule yet, or has a previous version with other connection settings or another UID.
@@ -82,7 +82,7 @@ var consequences = [evidences]consequence{
 	probeUnresponsive:  {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonProbeUnavailable)},
 	probeEvicted:       {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	probeEnded:         {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
-	probeDistrusted:    {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeDistrusted},
+	probeUntrusted:     {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeUntrusted},
 	probeNodeLost:      {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeNodeLost},
 	notLoaded:          {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	notMeasured:        {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonNotMeasured), fromProbe: true},
@@ -97,5 +97,5 @@ var consequences = [evidences]consequence{
 	heartbeatAwaited:       {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonNeverSeen},
 	heartbeatNeverSeen:     {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonNeverSeen},
 	heartbeatRecent:        {state: v1alpha1.ModuleOnline, reason: v1alpha1.ReasonControllerAlive, health: v1alpha1.HealthNormal},
-	heartbeatStopped:       {state: v1alpha1.ModuleOffline, reason: v1alpha1.ReasonControllerSilent, health: v1alpha1.HealthFailure},
+	heartbeatStopped:       {state: v1alpha1.ModuleOffline, reason: v1alpha1.ReasonControllerUnresponsive, health: v1alpha1.HealthFailure},
 }

@@ -44,7 +44,7 @@ func TestStatusForEachEvidence(t *testing.T) {
 		{"no response from the probe", probeUnresponsive, nil, unknown, "ProbeUnavailable", "", metav1.ConditionUnknown},
 		{"probe evicted", probeEvicted, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"probe ended", probeEnded, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
-		{"certificate refused", probeDistrusted, nil, unknown, "ProbeDistrusted", "", metav1.ConditionUnknown},
+		{"certificate refused", probeUntrusted, nil, unknown, "ProbeUntrusted", "", metav1.ConditionUnknown},
 		{"node of the probe lost", probeNodeLost, nil, unknown, "ProbeNodeLost", "", metav1.ConditionUnknown},
 		{"module not loaded by the probe", notLoaded, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"not enough measurements yet", notMeasured, &probeapi.ModuleState{Reason: probeapi.ReasonMeasuring}, unknown, "NotMeasured", "",
@@ -71,7 +71,7 @@ func TestStatusForEachEvidence(t *testing.T) {
 		{"simulation without any heartbeat", heartbeatNeverSeen, nil, unknown, "NeverSeen", "", metav1.ConditionUnknown},
 		{"simulation without a heartbeat since the start", heartbeatAwaited, nil, unknown, "NeverSeen", "", metav1.ConditionUnknown},
 		{"simulation with heartbeats", heartbeatRecent, nil, online, "ControllerAlive", "Normal", metav1.ConditionTrue},
-		{"simulation stopped", heartbeatStopped, nil, offline, "ControllerSilent", "Failure", metav1.ConditionFalse},
+		{"simulation stopped", heartbeatStopped, nil, offline, "ControllerUnresponsive", "Failure", metav1.ConditionFalse},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			covered[tc.evidence] = true
@@ -119,7 +119,7 @@ func TestEveryCombinationOfFacts(t *testing.T) {
 	cells := 0
 	for _, listed := range []bool{false, true} {
 		for podName, pod := range pods {
-			for _, liveness := range []streamState{awaiting, responding, unresponsive, distrusted} {
+			for _, liveness := range []streamState{awaiting, responding, unresponsive, untrusted} {
 				for entryName, entry := range entries {
 					for variant := range 4 {
 						carried := variant%2 == 1
@@ -149,8 +149,8 @@ func TestEveryCombinationOfFacts(t *testing.T) {
 							want = probeStarting
 						case liveness == unresponsive:
 							want = probeUnresponsive
-						case liveness == distrusted:
-							want = probeDistrusted
+						case liveness == untrusted:
+							want = probeUntrusted
 						default:
 							want = ofEntry[entryName]
 						}

@@ -46,7 +46,7 @@ func (c *Controller) explain(
 		return fmt.Sprintf("node %s evicted probe %s. A new one starts", f.pod.node, probe.Name)
 	case probeEnded:
 		return fmt.Sprintf("probe %s ended. A new one starts", probe.Name)
-	case probeDistrusted:
+	case probeUntrusted:
 		return fmt.Sprintf("probe %s or this server refuses the other's certificate", probe.Name)
 	case probeNodeLost:
 		return fmt.Sprintf("%s, so probe %s is lost", f.nodeLost, probe.Name)

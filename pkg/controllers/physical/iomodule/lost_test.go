@@ -55,18 +55,18 @@ func TestRefusedCertificateIsReportedAndRenewed(t *testing.T) {
 	s.eventually("wait before the next stream", c.HasWaiters)
 	s.eventually("refused certificate reported immediately", func() bool {
 		c.Step(time.Millisecond)
-		return s.distrusted.Load() > 0
+		return s.untrusted.Load() > 0
 	})
 	got := s.module("flow").Status
 	assert.Equal(t, v1alpha1.ModuleOnline, got.State, got.Reason)
-	s.passes(c, "reason ProbeDistrusted", s.is("flow", v1alpha1.ReasonProbeDistrusted))
+	s.passes(c, "reason ProbeUntrusted", s.is("flow", v1alpha1.ReasonProbeUntrusted))
 	got = s.module("flow").Status
 	assert.Equal(t, v1alpha1.ModuleUnknown, got.State)
 	assert.Contains(t, got.Message, "certificate")
 	s.probe.refuseStreams(errors.New("connection refused"))
 	s.passes(c, "reason ProbeUnavailable", s.is("flow", "ProbeUnavailable"))
 	s.probe.refuseStreams(errUntrusted)
-	s.passes(c, "reason ProbeDistrusted again", s.is("flow", v1alpha1.ReasonProbeDistrusted))
+	s.passes(c, "reason ProbeUntrusted again", s.is("flow", v1alpha1.ReasonProbeUntrusted))
 	s.probe.refuseStreams(nil)
 	s.passes(c, "reason Connected", s.is("flow", probeapi.ReasonConnected))
 }

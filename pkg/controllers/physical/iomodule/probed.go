@@ -63,8 +63,8 @@ const (
 	responding
 	// unresponsive: the probe has not responded for three heartbeats.
 	unresponsive
-	// distrusted: the probe is unresponsive, and the last attempt to connect failed because of a certificate.
-	distrusted
+	// untrusted: the probe is unresponsive, and the last attempt to connect failed because of a certificate.
+	untrusted
 )
 
 // evaluate returns the evidence for facts. It checks the chain from the configuration to the device and returns the first problem.
@@ -96,8 +96,8 @@ func evaluate(f facts) evidence {
 		return probeStarting
 	case f.liveness == unresponsive:
 		return probeUnresponsive
-	case f.liveness == distrusted:
-		return probeDistrusted
+	case f.liveness == untrusted:
+		return probeUntrusted
 	case !f.hasResultForDevice():
 		return notLoaded
 	// Found means that the probe has finished enough checks to decide whether the device is connected.

@@ -27,7 +27,7 @@ import (
 //	awaiting     the stream is new, and no update has arrived yet
 //	responding   an update has arrived. Any update leads to this state, from each of the others
 //	unresponsive no update has arrived for responseTimeout, and the results are dropped
-//	distrusted   like unresponsive, but the last attempt to connect has failed because of a certificate
+//	untrusted    like unresponsive, but the last attempt to connect has failed because of a certificate
 //
 // A broken connection does not change the state by itself. The stream connects again for as long as its pod runs.
 
@@ -53,8 +53,8 @@ type streams struct {
 	changed func(module types.NamespacedName)
 	// changedAll is called with a probe if all its IOModules may be affected, for example when it stops responding. mu is not held either.
 	changedAll func(probe types.NamespacedName)
-	// distrusted is called after each handshake that failed because of a certificate.
-	distrusted func(namespace string)
+	// untrusted is called after each handshake that failed because of a certificate.
+	untrusted func(namespace string)
 
 	mu    sync.Mutex
 	byPod map[types.NamespacedName]*stream
@@ -83,10 +83,10 @@ func (st *stream) follows(pod podFacts) bool {
 }
 
 func newStreams(
-	follow Follow, c clock.WithTicker, changed, changedAll func(types.NamespacedName), distrusted func(namespace string),
+	follow Follow, c clock.WithTicker, changed, changedAll func(types.NamespacedName), untrusted func(namespace string),
 ) *streams {
 	return &streams{
-		follow: follow, clock: c, changed: changed, changedAll: changedAll, distrusted: distrusted,
+		follow: follow, clock: c, changed: changed, changedAll: changedAll, untrusted: untrusted,
 		byPod: map[types.NamespacedName]*stream{},
 	}
 }
@@ -164,23 +164,23 @@ func (s *streams) run(ctx context.Context, probe types.NamespacedName, st *strea
 func (s *streams) failed(probe types.NamespacedName, st *stream, err error) {
 	badCertificate := wire.IsCertificateError(err)
 	if badCertificate {
-		s.distrusted(probe.Namespace)
+		s.untrusted(probe.Namespace)
 	}
-	if changed := s.setDistrusted(st, badCertificate); changed {
+	if changed := s.setUntrusted(st, badCertificate); changed {
 		s.changedAll(probe)
 	}
 }
 
-// setDistrusted moves a stream into or out of the state distrusted, and reports whether the state has changed.
-func (s *streams) setDistrusted(st *stream, badCertificate bool) bool {
+// setUntrusted moves a stream into or out of the state untrusted, and reports whether the state has changed.
+func (s *streams) setUntrusted(st *stream, badCertificate bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.clock.Since(st.last) <= responseTimeout:
 		return false
-	case badCertificate && st.liveness != distrusted:
-		st.liveness = distrusted
-	case !badCertificate && st.liveness == distrusted:
+	case badCertificate && st.liveness != untrusted:
+		st.liveness = untrusted
+	case !badCertificate && st.liveness == untrusted:
 		st.liveness = unresponsive
 	default:
 		return false // checkTimeouts notices when a probe stops responding
@@ -239,7 +239,7 @@ func (s *streams) checkTimeouts() {
 	var fell []types.NamespacedName
 	s.mu.Lock()
 	for probe, st := range s.byPod {
-		alreadyUnresponsive := st.liveness == unresponsive || st.liveness == distrusted
+		alreadyUnresponsive := st.liveness == unresponsive || st.liveness == untrusted
 		if !alreadyUnresponsive && now.Sub(st.last) > responseTimeout {
 			st.liveness = unresponsive
 			st.modules = nil

@@ -129,7 +129,7 @@ func (c *Controller) ensure(
 ) (time.Duration, error) {
 	configMap, unowned, err := c.objects.EnsureConfigMap(ctx, namespace, s.name, configMap, s.fillConfigMap)
 	if unowned != nil {
-		c.events.Warn(notice.Reference("v1", "ConfigMap", unowned), v1alpha1.ReasonNameTaken, nameConflict("ConfigMap", s.name))
+		c.events.Warn(notice.Reference("v1", "ConfigMap", unowned), v1alpha1.ReasonNameConflict, nameConflict("ConfigMap", s.name))
 	}
 	if err != nil || configMap == nil {
 		return hostpods.NameConflictRetry, err
@@ -201,7 +201,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 		unowned, _, err := c.sizer.Create(ctx, work.Key(want), want, podspec.Smallest)
 		if unowned != nil {
 			problem = nameConflict("Pod", want.Name)
-			c.events.Warn(notice.Reference("v1", "Pod", unowned), v1alpha1.ReasonNameTaken, problem)
+			c.events.Warn(notice.Reference("v1", "Pod", unowned), v1alpha1.ReasonNameConflict, problem)
 		}
 		return problem, d.After, err
 	case hostpods.Recreate:

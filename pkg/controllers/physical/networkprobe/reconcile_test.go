@@ -454,7 +454,7 @@ func TestUnownedObjectsAreNotChanged(t *testing.T) {
 				assert.False(t, strings.HasPrefix(w, "delete"), "%q", w)
 				assert.False(t, strings.HasPrefix(w, "patch"), "%q", w)
 			}
-			assert.Equal(t, 1, strings.Count(p.events(), "NameTaken "+tc.kind+" "+BaseName))
+			assert.Equal(t, 1, strings.Count(p.events(), "NameConflict "+tc.kind+" "+BaseName))
 			if tc.problem {
 				assert.Contains(t, p.problem(), "does not belong to fieldplane")
 				require.NoError(t, p.host.CoreV1().Pods(ns).Delete(context.Background(), BaseName, metav1.DeleteOptions{}))

@@ -64,14 +64,14 @@ func StoredAlarms(
 				stored = append(stored, storedAlarm(a))
 			}
 		}
-		slices.SortFunc(stored, func(a, b runtimeapi.StoredAlarm) int { return strings.Compare(a.Name, b.Name) })
+		slices.SortFunc(stored, func(a, b runtimeapi.StoredAlarm) int { return strings.Compare(a.AlarmName, b.AlarmName) })
 		return stored, synced
 	}
 }
 
 func storedAlarm(a *v1alpha1.Alarm) runtimeapi.StoredAlarm {
 	s := &a.Status
-	return runtimeapi.StoredAlarm{Name: a.Name, State: s.State, Alarm: runtimeapi.Alarm{
+	return runtimeapi.StoredAlarm{AlarmName: a.Name, State: s.State, Alarm: runtimeapi.Alarm{
 		TagKey: runtimeapi.ParseTagKey(a.Spec.Tag), Reason: a.Spec.Reason, Limit: a.Spec.Limit, Occurrence: s.OccurrenceID,
 		Priority: string(s.Priority), Summary: s.Summary, Instruction: s.Instruction, Details: s.Details,
 		Since: ptr.Deref(s.RaisedAt, metav1.Time{}).UTC(), Until: ptr.Deref(s.ReturnedAt, metav1.Time{}).UTC(),

@@ -142,7 +142,9 @@ func TestOnlyActiveRuntimeGetsStoredAlarms(t *testing.T) {
 	})
 }
 
-func storedHold() []runtimeapi.StoredAlarm { return []runtimeapi.StoredAlarm{{Name: "mixer.held"}} }
+func storedHold() []runtimeapi.StoredAlarm {
+	return []runtimeapi.StoredAlarm{{AlarmName: "mixer.held"}}
+}
 
 // Req: R-07
 func TestNextRuntimeGetsTheLastAlarms(t *testing.T) {
@@ -211,5 +213,5 @@ func TestRuntimeGetsAlarmsOfUnitAndItsDevices(t *testing.T) {
 	}
 	stored, known := storedOf(mixer())
 	assert.False(t, known, "the cache has not synced")
-	assert.Equal(t, []runtimeapi.StoredAlarm{{Name: "IOModule plc"}, {Name: "Unit mixer"}, {Name: "cause of plc"}}, stored)
+	assert.Equal(t, []runtimeapi.StoredAlarm{{AlarmName: "IOModule plc"}, {AlarmName: "Unit mixer"}, {AlarmName: "cause of plc"}}, stored)
 }

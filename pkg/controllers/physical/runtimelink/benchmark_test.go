@@ -61,7 +61,7 @@ func BenchmarkAThousandRuntimes(b *testing.B) {
 		sessions[i].pod.unitUID = "u"
 		sessions[i].runtime = runtimeclient.New(server.Listener.Addr().String(), "site-a", credentials, (&net.Dialer{}).DialContext,
 			clock.RealClock{})
-		sessions[i].distrusted = func(string) {}
+		sessions[i].untrusted = func(string) {}
 		sessions[i].start(ctx, &runtimeapi.DesiredState{UID: "u", Revision: 1, State: isa88.Idle})
 	}
 	defer func() {

@@ -65,8 +65,8 @@ type Options struct {
 	Journal Journal
 	// Connect returns a client for the runtime at an address, without dialing.
 	Connect func(namespace, address string) Runtime
-	// Distrusted is called with a namespace whenever a runtime or the server refuses the other's certificate. It must not block.
-	Distrusted func(namespace string)
+	// Untrusted is called with a namespace whenever a runtime or the server refuses the other's certificate. It must not block.
+	Untrusted func(namespace string)
 	// Changed is called when the result of Contacts changes, except its times. It must not block.
 	Changed func(unit types.NamespacedName)
 	// StoredAlarms returns the Alarms of a Unit and of the devices that it requires, sorted. ok is false if they are not known yet.

@@ -178,7 +178,7 @@ type site struct {
 	c          *Controller
 	clock      clock.WithTicker
 	changes    atomic.Int32
-	distrusted atomic.Int32
+	untrusted  atomic.Int32
 	stop       func()
 	journal    fakeJournal
 
@@ -201,7 +201,7 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 			defer s.mu.Unlock()
 			return s.runtimes[address]
 		},
-		Distrusted:   func(string) { s.distrusted.Add(1) },
+		Untrusted:    func(string) { s.untrusted.Add(1) },
 		ProbeAddress: func(string, string) string { return "" },
 		StoredAlarms: func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) { return storedHold(), true },
 		Clock:        ticking,
@@ -517,7 +517,7 @@ func TestRefusedCertificateIsReported(t *testing.T) {
 		f.refuse = fmt.Errorf("handshake: %w", &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}})
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.await("refused certificate reported", func() bool { return s.distrusted.Load() > 0 })
+		s.await("refused certificate reported", func() bool { return s.untrusted.Load() > 0 })
 	})
 }
 

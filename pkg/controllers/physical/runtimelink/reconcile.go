@@ -78,7 +78,7 @@ func (c *Controller) startSessions(
 			terminating: deleting[uid],
 			progresses:  c.progresses,
 			changed:     c.Changed,
-			distrusted:  c.Distrusted,
+			untrusted:   c.Untrusted,
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),
 			wakeups:     make(chan struct{}, 1),
 

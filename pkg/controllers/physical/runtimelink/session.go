@@ -60,10 +60,10 @@ type session struct {
 	probeAddress func(namespace, module string) string
 	// storedAlarms returns the stored Alarms of a Unit, and false until their cache has synced.
 	storedAlarms func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool)
-	// changed asks for a reconcile of the Unit. It is called without the lock and must not block. distrusted is called after each handshake
+	// changed asks for a reconcile of the Unit. It is called without the lock and must not block. untrusted is called after each handshake
 	// that failed because of a certificate.
-	changed    func(types.NamespacedName)
-	distrusted func(namespace string)
+	changed   func(types.NamespacedName)
+	untrusted func(namespace string)
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -136,7 +136,7 @@ func (s *session) recordUptime(info runtimeapi.RuntimeInfo) {
 
 func (s *session) reportCertificateError(err error) {
 	if wire.IsCertificateError(err) {
-		s.distrusted(s.unit.Namespace)
+		s.untrusted(s.unit.Namespace)
 	}
 }
 

@@ -40,7 +40,7 @@ func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
 		return advice
 	case v1alpha1.ReasonModuleMissing:
 		return adviseRepair(device, "Create the IOModule "+device+".", a.overrideFallback())
-	case v1alpha1.ReasonDeviceExchanged:
+	case v1alpha1.ReasonDeviceReplaced:
 		return adviseRepair(device, "Check which device responds as "+device+", and accept or replace it.", outOfServiceStep(device))
 	case v1alpha1.ReasonDeviceHalted:
 		return adviseRepair(device, "Clear the fault of "+device+", or start its program.", outOfServiceStep(device))
@@ -254,7 +254,7 @@ func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
 		return adviseWait("Wait a moment for the runtime.")
 	case v1alpha1.ReasonMachineOperation:
 		return adviseWait("Wait until the operation of the machine has ended.")
-	case v1alpha1.ReasonStopOwed:
+	case v1alpha1.ReasonStopPending:
 		advice := adviseWait("Wait until " + blocker.Object + " has taken its stop.")
 		advice.Fallback = onlyIf("that lasts", commandStep(plantconfig.RepeatedStop(a.status.State), noRemark))
 		return advice

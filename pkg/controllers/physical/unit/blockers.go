@@ -259,7 +259,7 @@ func (b *statusBuilder) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v
 			continue
 		}
 		message := "interlock " + trip.Name + " is tripped: " + trip.Message
-		if trip.BlindTag != "" {
+		if trip.BadQualityTag != "" {
 			message = causeOfTrip(trip).Message
 		}
 		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonInterlockTripped, Object: trip.Name, Message: message})

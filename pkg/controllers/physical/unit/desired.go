@@ -58,7 +58,9 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		desired.Episode = hold.Episode
 		if len(hold.Causes) > 0 {
 			first := hold.Causes[0]
-			desired.Cause = runtimeapi.HoldCause{Cause: first.Cause, Object: first.Object, Message: first.Message, BlindTag: first.BlindTag}
+			desired.Cause = runtimeapi.HoldCause{
+				Cause: first.Cause, Object: first.Object, Message: first.Message, BadQualityTag: first.BadQualityTag,
+			}
 		}
 	}
 	if localDecision := r.localDecision(unit); localDecision != nil && storesLocalDecision(unit, localDecision) {

@@ -25,7 +25,7 @@ func (m module) problem() (reason, message string) {
 	case !m.found:
 		return v1alpha1.ReasonModuleMissing, m.describe()
 	case m.connection.replaced():
-		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
+		return v1alpha1.ReasonDeviceReplaced, m.connection.describe(m.name)
 	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
 		return v1alpha1.ReasonModuleFault, m.describe()
 	case m.unknown():

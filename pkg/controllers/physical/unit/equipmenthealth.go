@@ -106,7 +106,7 @@ func (b *statusBuilder) deviceProblems() (worstReason string, problems []string)
 	}
 	texts[v1alpha1.ReasonValuesTooOld] = append(texts[v1alpha1.ReasonValuesTooOld], b.slowMonitoredDevices()...)
 	return mostSevere(texts, v1alpha1.ReasonModuleMissing, v1alpha1.ReasonModuleFault,
-		v1alpha1.ReasonDeviceExchanged, v1alpha1.ReasonDeviceHalted, v1alpha1.ReasonDeviceLost, v1alpha1.ReasonDeviceUnreadable,
+		v1alpha1.ReasonDeviceReplaced, v1alpha1.ReasonDeviceHalted, v1alpha1.ReasonDeviceLost, v1alpha1.ReasonDeviceUnreadable,
 		v1alpha1.ReasonModuleUnknown, v1alpha1.ReasonValuesTooOld, v1alpha1.ReasonModuleOutOfService)
 }
 
@@ -132,7 +132,7 @@ func (b *statusBuilder) healthOf(m module) (reason, text string) {
 	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
 		return v1alpha1.ReasonModuleFault, m.describe()
 	case m.connection.problem == runtimeapi.DeviceReplaced:
-		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
+		return v1alpha1.ReasonDeviceReplaced, m.connection.describe(m.name)
 	case m.connection.halted():
 		return v1alpha1.ReasonDeviceHalted, m.connection.describe(m.name)
 	case m.connection.state == connectionLost:

@@ -80,7 +80,7 @@ func localDecisionCauses(localDecision *runtimeapi.LocalDecision) []v1alpha1.Uni
 func holdCause(cause runtimeapi.HoldCause, at *metav1.Time) v1alpha1.UnitHoldCause {
 	return v1alpha1.UnitHoldCause{
 		Cause: cause.Cause, Object: cause.Object, DetectedAt: at, Message: cause.Message, Simultaneous: cause.Simultaneous,
-		BlindTag: cause.BlindTag,
+		BadQualityTag: cause.BadQualityTag,
 	}
 }
 

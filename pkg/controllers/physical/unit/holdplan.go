@@ -14,7 +14,7 @@ import (
 // planProblem returns a problem that keeps the runtime from getting the expected hold plan until a user corrects it. The reason is empty if
 // there is no such problem.
 func (b *statusBuilder) planProblem() (reason, message string) {
-	lasting := []string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonNameTaken}
+	lasting := []string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonNameConflict}
 	deployed := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if deployed != nil && slices.Contains(lasting, deployed.Reason) {
 		return deployed.Reason, deployed.Message
@@ -36,7 +36,7 @@ func (b *statusBuilder) awaitsPlan() bool {
 // is held.
 func (b *statusBuilder) removedOutputs() []v1alpha1.UnitHoldCause {
 	c := meta.FindStatusCondition(b.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
-	if c == nil || c.Reason != v1alpha1.ReasonOutputsLeaving {
+	if c == nil || c.Reason != v1alpha1.ReasonOutputsRemoved {
 		return nil
 	}
 	return systemCause(v1alpha1.ObjectHoldPlan, nil, c.Message)

@@ -36,7 +36,7 @@ func (b *statusBuilder) tripped() []v1alpha1.TrippedInterlock {
 // storableTrip returns a reported trip in a form that a status can store. The runtime may be compromised.
 func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	trip.Name = notice.Printable(trip.Name, maxReportedName)
-	trip.BlindTag = notice.Printable(trip.BlindTag, maxReportedName)
+	trip.BadQualityTag = notice.Printable(trip.BadQualityTag, maxReportedName)
 	// Only the server sets this field, in addIdleActivity.
 	trip.IdleActivity = ""
 	trip.Message = notice.Printable(trip.Message, maxReportedText)
@@ -113,7 +113,7 @@ func (b *statusBuilder) updatedTrip(
 		// The trip is not reported. If the runtime is unresponsive, that does not show that the trip has ended.
 		return stored, !b.runtime.inContact || b.inOffDelay(stored)
 	}
-	if stored.BlindTag != "" && current[i].BlindTag == "" {
+	if stored.BadQualityTag != "" && current[i].BadQualityTag == "" {
 		// The stored trip blames a tag without a good value, but now the value itself trips the interlock.
 		return current[i], true
 	}
@@ -129,7 +129,7 @@ func (b *statusBuilder) addIdleActivity(current []v1alpha1.TrippedInterlock) {
 	}
 	for _, trip := range current {
 		stored := &b.status.Interlocks[indexOfTrip(b.status.Interlocks, trip.Name)]
-		if trip.BlindTag == "" && stored.IdleActivity == "" {
+		if trip.BadQualityTag == "" && stored.IdleActivity == "" {
 			stored.IdleActivity = notice.Printable(b.runtime.reported.IdleActivity, maxReportedText)
 		}
 	}
@@ -146,7 +146,7 @@ func (b *statusBuilder) inOffDelay(trip v1alpha1.TrippedInterlock) bool {
 		return false
 	}
 	// The runtime measures the delay: it lists the interlock in RecentlyTrue until the delay is over.
-	return trip.BlindTag == "" && slices.Contains(b.runtime.reported.RecentlyTrue, trip.Name)
+	return trip.BadQualityTag == "" && slices.Contains(b.runtime.reported.RecentlyTrue, trip.Name)
 }
 
 // expireTimedOverrides removes the entries of status.timedOverrides, such as bypasses, whose time is over. It asks for another decision

@@ -25,8 +25,8 @@ func (b *statusBuilder) missingValue() *metav1.Condition {
 	missing := b.runtime.reported.MissingValues
 	overdue := slices.Clone(missing.Overdue)
 	for _, trip := range b.tripped() {
-		if trip.BlindTag != "" {
-			overdue = append(overdue, trip.BlindTag)
+		if trip.BadQualityTag != "" {
+			overdue = append(overdue, trip.BadQualityTag)
 		}
 	}
 	if use := b.firstUse(overdue); use != "" {

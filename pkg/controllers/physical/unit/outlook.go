@@ -39,8 +39,8 @@ func firstTagIn(condition *v1alpha1.TagCondition, list []string) string {
 // because a value that is merely too old can trip an interlock without having bad quality in the outlook.
 func (b *statusBuilder) badTagOfInterlock(interlock *v1alpha1.Interlock) string {
 	trips := b.tripped()
-	if i := indexOfTrip(trips, interlock.Name); i >= 0 && trips[i].BlindTag != "" {
-		return trips[i].BlindTag
+	if i := indexOfTrip(trips, interlock.Name); i >= 0 && trips[i].BadQualityTag != "" {
+		return trips[i].BadQualityTag
 	}
 	return b.badQualityTag(&interlock.TagCondition)
 }

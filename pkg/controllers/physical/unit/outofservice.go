@@ -13,7 +13,7 @@ import (
 // pending: the runtime must still deliver it. The runtime reports pending stops. The server stores them, and refuses commands that would
 // start equipment at such a device.
 //
-// An entry of status.outOfService has one of three values in OwedStop:
+// An entry of status.outOfService has one of three values in PendingStop:
 //
 //	""       the device is out of service, and has missed no stop
 //	Pending  the device has missed a stop
@@ -41,10 +41,10 @@ func (b *statusBuilder) setOutOfService() {
 // latest is the runtime's list, or else the stored list.
 func (b *statusBuilder) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutOfService) (v1alpha1.DeviceOutOfService, bool) {
 	entry, inLatest := findDevice(latest, m.name)
-	if entry.OwedStop != "" {
+	if entry.PendingStop != "" {
 		// Store only valid values, because a compromised runtime could report anything.
-		if entry.OwedStop != v1alpha1.OwedStopOverdue {
-			entry.OwedStop = v1alpha1.OwedStopPending
+		if entry.PendingStop != v1alpha1.PendingStopOverdue {
+			entry.PendingStop = v1alpha1.PendingStopPending
 		}
 		return entry, true
 	}
@@ -58,7 +58,7 @@ func (b *statusBuilder) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutO
 	if b.stopIsUnconfirmed() && !b.activeRuntimeReports() {
 		// No runtime can report whether the device got its stop, so assume that it did not. A command with override could otherwise end
 		// the hold, and the next runtime would never learn of the stop.
-		entry.OwedStop = v1alpha1.OwedStopPending
+		entry.PendingStop = v1alpha1.PendingStopPending
 		return entry, true
 	}
 	// The runtime has not listed the device, for example because it has no outputs.
@@ -84,7 +84,7 @@ func findDevice(devices []v1alpha1.DeviceOutOfService, name string) (entry v1alp
 func (b *statusBuilder) awaitsReturnToService() bool {
 	return b.runtimeReports() && slices.ContainsFunc(b.modules, func(m module) bool {
 		entry, listed := findDevice(b.runtime.reported.OutOfService, m.name)
-		listedAsOutOfService := listed && entry.OwedStop == ""
+		listedAsOutOfService := listed && entry.PendingStop == ""
 		return listedAsOutOfService && !b.outOfService(m)
 	})
 }
@@ -92,7 +92,7 @@ func (b *statusBuilder) awaitsReturnToService() bool {
 // serviceBlockers returns a blocker for each device that the sequences of a command could start, although the device is out of service or
 // has a pending stop.
 func (b *statusBuilder) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
-	pendingStops := b.status.OwedStops()
+	pendingStops := b.status.PendingStops()
 	var all []v1alpha1.UnitBlocker
 	for _, m := range b.modules {
 		var reason, problem string
@@ -101,7 +101,7 @@ func (b *statusBuilder) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha
 			reason = v1alpha1.ReasonModuleOutOfService
 			problem = "is out of service"
 		case slices.Contains(pendingStops, m.name):
-			reason = v1alpha1.ReasonStopOwed
+			reason = v1alpha1.ReasonStopPending
 			problem = "has not taken the stop that it missed"
 		default:
 			continue

@@ -106,7 +106,7 @@ func TestStepsAtDeviceOutOfServiceBlockCommand(t *testing.T) {
 
 // Req: E-13
 func TestPendingStopIsStoredUntilRuntimeDeliversIt(t *testing.T) {
-	pendingStops := []v1alpha1.DeviceOutOfService{{Name: "press", OwedStop: v1alpha1.OwedStopPending}}
+	pendingStops := []v1alpha1.DeviceOutOfService{{Name: "press", PendingStop: v1alpha1.PendingStopPending}}
 	press := moduleIn("press", v1alpha1.ModuleFault)
 	press.outOfServiceUntil = begin().Add(time.Minute).Unix()
 	f := factsOf(unitIn(isa88.Stopped), press)

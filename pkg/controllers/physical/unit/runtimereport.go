@@ -53,7 +53,7 @@ func storableCauses(reported []runtimeapi.HoldCause) []runtimeapi.HoldCause {
 	for _, cause := range reported[:min(len(reported), v1alpha1.MaxHoldCauses)] {
 		if slices.Contains(allCauseKinds(), cause.Cause) && cause.Cause != v1alpha1.HoldCauseOperator {
 			cause.Object = notice.Printable(cause.Object, maxReportedName)
-			cause.BlindTag = notice.Printable(cause.BlindTag, maxReportedName)
+			cause.BadQualityTag = notice.Printable(cause.BadQualityTag, maxReportedName)
 			cause.Message = notice.Printable(cause.Message, maxReportedText)
 			causes = append(causes, cause)
 		}

@@ -83,7 +83,7 @@ func TestUnitWaitsForTheExpectedHoldPlan(t *testing.T) {
 // Req: S-16
 func TestLeavingOutputsHoldTheUnit(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running))
-	f.unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionRuntimeDeployed, Reason: v1alpha1.ReasonOutputsLeaving}}
+	f.unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionRuntimeDeployed, Reason: v1alpha1.ReasonOutputsRemoved}}
 	hold := decide(f).status.Hold
 	require.NotNil(t, hold)
 	assert.Equal(t, v1alpha1.HoldCauseSystem, hold.Cause())

@@ -24,7 +24,7 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 	name := fmt.Sprintf("%s/%s of %s", output.ControlModule, output.Name, output.IOModule)
 	switch {
 	case output.Reason == runtimeapi.ReasonSkipped:
-		return v1alpha1.ReasonSafeValuesSkipped, fmt.Sprintf("%s (skipped: %s)", name, v1alpha1.ConditionOutputTaken)
+		return v1alpha1.ReasonSafeValuesSkipped, fmt.Sprintf("%s (skipped: %s)", name, v1alpha1.ConditionOutputConflict)
 	case output.Reason == runtimeapi.ReasonOutOfService:
 		return v1alpha1.ReasonNotSupervised, name + " (out of service)"
 	case output.Reason == runtimeapi.ReasonUnobserved:

@@ -51,7 +51,9 @@ func logicEvents() []phrase[eventFunc] {
 			}
 		}},
 		{"interlock has no value", func(s *scene, _ []string) {
-			s.runtime().Reported.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: at(s.now), BlindTag: "tank/level"}}
+			s.runtime().Reported.Interlocks = []v1alpha1.TrippedInterlock{
+				{Name: "overfill", TrippedAt: at(s.now), BadQualityTag: "tank/level"},
+			}
 		}},
 		{"awaited value: TEXT", func(s *scene, args []string) { s.runtime().Reported.MissingValues.Awaited = args }},
 		{"overdue value: TEXT", func(s *scene, args []string) { s.runtime().Reported.MissingValues.Overdue = args }},

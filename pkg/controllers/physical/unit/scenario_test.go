@@ -584,7 +584,7 @@ func scenarioExpectations() []phrase[expectationFunc] {
 					if c.Cause == v1alpha1.HoldCauseOperator {
 						c.Object = ""
 					}
-					if c.BlindTag != "" {
+					if c.BadQualityTag != "" {
 						c.Object += " without value"
 					}
 					causes = append(causes, strings.TrimSpace(string(c.Cause)+" "+c.Object))

@@ -30,7 +30,7 @@ const maxSkippedBytes = 256 << 10
 func (b *statusBuilder) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
 	// Refuse the command if the skipped tags do not fit into a desired state. Encoding strings never fails.
 	if text, _ := json.Marshal(b.runtime.skipped); len(text) > maxSkippedBytes {
-		b.refuseCommand(c, "too many outputs belong to other tags. Correct the ControlModules that have the condition OutputTaken")
+		b.refuseCommand(c, "too many outputs belong to other tags. Correct the ControlModules that have the condition OutputConflict")
 		return
 	}
 	why := describeCommand(string(c.Command), c)

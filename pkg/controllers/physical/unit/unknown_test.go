@@ -42,7 +42,7 @@ func TestRuntimeReplacesLostProbe(t *testing.T) {
 	}{
 		"lost":          {notReached, 3 * time.Second},
 		"halted":        {readsFlow(1, runtimeapi.DeviceHalted), time.Second},
-		"exchanged":     {readsFlow(1, runtimeapi.DeviceReplaced), time.Second},
+		"replaced":      {readsFlow(1, runtimeapi.DeviceReplaced), time.Second},
 		"unreadable":    {readsFlow(1, runtimeapi.DeviceUnreadable), time.Second},
 		"not measured":  {runtimeapi.ModuleConnection{}, 61 * time.Second},
 		"previous spec": {readsFlow(0, ""), 0},

@@ -77,10 +77,8 @@ func contentIn(configMap *corev1.ConfigMap) content {
 	if configMap == nil {
 		return content{}
 	}
-	// Earlier builds wrote safeValue as holdValue. The decoder would drop that key, and the previous hold plan would lose its outputs.
-	text := bytes.ReplaceAll(textIn(configMap), []byte(`"holdValue":`), []byte(`"safeValue":`))
 	var file content
-	if json.Unmarshal(text, &file) != nil {
+	if json.Unmarshal(textIn(configMap), &file) != nil {
 		return content{}
 	}
 	file.Modules = slices.DeleteFunc(file.Modules, func(m configfile.RuntimeModule) bool { return m.Spec == nil })

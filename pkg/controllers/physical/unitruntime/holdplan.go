@@ -39,7 +39,7 @@ func (c *Controller) checkHoldPlanEdit(ctx context.Context, cached *v1alpha1.Uni
 	switch needs := planNeedsOf(unit); {
 	case needs.allOutputs && len(removed) > 0:
 		return deployProblem{
-			v1alpha1.ReasonOutputsLeaving, "An edit removes the output of " + describeTags(removed) + ". The Unit is held first",
+			v1alpha1.ReasonOutputsRemoved, "An edit removes the output of " + describeTags(removed) + ". The Unit is held first",
 		}, nil
 	case needs.completePlan && len(unresolved) > 0:
 		return deployProblem{v1alpha1.ReasonHoldPlanIncomplete, "The " + describeTags(unresolved) +

@@ -3,7 +3,6 @@ package unitruntime
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/podspec"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
@@ -36,15 +34,15 @@ func TestPreviousHoldPlanStaysWhileItIsNeeded(t *testing.T) {
 	}{
 		{"renamed", "", editTag(func(tag *v1alpha1.Tag) { tag.Name = "speed" })},
 		{"another safe value", "", editTag(func(tag *v1alpha1.Tag) { tag.SafeValue = ptr.To("1") })},
-		{"no safe value", v1alpha1.ReasonOutputsLeaving, editTag(func(tag *v1alpha1.Tag) { tag.SafeValue = nil })},
-		{"another address", v1alpha1.ReasonOutputsLeaving, editTag(func(tag *v1alpha1.Tag) { tag.Address = "holding:2" })},
-		{"another device", v1alpha1.ReasonOutputsLeaving,
+		{"no safe value", v1alpha1.ReasonOutputsRemoved, editTag(func(tag *v1alpha1.Tag) { tag.SafeValue = nil })},
+		{"another address", v1alpha1.ReasonOutputsRemoved, editTag(func(tag *v1alpha1.Tag) { tag.Address = "holding:2" })},
+		{"another device", v1alpha1.ReasonOutputsRemoved,
 			editModule(func(m *v1alpha1.IOModule) { m.Spec.Modbus.UnitID = ptr.To[int32](2) })},
-		{"no ControlModule", v1alpha1.ReasonOutputsLeaving, func(p *plant) { p.remove(dosing) }},
+		{"no ControlModule", v1alpha1.ReasonOutputsRemoved, func(p *plant) { p.remove(dosing) }},
 		{"no IOModule", v1alpha1.ReasonHoldPlanIncomplete, func(p *plant) { p.remove(module) }},
 		{"no profile", v1alpha1.ReasonHoldPlanIncomplete, editModule(func(m *v1alpha1.IOModule) { m.Spec.ProfileRef = missing })},
 	}
-	both := []string{v1alpha1.ReasonOutputsLeaving, v1alpha1.ReasonHoldPlanIncomplete}
+	both := []string{v1alpha1.ReasonOutputsRemoved, v1alpha1.ReasonHoldPlanIncomplete}
 	for _, c := range []struct {
 		state   v1alpha1.UnitState
 		written metav1.ConditionStatus
@@ -198,30 +196,4 @@ func TestRuntimeLearnsWhichDevicesAreOnlyMonitored(t *testing.T) {
 	require.NoError(t, err)
 	assert.False(t, parsed.Module("drive").MonitorOnly)
 	assert.True(t, parsed.Module("meter").MonitorOnly)
-}
-
-// Req: S-16
-func TestPreviousPlanWithFormerKeyKeepsSafeValues(t *testing.T) {
-	p := newPlant(t)
-	dosing := controlModule("dosing", "mixer", "drive")
-	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
-	dosing.Spec.Tags[0].SafeValue = ptr.To("7")
-	unit := unitNamed("mixer")
-	unit.Status.State = v1alpha1.UnitRunning
-	p.put(unit, modbusModule("drive", "tcp://192.0.2.1", 0), dosing)
-	p.settle("mixer")
-
-	configMaps := p.host.CoreV1().ConfigMaps(ns)
-	old, err := configMaps.Get(t.Context(), podspec.RuntimeName("mixer"), metav1.GetOptions{})
-	require.NoError(t, err)
-	old.Data[podspec.ConfigKey] = strings.ReplaceAll(p.config("mixer"), "safeValue", "holdValue")
-	old.Annotations[podspec.ConfigHashAnnotation] = configHash(fileIn(old))
-	_, err = configMaps.Update(t.Context(), old, metav1.UpdateOptions{})
-	require.NoError(t, err)
-
-	p.remove(dosing)
-	p.settle("mixer")
-	assert.Contains(t, p.config("mixer"), `"safeValue":"7"`)
-	condition, _ := p.deployed("mixer")
-	assert.Equal(t, "False "+v1alpha1.ReasonOutputsLeaving, condition)
 }

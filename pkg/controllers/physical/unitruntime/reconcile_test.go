@@ -377,7 +377,7 @@ func TestNameConflictIsReported(t *testing.T) {
 			p.put(unitNamed("mixer"))
 			p.twice("mixer")
 			got, message := p.deployed("mixer")
-			assert.Equal(t, "False NameTaken", got)
+			assert.Equal(t, "False NameConflict", got)
 			assert.True(t, strings.HasPrefix(message, kind+" unit-runtime-mixer"), message)
 			for _, write := range p.writes {
 				assert.False(t, strings.HasPrefix(write, "delete"), write)

@@ -33,7 +33,7 @@ func tooLarge(c config, runs bool) deployProblem {
 func kibibytes(bytes int) int { return (bytes + 1023) / 1024 }
 
 func nameConflict(kind, name string) deployProblem {
-	return deployProblem{v1alpha1.ReasonNameTaken, fmt.Sprintf(
+	return deployProblem{v1alpha1.ReasonNameConflict, fmt.Sprintf(
 		"%s %s does not belong to fieldplane, but the Unit's runtime needs its name. Rename or delete it", kind, name)}
 }
 

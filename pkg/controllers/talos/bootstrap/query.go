@@ -143,7 +143,7 @@ func stateOf(err error) etcdState {
 	switch class {
 	case nodeerror.InMaintenance:
 		return inMaintenance
-	case nodeerror.ClockWrong:
+	case nodeerror.ClockSkew:
 		return etcdUnknown // The certificate is from this cluster, so the machine may have an etcd.
 	case nodeerror.Untrusted, nodeerror.Denied, nodeerror.NotTalos:
 		return untrusted

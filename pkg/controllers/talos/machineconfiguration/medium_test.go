@@ -43,11 +43,11 @@ func TestMachineGetsOnlyItsApprovedMedium(t *testing.T) {
 		{name: "unseen plain medium", booted: plain, installer: render.DefaultInstaller("v1.14.0")},
 		{name: "unseen schematic", booted: hardened, blocker: v1alpha1.ReasonBootMediumChanged},
 		{name: "unseen schematic, declared", booted: hardened, declared: declared, installer: declared},
-		{name: "no report", blocker: v1alpha1.ReasonNoFittingInstaller},
-		{name: "own keys", approved: ownKeys, booted: ownKeys, blocker: v1alpha1.ReasonNoFittingInstaller},
+		{name: "no report", blocker: v1alpha1.ReasonNoMatchingInstaller},
+		{name: "own keys", approved: ownKeys, booted: ownKeys, blocker: v1alpha1.ReasonNoMatchingInstaller},
 		{name: "own keys, installed", booted: ownKeys, installed: true, installer: render.DefaultInstaller("v1.14.0")},
-		{name: "unsigned", booted: hardened, declared: render.DefaultInstaller("v1.14.0"), blocker: v1alpha1.ReasonNoFittingInstaller},
-		{name: "older than the contract", booted: rendertest.PlainMedium("v1.12.4"), blocker: v1alpha1.ReasonNoFittingInstaller},
+		{name: "unsigned", booted: hardened, declared: render.DefaultInstaller("v1.14.0"), blocker: v1alpha1.ReasonNoMatchingInstaller},
+		{name: "older than the contract", booted: rendertest.PlainMedium("v1.12.4"), blocker: v1alpha1.ReasonNoMatchingInstaller},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

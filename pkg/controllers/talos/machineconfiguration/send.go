@@ -171,7 +171,7 @@ func (a *attempt) renderForBootMedium(hardware maintenance.Hardware) *attemptPro
 	case err != nil:
 		return &attemptProblem{v1alpha1.ReasonRenderFailed, err.Error()}
 	case installer.Blocker != "":
-		return &attemptProblem{v1alpha1.ReasonNoFittingInstaller, installer.Blocker}
+		return &attemptProblem{v1alpha1.ReasonNoMatchingInstaller, installer.Blocker}
 	case mediumSelectsInstaller && unapprovedSchematic:
 		return &attemptProblem{v1alpha1.ReasonBootMediumChanged, "the machine was approved before it reported its schematic " +
 			medium.Schematic + ", and neither spec.installImage nor a patch names an installer"}

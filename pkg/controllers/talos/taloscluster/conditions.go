@@ -61,7 +61,7 @@ func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) str
 	case v1alpha1.ReasonReady, v1alpha1.ReasonUpdating, v1alpha1.ReasonRebootRequired, v1alpha1.ReasonRenderingChanged:
 		return corev1.EventTypeNormal
 	case v1alpha1.ReasonInstallationFailed, v1alpha1.ReasonBackInMaintenance, v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonUntrusted,
-		v1alpha1.ReasonClockWrong, v1alpha1.ReasonEndpointInvalid, v1alpha1.ReasonClusterNotFound, v1alpha1.ReasonNoControlPlane,
+		v1alpha1.ReasonClockSkew, v1alpha1.ReasonEndpointInvalid, v1alpha1.ReasonClusterNotFound, v1alpha1.ReasonNoControlPlane,
 		v1alpha1.ReasonBundleNotFound, v1alpha1.ReasonBundleInvalid, v1alpha1.ReasonBundleNotForThisCluster, v1alpha1.ReasonBundleRotated,
 		v1alpha1.ReasonRenderFailed, v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed,
 		v1alpha1.ReasonTalosDiffers, v1alpha1.ReasonManifestsNotApplied, v1alpha1.ReasonChangedOnTheMachine:

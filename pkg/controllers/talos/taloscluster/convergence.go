@@ -85,7 +85,7 @@ func convergenceByReason() map[string]convergence {
 		v1alpha1.ReasonInstallDiskNotFound:       suspended,
 		v1alpha1.ReasonInstallDiskChanged:        suspended,
 		v1alpha1.ReasonBootMediumChanged:         suspended,
-		v1alpha1.ReasonNoFittingInstaller:        suspended,
+		v1alpha1.ReasonNoMatchingInstaller:       suspended,
 		v1alpha1.ReasonSharedHardwareNotAccepted: suspended,
 		v1alpha1.ReasonDuplicateValue:            suspended,
 		v1alpha1.ReasonTaintConflict:             suspended,

@@ -65,7 +65,7 @@ func TestEveryReasonHasAConvergence(t *testing.T) {
 		BundleUnreadable NoRanges InvalidRanges RegistrationFailed
 		BackedUp RetentionFailed FirstBackup BackupSecretInvalid SnapshotFailed TargetFailed
 		WeakIdentity IdentityCollision IdentityClaimed SharesHardware SeveralEtcdClusters CertificateIssued
-		NotReady NotRunning AwaitingBootstrap LeavingMaintenance InstallationFailed WaitingForTime ClockWrong
+		NotReady NotRunning AwaitingBootstrap LeavingMaintenance InstallationFailed WaitingForTime ClockSkew
 		ChangedOnTheMachine NodeNotFound OperationWaiting OperationStep OperationCompleted RemovalRequested ConsentChanged
 		UnitMoves SeveralNodes Erased Replaced Restored`)
 	failures := strings.Fields("RenderFailed Refused ChangeRefused ImagePullFailed RolledBack OperationFailed UpgradeFailed CannotUpgrade")

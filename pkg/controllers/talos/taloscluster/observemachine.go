@@ -250,9 +250,9 @@ func explainContact(address netip.Addr, err error, bundle *secrets.Bundle) *v1al
 			address))
 	case nodeerror.IdentityAbsent:
 		return problem(v1alpha1.ReasonNodeError, fmt.Sprintf("the machine at %s does not report its UUID yet", address))
-	case nodeerror.ClockWrong:
+	case nodeerror.ClockSkew:
 		failure, _ := errors.AsType[*nodeerror.Error](err)
-		return problem(v1alpha1.ReasonClockWrong, notice.Redacted(fmt.Sprintf("the machine at %s: %s", address, failure.Detail), bundle))
+		return problem(v1alpha1.ReasonClockSkew, notice.Redacted(fmt.Sprintf("the machine at %s: %s", address, failure.Detail), bundle))
 	case nodeerror.Denied:
 		return problem(v1alpha1.ReasonUntrusted, machines.Explain(err, bundle))
 	case nodeerror.InvalidAccess:

@@ -66,7 +66,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 		"rebooting":     {false, []step{stage("rebooting")}, running, "False NotRunning"},
 		"silent":        {false, []step{fails(nodeerror.Unreachable)}, running, "Unknown Unreachable"},
 		"no time":       {false, []step{noTime}, running, "False WaitingForTime"},
-		"wrong clock":   {false, []step{fails(nodeerror.ClockWrong)}, running, "Unknown ClockWrong"},
+		"wrong clock":   {false, []step{fails(nodeerror.ClockSkew)}, running, "Unknown ClockSkew"},
 		"other cluster": {false, []step{fails(nodeerror.Untrusted)}, running, "Unknown Untrusted"},
 		"other machine": {false, []step{otherMachine}, running, "Unknown IdentityMismatch"},
 		"wiped":         {false, []step{pass(0), certificate(second)}, failed, "False BackInMaintenance"},
@@ -262,7 +262,7 @@ func TestSecretsAppearNowhere(t *testing.T) {
 	for _, op := range []machine.Op{
 		machine.OpDial, machine.OpStatus, machine.OpPrograms, machine.OpConfiguration, machine.OpTry, machine.OpApply,
 	} {
-		for _, class := range []nodeerror.Class{"", nodeerror.Rejected, nodeerror.ClockWrong, nodeerror.NodeError} {
+		for _, class := range []nodeerror.Class{"", nodeerror.Rejected, nodeerror.ClockSkew, nodeerror.NodeError} {
 			runCase(t, fmt.Sprint(op, class), func(t *testing.T) {
 				s := newSite(t, 1, 0, newTalos)
 				secret := s.bundle.TrustdInfo.Token
@@ -403,7 +403,7 @@ func TestEveryMachineErrorHasAReason(t *testing.T) {
 		{nodeerror.NotTalos, v1alpha1.ReasonNodeError, false},
 		{nodeerror.InMaintenance, v1alpha1.ReasonBackInMaintenance, false},
 		{nodeerror.Untrusted, v1alpha1.ReasonUntrusted, false},
-		{nodeerror.ClockWrong, v1alpha1.ReasonClockWrong, false},
+		{nodeerror.ClockSkew, v1alpha1.ReasonClockSkew, false},
 		{nodeerror.Denied, v1alpha1.ReasonUntrusted, true},
 		{nodeerror.IdentityAbsent, v1alpha1.ReasonNodeError, false},
 		{nodeerror.NotBootstrapped, v1alpha1.ReasonNodeError, false},

@@ -100,8 +100,8 @@ func (r *Role) effectiveTrips(found Findings, now time.Time) []runtimeapi.HoldCa
 // AddHiddenCauses adds a cause of lower priority, such as a power failure, to a local decision whose causes are all failed devices. Users
 // can restart in one step all Units that are held only because of devices. A Unit with a further cause must not be among them.
 func (r *Role) AddHiddenCauses(decision *runtimeapi.LocalDecision, found Findings, now time.Time) {
-	// An interlock with a BlindTag has tripped only because that tag cannot be read, so it also counts as caused by a device.
-	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
+	// An interlock with a BadQualityTag has tripped only because that tag cannot be read, so it also counts as caused by a device.
+	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BadQualityTag == "" }
 	if !decision.Holds() || slices.ContainsFunc(decision.Causes, notByDevice) {
 		return
 	}

@@ -30,9 +30,15 @@ type State struct {
 	// Desired is the current desired state. It also identifies the Unit.
 	Desired *runtimeapi.DesiredState `json:"desired,omitempty"`
 	// LocalDecision is nil if there is none.
-	LocalDecision *runtimeapi.LocalDecision `json:"latch,omitempty"`
+	LocalDecision *runtimeapi.LocalDecision `json:"localDecision,omitempty"`
 	// FailedStop is set from when the equipment fails to stop until a user sends CLEAR.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
+}
+
+// document is the content of a state file.
+type document struct {
+	Format int `json:"format"`
+	State
 }
 
 // SameTask reports whether both states ask for the same writes to the devices, so that the caller can skip a slow save. It returns false
@@ -72,30 +78,35 @@ func New(path string, c clock.Clock) *File {
 	return &File{path: path, clock: c, busy: make(chan struct{}, 1)}
 }
 
-// Load returns the saved state. It is empty if there is no file or the file is invalid.
+// Load returns the saved state. It is empty if there is no file or the file is invalid. A file with another runtimeapi.Format
+// holds the run, and has a pending stop for each device that is out of service.
 func (f *File) Load() (State, error) {
-	var s State
+	var s document
 	info, err := os.Stat(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
+		return State{}, nil
 	}
 	if err != nil {
-		return s, err
+		return State{}, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxStateSize {
-		return s, fmt.Errorf("%s must be a regular file with at most %d bytes", f.path, maxStateSize)
+		return State{}, fmt.Errorf("%s must be a regular file with at most %d bytes", f.path, maxStateSize)
 	}
 	data, err := os.ReadFile(f.path)
 	if err != nil {
-		return s, err
+		return State{}, err
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
 		return State{}, fmt.Errorf("%s: %w", f.path, err)
 	}
-	if s != (State{}) && !s.valid() {
+	if s.State != (State{}) && !s.valid() {
 		return State{}, fmt.Errorf("%s: the desired state is missing or unknown", f.path)
 	}
-	return s, nil
+	if s.Format != runtimeapi.Format && s.Desired != nil {
+		s.LocalDecision = runtimeapi.AssumedHold(s.Desired, f.clock.Now(), "the state file of the runtime is from an incompatible version")
+		runtimeapi.AssumePendingStops(s.Desired.OutOfService)
+	}
+	return s.State, nil
 }
 
 func (s State) valid() bool {
@@ -136,7 +147,7 @@ func (f *File) Save(s State) error {
 
 // write replaces the file atomically and syncs it to the disk.
 func (f *File) write(s State) error {
-	data, err := json.Marshal(s)
+	data, err := json.Marshal(document{Format: runtimeapi.Format, State: s})
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func TestStateFile(t *testing.T) {
 	for name, text := range map[string]string{
 		"truncated file":                     `{"desired":{"uid":"u","revision":1,"state":"Runn`,
 		"an unknown state":                   `{"desired":{"uid":"u","revision":1,"state":"Flying"}}`,
-		"a decision without a desired state": `{"latch":{"id":"l"}}`,
+		"a decision without a desired state": `{"localDecision":{"id":"l"}}`,
 		"JSON number":                        `7`,
 		"empty file":                         ``,
 	} {

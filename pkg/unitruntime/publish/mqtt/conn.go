@@ -328,7 +328,7 @@ func (c *Conn) handle(packet *packets.ControlPacket) error {
 	}
 }
 
-// handleResponse ends the pending request that a packet responds. It returns an error if the broker has refused the request.
+// handleResponse ends the pending request that a packet answers. It returns an error if the broker has refused the request.
 func (c *Conn) handleResponse(packet *packets.ControlPacket) error {
 	i := slices.Index(c.pending, response{packet.Type, packet.PacketID()})
 	if i < 0 {

@@ -53,7 +53,7 @@ const (
 	// CauseNodeLost means that the pod is unresponsive, and its node is lost.
 	CauseNodeLost Cause = "NodeLost"
 	// CauseUnresponsive means that the pod has been unresponsive for too long.
-	CauseUnresponsive Cause = "Silent"
+	CauseUnresponsive Cause = "Unresponsive"
 	// CauseOverdue means that the pod is unresponsive, and its Unit cannot wait.
 	CauseOverdue Cause = "Overdue"
 	// CauseUnusable means that the pod will never operate the Unit: it has stepped down or ended, or it finds no node.

@@ -167,7 +167,15 @@ uncached_test() { go test -json -count=1 "$@"; }
 
 without_clusters() {
 	# One more job keeps the CPUs busy while a test waits.
-	GOGC=400 go test -json -p "$(build_jobs $(($(nproc) + 1)) '')" -parallel 8 -timeout 30m "$short" "$@"
+	TMPDIR=${TMPDIR:-$(fast_directory)} GOGC=400 \
+		go test -json -p "$(build_jobs $(($(nproc) + 1)) '')" -parallel 8 -timeout 30m "$short" "$@"
+}
+
+# fast_directory prints a directory for temporary files. It prefers /dev/shm, where fsync does not wait for a disk. That directory must
+# have 4 GiB free, and must allow programs to run.
+fast_directory() {
+	findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null |
+		awk '{ usable = $1 >= 4 * 2^30 && $2 !~ /noexec/ } END { print (usable ? "/dev/shm" : "/tmp") }'
 }
 
 # Both settings save CPU time in the host clusters.

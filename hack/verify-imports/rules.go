@@ -162,7 +162,7 @@ func rules() []rule {
 			kubernetes: true,
 		},
 		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → overrides → connection → terminal.
-		{path: plugin + "/plugintest", imports: append([]string{"pkg/testkit/golden"}, commands...), kubernetes: true},
+		{path: plugin + "/plugintest", imports: append([]string{"pkg/testkit"}, commands...), kubernetes: true},
 		{path: plugin + "/plant", imports: views, kubernetes: true},
 		{path: plugin + "/validate", imports: append([]string{"pkg/validation"}, commands...), kubernetes: true},
 		{path: plugin + "/station", imports: commands, kubernetes: true},

@@ -13,13 +13,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	kubeinformers "k8s.io/client-go/informers"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 // Req: I-09
@@ -47,7 +47,7 @@ func TestAllControllersUseTheFrame(t *testing.T) {
 
 // A controller would wait forever for an informer that was not requested.
 func TestAllInformersAreRequested(t *testing.T) {
-	d := Dependencies{Client: fake.NewSimpleClientset(), Host: kubefake.NewSimpleClientset(), Clock: clock.RealClock{}}
+	d := Dependencies{Client: fake.NewSimpleClientset(), Host: hostfake.New(), Clock: clock.RealClock{}}
 	d.Informers = informers.NewSharedInformerFactory(d.Client, 0)
 	index, err := sharedindex.New(d.Informers)
 	require.NoError(t, err)

@@ -18,22 +18,22 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 // installation is a server with its Secret, and a clock.
 type installation struct {
 	t      *testing.T
-	client *fake.Clientset
+	client *corefake.Clientset
 	clock  *clocktesting.FakeClock
 	*Keeper
 }
 
-func startKeeper(t *testing.T, client *fake.Clientset, clock *clocktesting.FakeClock) *installation {
+func startKeeper(t *testing.T, client *corefake.Clientset, clock *clocktesting.FakeClock) *installation {
 	t.Helper()
 	names := ServingNames("fieldplane-apiserver", system)
 	secrets := client.CoreV1().Secrets(system)
@@ -48,7 +48,7 @@ func startKeeper(t *testing.T, client *fake.Clientset, clock *clocktesting.FakeC
 
 func newInstallation(t *testing.T) *installation {
 	t.Helper()
-	return startKeeper(t, fake.NewSimpleClientset(), clocktesting.NewFakeClock(begin()))
+	return startKeeper(t, corefake.New(), clocktesting.NewFakeClock(begin()))
 }
 
 // pass advances the time and runs one check.

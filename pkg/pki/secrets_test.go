@@ -17,19 +17,19 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/client-go/kubernetes/fake"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	clienttesting "k8s.io/client-go/testing"
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 const system = "fieldplane-system"
 
 func begin() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 
-func servingSecret(t *testing.T, client *fake.Clientset) *corev1.Secret {
+func servingSecret(t *testing.T, client *corefake.Clientset) *corev1.Secret {
 	t.Helper()
 	secret, err := client.CoreV1().Secrets(system).Get(t.Context(), ServingSecretName, metav1.GetOptions{})
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func servingSecret(t *testing.T, client *fake.Clientset) *corev1.Secret {
 }
 
 // writes returns the verbs of all write requests to Secrets.
-func writes(client *fake.Clientset) []string {
+func writes(client *corefake.Clientset) []string {
 	var verbs []string
 	for _, action := range client.Actions() {
 		if action.GetVerb() != "get" {
@@ -51,7 +51,7 @@ func writes(client *fake.Clientset) []string {
 func TestEnsureServing(t *testing.T) {
 	names := ServingNames("fieldplane-apiserver", system)
 	// Each case begins with the Secret that a first start creates.
-	first := fake.NewSimpleClientset()
+	first := corefake.New()
 	_, err := EnsureServing(t.Context(), first.CoreV1().Secrets(system), clocktesting.NewFakePassiveClock(begin()), names...)
 	require.NoError(t, err)
 	original := servingSecret(t, first).Data
@@ -110,7 +110,7 @@ func TestEnsureServing(t *testing.T) {
 			spoil: func(data map[string][]byte) map[string][]byte { data[caCertKey] = []byte("x"); return data }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := fake.NewSimpleClientset()
+			client := corefake.New()
 			data := maps.Clone(original)
 			if tc.spoil != nil {
 				data = tc.spoil(data)
@@ -155,7 +155,7 @@ func (s *slowCreate) Create(ctx context.Context, secret *corev1.Secret, opts met
 
 // Req: A-09
 func TestSimultaneousStartsAgreeOnCA(t *testing.T) {
-	client := fake.NewSimpleClientset()
+	client := corefake.New()
 	clock := clocktesting.NewFakePassiveClock(begin())
 	const replicas = 8
 	got := make([]*Credentials, replicas)
@@ -205,7 +205,7 @@ func TestConflictIsRetried(t *testing.T) {
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := fake.NewSimpleClientset()
+			client := corefake.New()
 			secrets := client.CoreV1().Secrets(system)
 			_, err := EnsureServing(t.Context(), secrets, clocktesting.NewFakePassiveClock(begin()), "a.svc")
 			require.NoError(t, err)
@@ -231,7 +231,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 	require.NoError(t, err)
 	newCA, err := authority.New(begin())
 	require.NoError(t, err)
-	ensure := func(t *testing.T, client *fake.Clientset, ca *authority.Authority, now time.Time) map[string][]byte {
+	ensure := func(t *testing.T, client *corefake.Clientset, ca *authority.Authority, now time.Time) map[string][]byte {
 		t.Helper()
 		require.NoError(t,
 			EnsureNamespaceCertificate(t.Context(), client.CoreV1(), ca, clocktesting.NewFakePassiveClock(now), "site-north"))
@@ -250,7 +250,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 		{name: "certificate of another CA is renewed", ca: newCA, renewed: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := fake.NewSimpleClientset()
+			client := corefake.New()
 			before := ensure(t, client, ca, begin())
 			after := ensure(t, client, tc.ca, begin().Add(tc.later))
 			assert.Equal(t, tc.renewed, !bytes.Equal(before[certKey], after[certKey]), "renewed")
@@ -279,7 +279,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 		})
 	}
 	t.Run("error names the namespace", func(t *testing.T) {
-		client := fake.NewSimpleClientset()
+		client := corefake.New()
 		client.PrependReactor("create", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, fmt.Errorf("refused")
 		})
@@ -290,7 +290,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 
 // Req: A-09
 func TestReadErrorDoesNotCreateSecret(t *testing.T) {
-	client := fake.NewSimpleClientset()
+	client := corefake.New()
 	client.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, context.DeadlineExceeded
 	})

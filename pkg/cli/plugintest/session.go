@@ -25,7 +25,6 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/metadata"
 	metadatafake "k8s.io/client-go/metadata/fake"
 	clienttesting "k8s.io/client-go/testing"
@@ -40,6 +39,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 // Session runs the plugin against a fake server without admission and resource versions.
@@ -47,7 +47,7 @@ type Session struct {
 	root func(connection.Environment) *cobra.Command
 
 	Client *fake.Clientset
-	Core   *kubefake.Clientset
+	Core   *corefake.Clientset
 	// Objects has the metadata of all kinds. It is empty by default.
 	Objects    metadata.Interface
 	Namespace  string
@@ -106,7 +106,7 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 	s := &Session{
 		root:            root,
 		Client:          fake.NewSimpleClientset(objects...),
-		Core:            kubefake.NewSimpleClientset(),
+		Core:            corefake.New(),
 		Namespace:       "site-a",
 		GenerateSecrets: func(string) ([]byte, error) { return Bundle() },
 	}

@@ -20,7 +20,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
@@ -28,6 +27,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 // fixture is an installation with a backup at minute 17, in a synctest bubble. The bubble begins at midnight.
@@ -35,7 +35,7 @@ type fixture struct {
 	Options
 
 	t      *testing.T
-	host   *kubefake.Clientset
+	host   *corefake.Clientset
 	volume backuptest.Volume
 	events kubekit.Events
 	// records has the action and the message of each record.
@@ -58,7 +58,7 @@ func newFixture(t *testing.T) *fixture {
 	hourly, err := schedule.Parse("17 * * * *")
 	require.NoError(t, err)
 	f := &fixture{t: t, volume: backuptest.NewVolume(t)}
-	f.host = kubefake.NewSimpleClientset(&corev1.Secret{
+	f.host = corefake.New(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "server", Name: "backup"}, Data: f.volume.Secret(),
 	})
 	f.Options = Options{

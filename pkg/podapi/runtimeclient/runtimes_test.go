@@ -17,13 +17,13 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 // fakeClient returns what a test sets.
@@ -118,7 +118,7 @@ func TestRuntimeIsFoundThroughItsPod(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			host := fake.NewSimpleClientset(test.pod)
+			host := corefake.New(test.pod)
 			if test.fail != nil {
 				host.PrependReactor("get", "pods", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, test.fail })
 			}
@@ -158,7 +158,7 @@ func TestRuntimeIsFoundThroughItsPod(t *testing.T) {
 // Req: P-15
 func TestTagsOfAnotherUnitAreRejected(t *testing.T) {
 	for uid, text := range map[string]string{"": "no configuration yet", "u-0": "another Unit"} {
-		runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient {
+		runtimes := NewRuntimes(corefake.New(pod()).CoreV1(), func(string, string) TagClient {
 			return &fakeClient{
 				uid: uid,
 				err: context.Canceled,
@@ -176,7 +176,7 @@ func TestTagsOfAnotherUnitAreRejected(t *testing.T) {
 		require.True(t, apierrors.IsServiceUnavailable(err), "followed: %v", err)
 		assert.ErrorContains(t, err, text, "followed")
 		assert.LessOrEqual(t, handled, 0, "followed")
-		runtimes = NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient { return &fakeClient{uid: uid} })
+		runtimes = NewRuntimes(corefake.New(pod()).CoreV1(), func(string, string) TagClient { return &fakeClient{uid: uid} })
 		_, err = runtimes.Tags(t.Context(), unit("unit-runtime-mixer"), runtimeapi.TagQuery{})
 		require.True(t, apierrors.IsServiceUnavailable(err), "read: %v", err)
 		assert.ErrorContains(t, err, text, "read")
@@ -200,7 +200,7 @@ func TestWriteTagsReportsUncertainWrites(t *testing.T) {
 		"an unknown response":  {&wire.StatusError{Peer: "the runtime", Code: 502}, true, apierrors.IsServiceUnavailable},
 	} {
 		client := &fakeClient{uid: "u-1", err: test.err}
-		runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient { return client })
+		runtimes := NewRuntimes(corefake.New(pod()).CoreV1(), func(string, string) TagClient { return client })
 		results := runtimes.WriteTags(t.Context(), unit("unit-runtime-mixer"), []runtimeapi.TagWrite{
 			{TagKey: runtimeapi.TagKey{Name: "a"}}, {TagKey: runtimeapi.TagKey{Name: "b"}},
 		})
@@ -217,7 +217,7 @@ func TestWriteTagsReportsUncertainWrites(t *testing.T) {
 		err = runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore)
 		assert.True(t, test.matches(err), "%s: %v", name, err)
 	}
-	gone := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient {
+	gone := NewRuntimes(corefake.New(pod()).CoreV1(), func(string, string) TagClient {
 		return &fakeClient{err: context.Canceled}
 	})
 	_, err := gone.Tags(ended, unit("unit-runtime-mixer"), runtimeapi.TagQuery{})
@@ -253,7 +253,7 @@ func TestReadResponseAccepts20000LostTags(t *testing.T) {
 
 // Req: R-01
 func TestWatchOfOlderRuntimeIsExplained(t *testing.T) {
-	runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient {
+	runtimes := NewRuntimes(corefake.New(pod()).CoreV1(), func(string, string) TagClient {
 		return &fakeClient{err: &wire.StatusError{Code: 404}}
 	})
 	assert.ErrorContains(t, runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore), "too old for watches")
@@ -261,7 +261,7 @@ func TestWatchOfOlderRuntimeIsExplained(t *testing.T) {
 
 // Req: R-01
 func TestWatchOfFullRuntimeGets429(t *testing.T) {
-	runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient {
+	runtimes := NewRuntimes(corefake.New(pod()).CoreV1(), func(string, string) TagClient {
 		return &fakeClient{err: wire.Busy("too many watches")}
 	})
 	err := runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore)

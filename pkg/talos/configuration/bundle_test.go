@@ -7,17 +7,17 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 // Req: T-16
 func TestNewStoreRefusesEmptyNamespace(t *testing.T) {
-	_, err := bundle.NewStore(fake.NewSimpleClientset().CoreV1(), "")
+	_, err := bundle.NewStore(corefake.New().CoreV1(), "")
 	assert.ErrorContains(t, err, "POD_NAMESPACE")
 }
 
@@ -50,7 +50,7 @@ func TestSharedBundleFollowsOnlyItsSecret(t *testing.T) {
 			VersionContract: "v1.13", KubernetesVersion: "v1.36.0",
 		},
 	}
-	client := fake.NewSimpleClientset(bundle.NewSecret(cluster, "own", "b", nil)).CoreV1()
+	client := corefake.New(bundle.NewSecret(cluster, "own", "b", nil)).CoreV1()
 	store, err := bundle.NewStore(client, "own")
 	require.NoError(t, err)
 	load := func() *secrets.Bundle {

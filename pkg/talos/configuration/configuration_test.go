@@ -16,7 +16,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -28,6 +27,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 const (
@@ -107,7 +107,7 @@ func newPlant(t *testing.T) *plant {
 func (p *plant) reader(t *testing.T) *Reader {
 	t.Helper()
 	client := fake.NewSimpleClientset(p.cluster, p.machine)
-	host := kubefake.NewSimpleClientset(p.secret)
+	host := corefake.New(p.secret)
 	for resource, err := range p.fails {
 		react := func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, err }
 		client.PrependReactor("get", resource, react)

@@ -12,9 +12,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 // counter provides ids and resourceVersions.
@@ -28,8 +29,8 @@ type hostObjects struct {
 	versions counter
 }
 
-func newHost() *fake.Clientset {
-	host := fake.NewSimpleClientset()
+func newHost() *hostfake.Clientset {
+	host := hostfake.New()
 	host.PrependReactor("*", "*", clienttesting.ObjectReaction(&hostObjects{ObjectTracker: host.Tracker()}))
 	return host
 }

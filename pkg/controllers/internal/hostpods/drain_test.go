@@ -11,11 +11,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes/fake"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 // nodeKind is a change of a ready node in zone a. takes is true if a runtime for that zone can move there.
@@ -44,7 +44,7 @@ func nodeKinds() []nodeKind {
 
 // nodesOf returns the nodes node0, node1 and so on.
 func nodesOf(t *testing.T, kinds ...nodeKind) caches.Nodes {
-	nodes := caches.Of(informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0).Core().V1().Nodes())
+	nodes := caches.Of(informers.NewSharedInformerFactory(hostfake.New(), 0).Core().V1().Nodes())
 	for i, kind := range kinds {
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("node", i), Labels: map[string]string{"zone": "a"}}}
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}

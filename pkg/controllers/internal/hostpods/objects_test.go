@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/fieldplane/fieldplane/pkg/podspec"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 // Req: S-01
@@ -38,7 +38,7 @@ func TestLostStoreChangesNothing(t *testing.T) {
 		"remove a ConfigMap": func(ctx context.Context, o Objects) error { return o.DeleteConfigMap(ctx, configMap) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			host := fake.NewSimpleClientset()
+			host := hostfake.New()
 			err := change(t.Context(), Objects{
 				Host: host, Ours: podspec.IsProbe, Installation: func(context.Context) (string, error) { return "", lost },
 			})
@@ -51,7 +51,7 @@ func TestLostStoreChangesNothing(t *testing.T) {
 // Req: S-01
 func TestObjectsHaveTheirInstallation(t *testing.T) {
 	pod := podspec.Build(podspec.Pod{Namespace: "site", Name: "probe", Kind: podspec.Network})
-	host := fake.NewSimpleClientset()
+	host := hostfake.New()
 	as := func(id string) Objects {
 		return Objects{Host: host, Ours: podspec.IsProbe, Installation: func(context.Context) (string, error) { return id, nil }}
 	}

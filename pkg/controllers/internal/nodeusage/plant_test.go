@@ -16,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/informers"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -31,6 +30,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 // site has the drained node "old" and the node "new". At first, Unit mixer runs, its runtime is on "new", and its probe is on "old".
@@ -85,7 +85,7 @@ func newSite() *site {
 func (s *site) plant(t *testing.T) *Plant {
 	ours := physicalinformers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0).Physical().V1alpha1()
 	host := func() informers.SharedInformerFactory {
-		return informers.NewSharedInformerFactory(kubefake.NewSimpleClientset(), 0)
+		return informers.NewSharedInformerFactory(hostfake.New(), 0)
 	}
 	index := syncedIndex{plantconfig.NewIndex()}
 	p := &Plant{

@@ -10,8 +10,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/tools/cache"
+
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 func node(name string) *corev1.Node { return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}} }
@@ -36,7 +37,7 @@ func TestOnChangePassesBothVersions(t *testing.T) {
 func TestFollowReturnsAfterInitialEvents(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	client := fake.NewSimpleClientset(node("a"), node("b"))
+	client := hostfake.New(node("a"), node("b"))
 	factory := informers.NewSharedInformerFactory(client, 0)
 	informer := factory.Core().V1().Nodes().Informer()
 	heard := make(chan string, 10)
@@ -68,7 +69,7 @@ func TestFollowEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	// An informer that is not started never syncs.
-	informer := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0).Core().V1().Nodes().Informer()
+	informer := informers.NewSharedInformerFactory(hostfake.New(), 0).Core().V1().Nodes().Informer()
 	stop, synced, err := Follow(ctx, Source{Informer: informer, Handler: cache.ResourceEventHandlerFuncs{}})
 	defer stop()
 	assert.False(t, synced)

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -20,6 +19,7 @@ import (
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 func unit(namespace, name string, state v1alpha1.UnitState) *v1alpha1.Unit {
@@ -28,7 +28,7 @@ func unit(namespace, name string, state v1alpha1.UnitState) *v1alpha1.Unit {
 
 // Req: S-05, E-08
 func TestTheConfigMapNamesNamespacesWithActiveUnits(t *testing.T) {
-	host := fake.NewSimpleClientset(&corev1.ConfigMap{
+	host := corefake.New(&corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "own", Name: ConfigMapName}, Data: map[string]string{"gone": "x"},
 	})
 	ours := physicalfake.NewSimpleClientset(unit("site-a", "mixer", v1alpha1.UnitRunning), unit("site-b", "press", v1alpha1.UnitIdle),

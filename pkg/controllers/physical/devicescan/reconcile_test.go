@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -29,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 const ns = "site-north"
@@ -36,7 +36,7 @@ const ns = "site-north"
 // plant has a host cluster and a store with one namespace. Only step updates the caches.
 type plant struct {
 	t     *testing.T
-	host  *fake.Clientset
+	host  *hostfake.Clientset
 	ours  *physicalfake.Clientset
 	clock *clocktesting.FakeClock
 	c     *Controller
@@ -50,7 +50,7 @@ type plant struct {
 func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	p := &plant{
 		t:     t,
-		host:  fake.NewSimpleClientset(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}),
+		host:  hostfake.New(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}),
 		ours:  physicalfake.NewSimpleClientset(objects...),
 		clock: clocktesting.NewFakeClock(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)),
 	}

@@ -24,7 +24,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	apiwatch "k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -43,6 +42,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 const ns = "site-north"
@@ -159,7 +159,7 @@ func (f *fakeProbe) breakStreams(andStopResponding bool) {
 type site struct {
 	t      *testing.T
 	ctx    context.Context
-	host   *fake.Clientset
+	host   *hostfake.Clientset
 	ours   *physicalfake.Clientset
 	probe  *fakeProbe
 	events *kubekit.Events
@@ -200,7 +200,7 @@ func siteAtRest(t *testing.T, c clock.WithTicker, hostObjects, objects []runtime
 	s := &site{
 		t:     t,
 		ctx:   ctx,
-		host:  fake.NewSimpleClientset(hostObjects...),
+		host:  hostfake.New(hostObjects...),
 		ours:  physicalfake.NewSimpleClientset(objects...),
 		probe: &fakeProbe{},
 	}
@@ -654,7 +654,7 @@ func TestThousandModulesOfOneProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 1000
 		ctx, cancel := context.WithCancel(context.Background())
-		s := &site{t: t, ctx: ctx, host: fake.NewSimpleClientset(), ours: physicalfake.NewSimpleClientset(), probe: &fakeProbe{}}
+		s := &site{t: t, ctx: ctx, host: hostfake.New(), ours: physicalfake.NewSimpleClientset(), probe: &fakeProbe{}}
 		s.versionModules()
 		s.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
 			pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)

@@ -18,7 +18,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -32,6 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 const ns = "site-north"
@@ -42,7 +42,7 @@ func begin() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 // no resourceVersions, preconditions or grace periods: deletions are immediate.
 type plant struct {
 	t            testing.TB
-	host         *fake.Clientset
+	host         *hostfake.Clientset
 	clock        *clocktesting.FakeClock
 	recorder     *kubekit.Events
 	c            *Controller
@@ -64,7 +64,7 @@ type plant struct {
 func newPlant(t testing.TB, objects ...runtime.Object) *plant {
 	p := &plant{
 		t:               t,
-		host:            fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
+		host:            hostfake.New(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
 		clock:           clocktesting.NewFakeClock(begin()),
 		recorder:        &kubekit.Events{},
 		unresponsiveFor: time.Hour,

@@ -22,7 +22,6 @@ import (
 	k8sruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
@@ -34,6 +33,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 const (
@@ -173,7 +173,7 @@ func (f *fakeRuntime) now(read func() int) int {
 // site is a namespace with fake runtimes.
 type site struct {
 	t          *testing.T
-	host       *fake.Clientset
+	host       *hostfake.Clientset
 	fieldplane *fieldplanefake.Clientset
 	c          *Controller
 	clock      clock.WithTicker
@@ -188,7 +188,7 @@ type site struct {
 
 func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRuntime, objects ...k8sruntime.Object) *site {
 	t.Helper()
-	s := &site{t: t, host: fake.NewSimpleClientset(), clock: ticking, runtimes: runtimes}
+	s := &site{t: t, host: hostfake.New(), clock: ticking, runtimes: runtimes}
 	factory := informers.NewSharedInformerFactory(s.host, 0)
 	s.fieldplane = fieldplanefake.NewSimpleClientset(objects...)
 	units := fieldplaneinformers.NewSharedInformerFactory(s.fieldplane, 0)

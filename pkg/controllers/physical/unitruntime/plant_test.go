@@ -16,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -35,6 +34,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 const (
@@ -52,7 +52,7 @@ type plant struct {
 	certificateErrors work.Topic[string]
 
 	t            *testing.T
-	host         *fake.Clientset
+	host         *hostfake.Clientset
 	ours         *physicalfake.Clientset
 	clock        *clocktesting.FakeClock
 	recorder     *kubekit.Events
@@ -79,7 +79,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	t.Helper()
 	p := &plant{
 		t:        t,
-		host:     fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
+		host:     hostfake.New(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
 		ours:     physicalfake.NewSimpleClientset(),
 		clock:    clocktesting.NewFakeClock(begin()),
 		recorder: &kubekit.Events{},

@@ -21,7 +21,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	clientretry "k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
@@ -41,6 +40,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 func TestMain(m *testing.M) {
@@ -172,7 +172,7 @@ func hardwareOf(n int) maintenance.Hardware {
 type fixture struct {
 	t       *testing.T
 	api     *fakeapi.API
-	host    *kubefake.Clientset
+	host    *corefake.Clientset
 	network *machinetest.Network
 	events  *kubekit.Events
 	stops   []func()
@@ -198,7 +198,7 @@ func prepare(t *testing.T, objects ...runtime.Object) *fixture {
 		host = []runtime.Object{secret(bundleData(t, 0))}
 	}
 	w := &fixture{
-		t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...),
+		t: t, api: fakeapi.New(ours...), host: corefake.New(host...),
 		network: machinetest.NewNetwork(), events: &kubekit.Events{},
 	}
 	for _, object := range ours {

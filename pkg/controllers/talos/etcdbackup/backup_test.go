@@ -17,7 +17,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
@@ -37,6 +36,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 const (
@@ -50,7 +50,7 @@ var bundleYAML = sync.OnceValues(rendertest.GenerateBundle)
 type fixture struct {
 	t             *testing.T
 	api           *fakeapi.API
-	host          *kubefake.Clientset
+	host          *corefake.Clientset
 	network       *machinetest.Network
 	first, second *machinetest.Node
 	volume        backuptest.Volume
@@ -92,7 +92,7 @@ func newFixture(t *testing.T) *fixture {
 	first, f.first = controlPlane("1")
 	second, f.second = controlPlane("2")
 	f.api = fakeapi.New(cluster, first, second)
-	f.host = kubefake.NewSimpleClientset(
+	f.host = corefake.New(
 		bundle.NewSecret(cluster, "server", "bundle", map[string][]byte{bundle.Key: data}),
 		bundle.NewSecret(cluster, "server", "backup", f.volume.Secret()))
 	return f

@@ -22,7 +22,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/watch"
 	kubeinformers "k8s.io/client-go/informers"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
@@ -41,6 +40,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 func TestMain(m *testing.M) {
@@ -93,7 +93,7 @@ type fixture struct {
 	kubernetes *kubernetesAPI
 	events     *kubekit.Events
 	bundle     *secrets.Bundle
-	host       *kubefake.Clientset
+	host       *hostfake.Clientset
 	options    kubernetesupgrade.Options
 	roles      []v1alpha1.MachineRole
 	stop       func()
@@ -150,7 +150,7 @@ func newFixture(t *testing.T, data []byte, contract string, patches []v1alpha1.C
 	var err error
 	f.bundle, err = render.ParseBundle(data)
 	require.NoError(t, err)
-	f.host = kubefake.NewSimpleClientset(&corev1.Secret{
+	f.host = hostfake.New(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: own, Name: "c-bundle", Labels: map[string]string{bundle.ClusterLabel: namespace + ".c"}},
 		Data:       map[string][]byte{bundle.Key: data},
 	})

@@ -19,7 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	clientretry "k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
@@ -38,6 +37,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 func TestMain(m *testing.M) {
@@ -275,7 +275,7 @@ func (s configuredSession) Close() error {
 type fixture struct {
 	t      *testing.T
 	api    *fakeapi.API
-	host   *kubefake.Clientset
+	host   *corefake.Clientset
 	node   *node
 	events *kubekit.Events
 	stop   func()
@@ -295,7 +295,7 @@ func start(t *testing.T, n *node, objects ...runtime.Object) *fixture {
 			ours = append(ours, object)
 		}
 	}
-	w := &fixture{t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...), node: n, events: &kubekit.Events{}}
+	w := &fixture{t: t, api: fakeapi.New(ours...), host: corefake.New(host...), node: n, events: &kubekit.Events{}}
 	w.run()
 	t.Cleanup(func() {
 		w.stop()

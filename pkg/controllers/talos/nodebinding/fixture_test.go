@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	kubeinformers "k8s.io/client-go/informers"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 func TestMain(m *testing.M) {
@@ -100,7 +100,7 @@ func simulated(c *physicalv1alpha1.Controller) { c.Spec.Simulation = true }
 type fixture struct {
 	t    *testing.T
 	api  *fakeapi.API
-	host *kubefake.Clientset
+	host *hostfake.Clientset
 }
 
 // start starts a controller with these objects. Nodes are in the host cluster.
@@ -115,7 +115,7 @@ func start(t *testing.T, objects ...runtime.Object) *fixture {
 		}
 	}
 
-	w := &fixture{t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...)}
+	w := &fixture{t: t, api: fakeapi.New(ours...), host: hostfake.New(host...)}
 	ctx, cancel := context.WithCancel(context.Background())
 	factory := informers.NewSharedInformerFactory(w.api.Fake, 0)
 	hosts := kubeinformers.NewSharedInformerFactory(w.host, 0)

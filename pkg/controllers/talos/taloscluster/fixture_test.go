@@ -28,7 +28,6 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	clienttesting "k8s.io/client-go/testing"
@@ -52,6 +51,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 func TestMain(m *testing.M) {
@@ -87,7 +87,7 @@ type site struct {
 	t                       *testing.T
 	controlPlanes, machines int
 	api                     *fakeapi.API
-	kube                    *kubefake.Clientset
+	kube                    *hostfake.Clientset
 	net                     *machinetest.Network
 	events                  *kubekit.Events
 	bundle                  *secrets.Bundle
@@ -142,7 +142,7 @@ func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
 	}
 	s.bundle, err = render.ParseBundle(data)
 	require.NoError(t, err)
-	s.kube = kubefake.NewSimpleClientset(&corev1.Secret{
+	s.kube = hostfake.New(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: serverNamespace,
 			Name:      "b",

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	kubefake "k8s.io/client-go/kubernetes/fake"
 
 	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -22,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 // withBothAPIs runs a test for an upgrade with each API of Talos.
@@ -515,7 +515,7 @@ func TestOtherClusterCannotHoldUnitsOfHost(t *testing.T) {
 		imitation.UID = "other"
 		pods, err := s.kube.CoreV1().Pods(metav1.NamespaceSystem).List(t.Context(), metav1.ListOptions{})
 		require.NoError(t, err)
-		s.options.Connect = (&site{kube: kubefake.NewSimpleClientset(imitation, pods)}).connect
+		s.options.Connect = (&site{kube: hostfake.New(imitation, pods)}).connect
 
 		plan, err := s.planUpgrade()
 		require.NoError(t, err)

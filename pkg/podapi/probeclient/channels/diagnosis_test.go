@@ -11,13 +11,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/fake"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 func objectOf[T any](t *testing.T, name, format string, args ...any) *T {
@@ -61,7 +61,7 @@ func TestDiagnosisCoversWhatUnitsAllow(t *testing.T) {
 				`"spec":{"interlocks":[{"name":"hot","tag":"oven/heat","above":90}]},"status":{"state":%q}`, c.state)
 
 			var groups []any
-			reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), physicalfake.NewSimpleClientset(unit).PhysicalV1alpha1(), index,
+			reader := NewReader(corefake.New(pod()).CoreV1(), physicalfake.NewSimpleClientset(unit).PhysicalV1alpha1(), index,
 				func(_ context.Context, _, _, _ string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 					for _, group := range query.Groups {
 						texts := []string{group.Period.String() + ":"}

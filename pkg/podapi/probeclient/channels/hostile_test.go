@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/client-go/kubernetes/fake"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 // Req: P-12 (users who can edit the namespace control the probe)
@@ -26,7 +26,7 @@ func TestProbeStringsAreShortAndPrintable(t *testing.T) {
 	bad := "\x1b[2Jowned\u202e\x00" + strings.Repeat("x", 1<<20)
 	var page *probeapi.ChannelPage
 	var failure error
-	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil, plantconfig.NewIndex(),
+	reader := NewReader(corefake.New(pod()).CoreV1(), nil, plantconfig.NewIndex(),
 		func(context.Context, string, string, string, probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 			return page, failure
 		})
@@ -73,7 +73,7 @@ func TestHangingProbeDoesNotBlockOtherNamespaces(t *testing.T) {
 	theirs, theirPod := in("site-b")
 	ours, ourPod := in("site-a")
 	var asked sync.WaitGroup
-	reader := NewReader(fake.NewSimpleClientset(theirPod, ourPod).CoreV1(), nil, plantconfig.NewIndex(),
+	reader := NewReader(corefake.New(theirPod, ourPod).CoreV1(), nil, plantconfig.NewIndex(),
 		func(_ context.Context, namespace, _, _ string, _ probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 			if namespace == "site-b" {
 				asked.Done()

@@ -15,7 +15,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -26,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 func module(edits ...func(*physical.IOModule)) *physical.IOModule {
@@ -55,7 +55,7 @@ func pod(edits ...func(*corev1.Pod)) *corev1.Pod {
 func TestPageComesFromProbeOfModule(t *testing.T) {
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	var asked []any
-	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil, plantconfig.NewIndex(),
+	reader := NewReader(corefake.New(pod()).CoreV1(), nil, plantconfig.NewIndex(),
 		func(_ context.Context, namespace, address, uid string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 			asked = []any{namespace, address, uid, query}
 			return &probeapi.ChannelPage{
@@ -189,7 +189,7 @@ func TestPageErrorsOfUnavailableProbes(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			reader := NewReader(fake.NewSimpleClientset(test.pods...).CoreV1(), nil, plantconfig.NewIndex(),
+			reader := NewReader(corefake.New(test.pods...).CoreV1(), nil, plantconfig.NewIndex(),
 				func(context.Context, string, string, string, probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 					assert.Error(t, test.response, "have a request to a probe, want none")
 					return nil, test.response
@@ -208,7 +208,7 @@ func TestSimulationHasDeclaredChannels(t *testing.T) {
 		m.Status.ProbePodName = ""
 		m.Spec.Channels = []physical.Channel{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 	})
-	reader := NewReader(fake.NewSimpleClientset().CoreV1(), nil, plantconfig.NewIndex(), nil)
+	reader := NewReader(corefake.New().CoreV1(), nil, plantconfig.NewIndex(), nil)
 	var names []string
 	token := ""
 	for range 3 {
@@ -232,7 +232,7 @@ func TestSimulationHasDeclaredChannels(t *testing.T) {
 
 // Req: F-07, P-12
 func TestPageHasValuesOfProbe(t *testing.T) {
-	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil, plantconfig.NewIndex(),
+	reader := NewReader(corefake.New(pod()).CoreV1(), nil, plantconfig.NewIndex(),
 		func(_ context.Context, _, _, _ string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 			assert.True(t, query.Values, "want values of P*")
 			assert.Equal(t, "P*", query.Filter)
@@ -278,7 +278,7 @@ func TestSimulationHasValues(t *testing.T) {
 			Protocol: physical.ProtocolSimulation, Channels: []physical.Channel{{Name: "spare", Address: "c"}},
 		},
 	})
-	reader := NewReader(fake.NewSimpleClientset().CoreV1(), profiles.PhysicalV1alpha1(), plantconfig.NewIndex(), nil)
+	reader := NewReader(corefake.New().CoreV1(), profiles.PhysicalV1alpha1(), plantconfig.NewIndex(), nil)
 	page, err := reader.Page(t.Context(), simulated, probeapi.ChannelQuery{Limit: 1, Values: true, Filter: "sp*d"})
 	require.NoError(t, err)
 	require.Len(t, page.Items, 1)
@@ -307,7 +307,7 @@ func TestSimulationHasValues(t *testing.T) {
 
 // Req: A-12, F-09
 func TestQuirksOfProbeAreLimited(t *testing.T) {
-	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil, plantconfig.NewIndex(),
+	reader := NewReader(corefake.New(pod()).CoreV1(), nil, plantconfig.NewIndex(),
 		func(context.Context, string, string, string, probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 			found := quirk.Finding{Evidence: "requests\x1b are lost", Remedy: strings.Repeat("r", 1<<20)}
 			return &probeapi.ChannelPage{Quirks: slices.Repeat([]quirk.Finding{found}, 1000)}, nil
@@ -328,7 +328,7 @@ func TestDeclaredChannelsHaveTheirDescriptions(t *testing.T) {
 			Protocol: m.Spec.Protocol, Channels: []physical.Channel{{Name: "shared", Description: "of the profile"}},
 		},
 	})
-	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), profiles.PhysicalV1alpha1(), plantconfig.NewIndex(),
+	reader := NewReader(corefake.New(pod()).CoreV1(), profiles.PhysicalV1alpha1(), plantconfig.NewIndex(),
 		func(context.Context, string, string, string, probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 			items := []driver.ChannelInfo{{Name: "own", Declared: true}, {Name: "shared", Declared: true}, {Name: "own"}}
 			return &probeapi.ChannelPage{Items: items}, nil

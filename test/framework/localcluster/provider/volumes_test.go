@@ -12,9 +12,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/hostfake"
 )
 
 // newTestRunner returns a runner whose pod is not started.
@@ -24,7 +25,7 @@ func newTestRunner(t *testing.T, pod *corev1.Pod) *podRunner {
 	require.NoError(t, os.WriteFile(filepath.Join(bins, "io-probe"), nil, 0o700))
 	p := New(Config{
 		Dir: t.TempDir(), LogDir: t.TempDir(), BinDir: bins,
-		Client: fake.NewClientset(
+		Client: hostfake.New(
 			&corev1.ConfigMap{
 				ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: "settings"},
 				Data:       map[string]string{"level": "7", "name": "line $(A)"},

@@ -80,10 +80,13 @@ func (r records) head() JournalHead {
 	return JournalHead{Read: r.read, Problem: r.problem, Older: r.older, Full: len(r.items) >= maxRecords}
 }
 
+// entries returns the records by time, the newest first.
 func (r records) entries(zone *time.Location) []Entry {
-	entries := make([]Entry, len(r.items))
-	for i := range r.items {
-		record := &r.items[i]
+	items := r.oldestFirst()
+	slices.Reverse(items)
+	entries := make([]Entry, len(items))
+	for i := range items {
+		record := &items[i]
 		entries[i] = Entry{
 			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
 			User: record.Actor, Text: frontend.DescribeRecord(record, zone),
@@ -116,10 +119,8 @@ func journalOf(listed, run records, filter Filter, zone *time.Location) (Journal
 				"Early holds or alarms may be missing. To see all: kubectl fieldplane journal -A --run " + filter.Run,
 			}})
 		}
-		// A query for one run also returns all gaps of the journal. Drop the gaps that do not concern this run, and list the remaining
-		// records with the newest first.
-		listed.items = slices.DeleteFunc(listed.oldestFirst(), report.Excludes)
-		slices.Reverse(listed.items)
+		// A query for one run also returns all gaps of the journal. Drop the gaps that do not concern this run.
+		listed.items = slices.DeleteFunc(slices.Clone(listed.items), report.Excludes)
 		if !filter.Steps && filter.Type == "" {
 			all := len(listed.items)
 			listed.items = slices.DeleteFunc(listed.items, frontend.IsDoneStep)

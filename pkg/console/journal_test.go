@@ -193,3 +193,16 @@ func TestReportOfRunIsInTheOrderOfTime(t *testing.T) {
 	assert.Equal(t, []string{"Run", "Step", "Run"}, names(entries, func(e Entry) string { return string(e.Type) }))
 	assert.Equal(t, late, listed.items[0], "the items of a tail must not change")
 }
+
+// Req: R-04
+func TestLateRecordsAreListedAtTheirTime(t *testing.T) {
+	listed := records{items: []physical.JournalRecord{
+		{Actor: "third", OccurredAt: minutesAgo(1)},
+		{Actor: "first", OccurredAt: minutesAgo(5)},
+		{Actor: "second", OccurredAt: minutesAgo(1)},
+	}}
+	_, journal := journalOf(listed, records{}, Filter{}, time.UTC)
+	for _, entries := range [][]Entry{journal, historyOf(mixer("mixing"), listed, records{}, records{}, now).Entries} {
+		assert.Equal(t, []string{"third", "second", "first"}, names(entries, func(e Entry) string { return e.User }))
+	}
+}

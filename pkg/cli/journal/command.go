@@ -142,13 +142,26 @@ func (c *command) start(ctx context.Context) error {
 	}
 	// Explain an empty result, unless the command continues an earlier one: it is normal that nothing has happened since then.
 	resumed := c.cursor.set
-	if err := c.catchUp(ctx); err != nil {
-		return explain(err)
+	if err := c.list(ctx); err != nil {
+		return err
 	}
 	if c.printed == 0 && !resumed {
 		fmt.Fprintln(c.ErrOut, "No record matches. To see older records, use --since. To see other namespaces, use -n or -A.")
 	}
 	return nil
+}
+
+// list prints the selected records once. A table is in the order of its time column. Exports and cursors keep the order of the journal,
+// which stores some records late.
+func (c *command) list(ctx context.Context) error {
+	if !c.output.IsTable() || c.usesCursor() {
+		return explain(c.catchUp(ctx))
+	}
+	records, err := c.readSorted(ctx, c.selectors)
+	if err != nil {
+		return err
+	}
+	return c.printWanted(records)
 }
 
 // readFlags checks the flags, and sets the cursor and the selectors.
@@ -175,8 +188,7 @@ func (c *command) checkFlagConflicts() error {
 	if c.before != "" && openEnded {
 		return frontend.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
 	}
-	usesCursor := openEnded || c.after != ""
-	reportWithCursor := usesCursor && c.wantsReport()
+	reportWithCursor := c.usesCursor() && c.wantsReport()
 	twoReports := c.runID != "" && c.batchID != ""
 	if reportWithCursor || twoReports {
 		return frontend.NewError("--run and --batch cannot be used together, or with -w, --after or --cursor-file", "Remove one of them.")
@@ -235,6 +247,8 @@ func (c *command) needsStartTime() bool {
 		return c.cursorFile == "" // A new cursor file begins with the oldest record.
 	}
 }
+
+func (c *command) usesCursor() bool { return c.watching || c.cursorFile != "" || c.after != "" }
 
 // wantsReport is true if the user asks for the report of a run or a batch.
 func (c *command) wantsReport() bool { return c.runID != "" || c.batchID != "" }

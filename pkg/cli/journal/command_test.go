@@ -86,6 +86,21 @@ func TestJournalShowsTheShiftInLocalTime(t *testing.T) {
 }
 
 // Req: R-04
+func TestOnlyTablesWithoutCursorAreSortedByTime(t *testing.T) {
+	// The last record is stored late, and is not in the first page.
+	j := newJournal(slices.Repeat([]record{{OccurredAt: ago(time.Minute), Type: "Export", Actor: "prompt"}}, 20)...)
+	j.Add(record{OccurredAt: ago(time.Hour), Type: "Export", Actor: "late"})
+	for args, sorted := range map[string]bool{
+		"": true, "-o wide": true, "--type Export,Hold": true,
+		"--after 1": false, "--cursor-file " + filepath.Join(t.TempDir(), "cursor"): false, "-w": false, "-o csv": false, "-o json": false,
+	} {
+		out := newSession(j).RunUnrecorded(strings.Fields("journal " + args)...).WantOK(t).Out
+		require.Contains(t, out, "late", args)
+		assert.Equal(t, sorted, strings.Index(out, "late") < strings.Index(out, "prompt"), args)
+	}
+}
+
+// Req: R-04
 func TestFlagsSelectRecords(t *testing.T) {
 	for args, want := range map[string][]int{
 		"-A":                              {4, 5, 6, 7, 8, 9, 10, 11},

@@ -1,4 +1,5 @@
 import { frame, head, order, row, showOlder } from './connection'
+import { compare } from './layout'
 import { List } from './list'
 import type { Entry, Filter, JournalHead, RunFact } from './model'
 import { Priority } from './parts'
@@ -12,7 +13,8 @@ export function Journal() {
   const { filter } = route.value
   const journal = head.value as JournalHead
   const keys = order.value
-  const oldest = row<Entry>(keys.at(-1) ?? '')?.value
+  // Older records continue at the one that was stored first. A record that was stored late can have a much earlier time.
+  const oldest = row<Entry>(keys.toSorted(compare)[0] ?? '')?.value
   return (
     <section class="panel">
       <h1>Journal</h1>

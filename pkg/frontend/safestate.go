@@ -63,8 +63,8 @@ const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. 
 // again.
 func DescribeFailedStop(unit *physical.Unit) string {
 	overrideHint := ""
-	if stop := plantconfig.StopOf(unit); stop.Clear == physical.ClearNeedsOverride {
-		overrideHint = " CLEAR needs override, because " + stop.Message + "."
+	if plantconfig.StopOf(unit).Clear == physical.ClearNeedsOverride {
+		overrideHint = " CLEAR needs override until the equipment shows its safe state."
 	}
 	switch failed := unit.Status.FailedStop; {
 	case failed.Latched():

@@ -122,7 +122,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 		return nil
 	}
 	return &frontend.Error{
-		Problem:    "these alarms were raised again, and are not acknowledged: " + strings.Join(begunAgain, ", "),
+		Problem:    "these alarms were raised again, and stay Unacknowledged: " + strings.Join(begunAgain, ", "),
 		Advice:     "Review them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
 		Unfinished: len(acknowledged) > 0,
 	}

@@ -1,13 +1,16 @@
 package plant
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // Req: E-01, E-02, E-03, E-05
@@ -59,6 +62,47 @@ func TestStatusShowsTextsOfTagOrChannel(t *testing.T) {
 }
 
 // Req: A-12
+func TestStatusOfUnitSaysEachFactOnce(t *testing.T) {
+	const fact = "door-is-open"
+	blocked := func(u *physical.Unit, reason string) {
+		plugintest.Blocked(physical.UnitBlocker{Reason: reason, Message: fact})(u)
+	}
+	for name, edit := range map[string]func(*physical.Unit){
+		"failed stop": func(u *physical.Unit) {
+			plugintest.StopFailed(u)
+			u.Status.FailedStop.Message = fact
+			u.Status.Stop = &physical.UnitStop{Clear: physical.ClearNeedsOverride, Message: fact}
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, physical.ReasonStopFailed, fact)(u)
+			blocked(u, physical.ReasonStopFailed)
+		},
+		"not safe": func(u *physical.Unit) {
+			u.Status.Stop = &physical.UnitStop{Clear: physical.ClearNeedsOverride, Message: fact}
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, physical.ReasonNotReached, fact)(u)
+			blocked(u, physical.ReasonNotSafe)
+		},
+		"interlock": func(u *physical.Unit) {
+			plugintest.HeldByInterlock("overfill")(u)
+			u.Status.Hold.Causes[0].Message = fact
+			u.Status.Interlocks = []physical.TrippedInterlock{{Name: "overfill", Message: fact}}
+			blocked(u, physical.ReasonInterlockTripped)
+		},
+		"sequence": func(u *physical.Unit) {
+			plugintest.HeldBySequence(physical.UnitStopping)(u)
+			u.Status.Hold.Causes[0].Message = fact
+			u.Status.Sequence = &physical.SequenceStatus{Name: physical.SequenceStop, Phase: physical.SequenceFailed, Message: fact}
+		},
+		"advice": func(u *physical.Unit) {
+			u.Status.Advice = &physical.UnitAdvice{Steps: []physical.AdviceStep{{Action: physical.AdviceRepair, Message: fact}}}
+		},
+	} {
+		unit := plugintest.Mixer(plugintest.WithLogic, plugintest.InState(physical.UnitHeld), edit)
+		alarm := plugintest.TagAlarm("mixer", "tank/level", physical.AlarmMedium)
+		alarm.Status.Instruction = plantconfig.AdvisedSteps(unit)
+		out := newSession(unit, alarm).RunUnrecorded("status", "mixer").WantOK(t).Out
+		assert.Equal(t, 1, strings.Count(out, fact), "%s:\n%s", name, out)
+	}
+}
+
 func TestStatusShowsBlockers(t *testing.T) {
 	unit := plugintest.Mixer(plugintest.Blocked(physical.UnitBlocker{Reason: "OfALaterVersion", Message: "the lid is open"}))
 	unit.Status.BlockerCount = 40

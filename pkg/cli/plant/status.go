@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 const statusLong = `Show plant status, most severe first: all Units, alarms, IOModules that are not Online, Controllers that are not
@@ -162,7 +163,14 @@ func (c *statusCommand) sectionLines(plant *plant, section section, hideHealthy 
 	}
 	var table *terminal.Table
 	if section.kind.Kind == "Alarm" {
-		table = alarms.Table(plant.unshelved(), namespaces, c.output.Wide(), plant.now)
+		listed := plant.unshelved()
+		for i := range listed {
+			// The details of a single Unit end with its advice, which its alarms quote.
+			if c.unit != "" && len(plant.units) == 1 && listed[i].Status.Instruction == plantconfig.AdvisedSteps(&plant.units[0]) {
+				listed[i].Status.Instruction = ""
+			}
+		}
+		table = alarms.Table(listed, namespaces, c.output.Wide(), plant.now)
 	} else {
 		table = section.table(namespaces)
 	}

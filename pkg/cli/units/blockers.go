@@ -13,14 +13,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// BlockerDetails returns a detail for each blocker of a Unit.
+// BlockerDetails returns a detail for each blocker of a Unit that Details does not show.
 func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 	var all []Detail
 	add := func(text string) {
 		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: frontend.Clean(text), Severity: terminal.Warning}})
 	}
 	for _, blocker := range unit.Status.Blockers {
-		add(blocker.Message)
+		switch blocker.Reason {
+		case v1alpha1.ReasonInterlockTripped, v1alpha1.ReasonStopFailed, v1alpha1.ReasonStopUnproven, v1alpha1.ReasonNotSafe,
+			v1alpha1.ReasonSafeStateUnknown:
+		default:
+			add(blocker.Message)
+		}
 	}
 	if unlisted := frontend.UnlistedBlockers(unit); unlisted > 0 {
 		add(fmt.Sprintf("and %d more", unlisted))

@@ -41,10 +41,15 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		text := fmt.Sprintf("%s (%s)", plantconfig.DescribeParameter(declared, parameters[i].Value), plantconfig.DescribeRange(declared))
 		add("Parameter "+declared.Name, text, terminal.Plain)
 	}
-	if cause := firstCause(unit); cause != "" {
-		add("First cause", cause, terminal.Plain)
+	// The later lines do not repeat the first cause.
+	cause := firstCause(unit)
+	isCause := func(kind v1alpha1.HoldCause, name string) bool { return cause.Cause == kind && cause.Object == name }
+	if cause.Message != "" {
+		add("First cause", cause.Message, terminal.Plain)
 	}
-	if frontend.SafeState(unit) != nil {
+	if unit.Status.FailedStop.Latched() {
+		add("Safe state", "NOT SAFE", terminal.Alarm) // The line "Failed stop" has the reason.
+	} else if frontend.SafeState(unit) != nil {
 		severity := terminal.Plain
 		if frontend.Unsafe(unit) != nil {
 			severity = terminal.Alarm
@@ -63,7 +68,7 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	if running := frontend.RunningSequence(unit); running != nil {
 		add("Sequence", running.Describe(), terminal.Plain)
 	}
-	if failed := FailedSequence(unit); failed != nil {
+	if failed := FailedSequence(unit); failed != nil && !isCause(v1alpha1.HoldCauseSequence, string(failed.Name)) {
 		add("Sequence", failed.Describe(), terminal.Alarm)
 	}
 	if unresolved := frontend.UnresolvedReferences(unit); unresolved != nil {
@@ -74,7 +79,9 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		if interlock.Urgent() {
 			severity = terminal.Alarm
 		}
-		add("Interlock "+interlock.Name, describeInterlock(interlock, now), severity)
+		sameKindOfTrip := cause.ByDevice() == (interlock.State == frontend.InterlockBadQuality)
+		explained := isCause(v1alpha1.HoldCauseInterlock, interlock.Name) && sameKindOfTrip
+		add("Interlock "+interlock.Name, describeInterlock(interlock, explained, now), severity)
 	}
 	for _, override := range frontend.ActiveOverrides(unit.Status.TimedOverrides, now) {
 		add(string(override.Type), frontend.DescribeOverride("", override, now), terminal.Warning)
@@ -88,10 +95,10 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	return all
 }
 
-// firstCause returns the message of the first cause of a hold, or "".
-func firstCause(unit *v1alpha1.Unit) string {
+// firstCause returns the first cause of a hold, or the zero value.
+func firstCause(unit *v1alpha1.Unit) v1alpha1.UnitHoldCause {
 	if hold := unit.Status.Hold; hold != nil && len(hold.Causes) > 0 {
-		return hold.Causes[0].Message
+		return hold.Causes[0]
 	}
-	return ""
+	return v1alpha1.UnitHoldCause{}
 }

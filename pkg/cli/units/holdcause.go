@@ -40,13 +40,13 @@ func heldBy(unit *v1alpha1.Unit) string {
 func holdClause(unit *v1alpha1.Unit) string {
 	switch cause := unit.Status.Hold.Cause(); {
 	case cause == v1alpha1.HoldCauseSequence:
-		return ", because the " + frontend.Clean(cmp.Or(firstCause(unit), "sequence failed"))
+		return ", because the " + frontend.Clean(cmp.Or(firstCause(unit).Message, "sequence failed"))
 	case cause == v1alpha1.HoldCauseInterlock && unit.Status.Hold.Causes[0].ByDevice():
-		return ", because " + frontend.Clean(firstCause(unit))
+		return ", because " + frontend.Clean(firstCause(unit).Message)
 	case cause == v1alpha1.HoldCauseInterlock:
-		return ", held by " + frontend.Clean(cmp.Or(firstCause(unit), "an interlock"))
-	case cause == v1alpha1.HoldCauseOutput && firstCause(unit) != "":
-		return ": " + frontend.Clean(firstCause(unit))
+		return ", held by " + frontend.Clean(cmp.Or(firstCause(unit).Message, "an interlock"))
+	case cause == v1alpha1.HoldCauseOutput && firstCause(unit).Message != "":
+		return ": " + frontend.Clean(firstCause(unit).Message)
 	default:
 		return ", held by " + heldBy(unit)
 	}

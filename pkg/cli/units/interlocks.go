@@ -8,8 +8,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// describeInterlock returns a text such as "tripped 5m ago: tank/level was 93 %, above 90", without the bypass.
-func describeInterlock(i frontend.Interlock, now time.Time) string {
+// describeInterlock returns a text such as "tripped 5m ago: tank/level was 93 %, above 90", without the bypass. If another line has
+// explained the trip, it returns only "tripped 5m ago".
+func describeInterlock(i frontend.Interlock, explained bool, now time.Time) string {
 	if i.Trip != nil {
 		text := i.State
 		switch at := i.Trip.TrippedAt; {
@@ -19,6 +20,9 @@ func describeInterlock(i frontend.Interlock, now time.Time) string {
 			text += " for " + terminal.Age(now, *at)
 		default:
 			text += " " + terminal.Age(now, *at) + " ago"
+		}
+		if explained {
+			return text
 		}
 		return text + ": " + i.Trip.Message
 	}

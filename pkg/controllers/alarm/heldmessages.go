@@ -42,7 +42,7 @@ func summarizeTrip(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) string {
 	case trip.BadQualityTag != "":
 		return summarize(title(unit), "NAME has no value for "+trip.BadQualityTag, "An interlock of NAME has no value")
 	default:
-		return summarize(title(unit), "The interlock "+trip.Name+" of NAME has tripped", "An interlock of NAME has tripped")
+		return summarize(title(unit), "The "+trip.Name+" interlock of NAME has tripped", "An interlock of NAME has tripped")
 	}
 }
 

@@ -296,7 +296,7 @@ func TestSummariesFitWithNamesOfAnyLength(t *testing.T) {
 func TestSummaryNamesTheKindOfTrip(t *testing.T) {
 	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixing"}}
 	for want, trip := range map[string]v1alpha1.TrippedInterlock{
-		"The interlock full of Mixing has tripped": {Name: "full"},
+		"The full interlock of Mixing has tripped": {Name: "full"},
 		"Mixing has no value for tank/level":       {Name: "full", BadQualityTag: "tank/level"},
 		"Mixing ran in Idle: full has tripped":     {Name: "full", IdleActivity: "tank/flow is not below 1"},
 	} {

@@ -168,7 +168,7 @@ func (e *evaluation) addBypasses(unit *v1alpha1.Unit) {
 			source.Interlock = i.Name
 			e.raise(source, finding{
 				priority: priority, instruction: "Watch the equipment, and end the bypass when the work is done.",
-				summary: summarize(title(unit), "The interlock "+i.Name+" of NAME is bypassed", "An interlock of NAME is bypassed"),
+				summary: summarize(title(unit), "The "+i.Name+" interlock of NAME is bypassed", "An interlock of NAME is bypassed"),
 				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, bypass.Until.UTC().Format(time.RFC3339), bypass.Reason),
 			})
 		}

@@ -87,7 +87,7 @@ func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 }
 
 func instructionOf(interlock *v1alpha1.Interlock) string {
-	return cmp.Or(interlock.Instruction, "Remove the cause of the interlock "+interlock.Name+".")
+	return cmp.Or(interlock.Instruction, "Find and correct what tripped the "+interlock.Name+" interlock.")
 }
 
 // proceed advises the next command that the state allows. It is the default if no other rule applies.

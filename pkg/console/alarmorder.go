@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -26,22 +26,11 @@ func (a *Alarm) stage() int {
 	}
 }
 
-// byUrgency sorts active alarms before returned and shelved ones, and then by priority (1 is the highest). Within a priority, unsafe
-// equipment comes first. The alarm that a Unit is held comes last, so that it follows the alarm of its cause. Acknowledging an alarm does
-// not move it.
+// byUrgency sorts active alarms before returned and shelved ones, then by priority (1 is the highest) and rank, and then the oldest first.
+// Acknowledging an alarm does not move it.
 func byUrgency(x, y *Alarm) int {
-	rank := func(a *Alarm) int {
-		switch a.source.Spec.Reason {
-		case physical.ReasonNotSafe:
-			return 0
-		case isa18.ReasonHeld:
-			return 2
-		default:
-			return 1
-		}
-	}
-	return cmp.Or(cmp.Compare(x.stage(), y.stage()), cmp.Compare(x.Priority, y.Priority), cmp.Compare(rank(x), rank(y)),
-		cmp.Compare(x.Since, y.Since), cmp.Compare(x.Name, y.Name))
+	return cmp.Or(cmp.Compare(x.stage(), y.stage()), cmp.Compare(x.Priority, y.Priority),
+		cmp.Compare(frontend.AlarmRank(x.source), frontend.AlarmRank(y.source)), cmp.Compare(x.Since, y.Since), cmp.Compare(x.Name, y.Name))
 }
 
 // assignGroups finds alarms that report the same problem for different equipment, such as a low voltage at six pumps. It sets their Group

@@ -43,8 +43,6 @@ type Alarm struct {
 	Shelved      *Remark `json:"shelved,omitempty"`
 	// Group is the name of the alarm under which the page lists this one. It is empty for the first alarm of a group.
 	Group string `json:"group,omitempty"`
-	// Machine is true if the alarm is about the computers, and not about the process.
-	Machine bool `json:"machine,omitempty"`
 	// NotSafe is true while the alarm reports unsafe equipment. Command is then the command that helps, if the user may send it.
 	NotSafe bool   `json:"notSafe,omitempty"`
 	Command string `json:"command,omitempty"`
@@ -54,6 +52,8 @@ type Alarm struct {
 	MayShelve      bool   `json:"mayShelve,omitempty"`
 
 	source *physical.Alarm
+	// position is the index in the list of all alarms.
+	position int
 }
 
 // Occurrence names one occurrence of an Alarm.
@@ -107,7 +107,8 @@ func alarmsOf(s *snapshot) *alarms {
 	}
 	slices.SortFunc(a.list, byUrgency)
 	assignGroups(a.list)
-	for _, alarm := range a.list {
+	for i, alarm := range a.list {
+		alarm.position = i
 		units := affectedUnits(s, alarm.source)
 		for _, unit := range units {
 			a.ofUnit[unit] = append(a.ofUnit[unit], alarm)
@@ -157,15 +158,12 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 	for _, consequence := range status.Consequences {
 		alarm.Consequences = append(alarm.Consequences, consequence.Summary)
 	}
-	switch spec.Kind {
-	case isa18.KindUnit:
+	if spec.Kind == isa18.KindUnit {
 		alarm.Unit = spec.Name
 		alarm.NotSafe = spec.Reason == physical.ReasonNotSafe && source.Active()
 		if unit := s.units[spec.Name]; alarm.NotSafe && unit != nil {
 			alarm.Command = commandForUnsafe(s, unit)
 		}
-	case isa18.KindTalosMachine, isa18.KindTalosCluster, isa18.KindServer:
-		alarm.Machine = true
 	}
 	if machine := s.machines[spec.Name]; spec.Kind == isa18.KindTalosMachine && machine != nil {
 		alarm.Subject = machinename.Of(machine)

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -23,6 +24,14 @@ const (
 	medium = physical.AlarmMedium
 	low    = physical.AlarmLow
 )
+
+// holds adds the hold of a Unit as a consequence.
+func holds(unit string) func(*physical.Alarm) {
+	return func(a *physical.Alarm) {
+		suppresses("Unit/" + unit)(a)
+		a.Status.Consequences[0].Source.Reason = isa18.ReasonHeld
+	}
+}
 
 // outline returns alarms as NAME or NAME<GROUP.
 func outline(all []*Alarm) string {
@@ -48,10 +57,10 @@ func TestAlarmsAreSortedAndGrouped(t *testing.T) {
 			raised("d", "Unit/d", high, acknowledged), raised("e", "Unit/e", high),
 		}, "d e c b a"},
 		"ended and acknowledged": {[]metav1.Object{raised("a", "Unit/a", high, returned, acknowledged)}, ""},
-		"unsafe, cause, hold": {[]metav1.Object{
-			raised("held", "Unit/a", high, because(isa18.ReasonHeld)), raised("pump", "IOModule/pump", high),
-			raised("unsafe", "Unit/a", high, notSafe),
-		}, "unsafe pump held"},
+		"unsafe, holds, others": {[]metav1.Object{
+			raised("cooler", "Unit/a", high), raised("held", "Unit/b", high, because(isa18.ReasonHeld)),
+			raised("pump", "IOModule/pump", high, holds("c")), raised("unsafe", "Unit/d", high, notSafe),
+		}, "unsafe held pump cooler"},
 		"many unsafe": {voltages(5, notSafe), "v0 v1 v2 v3 v4"},
 		"few equal":   {voltages(4), "v0 v1 v2 v3"},
 		"many equal":  {voltages(5), "v0 v1<v0 v2<v0 v3<v0 v4<v0"},
@@ -153,6 +162,16 @@ func TestBannerPrefersUnacknowledgedAlarms(t *testing.T) {
 	assert.Equal(t, "hot", banner(seen, raised("slow", "Unit/b", low), raised("hot", "Unit/c", medium)).Name)
 	assert.Equal(t, "seen", banner(seen, raised("slow", "Unit/b", low, acknowledged)).Name)
 	assert.Nil(t, banner(raised("ended", "Unit/a", high, returned), raised("shelved", "Unit/b", high, shelved)))
+}
+
+// Req: U-02
+func TestBannerNamesHeldUnitsFirst(t *testing.T) {
+	older := func(a *physical.Alarm) { a.Status.RaisedAt = plugintest.Ago(time.Hour) }
+	s := plantOf(mixer("a"), mixer("b", heldByOperator), mixer("c"), mixer("d"), raised("cooler", "Unit/a", medium, older),
+		raised("held", "Unit/c", medium, because(isa18.ReasonHeld)), raised("pump", "IOModule/pump", medium, holds("d")))
+	assert.Equal(t, "held", new(annunciator).update(alarmsOf(s).list).Banner.Name)
+	assert.Equal(t, []string{"c", "d", "a", "b"},
+		names(abnormalUnits(s, alarmsOf(s), now).First, func(unit UnitSummary) string { return unit.Name }))
 }
 
 // Req: R-05, U-04

@@ -13,9 +13,8 @@ import (
 // PlantHead is what the plant shows besides its Units: the alarms that affect none of them, and notices.
 type PlantHead struct {
 	SomeAlarms `tstype:",extends"`
-	// Machines has the alarms about machines, and Notices what machines wait for.
-	Machines SomeAlarms `json:"machines"`
-	Notices  []Notice   `json:"notices,omitempty"`
+	// Notices has what machines wait for.
+	Notices []Notice `json:"notices,omitempty"`
 	// FailedDevices counts the devices with the mark F.
 	FailedDevices int `json:"failedDevices,omitempty"`
 	// ValuesProblem is the reason if some tiles get no values.
@@ -23,15 +22,7 @@ type PlantHead struct {
 }
 
 func plantHeadOf(s *snapshot, a *alarms, now time.Time) PlantHead {
-	var process, machines []*Alarm
-	for _, alarm := range a.ofNoUnit {
-		if alarm.Machine {
-			machines = append(machines, alarm)
-		} else {
-			process = append(process, alarm)
-		}
-	}
-	head := PlantHead{SomeAlarms: firstOf(process), Machines: firstOf(machines), Notices: waitingMachines(s)}
+	head := PlantHead{SomeAlarms: firstOf(a.ofNoUnit), Notices: waitingMachines(s)}
 	for _, module := range s.modules {
 		if markOf(module, module.OutOfServiceAt(now) != nil) == MarkFailure {
 			head.FailedDevices++

@@ -132,12 +132,10 @@ func TestUnsafeUnitOffersTheCommandThatHelps(t *testing.T) {
 }
 
 // Req: U-02
-func TestAlarmsOfMachinesAreApart(t *testing.T) {
-	s := plantOf(raised("spare", "IOModule/spare", low), raised("dead", "TalosMachine/edge-1", medium),
+func TestAlarmsWithoutUnitAreOneList(t *testing.T) {
+	s := plantOf(raised("spare", "IOModule/spare", high, returned), raised("dead", "TalosMachine/edge-1", medium),
 		raised("backup", "TalosCluster/plant", low))
-	head := plantHeadOf(s, alarmsOf(s), now)
-	assert.Equal(t, "spare", outline(head.Alarms))
-	assert.Equal(t, "dead backup", outline(head.Machines.Alarms))
+	assert.Equal(t, "dead backup spare", outline(plantHeadOf(s, alarmsOf(s), now).Alarms))
 }
 
 func TestDeclaredRangeIsInUnitsOfTag(t *testing.T) {

@@ -88,23 +88,27 @@ func markOfUnit(s *snapshot, unit *physical.Unit, now time.Time) Mark {
 	return ""
 }
 
-// abnormalUnits puts unsafe Units first, and then those with the most urgent alarms.
+// abnormalUnits puts unsafe Units first, and then those with the most urgent alarms, in the order of the list of alarms.
 func abnormalUnits(s *snapshot, a *alarms, now time.Time) AbnormalUnits {
 	var all []UnitSummary
-	for _, unit := range s.units {
-		if summary := unitSummaryOf(s, a, unit, now); summary.Abnormal {
-			all = append(all, summary)
+	rank := map[string]int{}
+	for name, unit := range s.units {
+		summary := unitSummaryOf(s, a, unit, now)
+		if !summary.Abnormal {
+			continue
+		}
+		all = append(all, summary)
+		switch {
+		case summary.NotSafe:
+			rank[name] = -1
+		case summary.Priority == 0:
+			rank[name] = len(a.list) // Units without an alarm come last.
+		default:
+			rank[name] = a.ofUnit[name][0].position
 		}
 	}
-	rank := func(summary UnitSummary) int {
-		if summary.NotSafe {
-			return 0
-		}
-		if summary.Priority == 0 {
-			return priorities + 1 // Units without an alarm come last.
-		}
-		return summary.Priority
-	}
-	slices.SortFunc(all, func(x, y UnitSummary) int { return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Name, y.Name)) })
+	slices.SortFunc(all, func(x, y UnitSummary) int {
+		return cmp.Or(cmp.Compare(rank[x.Name], rank[y.Name]), cmp.Compare(x.Name, y.Name))
+	})
 	return AbnormalUnits{First: slices.Clone(all[:min(len(all), namedInBanner)]), Count: len(all)}
 }

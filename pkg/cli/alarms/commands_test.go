@@ -67,6 +67,15 @@ func TestAlarmsAreListedMostUrgentFirst(t *testing.T) {
 	s.Run(t, "__complete", "alarm", "unshelve", "")
 }
 
+func TestHoldIsListedBeforeOtherAlarms(t *testing.T) {
+	var all []v1alpha1.Alarm
+	for _, reason := range []string{isa18.ReasonHeld, v1alpha1.ReasonNotSafe, v1alpha1.ReasonOutsideLimits} {
+		all = append(all, v1alpha1.Alarm{Spec: v1alpha1.AlarmSpec{Reason: reason}})
+		all[len(all)-1].Status = isa18.Begin(v1alpha1.AlarmStatus{}, "first", plugintest.Now().Add(time.Duration(len(all))*time.Second))
+	}
+	assert.Equal(t, []v1alpha1.Alarm{all[1], all[0], all[2]}, Select(all, ""))
+}
+
 // Req: R-07
 func TestCauseIsListedWithItsConsequences(t *testing.T) {
 	s := newSession(plugintest.TagAlarm("", "", v1alpha1.AlarmMedium, func(a *v1alpha1.Alarm) {

@@ -34,7 +34,7 @@ func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
 }
 
 // compare orders alarms by urgency. Active alarms come first, then those that have ended (Returned), and then shelved ones. Within
-// each group, the priority decides. With equal priority, unacknowledged alarms come first, and then the newest.
+// each group, the priority decides. With equal priority, unacknowledged alarms come first, then the rank decides, and then the age.
 func compare(a, b *v1alpha1.Alarm) int {
 	// sortLast sorts the alarms in a state after the others.
 	sortLast := func(state v1alpha1.AlarmState) int {
@@ -54,6 +54,7 @@ func compare(a, b *v1alpha1.Alarm) int {
 		sortLast(v1alpha1.AlarmReturned),
 		cmp.Compare(a.Status.Priority.Rank(), b.Status.Priority.Rank()),
 		sortLast(v1alpha1.AlarmAcknowledged),
+		cmp.Compare(frontend.AlarmRank(a), frontend.AlarmRank(b)),
 		raisedAt(b).Compare(raisedAt(a)),
 		cmp.Compare(a.Namespace, b.Namespace),
 		cmp.Compare(a.Name, b.Name),

@@ -36,7 +36,7 @@ await run(async page => {
   const pressure = page.locator('.alarm', { hasText: 'mixing/pressure' })
 
   await step('flood')
-  await both(screen => screen.getByText('40 alarms, 40 not acknowledged').waitFor())
+  await both(screen => screen.getByText('40 alarms, 40 unacknowledged').waitFor())
   await both(screen => sounded(screen, 1, true))
   const motion = () => page.locator('.counts .blinks').evaluate(sign => getComputedStyle(sign).animationName)
   assert.equal(await motion(), 'blink')
@@ -51,22 +51,22 @@ await run(async page => {
   await page.getByRole('button', { name: 'Acknowledge all' }).click()
   await step('pressure')
   await pressure.waitFor()
-  await both(screen => screen.getByText('41 alarms, 41 not acknowledged').waitFor())
+  await both(screen => screen.getByText('41 alarms, 41 unacknowledged').waitFor())
   await both(screen => sounded(screen, 2, true))
   await page.getByRole('form', { name: 'Acknowledge 40 alarms?' }).getByRole('button', { name: 'Acknowledge' }).click()
-  await both(screen => screen.getByText('41 alarms, 1 not acknowledged').waitFor())
-  await both(screen => counts(screen, /^Alarms:1 13 40$/))
+  await both(screen => screen.getByText('41 alarms, 1 unacknowledged').waitFor())
+  await both(screen => counts(screen, /^Alarms:1 High40 Low$/))
 
   // A shelved alarm makes no sound, and is not counted.
   await pressure.getByRole('button', { name: 'Shelve' }).click()
   await page.getByLabel('Reason').fill('the sensor is broken')
   await page.getByLabel('Reason').press('Enter')
   await both(screen => screen.getByText(/^Shelved until .* by operator: the sensor is broken/).waitFor())
-  await both(screen => counts(screen, /^Alarms:3 40$/))
+  await both(screen => counts(screen, /^Alarms:40 Low$/))
   await both(screen => sounded(screen, 2, false))
   assert.equal(await page.locator('.blinks').count(), 0)
   await pressure.getByRole('button', { name: 'Unshelve' }).click()
-  await both(screen => screen.getByText('41 alarms, 0 not acknowledged').waitFor())
+  await both(screen => screen.getByText('41 alarms, 0 unacknowledged').waitFor())
 
   // Acknowledged alarms end in silence.
   await step('calm')

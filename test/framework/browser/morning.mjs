@@ -27,7 +27,7 @@ await run(async page => {
   await check(page, 'morning-journal')
 
   await page.getByRole('link', { name: 'Alarms', exact: true }).click()
-  await page.getByText('2 alarms, 2 not acknowledged').waitFor()
+  await page.getByText('2 alarms, 2 unacknowledged').waitFor()
   await page.getByRole('button', { name: 'Acknowledge all' }).click()
   await page.getByLabel('Note (optional)').fill('handover')
   await check(page, 'morning-alarms')

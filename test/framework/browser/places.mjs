@@ -82,7 +82,7 @@ await run(async page => {
     plant: async () => {
       await page.locator('.unit .hatched').first().waitFor()
       await page.locator('.unit', { hasText: 'Holding' }).waitFor()
-      await page.locator('.panel', { hasText: 'Machines' }).getByText('edge-1 does not answer').waitFor()
+      await page.getByRole('list', { name: 'Alarms that affect no Unit' }).getByText('edge-1 does not answer').waitFor()
       await urgent('.unit')
       await urgent('.banner')
     },
@@ -103,13 +103,14 @@ await run(async page => {
 
   const shapes = await page.locator('.counts .shape').evaluateAll(all => all.map(one => one.getAttribute('points')))
   assert.equal(new Set(shapes).size, 3)
+  assert.deepEqual(await page.locator('.count').allTextContents(), ['1 High', '4 Medium', '1 Low'])
 
   await go('alarms')
   await page.locator('.alarm', { hasText: 'Pressure in the tank is above 3 bar.' }).getByText('tank/PT101_PV').waitFor()
   await page.getByText('suppresses 1 alarm').click()
   await page.getByText('Flow has no value').waitFor()
   assert.equal(await page.locator('.alarm', { hasText: 'NOT SAFE' }).getByRole('button', { name: 'Shelve' }).count(), 0)
-  await page.getByRole('list', { name: 'Machine alarms' }).getByText('edge-1 does not answer').waitFor()
+  await page.getByRole('list', { name: 'Alarms, the most urgent first' }).getByText('edge-1 does not answer').waitFor()
   assert.equal(await page.locator('.alarm', { hasText: 'edge-1' }).count(), 1)
   await picture(page, 'alarm-alarms-1920')
 

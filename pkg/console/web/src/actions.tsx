@@ -28,7 +28,7 @@ async function acknowledge(alarms: Alarm[], reason = '') {
     const seen = alarms.slice(first, first + alarmsPerRequest).map(({ name, id }) => ({ name, id }))
     begunAgain += await act<number>({ acknowledge: { alarms: seen, reason } })
   }
-  if (begunAgain) throw new Error(`Not acknowledged: ${counted(begunAgain, 'alarm')} began again. Look at the list again.`)
+  if (begunAgain) throw new Error(`Still unacknowledged: ${counted(begunAgain, 'alarm')} began again. Look at the list again.`)
 }
 
 export const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')

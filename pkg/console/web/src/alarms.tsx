@@ -9,7 +9,8 @@ import { clock, counted, isLengthy, since } from './text'
 
 export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
 
-// Counts are the numbers of alarms, on each page. A priority without an active alarm shows its returned ones.
+// Counts are the numbers of alarms, on each page. A priority without an active alarm shows its returned ones. The signs have no
+// number, because it would look like a count.
 export const Counts = ({ of }: { of: Frame }) => (
   <a class="counts" href={to(of.site, 'alarms')}>
     {known(of) ? (
@@ -17,20 +18,18 @@ export const Counts = ({ of }: { of: Frame }) => (
     ) : (
       <span class="flag">alarms not known</span>
     )}
-    {of.active.map((count, index) =>
-      count > 0 ? (
-        <span key={index} class="count">
-          <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} /> {count}
+    {['High', 'Medium', 'Low'].map((name, index) => {
+      const returned = !of.active[index]
+      const count = of.active[index] || of.returned[index]
+      if (!count) return known(of) && <span class={`count ${name}`} />
+      return (
+        <span class={`count ${name}${returned ? ' dim' : ''}`} title={returned ? 'Returned' : 'Active'}>
+          <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} hollow={returned} blank />
+          {count} {name}
+          {returned && <span class="hidden"> returned</span>}
         </span>
-      ) : of.returned[index] > 0 ? (
-        <span key={index} class="count dim" title="Returned, not acknowledged">
-          <Priority of={index + 1} hollow /> {of.returned[index]}
-          <span class="hidden"> returned</span>
-        </span>
-      ) : (
-        known(of) && <span key={index} class="count" />
-      ),
-    )}
+      )
+    })}
   </a>
 )
 
@@ -134,12 +133,7 @@ export function Alarms() {
   const { suppressed } = head.value as AlarmsHead
 
   const lines = new Map<string, preact.JSX.Element>()
-  const ofMachines: Alarm[] = []
   for (const [name, members] of groupsOf(listed)) {
-    if (members[0].machine) {
-      ofMachines.push(...members)
-      continue
-    }
     const [first, ...others] = members
     lines.set(first.name, <AlarmLine alarm={first} />)
     if (!others.length) continue
@@ -157,7 +151,7 @@ export function Alarms() {
           <h1>Alarms</h1>
           {listed.length > 0 && (
             <span class="dim">
-              {counted(listed.length, 'alarm')}, {listed.filter(alarm => alarm.state !== 'Acknowledged').length} not acknowledged
+              {counted(listed.length, 'alarm')}, {listed.filter(alarm => alarm.state !== 'Acknowledged').length} unacknowledged
             </span>
           )}
           <span class="space" />
@@ -173,12 +167,6 @@ export function Alarms() {
           {key => lines.get(key)}
         </List>
       </section>
-      {ofMachines.length > 0 && (
-        <section class="panel">
-          <h2>Machines</h2>
-          <AlarmLines of={ofMachines} label="Machine alarms" />
-        </section>
-      )}
       {shelved.length > 0 && (
         <section class="panel">
           <h2>Shelved: {counted(shelved.length, 'alarm')}</h2>
@@ -217,7 +205,8 @@ const remarkOf = ({ user, reason }: Remark) => `by ${user}${reason ? `: ${reason
 function stateOf({ state, shelved, acknowledged }: Alarm) {
   if (shelved) return `Shelved until ${clock(shelved.time)} ${remarkOf(shelved)}`
   if (state === 'Acknowledged' && acknowledged) return `Acknowledged ${remarkOf(acknowledged)}`
-  return state === 'Returned' ? 'Not acknowledged' : state
+  // The summary shows that an alarm has returned.
+  return state === 'Returned' ? 'Unacknowledged' : state
 }
 
 // AlarmLine has the summary, the instruction and the command that helps. The name of its source opens the details.

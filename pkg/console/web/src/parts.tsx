@@ -21,7 +21,7 @@ const shapes = [
 
 // Priority is the sign of an alarm: a shape with its number. It blinks until an operator acknowledges the alarm, and is hollow if the
 // alarm has returned to normal or is shelved.
-export function Priority({ of, blinks, hollow }: { of: number; blinks?: boolean; hollow?: boolean }) {
+export function Priority({ of, blinks, hollow, blank }: { of: number; blinks?: boolean; hollow?: boolean; blank?: boolean }) {
   const { points, baseline } = shapes[of - 1]
   return (
     <span
@@ -33,7 +33,7 @@ export function Priority({ of, blinks, hollow }: { of: number; blinks?: boolean;
         <polygon class="frame" points={points} />
         <polygon class="shape" points={points} />
         <text x="12" y={baseline}>
-          {of}
+          {!blank && of}
         </text>
       </svg>
     </span>

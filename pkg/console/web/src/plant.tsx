@@ -39,13 +39,12 @@ export function Plant() {
           <AlarmsInBrief of={plant} label="Alarms that affect no Unit" />
         </section>
       ) : null}
-      {plant.notices || plant.machines.alarms?.length ? (
+      {plant.notices && (
         <section class="panel">
           <h2>Machines</h2>
-          <AlarmsInBrief of={plant.machines} label="Machine alarms" />
-          {plant.notices && <Notices of={plant.notices} label="Notices" />}
+          <Notices of={plant.notices} label="Notices" />
         </section>
-      ) : null}
+      )}
     </>
   )
 }

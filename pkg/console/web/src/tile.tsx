@@ -94,14 +94,22 @@ const Doing = ({ unit }: { unit: UnitRow }) => (
   </div>
 )
 
+// Flags have a colour only if they report a problem that the sign of the tile does not show.
 function Flags({ unit }: { unit: UnitRow }) {
-  const flags = [
+  const problems = [
     unit.mark && markWords[unit.mark],
-    unit.otherAlarms && counted(unit.otherAlarms, unit.fromAlarm ? 'more alarm' : 'alarm'),
     unit.bypassed && (unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`),
     unit.pendingStops && 'stop pending',
+  ]
+  const notes = [
+    unit.otherAlarms && counted(unit.otherAlarms, unit.fromAlarm ? 'more alarm' : 'alarm'),
     unit.unlocked && 'unlocked',
     unit.returned && counted(unit.returned, 'returned alarm'),
   ]
-  return <span class="flags">{flags.map(flag => flag && <span class="flag">{flag}</span>)}</span>
+  return (
+    <span class="flags">
+      {problems.map(text => text && <span class="flag">{text}</span>)}
+      {notes.map(text => text && <span class="flag quiet">{text}</span>)}
+    </span>
+  )
 }

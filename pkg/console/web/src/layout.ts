@@ -3,16 +3,17 @@ export type Placed = { name: string; area?: string }
 // Stretch is the part of an area that is in one row. It continues the area if that began in an earlier row.
 export type Stretch = { area: string; names: string[]; continues: boolean }
 
-// Large tiles have key values with trends, medium ones have key values, and small ones have only the first. The sizes are in pixels.
+// Each key value is a row of its tile. Large tiles add trends, and small ones have only the first value. The sizes are in pixels, and
+// frame is the height that is not for values.
 const sizes = {
-  large: { width: 340, height: 300, tallest: 480 },
-  medium: { width: 206, height: 230, tallest: 260 },
-  small: { width: 180, height: 150, tallest: 170 },
+  large: { width: 340, height: 300, tallest: 440, frame: 174 },
+  medium: { width: 206, height: 230, tallest: 310, frame: 142 },
+  small: { width: 180, height: 150, tallest: 170, frame: 128 },
 }
 type Size = keyof typeof sizes
-// A large tile of this height has a row for each value. In a lower one, the values are side by side.
-const stackedHeight = 410
-const valueWidth = 100
+const valueHeight = 42
+// A single column scrolls anyway, so its tiles have room for all values and for longer texts.
+const singleColumnHeight = 400
 
 export const { compare } = new Intl.Collator('en', { numeric: true })
 
@@ -46,12 +47,11 @@ function arrange(units: Placed[], size: Size, width: number, height: number) {
   const wanted = Math.min(most, Math.max(2, Math.round(Math.sqrt(1.5 * units.length))))
   const inColumns = (columns: number, tidy: boolean) => {
     const rows = rowsOf(units, columns, tidy)
-    const least = columns === 1 ? stackedHeight : sizes[size].height
+    const least = columns === 1 ? singleColumnHeight : sizes[size].height
     const share = Math.floor(height / rows.length)
     const rowHeight = Math.max(least, Math.min(share, sizes[size].tallest))
-    const stacked = rowHeight >= stackedHeight
-    const values = stacked ? 4 : Math.min(4, Math.floor(width / columns / valueWidth))
-    return { size, columns, rows, rowHeight, stacked, values: size === 'small' ? 1 : values, fits: share >= least }
+    const values = Math.max(1, Math.min(4, Math.floor((rowHeight - sizes[size].frame) / valueHeight)))
+    return { size, columns, rows, rowHeight, values, fits: share >= least }
   }
   const all = [true, false].flatMap(tidy => [wanted, Math.min(most, wanted + 1), most].map(columns => inColumns(columns, tidy)))
   return all.find(layout => layout.fits) ?? inColumns(most, size === 'small')

@@ -96,7 +96,7 @@ function Tiles({ units }: { units: UnitRow[] }) {
   const read = (keys: string[]) => watch(keys.flatMap(key => key.split(' ')))
   const hasAreas = Boolean(units[0].area)
   return (
-    <div class={`tiles ${layout.size}${layout.stacked ? ' stacked' : ''}`} style={{ '--columns': layout.columns }}>
+    <div class={`tiles ${layout.size}`} style={{ '--columns': layout.columns, '--values': layout.values }}>
       <List key={layout.size} keys={[...byKey.keys()]} size={() => layout.rowHeight} label="Units" sight={read}>
         {key =>
           byKey.get(key)!.map(({ area, names, continues }) => (

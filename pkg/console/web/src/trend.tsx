@@ -42,12 +42,13 @@ export type TrendProps = { unit: string; events: TrendEvent[]; old: boolean; tog
 
 function useSmallCurve(unit: string, tag: TagValue) {
   const [trend] = useTrends(unit, [tag.name])
-  const axis = axisOf([trend])
+  // A new curve has the whole width at once.
+  const axis = axisOf([trend], second)
   const length = axis.end - axis.start
   return { axis, length, curve: { tag, pieces: merge(piecesOf(trend, axis), length / 90) } }
 }
 
-// Spark is the trend below a key value.
+// Spark is the trend beside a key value.
 export function Spark({ unit, tag }: { unit: string; tag: TagValue }) {
   const { axis, length, curve } = useSmallCurve(unit, tag)
   useEffect(read, [])

@@ -63,12 +63,12 @@ export function useTrends(unit: string, tags: string[]) {
   return used
 }
 
-// axisOf returns the chosen period, or the part of it since the first value.
-export function axisOf(shown: Trend[]): Axis {
+// axisOf returns the chosen period, or the part of it since the first value, but at least the shortest time.
+export function axisOf(shown: Trend[], shortest = step): Axis {
   const end = present.value
   // A picture is drawn again when the history arrives.
   for (const trend of shown) trend.history.value
-  const first = Math.min(end - step, ...shown.map(trend => trend.pieces[0]?.to ?? end))
+  const first = Math.min(end - shortest, ...shown.map(trend => trend.pieces[0]?.to ?? end))
   return { start: Math.max(end - period.value, first), end }
 }
 

@@ -39,6 +39,7 @@ func rules() []rule {
 		commands...)
 	// The console is a network server. It links no plugin command, terminal code or Talos client.
 	console := append([]string{"pkg/plantconfig", "pkg/device/explain", "pkg/podapi/runtimeapi"}, clients...)
+	onSnapshots := append([]string{"pkg/console/access", "pkg/console/snapshot", "pkg/frontend"}, console...)
 	notInConsole := []string{"github.com/siderolabs", "github.com/spf13", "github.com/xuri", "golang.org/x/term", "k8s.io/cli-runtime"}
 	// pure is the rule for a package with decisions of outputs. It knows no lock, clock, device or file.
 	pure := func(name string, siblings ...string) rule {
@@ -140,9 +141,14 @@ func rules() []rule {
 		{path: "pkg/apiserver", imports: assembly, kubernetes: true},
 
 		{path: "pkg/frontend", imports: append([]string{"artifacts/profiles"}, console...), kubernetes: true, without: notInConsole},
+		// The console's packages: console → feed, view → snapshot → access.
+		{path: "pkg/console/access", imports: []string{"apis"}, kubernetes: true},
+		{path: "pkg/console/snapshot", imports: onSnapshots, kubernetes: true, without: notInConsole},
+		{path: "pkg/console/feed", imports: onSnapshots, kubernetes: true, without: notInConsole},
+		{path: "pkg/console/view", imports: onSnapshots, kubernetes: true, without: notInConsole},
 		{
 			path:       "pkg/console",
-			imports:    append([]string{"pkg/frontend", "pkg/version"}, console...),
+			imports:    append([]string{"pkg/console", "pkg/frontend", "pkg/version"}, console...),
 			kubernetes: true,
 			without:    notInConsole,
 		},

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
@@ -52,8 +53,8 @@ type Action struct {
 	} `json:"write,omitempty"`
 	// Acknowledge names the occurrences that the user has seen.
 	Acknowledge *struct {
-		Alarms []Occurrence `json:"alarms"`
-		Reason string       `json:"reason,omitempty"`
+		Alarms []view.Occurrence `json:"alarms"`
+		Reason string            `json:"reason,omitempty"`
 	} `json:"acknowledge,omitempty"`
 	// Shelve shelves an alarm for some minutes, or with 0 minutes ends its shelf.
 	Shelve *struct {
@@ -184,7 +185,7 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 		if err != nil {
 			return nil, frontend.ExplainChannels(err, t.Namespace, a.Channels.Module)
 		}
-		explainChannels(channels.Items)
+		view.ExplainChannels(channels.Items)
 		return channels, nil
 	case a.Add != nil:
 		return add(ctx, frontend.Addition{Target: t, Scan: a.Add.Scan, Devices: []string{a.Add.Device}}, a.Add.Create)

@@ -17,6 +17,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -25,7 +27,7 @@ func problemOf(t *testing.T, request string, server *fake.Clientset) string {
 	var action Action
 	require.NoError(t, json.Unmarshal([]byte(request), &action))
 	if _, err := action.run(t.Context(), frontend.RealTimers(), frontend.Target{Client: server, Namespace: "site-a"}); err != nil {
-		return explainError(err)
+		return snapshot.ExplainError(err)
 	}
 	return ""
 }
@@ -84,7 +86,7 @@ func TestRefusedHoldIsHarmlessOnlyAtRest(t *testing.T) {
 			Timers: frontend.RealTimers(), Target: frontend.Target{Client: server, Namespace: "site-a"}, Unit: "mixer",
 			Spec: physical.UnitCommandSpec{Command: physical.CommandHold}, Timeout: frontend.CommandTimeout,
 		})
-		assert.Equal(t, "HOLD is not allowed.", explainError(err), name)
+		assert.Equal(t, "HOLD is not allowed.", snapshot.ExplainError(err), name)
 		_, harmless := errors.AsType[harmlessRefusal](err)
 		assert.Equal(t, test.harmless, harmless, name)
 	}
@@ -138,12 +140,13 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 	})
 	target := frontend.Target{Client: server, Namespace: "site-a"}
 
-	begunAgain, err := acknowledge(t.Context(), target, []Occurrence{{"again", "1"}, {"gone", "2"}, {"hot", "3"}}, "seen")
+	shown := []view.Occurrence{{Name: "again", ID: "1"}, {Name: "gone", ID: "2"}, {Name: "hot", ID: "3"}}
+	begunAgain, err := acknowledge(t.Context(), target, shown, "seen")
 	require.NoError(t, err)
 	assert.Equal(t, 1, begunAgain)
 	assert.Equal(t, []string{"again 1 seen", "gone 2 seen", "hot 3 seen"}, sent)
 
-	_, err = acknowledge(t.Context(), target, []Occurrence{{"secret", "4"}}, "")
+	_, err = acknowledge(t.Context(), target, []view.Occurrence{{Name: "secret", ID: "4"}}, "")
 	assert.True(t, apierrors.IsForbidden(err), err)
 }
 
@@ -156,7 +159,11 @@ func TestPageAddsOneFoundDevice(t *testing.T) {
 	created := func() []string {
 		list, err := server.PhysicalV1alpha1().IOModules("site-a").List(t.Context(), metav1.ListOptions{})
 		require.NoError(t, err)
-		return names(list.Items, func(module physical.IOModule) string { return module.Name })
+		names := []string{}
+		for _, module := range list.Items {
+			names = append(names, module.Name)
+		}
+		return names
 	}
 	text, err := add(t.Context(), found("192.0.2.7:502/3"), false)
 	require.NoError(t, err)
@@ -169,4 +176,19 @@ func TestPageAddsOneFoundDevice(t *testing.T) {
 	_, err = add(t.Context(), found("192.0.2.70:502/1"), true)
 	assert.Error(t, err, "a device with an IOModule was added")
 	assert.Equal(t, []string{"modbus-192-0-2-7-3"}, created())
+}
+
+// Req: A-13
+func TestPageBeginsAndEndsOverrides(t *testing.T) {
+	for request, want := range map[string]physical.OverrideRequestSpec{
+		`"name": "mixing", "type": "Unlock", "subject": "bob", "reason": " limit ", "minutes": 15`: {
+			Type: physical.OverrideUnlock, Subject: "bob", Reason: "limit", Duration: &metav1.Duration{Duration: 15 * time.Minute},
+		},
+		`"name": "pump", "type": "OutOfService", "minutes": 0`: {Type: physical.OverrideOutOfService, End: true},
+	} {
+		s := plugintest.NewSession(nil, mixer("mixing"), device("pump", physical.ModuleOnline))
+		assert.Empty(t, problemOf(t, `{"timedOverride": {`+request+`}}`, s.Client))
+		require.Len(t, s.Writes(), 1)
+		assert.Equal(t, want, s.Writes()[0].(clienttesting.CreateAction).GetObject().(*physical.OverrideRequest).Spec)
+	}
 }

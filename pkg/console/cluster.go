@@ -9,6 +9,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/fieldplane/fieldplane/pkg/console/feed"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -19,12 +22,6 @@ const (
 	// lookupEvery is the time between two lookups of the user's name and the sites.
 	lookupEvery = time.Minute
 )
-
-// Outage is the time since when the page may be out of date, and the reason.
-type Outage struct {
-	Since   int64  `json:"since"`
-	Message string `json:"message"`
-}
 
 // cluster is the connection of one user to one Kubernetes cluster. It checks that the cluster responds, and keeps the user's name, sites
 // and permissions up to date. All open pages of the user share it.
@@ -39,7 +36,7 @@ type cluster struct {
 	// refused is called if the cluster no longer accepts the user.
 	refused func()
 	// shared has the feeds that the user shares with other users. It is nil if the user has feeds of their own.
-	shared *feeds
+	shared *feed.Feeds
 	// reading waits for the goroutines that check the permissions of the readers.
 	reading sync.WaitGroup
 
@@ -49,7 +46,7 @@ type cluster struct {
 	sites   []string
 	user    string
 	// outage is nil while the cluster responds.
-	outage *Outage
+	outage *view.Outage
 	// delay is the time that the last response took.
 	delay time.Duration
 }
@@ -128,7 +125,7 @@ func (c *cluster) ping() {
 		c.outage = nil
 		c.delay = c.Clock.Now().Sub(began)
 	case c.outage == nil:
-		c.outage = &Outage{Since: began.UnixMilli(), Message: explainError(err)}
+		c.outage = &view.Outage{Since: began.UnixMilli(), Message: snapshot.ExplainError(err)}
 	}
 }
 
@@ -137,7 +134,7 @@ func (c *cluster) lookup() error {
 	ctx, cancel := context.WithTimeout(c.context, frontend.ReadTimeout)
 	defer cancel()
 	user, userErr := c.Live.UserName(ctx)
-	sites, sitesErr := siteNames(ctx, kindsOf(c.Client, metav1.NamespaceAll), c.Namespace)
+	sites, sitesErr := feed.SiteNames(ctx, feed.KindsOf(c.Client, metav1.NamespaceAll), c.Namespace)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if userErr == nil {
@@ -149,39 +146,61 @@ func (c *cluster) lookup() error {
 	return cmp.Or(userErr, sitesErr)
 }
 
-// Frame is what every page shows.
-type Frame struct {
-	Site  string   `json:"site"`
-	Sites []string `json:"sites"`
-	User  string   `json:"user"`
-	// Account is set in the shared console.
-	Account *Account `json:"account,omitempty"`
-	// Cluster is the context of the kubeconfig, and Clusters are all of them.
-	Cluster  string   `json:"cluster,omitempty"`
-	Clusters []string `json:"clusters,omitempty"`
-	// Ready is false until the objects were read once.
-	Ready        bool `json:"ready"`
-	Annunciation `tstype:",extends"`
-	Abnormal     AbnormalUnits `json:"abnormal"`
-	// AlarmsProblem is the reason if the alarms are not known, or may be out of date.
-	AlarmsProblem string `json:"alarmsProblem,omitempty"`
-	// Denied has the kinds that the user may not read.
-	Denied []string `json:"denied,omitempty"`
-	Outage *Outage  `json:"outage,omitempty"`
-}
-
 // frame returns the Frame for a snapshot of a site. Even if the cluster responds to pings, the Frame has an Outage while the objects of the
 // snapshot are out of date.
-func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
+func (c *cluster) frame(s *snapshot.Site, annunciation view.Annunciation) view.Frame {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f := Frame{
-		Site: s.site, Sites: c.sites, User: c.user, Cluster: c.name, Clusters: c.names, Ready: s.synced, Denied: s.denied, Outage: c.outage,
-		Annunciation: annunciation, AlarmsProblem: s.alarmsProblem,
+	f := view.Frame{
+		Site: s.Namespace, Sites: c.sites, User: c.user, Cluster: c.name, Clusters: c.names, Ready: s.Synced, Denied: s.Denied,
+		Outage: c.outage, Annunciation: annunciation, AlarmsProblem: s.AlarmsProblem,
 	}
-	outOfDate := !s.lostAt.IsZero() && s.lostReason != ""
+	outOfDate := !s.LostAt.IsZero() && s.LostReason != ""
 	if f.Outage == nil && outOfDate {
-		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: frontend.Clean(s.lostReason)}
+		f.Outage = &view.Outage{Since: s.LostAt.UnixMilli(), Message: frontend.Clean(s.LostReason)}
 	}
 	return f
+}
+
+type reader struct {
+	*feed.Reader
+	// stop makes the reader leave its feed.
+	stop context.CancelFunc
+}
+
+// follow returns the user's reader of a site, and creates it on the first call. The reader provides the part of the site's feed that this
+// user may read. It lasts until the cluster's context ends, or until forget is called.
+func (c *cluster) follow(namespace string) *reader {
+	return c.followKinds(namespace, feed.KindsOf(c.Client, namespace))
+}
+
+// followKinds is follow for the given kinds of objects. With no kinds, the reader has only the permissions of the user.
+func (c *cluster) followKinds(namespace string, kinds []feed.Kind) *reader {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r := c.readers[namespace]; r != nil {
+		return r
+	}
+	ctx, stop := context.WithCancel(c.context)
+	all := c.shared
+	if all == nil {
+		all = &feed.Feeds{} // The local console shares no feed.
+	}
+	r := &reader{all.Join(namespace, kinds, c.Timers), stop}
+	c.readers[namespace] = r
+	c.reading.Go(func() {
+		defer all.Leave(r.Reader)
+		r.CheckAccess(ctx, c.Live, c.shared == nil)
+	})
+	return r
+}
+
+// forget ends the reader of a site, if it has one.
+func (c *cluster) forget(namespace string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r := c.readers[namespace]; r != nil {
+		r.stop()
+		delete(c.readers, namespace)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/console/access"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -46,8 +47,8 @@ func TestButtonsAppearAfterShortOutage(t *testing.T) {
 			Client: fake.NewSimpleClientset(), Live: live,
 		}).follow("site-a")
 		time.Sleep(5 * time.Second)
-		s, _ := site.snapshot()
-		assert.True(t, s.permissions.allow(permissionCommand, "mixing"), s.permissions)
+		s, _ := site.Snapshot()
+		assert.True(t, s.Permissions.Allow(access.Command, "mixing"), s.Permissions)
 		assert.Equal(t, 3, requests)
 		cancel()
 	})

@@ -1,17 +1,15 @@
 package console
 
 import (
-	"slices"
-	"strings"
-	"time"
+	"context"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -19,147 +17,49 @@ var now = plugintest.Now()
 
 func named(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "site-a", Name: name} }
 
-// plantOf returns a site with these objects.
-func plantOf(objects ...metav1.Object) *snapshot {
-	f := newFeed("site-a", nil, frontend.Timers{})
-	for _, object := range objects {
-		var resource string
-		switch object.(type) {
-		case *physical.Unit:
-			resource = resourceUnits
-		case *physical.IOModule:
-			resource = resourceModules
-		case *physical.ControlModule:
-			resource = resourceControlModules
-		case *physical.Alarm:
-			resource = resourceAlarms
-		case *physical.DeviceScan:
-			resource = resourceScans
-		case *physical.Controller:
-			resource = resourceControllers
-		case *talos.TalosCluster:
-			resource = resourceClusters
-		default:
-			resource = resourceMachines
-		}
-		if f.objects[resource] == nil {
-			f.objects[resource] = map[string]metav1.Object{}
-		}
-		f.objects[resource][object.GetName()] = object
-	}
-	return f.snapshotFor(readingAll(permissionsOf(allRules)))
-}
-
-var allRules = []authorizationv1.ResourceRule{{Verbs: []string{"*"}, APIGroups: []string{"*"}, Resources: []string{"*"}}}
-
-// readingAll returns the permissions of a user who may read all kinds.
-func readingAll(p permissions) access {
-	return access{permissions: p, readable: []string{
-		resourceUnits, resourceModules, resourceControlModules, resourceControllers, resourceProfiles, resourceScans, resourceAlarms,
-		resourceMachines, resourceClusters,
-	}}
-}
-
-// plantRows returns the rows of the plant in the order of the page, without values.
-func plantRows(s *snapshot, a *alarms, now time.Time) []UnitRow {
-	return (&session{}).plantRows(s, a, now)
-}
-
-func device(name, address string, state physical.ModuleState, reason string, edits ...func(*physical.IOModule)) *physical.IOModule {
-	module := &physical.IOModule{
-		ObjectMeta: named(name),
-		Spec: physical.IOModuleSpec{
-			Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://" + address},
-		},
-		Status: physical.IOModuleStatus{
-			State: state, Reason: reason, LastTransitionTime: plugintest.Ago(time.Minute), ProbePodName: "network-io-probe",
-		},
-	}
-	for _, edit := range edits {
-		edit(module)
-	}
-	return module
-}
-
 func mixer(name string, edits ...func(*physical.Unit)) *physical.Unit {
-	unit := plugintest.Mixer(append([]func(*physical.Unit){func(u *physical.Unit) { u.Name = name }}, edits...)...)
-	if unit.Status.Advice == nil && len(unit.Status.Blockers) == 0 {
-		plugintest.Unblocked(unit)
-	}
+	unit := plugintest.Mixer(edits...)
+	unit.Name = name
 	return unit
 }
 
-// wire returns a ControlModule that makes a Unit need devices.
-func wire(unit string, modules ...string) *physical.ControlModule {
-	part := &physical.ControlModule{ObjectMeta: named(unit)}
-	part.Spec.UnitRef.Name = unit
-	for _, module := range modules {
-		part.Spec.Tags = append(part.Spec.Tags, physical.Tag{
-			Name: module, IOModuleRef: physical.IOModuleReference{Name: module}, Address: "holding:0",
-			DataType: "uint16", Access: physical.AccessReadWrite,
-			Range: &physical.ValueRange{Low: ptr.To(0.0), High: ptr.To(100.0)}, Role: physical.TagRoleSetpoint,
-		})
+// operatorOf returns the connection of a user who has all permissions.
+func operatorOf(ctx context.Context, server *fake.Clientset) *cluster {
+	all := []string{"*"}
+	return newCluster(ctx, frontend.RealTimers(), frontend.Target{Client: server, Live: frontend.Live{
+		Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
+			rules := []authorizationv1.ResourceRule{{Verbs: all, APIGroups: all, Resources: all}}
+			return authorizationv1.SubjectRulesReviewStatus{ResourceRules: rules}, nil
+		},
+	}})
+}
+
+// siteOf waits until the objects of site-a are read, and returns them.
+func siteOf(c *cluster) *snapshot.Site {
+	for {
+		current, changed := c.follow("site-a").Snapshot()
+		if current.Synced {
+			return current
+		}
+		<-changed
 	}
+}
+
+func device(name string, state physical.ModuleState) *physical.IOModule {
+	module := &physical.IOModule{ObjectMeta: named(name), Status: physical.IOModuleStatus{State: state}}
+	module.Spec = physical.IOModuleSpec{Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1"}}
+	return module
+}
+
+func partOf(unit string, tags ...physical.Tag) *physical.ControlModule {
+	part := &physical.ControlModule{ObjectMeta: named(unit), Spec: physical.ControlModuleSpec{Tags: tags}}
+	part.Spec.UnitRef.Name = unit
 	return part
 }
 
-func heldByOperator(u *physical.Unit) {
-	u.Status.State = physical.UnitHeld
-	u.Status.Hold = &physical.UnitHold{
-		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
+func tagOf(name, device string) physical.Tag {
+	return physical.Tag{
+		Name: name, IOModuleRef: physical.IOModuleReference{Name: device}, Address: "holding:0", DataType: physical.DataTypeUint16,
+		Access: physical.AccessReadWrite,
 	}
-	u.Status.LastCommand = &physical.UnitCommandRecord{
-		Command: physical.CommandHold, Actor: "bob", Reason: "leak at the pump", Outcome: physical.CommandDone,
-	}
-}
-
-// raised returns an unacknowledged Alarm with a name, which is also its message. The object is "Unit/mixing" or "Unit/mixing/tank/level".
-func raised(name, object string, priority physical.AlarmPriority, edits ...func(*physical.Alarm)) *physical.Alarm {
-	parts := append(strings.SplitN(object, "/", 3), "")
-	alarm := &physical.Alarm{
-		ObjectMeta: named(name),
-		Spec:       physical.AlarmSpec{Kind: parts[0], Name: parts[1], Tag: parts[2], Reason: "Problem"},
-		Status: physical.AlarmStatus{
-			State: physical.AlarmUnacknowledged, OccurrenceID: "1", Priority: priority, Summary: name,
-			RaisedAt: plugintest.Ago(time.Minute),
-		},
-	}
-	for _, edit := range edits {
-		edit(alarm)
-	}
-	return alarm
-}
-
-// suppresses adds a consequence of an object such as "Unit/mixing".
-func suppresses(object string) func(*physical.Alarm) {
-	kind, name, _ := strings.Cut(object, "/")
-	return func(a *physical.Alarm) {
-		source := physical.AlarmSpec{Kind: kind, Name: name}
-		a.Status.Consequences = append(a.Status.Consequences, physical.AlarmConsequence{Source: source, Summary: object})
-		a.Status.ConsequenceCount++
-	}
-}
-
-func because(reason string) func(*physical.Alarm) {
-	return func(a *physical.Alarm) { a.Spec.Reason = reason }
-}
-
-func acknowledged(a *physical.Alarm) { a.Status.State = physical.AlarmAcknowledged }
-
-func returned(a *physical.Alarm) {
-	a.Status.State = physical.AlarmReturned
-	a.Status.ReturnedAt = plugintest.Ago(time.Second)
-}
-
-func shelved(a *physical.Alarm) {
-	a.Status.State = physical.AlarmShelved
-	a.Status.Shelf = &physical.AlarmShelf{Actor: "bob", Reason: "broken sensor", Until: *plugintest.Ago(-time.Hour)}
-}
-
-func names[T any](all []T, name func(T) string) []string {
-	out := make([]string, len(all))
-	for i := range all {
-		out[i] = name(all[i])
-	}
-	return slices.Clip(out)
 }

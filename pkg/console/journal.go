@@ -10,33 +10,20 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
 	// recordsPerPage is the number of records that the page of the journal shows at first, and that each request for older ones adds.
 	recordsPerPage = 200
-	// maxRecords is the highest number of records on a page.
-	maxRecords = 10 * recordsPerPage
+	// recentRecords is the number of records on the page of a Unit, and maxStates the highest number of states in its timeline.
+	recentRecords = 20
+	maxStates     = 500
 )
 
-// Filter selects records of the journal. An empty field selects all.
-type Filter struct {
-	Unit string              `json:"unit,omitempty"`
-	Type physical.RecordType `json:"type,omitempty"`
-	Run  string              `json:"run,omitempty"`
-	User string              `json:"user,omitempty"`
-	// Batch selects the first record of each of its runs.
-	Batch string `json:"batch,omitempty"`
-	// Steps adds the successful steps to the report of a run.
-	Steps bool `json:"steps,omitempty"`
-	// Since and Before are times in milliseconds.
-	Since  int64 `json:"since,omitempty"`
-	Before int64 `json:"before,omitempty"`
-}
-
-// fields returns the field selectors of the filter.
-func (f Filter) fields() fields.Set {
+// selectorsOf returns the field selectors of a filter.
+func selectorsOf(f view.Filter) fields.Set {
 	set := fields.Set{}
 	if f.Batch != "" {
 		set = frontend.BatchSelectors(f.Batch)
@@ -70,19 +57,19 @@ type tails struct {
 
 // reportRecords returns the records for the head of a report. It returns none until all are read, because a head without its holds would
 // mislead.
-func (t tails) reportRecords() records {
-	var all records
+func (t tails) reportRecords() view.Records {
+	var all view.Records
 	for i, one := range t.report {
 		part := one.records()
-		if !part.read {
-			return records{problem: part.problem}
+		if !part.Read {
+			return view.Records{Problem: part.Problem}
 		}
-		all.problem = cmp.Or(all.problem, part.problem)
-		all.older = all.older || part.older
-		for _, record := range part.items {
+		all.Problem = cmp.Or(all.Problem, part.Problem)
+		all.Older = all.Older || part.Older
+		for _, record := range part.Items {
 			// Each tail has all gaps.
 			if i == 0 || record.Type != physical.RecordGap {
-				all.items = append(all.items, record)
+				all.Items = append(all.Items, record)
 			}
 		}
 	}
@@ -93,7 +80,7 @@ func (t tails) reportRecords() records {
 func (s *session) followJournal() tails {
 	ctx, cancel := context.WithCancel(s.context)
 	var running sync.WaitGroup
-	start := func(filter Filter, limit int) *tail {
+	start := func(filter view.Filter, limit int) *tail {
 		one := &tail{
 			Timers: s.Timers, client: s.Client.PhysicalV1alpha1().JournalRecords(s.place.Site), filter: filter, limit: limit,
 			changed: s.wakeUp,
@@ -105,20 +92,20 @@ func (s *session) followJournal() tails {
 		cancel()
 		running.Wait()
 	}}
-	filter := ptr.Deref(s.place.Filter, Filter{})
+	filter := ptr.Deref(s.place.Filter, view.Filter{})
 	switch unit := s.place.Item; {
-	case s.place.View == PageJournal && filter.Run != "":
-		all.listed = start(filter, maxRecords)
+	case s.place.View == view.PageJournal && filter.Run != "":
+		all.listed = start(filter, view.MaxRecords)
 		for _, recordType := range []physical.RecordType{physical.RecordRun, physical.RecordHold, physical.RecordAlarm} {
-			all.report = append(all.report, start(Filter{Run: filter.Run, Type: recordType}, maxRecords))
+			all.report = append(all.report, start(view.Filter{Run: filter.Run, Type: recordType}, view.MaxRecords))
 		}
-	case s.place.View == PageJournal:
+	case s.place.View == view.PageJournal:
 		all.listed = start(filter, recordsPerPage)
-	case s.place.View == PageUnit && unit != "":
+	case s.place.View == view.PageUnit && unit != "":
 		now := s.Clock.Now()
-		all.listed = start(Filter{Unit: unit}, recentRecords)
-		all.states = start(Filter{Unit: unit, Type: physical.RecordState, Since: now.Add(-timelineLength).UnixMilli()}, maxStates)
-		all.writes = start(Filter{Unit: unit, Type: physical.RecordWrite, Since: now.Add(-time.Hour).UnixMilli()}, recordsPerPage)
+		all.listed = start(view.Filter{Unit: unit}, recentRecords)
+		all.states = start(view.Filter{Unit: unit, Type: physical.RecordState, Since: now.Add(-view.TimelineLength).UnixMilli()}, maxStates)
+		all.writes = start(view.Filter{Unit: unit, Type: physical.RecordWrite, Since: now.Add(-time.Hour).UnixMilli()}, recordsPerPage)
 	}
 	return all
 }

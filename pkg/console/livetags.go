@@ -13,6 +13,9 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/feed"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -45,18 +48,17 @@ func (s *session) startStream(unit string, only []physical.TagReference) *stream
 				one.wakeUp()
 			}
 			// Try again even after a refusal, because a server also refuses requests while it starts.
-			_ = timers.Pause(ctx, deniedRetry)
+			_ = timers.Pause(ctx, feed.DeniedRetry)
 		}
 	}()
 	return one
 }
 
-// tags returns the last known values of the given tags, or of all tags if none is given. live is true if they are current. problem is the
-// reason if the server refuses the stream.
+// tags implements view.Tags.
 func (s *stream) tags(only ...physical.TagReference) (tags map[physical.TagReference]physical.TagValue, live bool, problem string) {
 	tags, live, err := s.cache.Tags(s.clock.Now(), only...)
 	if _, refused := errors.AsType[*frontend.Error](err); refused || apierrors.IsTooManyRequests(err) {
-		problem = explainError(err)
+		problem = snapshot.ExplainError(err)
 	}
 	return tags, live, problem
 }
@@ -74,14 +76,13 @@ func (*stream) Found(*frontend.TagCache, time.Duration) {}
 func (*stream) Frame(*frontend.TagCache) error { return nil }
 
 // followTags starts and stops streams of tag values, so that there is one for each visible Unit.
-func (s *session) followTags(current *snapshot) {
+func (s *session) followTags(current *snapshot.Site) {
 	wanted := s.visibleUnits[:min(len(s.visibleUnits), maxStreams)]
-	if s.place.View == PageUnit {
+	if s.place.View == view.PageUnit {
 		wanted = []string{s.place.Item}
 	}
-	key := func(unit string) string { return s.place.Site + "/" + unit }
 	for name, stream := range s.streams {
-		if !slices.ContainsFunc(wanted, func(unit string) bool { return key(unit) == name }) {
+		if !slices.Contains(wanted, name) {
 			stream.stop()
 			delete(s.streams, name)
 		}
@@ -89,16 +90,16 @@ func (s *session) followTags(current *snapshot) {
 	for _, unit := range wanted {
 		// only selects the tags to follow, and nil selects all. The overview needs just a few tags.
 		var only []physical.TagReference
-		if found := current.units[unit]; found != nil && s.place.View != PageUnit {
-			only = current.excerpt(found, keyValues)
+		if found := current.Units[unit]; found != nil && s.place.View != view.PageUnit {
+			only = current.Excerpt(found, snapshot.KeyValues)
 		}
-		if running := s.streams[key(unit)]; running != nil {
+		if running := s.streams[unit]; running != nil {
 			if slices.Equal(running.only, only) {
 				continue
 			}
 			running.stop()
 		}
-		s.streams[key(unit)] = s.startStream(unit, only)
+		s.streams[unit] = s.startStream(unit, only)
 	}
 }
 

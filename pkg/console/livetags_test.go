@@ -16,6 +16,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -121,7 +122,7 @@ func TestPlantExplainsTilesWithoutValues(t *testing.T) {
 			for i := range test.tiles {
 				s.visibleUnits = append(s.visibleUnits, strconv.Itoa(i))
 			}
-			s.followTags(plantOf())
+			s.followTags(snapshot.Empty("site-a"))
 			synctest.Wait()
 			assert.Regexp(t, test.problem, s.valuesProblem(), name)
 		})

@@ -16,15 +16,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// Req: U-01
-func TestRecoveryOffersOnlyPermittedUnits(t *testing.T) {
-	s := plantOf()
-	s.permissions = permissions{permissionCommand: {all: true}, permissionStart: {names: []string{"a"}}}
-	assert.NotNil(t, recoverableOf(s, mixer("a", plugintest.HeldByFault("plc"))))
-	assert.Nil(t, recoverableOf(s, mixer("b", plugintest.HeldByFault("plc"))))
-	assert.Nil(t, recoverableOf(s, mixer("a", heldByOperator)))
-}
-
 // Req: U-03
 func TestRecoveryWaitsForTheRestartSequence(t *testing.T) {
 	const sequenceTime = frontend.CommandTimeout + 10*time.Second

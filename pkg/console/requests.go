@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -71,7 +72,7 @@ func execute(ctx context.Context, c frontend.Command) error {
 
 // acknowledge acknowledges occurrences of alarms. It returns the number of alarms that have begun again, and so still wait for a user.
 // It sends one request at a time, so that a HOLD does not queue behind a flood.
-func acknowledge(ctx context.Context, t frontend.Target, seen []Occurrence, reason string) (int, error) {
+func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence, reason string) (int, error) {
 	begunAgain := 0
 	for _, occurrence := range seen {
 		request := &physical.AlarmAcknowledgeRequest{
@@ -186,4 +187,29 @@ func manifestsOf(objects ...runtime.Object) (string, error) {
 		documents = append(documents, string(text))
 	}
 	return strings.Join(documents, "---\n"), nil
+}
+
+// recoverUnit sends a RESTART and waits for the end of its sequence, so that the page can then restart the next Unit.
+func recoverUnit(ctx context.Context, c frontend.Command) error {
+	if err := execute(ctx, c); err != nil {
+		return err
+	}
+	unknown := frontend.NewUnfinished("RESTART was executed, but it is unknown whether the Unit runs", "Watch the Unit.")
+	for started := c.Clock.Now(); ; {
+		unit, err := frontend.GetUnit(ctx, c.Target, c.Unit)
+		if err != nil {
+			return unknown
+		}
+		switch state := unit.Status.State; state {
+		case physical.UnitRunning, physical.UnitCompleting, physical.UnitComplete:
+			return nil
+		case physical.UnitRestarting:
+		default:
+			return frontend.NewUnfinished("the Unit did not reach Running: it is "+string(state), "Open the Unit.")
+		}
+		limit := c.Timeout + unit.Spec.Sequences.TotalWait(physical.SequenceRestart)
+		if c.Clock.Since(started) >= limit || c.Pause(ctx, frontend.FollowEvery) != nil {
+			return unknown
+		}
+	}
 }

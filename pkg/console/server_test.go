@@ -11,9 +11,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -28,6 +26,9 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -109,7 +110,7 @@ func TestLoginNeedsUnusedLinkOrSecret(t *testing.T) {
 		accepted bool
 	}{
 		{"nothing", Login{}, false},
-		{"a request", Request{Show: &Place{Site: "site-a", View: PagePlant}}, false},
+		{"a request", Request{Show: &Place{Site: "site-a", View: view.PagePlant}}, false},
 		{"login of a previous console at this port", Login{Token: previous.token, Secret: previous.secret}, false},
 		{"the token as secret", Login{Secret: s.token}, false},
 		{"the link", Login{Token: s.token, Secret: previous.secret}, true},
@@ -152,8 +153,8 @@ func (s *server) connect(t *testing.T) *websocket.Conn {
 func TestPageGetsOnlyChanges(t *testing.T) {
 	s, api := startServer(t, mixer("mixing"), mixer("drying"))
 	page := s.connect(t)
-	require.NoError(t, page.WriteJSON(Request{Show: &Place{Site: "site-a", View: PagePlant}}))
-	rows := map[string]UnitRow{}
+	require.NoError(t, page.WriteJSON(Request{Show: &Place{Site: "site-a", View: view.PagePlant}}))
+	rows := map[string]view.UnitRow{}
 	var last Update
 	until := func(what string, done func() bool) {
 		t.Helper()
@@ -162,14 +163,15 @@ func TestPageGetsOnlyChanges(t *testing.T) {
 			last = Update{}
 			require.NoError(t, page.ReadJSON(&last), what)
 			for name, text := range last.Rows {
-				var row UnitRow
+				var row view.UnitRow
 				require.NoError(t, json.Unmarshal(text, &row))
 				rows[name] = row
 			}
 		}
 	}
 	until("the plant", func() bool { return len(rows) == 2 })
-	_, err := api.PhysicalV1alpha1().Units("site-a").Update(t.Context(), mixer("mixing", heldByOperator), metav1.UpdateOptions{})
+	held := mixer("mixing", plugintest.HeldByFault("plc"))
+	_, err := api.PhysicalV1alpha1().Units("site-a").Update(t.Context(), held, metav1.UpdateOptions{})
 	require.NoError(t, err)
 	until("the held Unit", func() bool { return rows["mixing"].State == "Held" })
 	assert.Len(t, last.Rows, 1)
@@ -181,12 +183,16 @@ func TestPageGetsOnlyChanges(t *testing.T) {
 }
 
 func TestChangesAreSentOnce(t *testing.T) {
-	rows := func(values ...string) view {
-		return viewOf("head", values, func(value string) string { return value[:1] })
+	rows := func(values ...string) view.View {
+		shown := view.View{Head: "head"}
+		for _, value := range values {
+			shown.Rows = append(shown.Rows, view.Row{Key: value[:1], Value: value})
+		}
+		return shown
 	}
 	s := pageState{frame: `"frame"`}
 	for _, test := range []struct {
-		view view
+		view view.View
 		want string
 	}{
 		{rows("a1", "b1"), `{"head":"head","rows":{"a":"a1","b":"b1"},"order":["a","b"]}`},
@@ -200,58 +206,6 @@ func TestChangesAreSentOnce(t *testing.T) {
 		text, _ := json.Marshal(news)
 		assert.Equal(t, test.want, string(text))
 	}
-}
-
-// Req: U-04
-func TestFeedKnowsWhenItIsOutdated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		// The server responds with this stream, or refuses if it is nil.
-		var stream atomic.Pointer[watch.FakeWatcher]
-		stream.Store(watch.NewFake())
-		refuse := func() error {
-			if stream.Load() == nil {
-				return errors.New("connection refused")
-			}
-			return nil
-		}
-		kinds := []kind{{
-			resource: resourceUnits,
-			list: func(context.Context, metav1.ListOptions) (runtime.Object, error) {
-				return &physical.UnitList{
-					ListMeta: metav1.ListMeta{ResourceVersion: "7"}, Items: []physical.Unit{*mixer("mixing")},
-				}, refuse()
-			},
-			watch: func(context.Context, metav1.ListOptions) (watch.Interface, error) {
-				if err := refuse(); err != nil {
-					return nil, err
-				}
-				return stream.Load(), nil
-			},
-		}}
-		all := &feeds{}
-		r := all.join("site-a", kinds, frontend.RealTimers())
-		defer all.leave(r)
-		r.permit(access{readable: []string{resourceUnits}})
-		look := func(what string, lost bool) {
-			t.Helper()
-			synctest.Wait()
-			s, _ := r.snapshot()
-			assert.NotEqual(t, lost, s.lostAt.IsZero(), what)
-			assert.True(t, s.synced, what)
-			assert.Len(t, s.units, 1, what)
-		}
-		look("after the start", false)
-		expired := stream.Swap(watch.NewFake())
-		expired.Error(&apierrors.NewResourceExpired("too old resource version").ErrStatus)
-		look("after a version expired", false)
-		time.Sleep(2 * retryEvery)
-		stream.Swap(nil).Stop()
-		time.Sleep(2 * retryEvery)
-		look("without a connection", true)
-		stream.Store(watch.NewFake())
-		time.Sleep(2 * retryEvery)
-		look("when it is back", false)
-	})
 }
 
 func TestPageIsSmallAndComplete(t *testing.T) {
@@ -288,6 +242,6 @@ func TestErrorsAreExplainedForThePage(t *testing.T) {
 		"The cluster does not respond.": context.DeadlineExceeded,
 		"The role is missing.":          frontend.NewError("the role is missing", "Add --role worker"),
 	} {
-		assert.Equal(t, want, explainError(err))
+		assert.Equal(t, want, snapshot.ExplainError(err))
 	}
 }

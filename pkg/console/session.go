@@ -10,6 +10,9 @@ import (
 
 	"github.com/gorilla/websocket"
 	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 )
 
 const (
@@ -45,13 +48,13 @@ type Request struct {
 // Place is where the user is in the console: a site, and one of its views.
 type Place struct {
 	// Cluster is a context of the kubeconfig; the default is the selected one.
-	Cluster string `json:"cluster,omitempty"`
-	Site    string `json:"site"`
-	View    Page   `json:"view"`
+	Cluster string    `json:"cluster,omitempty"`
+	Site    string    `json:"site"`
+	View    view.Page `json:"view"`
 	// Item is the Unit of the view "unit".
 	Item string `json:"item,omitempty"`
 	// Filter selects the records of the view "journal".
-	Filter *Filter `json:"filter,omitempty"`
+	Filter *view.Filter `json:"filter,omitempty"`
 	// Zone is the time zone of the browser, such as Europe/Berlin.
 	Zone string `json:"zone,omitempty"`
 }
@@ -99,7 +102,7 @@ type session struct {
 	// journal follows the records that the view shows.
 	journal tails
 	// annunciator decides whether the page sounds an alarm.
-	annunciator annunciator
+	annunciator view.Annunciator
 	// wake receives a signal when a tag or the journal has changed.
 	wake chan struct{}
 }
@@ -213,12 +216,12 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 	case request.Touched || request.LogOut:
 		s.visitors.handle(request)
 	case request.Silence:
-		s.annunciator.silence()
+		s.annunciator.Silence()
 		// Forget the frame, so that the next update sends it again. That is needed because the page has edited its own copy of the frame to
 		// stop the sound.
 		s.sent.frame = ""
 	case request.Older:
-		if s.place.View == PageJournal {
+		if s.place.View == view.PageJournal {
 			s.journal.listed.extend()
 		}
 	default:
@@ -251,7 +254,7 @@ func (s *session) startAction(ctx context.Context, action *Action, replies chan<
 		reply := Reply{ID: action.ID}
 		result, err := action.runAs(actionCtx, timers, site, users)
 		if err != nil {
-			reply.Error = explainError(err)
+			reply.Error = snapshot.ExplainError(err)
 			_, reply.Harmless = errors.AsType[harmlessRefusal](err)
 		} else {
 			reply.Result = result
@@ -287,18 +290,17 @@ func (s *session) show(at Place) error {
 
 // update sends what changed, and returns a channel that is closed at the next change of an object.
 func (s *session) update() (<-chan struct{}, error) {
-	current, changed := s.reader.snapshot()
+	current, changed := s.reader.Snapshot()
 	// Add the permissions of the person who is logged in at a station.
 	current = s.visitors.addPermissions(current)
 	s.followTags(current)
 	now := s.Clock.Now().In(s.zone)
-	siteAlarms := current.sortedAlarms()
 	firstUpdateOfView := s.sent.rows == nil
 	// advance returns how the frame and the view differ from what was last sent.
-	frame := s.frame(current, s.annunciator.update(siteAlarms.list))
-	frame.Abnormal = abnormalUnits(current, siteAlarms, now)
+	frame := s.frame(current, s.annunciator.Update(current))
+	frame.Abnormal = view.AbnormalUnitsOf(current, now)
 	frame.Account = s.visitors.account()
-	update, err := s.sent.advance(frame, s.view(current, siteAlarms, now))
+	update, err := s.sent.advance(frame, s.view(current, now))
 	if err != nil {
 		return nil, err
 	}
@@ -309,6 +311,29 @@ func (s *session) update() (<-chan struct{}, error) {
 		return changed, nil
 	}
 	return changed, s.send(update)
+}
+
+// view returns what the page shows now.
+func (s *session) view(current *snapshot.Site, now time.Time) view.View {
+	switch s.place.View {
+	case view.PageUnit:
+		return view.Unit(current, s.place.Item, s.streams[s.place.Item].tags,
+			s.journal.listed.records(), s.journal.states.records(), s.journal.writes.records(), now)
+	case view.PageAlarms:
+		return view.Alarms(current, now)
+	case view.PageJournal:
+		return view.Journal(s.journal.listed.records(), s.journal.reportRecords(), ptr.Deref(s.place.Filter, view.Filter{}), now.Location())
+	case view.PageMachines:
+		return view.Machines(current)
+	case view.PageDevices:
+		return view.Devices(current, now)
+	default:
+		tags := map[string]view.Tags{}
+		for unit, stream := range s.streams {
+			tags[unit] = stream.tags
+		}
+		return view.Plant(current, tags, s.valuesProblem(), now)
+	}
 }
 
 func (s *session) send(message any) error {

@@ -10,48 +10,42 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/feed"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// records are the newest records of a filter, newest first. Nothing changes the items.
-type records struct {
-	items []physical.JournalRecord
-	// read is false until the journal has responded once. older is true if it has more records.
-	read, older bool
-	// problem is the reason if the items may be out of date.
-	problem string
-}
-
 // prepend puts a new record first, and drops the oldest one if the list is full. It builds a new slice, because other goroutines may
 // still read the old one.
-func (r *records) prepend(record *physical.JournalRecord, limit int) {
-	kept := r.items
+func prepend(r *view.Records, record *physical.JournalRecord, limit int) {
+	kept := r.Items
 	if len(kept) >= limit {
 		kept = kept[:limit-1]
-		r.older = true
+		r.Older = true
 	}
-	r.items = slices.Concat([]physical.JournalRecord{*record}, kept)
+	r.Items = slices.Concat([]physical.JournalRecord{*record}, kept)
 }
 
 // tail keeps the newest records of a filter up to date, with one list and one watch.
 type tail struct {
 	frontend.Timers
-	client lister[*physical.JournalRecordList]
-	filter Filter
+	client feed.Lister[*physical.JournalRecordList]
+	filter view.Filter
 	// changed is called after each change.
 	changed func()
 
 	mu      sync.Mutex
 	limit   int
-	current records
+	current view.Records
 	// interrupt ends the present list or watch.
 	interrupt context.CancelFunc
 }
 
 // records returns the records as they are now. Without a tail there are none.
-func (t *tail) records() records {
+func (t *tail) records() view.Records {
 	if t == nil {
-		return records{}
+		return view.Records{}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -62,7 +56,7 @@ func (t *tail) records() records {
 func (t *tail) extend() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.limit = min(t.limit+recordsPerPage, maxRecords)
+	t.limit = min(t.limit+recordsPerPage, view.MaxRecords)
 	if t.interrupt != nil {
 		t.interrupt()
 	}
@@ -81,18 +75,18 @@ func (t *tail) run(ctx context.Context) {
 		// Do not show an interruption by extend, or an expired resource version, as a problem.
 		needsOnlyNewList := attempt.Err() != nil || apierrors.IsResourceExpired(err)
 		if err != nil && !needsOnlyNewList {
-			t.change(func(current *records) { current.problem = explainJournal(err) })
+			t.change(func(current *view.Records) { current.Problem = explainJournal(err) })
 		}
-		pause := retryEvery
-		if denied(err) {
-			pause = deniedRetry
+		pause := feed.RetryEvery
+		if feed.Denied(err) {
+			pause = feed.DeniedRetry
 		}
 		_ = t.Pause(attempt, pause)
 		interrupt()
 	}
 }
 
-func (t *tail) change(edit func(*records)) {
+func (t *tail) change(edit func(*view.Records)) {
 	t.mu.Lock()
 	edit(&t.current)
 	t.mu.Unlock()
@@ -105,12 +99,13 @@ func (t *tail) follow(ctx context.Context, limit int) error {
 	if err != nil {
 		return err
 	}
-	stream, err := t.client.Watch(ctx, metav1.ListOptions{FieldSelector: t.filter.fields().AsSelector().String(), ResourceVersion: version})
+	options := metav1.ListOptions{FieldSelector: selectorsOf(t.filter).AsSelector().String(), ResourceVersion: version}
+	stream, err := t.client.Watch(ctx, options)
 	if err != nil {
-		listed.problem = explainJournal(err)
+		listed.Problem = explainJournal(err)
 	}
 	// Show the listed records even if the watch has failed.
-	t.change(func(current *records) { *current = listed })
+	t.change(func(current *view.Records) { *current = listed })
 	if err != nil {
 		return err
 	}
@@ -132,33 +127,33 @@ func (t *tail) addWatched(ctx context.Context, stream watch.Interface, limit int
 				return apierrors.FromObject(event.Object)
 			}
 			if record, ok := event.Object.(*physical.JournalRecord); ok && event.Type == watch.Added {
-				t.change(func(current *records) { current.prepend(record, limit) })
+				t.change(func(current *view.Records) { prepend(current, record, limit) })
 			}
 		}
 	}
 }
 
 // list returns the newest records, and the version from which a watch gets all later ones.
-func (t *tail) list(ctx context.Context, limit int) (records, string, error) {
+func (t *tail) list(ctx context.Context, limit int) (view.Records, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
-	selector := t.filter.fields()
+	selector := selectorsOf(t.filter)
 	selector[physical.RecordOrderField] = physical.RecordOrderNewestFirst
 	options := metav1.ListOptions{FieldSelector: selector.AsSelector().String()}
-	listed := records{read: true, older: true}
+	listed := view.Records{Read: true, Older: true}
 	version := ""
-	for listed.older && len(listed.items) < limit {
-		options.Limit = int64(limit - len(listed.items))
+	for listed.Older && len(listed.Items) < limit {
+		options.Limit = int64(limit - len(listed.Items))
 		page, err := t.client.List(ctx, options)
 		if err != nil {
-			return records{}, "", err
+			return view.Records{}, "", err
 		}
 		// Take the version of the first page, because that page has the newest records.
 		if options.Continue == "" {
 			version = page.ResourceVersion
 		}
-		listed.items = append(listed.items, page.Items...)
-		listed.older = page.Continue != ""
+		listed.Items = append(listed.Items, page.Items...)
+		listed.Older = page.Continue != ""
 		options.Continue = page.Continue
 	}
 	return listed, version, nil
@@ -172,6 +167,6 @@ func explainJournal(err error) string {
 	case apierrors.IsNotFound(err):
 		return "The server has no journal."
 	default:
-		return "The journal cannot be read. " + explainError(err)
+		return "The journal cannot be read. " + snapshot.ExplainError(err)
 	}
 }

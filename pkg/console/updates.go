@@ -4,27 +4,9 @@ import (
 	"encoding/json"
 	"hash/maphash"
 	"slices"
+
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 )
-
-// row is a row of a view. Its key never changes.
-type row struct {
-	key   string
-	value any
-}
-
-// view is what the page shows of a site.
-type view struct {
-	head any
-	rows []row
-}
-
-func viewOf[T any](head any, rows []T, key func(T) string) view {
-	v := view{head: head, rows: make([]row, len(rows))}
-	for i := range rows {
-		v.rows[i] = row{key(rows[i]), rows[i]}
-	}
-	return v
-}
 
 // Update is a message to the page. It has only what changed since the last one.
 type Update struct {
@@ -62,34 +44,34 @@ type pageState struct {
 func (s *pageState) forgetView() { *s = pageState{frame: s.frame} }
 
 // advance records the frame and the view as sent, and returns the Update with their differences from the previous state.
-func (s *pageState) advance(frame any, v view) (Update, error) {
+func (s *pageState) advance(frame any, v view.View) (Update, error) {
 	var u Update
 	var err error
 	if u.Frame, err = replaceIfChanged(&s.frame, frame); err != nil {
 		return u, err
 	}
-	if u.Head, err = replaceIfChanged(&s.head, v.head); err != nil {
+	if u.Head, err = replaceIfChanged(&s.head, v.Head); err != nil {
 		return u, err
 	}
 	firstUpdateOfView := s.rows == nil
 	if firstUpdateOfView {
 		s.seed = maphash.MakeSeed()
 	}
-	rows := make(map[string]uint64, len(v.rows))
-	order := make([]string, len(v.rows))
-	for i, row := range v.rows {
-		text, err := json.Marshal(row.value)
+	rows := make(map[string]uint64, len(v.Rows))
+	order := make([]string, len(v.Rows))
+	for i, row := range v.Rows {
+		text, err := json.Marshal(row.Value)
 		if err != nil {
 			return u, err
 		}
-		rows[row.key] = maphash.Bytes(s.seed, text)
-		if sent, known := s.rows[row.key]; !known || sent != rows[row.key] {
+		rows[row.Key] = maphash.Bytes(s.seed, text)
+		if sent, known := s.rows[row.Key]; !known || sent != rows[row.Key] {
 			if u.Rows == nil {
 				u.Rows = map[string]json.RawMessage{}
 			}
-			u.Rows[row.key] = text
+			u.Rows[row.Key] = text
 		}
-		order[i] = row.key
+		order[i] = row.Key
 	}
 	if firstUpdateOfView || !slices.Equal(s.order, order) {
 		u.Order = &order

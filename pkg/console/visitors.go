@@ -5,6 +5,10 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/console/access"
+	"github.com/fieldplane/fieldplane/pkg/console/feed"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -41,7 +45,7 @@ type PersonLogin interface {
 // Replica has what the pages of a shared console share: one copy of each site.
 type Replica struct {
 	frontend.Timers
-	feeds feeds
+	feeds feed.Feeds
 }
 
 // Serve begins a WebSocket and serves a page on it, until the page or the context ends.
@@ -102,11 +106,11 @@ func (v *visitors) personAtStation() bool {
 	return v.loggedIn() && v.person != nil
 }
 
-func (v *visitors) account() *Account {
+func (v *visitors) account() *view.Account {
 	if v == nil {
 		return nil
 	}
-	account := &Account{}
+	account := &view.Account{}
 	if v.Station != nil {
 		account.Station = v.Station.Name
 	}
@@ -141,14 +145,14 @@ func (v *visitors) leaveSite(shown *cluster, from, to string) {
 
 // addPermissions returns a snapshot with the permissions of the person at a station. Of the station's own permissions, it keeps only those
 // that usersFor still uses: to stop and to read.
-func (v *visitors) addPermissions(s *snapshot) *snapshot {
+func (v *visitors) addPermissions(s *snapshot.Site) *snapshot.Site {
 	if !v.personAtStation() {
 		return s
 	}
 	// Follow no kinds, because only the permissions of the person are needed.
-	ofPerson, _ := v.person.followKinds(s.site, nil).snapshot()
-	ofStation := permissions{permissionCommand: s.permissions[permissionCommand], permissionChannels: s.permissions[permissionChannels]}
-	return s.withPermissions(ofStation.plus(ofPerson.permissions))
+	ofPerson, _ := v.person.followKinds(s.Namespace, nil).Snapshot()
+	ofStation := access.Permissions{access.Command: s.Permissions[access.Command], access.Channels: s.Permissions[access.Channels]}
+	return s.WithPermissions(ofStation.Plus(ofPerson.Permissions))
 }
 
 // usersFor returns the users as whom an action is tried, in order. viewer is the station, or the only user of the page. A person at a

@@ -17,6 +17,9 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/console/access"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -65,7 +68,7 @@ func TestPageFollowsOneSiteAtATime(t *testing.T) {
 	c := clusterWithoutRoles(t.Context())
 	s := &session{all: &clusters{selected: c}, visitors: &visitors{}}
 	for _, site := range []string{"a", "b", "b", "c"} {
-		assert.NoError(t, s.show(Place{Site: site, View: PagePlant}))
+		assert.NoError(t, s.show(Place{Site: site, View: view.PagePlant}))
 		assert.Len(t, c.readers, 1)
 	}
 }
@@ -82,9 +85,9 @@ func (l loginUntil) Context() context.Context { return l.ctx }
 func TestPersonGetsOnlyTheStationsStopButtons(t *testing.T) {
 	ctx, logOut := context.WithCancel(t.Context())
 	v := &visitors{Visit: Visit{Person: &Visitor{}, Login: loginUntil{ctx: ctx}}, person: clusterWithoutRoles(ctx)}
-	station := snapshot{site: "site-a"}.withPermissions(permissions{permissionCommand: {all: true}, permissionStart: {all: true}})
-	assert.True(t, v.addPermissions(station).permissions.allowCommand("HOLD", "mixing"))
-	assert.False(t, v.addPermissions(station).permissions.allowCommand("START", "mixing"))
+	station := snapshot.Empty("site-a").WithPermissions(access.Permissions{access.Command: {All: true}, access.Start: {All: true}})
+	assert.True(t, v.addPermissions(station).Permissions.AllowCommand("HOLD", "mixing"))
+	assert.False(t, v.addPermissions(station).Permissions.AllowCommand("START", "mixing"))
 	logOut()
-	assert.True(t, v.addPermissions(station).permissions.allowCommand("START", "mixing"))
+	assert.True(t, v.addPermissions(station).Permissions.AllowCommand("START", "mixing"))
 }

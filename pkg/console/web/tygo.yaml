@@ -7,10 +7,19 @@ type_mappings:
   physical.TagRole: string
   physical.UnitCommandName: string
   talos.MachineRole: string
+  view.Filter: Filter
+  view.Occurrence: Occurrence
+  view.Page: Page
 packages:
   - path: github.com/fieldplane/fieldplane/pkg/console
     exclude_files: [local.go, visitors.go]
     output_path: _local/console/types/console.ts
+    enum_style: union
+    fallback_type: unknown
+    preserve_comments: none
+  - path: github.com/fieldplane/fieldplane/pkg/console/view
+    exclude_files: [views.go, annunciator.go]
+    output_path: _local/console/types/view.ts
     enum_style: union
     fallback_type: unknown
     preserve_comments: none

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/console"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
@@ -95,8 +96,8 @@ func (c *Client) Dial(t testing.TB, header http.Header) (*websocket.Conn, error)
 
 // Screen is what a page has received.
 type Screen struct {
-	Frame console.Frame
-	Units map[string]console.UnitRow
+	Frame view.Frame
+	Units map[string]view.UnitRow
 	// HoldingAt has the time at which each Unit was first shown as Holding.
 	HoldingAt map[string]time.Time
 	Closed    bool
@@ -123,10 +124,10 @@ func (c *Client) Open(t testing.TB, site string, header ...string) *Page {
 	require.NoError(t, err)
 	p := &Page{
 		socket: socket, replies: make(chan console.Reply, 1),
-		screen: Screen{Units: map[string]console.UnitRow{}, HoldingAt: map[string]time.Time{}},
+		screen: Screen{Units: map[string]view.UnitRow{}, HoldingAt: map[string]time.Time{}},
 	}
 	go p.receive()
-	p.Send(t, console.Request{Show: &console.Place{Site: site, View: console.PagePlant}})
+	p.Send(t, console.Request{Show: &console.Place{Site: site, View: view.PagePlant}})
 	p.Until(t, "the site is read", func(s Screen) bool { return s.Frame.Ready })
 	return p
 }
@@ -134,8 +135,8 @@ func (c *Client) Open(t testing.TB, site string, header ...string) *Page {
 func (p *Page) receive() {
 	for closed := false; !closed; {
 		var update struct {
-			Frame *console.Frame
-			Rows  map[string]console.UnitRow
+			Frame *view.Frame
+			Rows  map[string]view.UnitRow
 			Order *[]string
 			Reply *console.Reply
 		}
@@ -152,7 +153,7 @@ func (p *Page) receive() {
 			}
 		}
 		if update.Order != nil {
-			maps.DeleteFunc(p.screen.Units, func(name string, _ console.UnitRow) bool { return !slices.Contains(*update.Order, name) })
+			maps.DeleteFunc(p.screen.Units, func(name string, _ view.UnitRow) bool { return !slices.Contains(*update.Order, name) })
 		}
 		p.mu.Unlock()
 		if update.Reply != nil {

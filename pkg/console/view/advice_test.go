@@ -1,0 +1,53 @@
+package view
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/console/access"
+)
+
+// Req: E-13
+func TestPageOffersOnlyThePossibleStep(t *testing.T) {
+	overfilled := func(u *physical.Unit) {
+		plugintest.HeldByInterlock("overfill")(u)
+		plugintest.NeedsDraining(u)
+		u.Status.Advice.Steps = append(u.Status.Advice.Steps, plugintest.AdviceTo(physical.CommandRestart).Next())
+	}
+	buttons := func(page UnitHead) []string {
+		return names(page.Advice.Steps, func(s AdvisedStep) string { return s.Command })
+	}
+
+	page := pageOf([]access.Permission{access.Command, access.Start, access.Manual}, overfilled)
+	assert.Equal(t, "MANUAL", page.Command)
+	assert.Equal(t, []string{"", "MANUAL", "", ""}, buttons(page))
+	assert.Equal(t, "overfill", page.Advice.Fallback.Bypass)
+	for _, command := range page.Commands {
+		assert.Equal(t, command.Label == "RESTART", command.Blocked, command.Label)
+	}
+
+	page = pageOf([]access.Permission{access.Command, access.Start}, overfilled)
+	assert.Empty(t, page.Command)
+	assert.NotContains(t, buttons(page), "MANUAL")
+}
+
+// Req: E-13
+func TestFormWarnsOfCommandThatIsNotAdvised(t *testing.T) {
+	for advised, warns := range map[physical.UnitCommandName]bool{physical.CommandStop: true, physical.CommandRestart: false} {
+		page := pageOf([]access.Permission{access.Command, access.Start}, func(u *physical.Unit) {
+			plugintest.HeldByInterlock("overfill")(u)
+			u.Status.Blockers = nil
+			u.Status.Advice = plugintest.AdviceTo(advised)
+		})
+		warned := slices.DeleteFunc(page.Commands, func(c AllowedCommand) bool { return c.Warning == "" })
+		assert.Equal(t, warns, len(warned) > 0, advised)
+		for _, command := range warned {
+			assert.Equal(t, "RESTART", command.Name)
+			assert.Contains(t, command.Warning, "STOP")
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package view
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/access"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
+)
+
+// MachinesHead is what the page of machines shows besides its rows.
+type MachinesHead struct {
+	Clusters []ClusterRow `json:"clusters,omitempty"`
+	Sweeps   []Sweep      `json:"sweeps,omitempty"`
+}
+
+// MachineRow is a machine, or an address whose machine cannot be approved. It does not have the machine's fingerprint: the approver reads
+// that on the machine's own screen.
+type MachineRow struct {
+	// Name is the UUID of a TalosMachine. For other findings it is the address.
+	Name     string `json:"name"`
+	Title    string `json:"title"`
+	Serial   string `json:"serial,omitempty"`
+	Address  string `json:"address,omitempty"`
+	Hardware string `json:"hardware,omitempty"`
+	Cluster  string `json:"cluster,omitempty"`
+	Since    int64  `json:"since,omitempty"`
+	// State is the name of the machine's state, or the reason of a finding.
+	State string `json:"state"`
+	Phase string `json:"phase,omitempty"`
+	Role  string `json:"role,omitempty"`
+	Node  string `json:"node,omitempty"`
+	Talos string `json:"talos,omitempty"`
+	// Kubernetes is the version that the machine was last seen to run.
+	Kubernetes string `json:"kubernetes,omitempty"`
+	// WaitsFor is approval, reboot or nothing.
+	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
+	// NeedsUser is true if the state lasts until a user acts. Problem explains the state, and has the next step.
+	NeedsUser bool   `json:"needsUser,omitempty"`
+	Problem   string `json:"problem,omitempty"`
+	// Finding is a short sentence about a problem that the search for machines has found.
+	Finding string `json:"finding,omitempty"`
+	// Operation is an upgrade, reboot, reset or replacement.
+	Operation *Operation `json:"operation,omitempty"`
+	// MayAct is true if the user may approve the machine, or reboot it.
+	MayAct bool `json:"mayAct,omitempty"`
+
+	// The rest is only for a machine that waits for approval.
+	Hostname string `json:"hostname,omitempty"`
+	Disks    []Disk `json:"disks,omitempty"`
+	Disk     string `json:"disk,omitempty"`
+	Shared   string `json:"shared,omitempty"`
+	Renewal  bool   `json:"renewal,omitempty"`
+}
+
+// Disk is a disk on which an approver can install Talos.
+type Disk struct {
+	Path string `json:"path"`
+	Text string `json:"text"`
+}
+
+// WaitsFor is the action of a user that a machine needs.
+type WaitsFor string
+
+// What a machine waits for.
+const (
+	WaitsForApproval WaitsFor = "approval"
+	WaitsForReboot   WaitsFor = "reboot"
+)
+
+// machineRows returns the machines that wait for approval, and then the others. The order does not depend on whether a machine has
+// failed.
+func machineRows(s *snapshot.Site) []MachineRow {
+	var rows []MachineRow
+	for _, name := range slices.Sorted(maps.Keys(s.Machines)) {
+		rows = append(rows, machineRowOf(s, s.Machines[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.TalosClusters)) {
+		rows = withFindings(rows, s, s.TalosClusters[name])
+	}
+	rank := func(row MachineRow) int {
+		if row.WaitsFor == WaitsForApproval {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(rows, func(x, y MachineRow) int { return cmp.Compare(rank(x), rank(y)) })
+	return rows
+}
+
+func machineRowOf(s *snapshot.Site, machine *talos.TalosMachine) MachineRow {
+	state := machinestate.Of(machine)
+	row := MachineRow{
+		Name:       machine.Name,
+		Title:      machinename.Of(machine),
+		Serial:     machine.Spec.Identity.Serial,
+		Address:    machine.Spec.Endpoint,
+		Hardware:   frontend.Product(machine),
+		Cluster:    machine.Spec.ClusterRef.Name,
+		Since:      milliseconds(state.Since),
+		State:      state.Name(),
+		Phase:      string(state.Phase),
+		Role:       string(machine.Spec.Role),
+		Node:       machine.Status.NodeName,
+		Talos:      machine.Status.TalosVersion,
+		Kubernetes: machine.Status.KubernetesVersion,
+		NeedsUser:  state.Need != machinestate.NeedsNothing,
+	}
+	if operation := frontend.OperationOf(machine); operation != nil {
+		row.Operation = operationOf(operation)
+	}
+	if state.FromOperation {
+		row.State = row.Operation.State
+	} else {
+		row.Problem = messageOf(state.Message)
+	}
+	switch state.Need {
+	case machinestate.NeedsReboot:
+		row.WaitsFor = WaitsForReboot
+		row.MayAct = s.Permissions.Allow(access.Reboot, machine.Name)
+	case machinestate.NeedsApproval:
+		row.WaitsFor = WaitsForApproval
+		row.Shared = prose.Sentence(frontend.SharedWith(machine))
+		row.Renewal = talos.IsWiped(machine) || talos.HasLapsed(machine)
+		row.MayAct = s.Permissions.Allow(access.Approve, machine.Name)
+		for _, disk := range frontend.HardwareOf(machine).Disks {
+			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk)})
+		}
+		if machine.Spec.Install != nil {
+			row.Disk = machine.Spec.Install.Disk
+		}
+		row.Hostname = frontend.Hostname(machine)
+	}
+	return row
+}

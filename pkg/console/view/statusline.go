@@ -1,0 +1,180 @@
+package view
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/device/explain"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// leadingAlarm returns the index of the alarm that a Unit shows first, or -1. alarms are sorted by urgency. An unrelated alarm must hide
+// neither unsafe equipment nor the cause of a hold.
+func leadingAlarm(alarms []*Alarm, unit *physical.Unit, notSafe bool) int {
+	held := physical.AlarmSpec{Kind: isa18.KindUnit, Name: unit.Name, Reason: isa18.ReasonHeld}
+	return slices.IndexFunc(alarms, func(alarm *Alarm) bool {
+		switch {
+		case alarm.stage() != stageActive:
+			return false
+		case notSafe:
+			return alarm.NotSafe
+		case firstHoldCause(unit) != nil:
+			// The alarm of a failed device lists the hold as its consequence. TooManyAlarms lists holds too, but has not caused them.
+			return alarm.source.Spec.Reason != physical.ReasonTooManyAlarms && slices.Contains(frontend.AlarmSources(alarm.source), held)
+		default:
+			return true
+		}
+	})
+}
+
+// firstHoldCause returns why a Unit is Holding or Held, or nil.
+func firstHoldCause(unit *physical.Unit) *physical.UnitHoldCause {
+	status := &unit.Status
+	held := status.State == physical.UnitHolding || status.State == physical.UnitHeld
+	if !held || status.Hold == nil || len(status.Hold.Causes) == 0 {
+		return nil
+	}
+	return &status.Hold.Causes[0]
+}
+
+// textWithoutAlarm returns the status line of a Unit that has no leading alarm. It reports the first that applies: the cause of a hold,
+// an unavailable device, or the state of the Unit.
+//
+// The page joins the two results into one sentence, for example "ada" and "held it: filter change." If subject is empty, rest is a
+// whole sentence.
+func textWithoutAlarm(s *snapshot.Site, unit *physical.Unit, now time.Time) (subject, rest string) {
+	if operator := holdingOperator(unit.Status.Hold); operator != "" {
+		return userLabel(operator), "held it" + reasonOf(unit, physical.CommandHold)
+	}
+	if cause := firstHoldCause(unit); cause != nil && cause.Message != "" {
+		return "", "Cause – " + prose.WithFullStop(cause.Message)
+	}
+	if module, text := unavailableDevice(s, unit, now); module != "" {
+		return module, text
+	}
+	return describeState(unit)
+}
+
+// holdingOperator returns the user who has interrupted a run with HOLD, or "". hold may be nil.
+func holdingOperator(hold *physical.UnitHold) string {
+	byOperator := hold != nil && hold.Cause() == physical.HoldCauseOperator
+	// A hold that began in the state Idle has interrupted no run.
+	if !byOperator || hold.PreviousState == physical.UnitIdle {
+		return ""
+	}
+	for _, cause := range hold.Causes {
+		if cause.Cause == physical.HoldCauseOperator && cause.Object != "" {
+			return cause.Object
+		}
+	}
+	return ""
+}
+
+// unavailableDevice describes the first IOModule of a Unit that is out of service or not Online. Without one, the results are empty.
+func unavailableDevice(s *snapshot.Site, unit *physical.Unit, now time.Time) (subject, rest string) {
+	// s.Needs has the names of the IOModules of each Unit, and s.Parts has its ControlModules.
+	for _, name := range s.Needs[unit.Name] {
+		module := s.Modules[name]
+		if module == nil {
+			continue
+		}
+		switch out := module.OutOfServiceAt(now); {
+		case out != nil:
+			return name, "is out of service: " + prose.Sentence(out.Reason)
+		case module.Status.State != physical.ModuleOnline:
+			text := explain.Module(module).What + "."
+			// If a required device stays Unknown, the server holds the Unit after a delay. Announce that hold. A device that is only
+			// monitored causes no hold, and the delay does not apply to a device in the state Fault.
+			required := slices.Contains(plantconfig.RequiredBy(unit, s.Parts[unit.Name]), name)
+			holdIsDelayed := required && module.Status.State != physical.ModuleFault
+			if after := unknownHoldAfter(unit); holdIsDelayed && after > 0 {
+				text += fmt.Sprintf(" The Unit is held if this lasts longer than %s.", formatDuration(after))
+			}
+			return name, text
+		}
+	}
+	return "", ""
+}
+
+// describeState returns why a Unit is in its state, or whether it is ready to start.
+func describeState(unit *physical.Unit) (subject, rest string) {
+	status := &unit.Status
+	switch status.State {
+	case physical.UnitIdle:
+		if len(status.Blockers) > 0 {
+			return "", "Not ready – " + firstBlocker(unit)
+		}
+		if !meta.IsStatusConditionTrue(status.Conditions, physical.ConditionReady) {
+			return "", "Not ready yet."
+		}
+		// A Unit that only monitors its devices needs no START, so it gets no text.
+		if !status.MonitorOnly {
+			return "", "Ready to start."
+		}
+	case physical.UnitComplete:
+		return "", "The run has ended."
+	case physical.UnitStopped, physical.UnitAborted:
+		last := status.LastCommand
+		if last == nil || last.Actor == "" {
+			return "", ""
+		}
+		if last.Command == physical.CommandStop || last.Command == physical.CommandAbort {
+			// For example "ada" and "stopped it: end of shift."
+			return userLabel(last.Actor), strings.ToLower(string(status.State)) + " it" + reasonOf(unit, last.Command)
+		}
+	}
+	return "", ""
+}
+
+// firstBlocker returns the first reason that prevents a start, with the number of further ones. The Unit must have a blocker.
+func firstBlocker(unit *physical.Unit) string {
+	first := strings.TrimSuffix(unit.Status.Blockers[0].Message, ".")
+	return shortlist.AndMore(first, int(unit.Status.BlockerCount)-1) + "."
+}
+
+// reasonOf returns the end of a sentence: ": REASON." if the Unit's last command is the given one and has a reason, otherwise ".".
+func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
+	last := unit.Status.LastCommand
+	hasReason := last != nil && strings.TrimSpace(last.Reason) != ""
+	if hasReason && last.Command == command {
+		return ": " + prose.WithFullStop(last.Reason)
+	}
+	return "."
+}
+
+// unknownHoldAfter returns how long a device may be Unknown before the Unit is held. It returns 0 if no such hold will occur.
+func unknownHoldAfter(unit *physical.Unit) time.Duration {
+	// No hold is due while the Unit's own runtime still reads the equipment, or while the Unit is at rest.
+	runtimeReads := meta.IsStatusConditionTrue(unit.Status.Conditions, physical.ConditionEquipmentHealthy)
+	if runtimeReads || !isa88.Active(isa88.State(unit.Status.State)) {
+		return 0
+	}
+	spec := unit.Spec
+	physical.SetDefaults_UnitSpec(&spec)
+	return spec.UnknownHoldAfter.Duration
+}
+
+// formatDuration returns a duration for the page: 90s is "1 min 30 s".
+func formatDuration(d time.Duration) string {
+	minutes := int(d.Minutes())
+	seconds := int(d.Seconds()) % 60
+	switch {
+	case minutes == 0:
+		return fmt.Sprintf("%d s", seconds)
+	case seconds == 0:
+		return fmt.Sprintf("%d min", minutes)
+	default:
+		return fmt.Sprintf("%d min %d s", minutes, seconds)
+	}
+}

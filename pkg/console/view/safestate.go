@@ -14,9 +14,8 @@ type SafeState struct {
 	// Sentence describes the condition, and includes its Message. Both are empty while the Unit does not hold.
 	Sentence string `json:"sentence,omitempty"`
 	Message  string `json:"message,omitempty"`
-	// Urgent is true if a user must act, and Open while the equipment does not show its safe state.
-	Urgent bool `json:"urgent,omitempty"`
-	Open   bool `json:"open,omitempty"`
+	// Open is true while the equipment does not show its safe state.
+	Open bool `json:"open,omitempty"`
 	// When is safeWhen, and Within the time that the equipment has to reach it.
 	When   []Condition `json:"when,omitempty"`
 	Within string      `json:"within,omitempty"`
@@ -28,7 +27,7 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	if safe == nil && len(unit.Spec.SafeWhen) == 0 {
 		return nil
 	}
-	state := &SafeState{Urgent: frontend.Unsafe(unit) != nil}
+	state := &SafeState{}
 	if safe != nil {
 		state.Sentence = describeSafeState(unit)
 		state.Message = safe.Message

@@ -52,7 +52,7 @@ func TestPageShowsSafeStateAsReported(t *testing.T) {
 		head := unitHeadOf(s, alarmsOf(s), "mixing", now)
 		assert.Equal(t, &SafeState{
 			Sentence: want.page, Message: "see plc",
-			Urgent: want.status == metav1.ConditionFalse, Open: want.status != metav1.ConditionTrue,
+			Open: want.status != metav1.ConditionTrue,
 			When: []Condition{{Tag: "plc/state", Condition: "plc/state is 2 or 17"}}, Within: "5 min",
 		}, head.SafeState, reason)
 		assert.Empty(t, head.What, "%s: the page repeats the safe state", reason)

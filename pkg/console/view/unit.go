@@ -18,8 +18,7 @@ import (
 // UnitHead is the page of a Unit, without its tags.
 type UnitHead struct {
 	UnitRow `tstype:",extends"`
-	Missing bool   `json:"missing,omitempty"`
-	Runtime string `json:"runtime,omitempty"`
+	Missing bool `json:"missing,omitempty"`
 	// Commands are those that the state allows, if the user may send them.
 	Commands []AllowedCommand `json:"commands,omitempty"`
 	// Override is true if the user may ignore blockers, and Write if the user may write tags.
@@ -102,7 +101,6 @@ type Blocker struct {
 // DeviceChain leads from a device of a Unit down to the machine that measures it.
 type DeviceChain struct {
 	DeviceRow  `tstype:",extends"`
-	Probe      string `json:"probe,omitempty"`
 	Controller string `json:"controller,omitempty"`
 	Node       string `json:"node,omitempty"`
 	Machine    string `json:"machine,omitempty"`
@@ -119,7 +117,6 @@ func unitHeadOf(s *snapshot.Site, a *alarms, name string, now time.Time) UnitHea
 	status := &unit.Status
 	head := UnitHead{
 		UnitRow:   rowOf(s, a, unit, now),
-		Runtime:   status.RuntimePodName,
 		Run:       frontend.RunID(unit),
 		Batch:     ptr.Deref(unit.Status.Run, physical.UnitRun{}).BatchID,
 		Overrides: overridesOf(s.Permissions, access.UnitOverrides, name, []string{name}, status.TimedOverrides, now),
@@ -199,7 +196,7 @@ func blockerOf(s *snapshot.Site, blocker physical.UnitBlocker) Blocker {
 }
 
 func chainOf(s *snapshot.Site, module *physical.IOModule, now time.Time) DeviceChain {
-	c := DeviceChain{DeviceRow: deviceRowOf(s, module, now), Probe: module.Status.ProbePodName}
+	c := DeviceChain{DeviceRow: deviceRowOf(s, module, now)}
 	if module.Spec.ControllerRef == nil {
 		return c
 	}

@@ -75,9 +75,7 @@ export const Ask = ({ form, label, children }: { form: () => ComponentChildren; 
   <button
     type="button"
     aria-label={label}
-    onClick={() => {
-      question.value = form()
-    }}
+    onClick={() => (question.value = form())}
   >
     {children}
   </button>
@@ -116,9 +114,7 @@ export const Duration = ({ of }: { of: Signal<number> }) => (
     Duration
     <select
       value={of.value}
-      onChange={event => {
-        of.value = Number(event.currentTarget.value)
-      }}
+      onChange={event => (of.value = Number(event.currentTarget.value))}
     >
       {Object.entries(durations).map(([value, text]) => (
         <option key={value} value={value}>

@@ -75,7 +75,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
           ?.filter(({ state, allows, bypassed }) => state === 'tripped' && allows && !bypassed)
           .map(({ name, allows }) => (
             <p class="warning">
-              Until the interlock {name} has cleared, you can switch on only {allows!.join(', ')}.
+              Until the {name} interlock has cleared, you can switch on only {allows!.join(', ')}.
             </p>
           ))}
       {command.steps && <Planned command={command.name} steps={command.steps} />}
@@ -105,9 +105,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
                 type="text"
                 inputMode="decimal"
                 value={textOf(field)}
-                onInput={event => {
-                  typed.value = new Map(typed.value).set(field.name, event.currentTarget.value)
-                }}
+                onInput={event => (typed.value = new Map(typed.value).set(field.name, event.currentTarget.value))}
               />
             </label>
           ))}

@@ -5,7 +5,7 @@ import { compare } from './layout'
 import { List, narrow } from './list'
 import type { DeviceRow, IOModuleChannels, ModuleChannel, ScanRow } from './model'
 import { ActiveOverrides, OverrideButton } from './overrides'
-import { Act, Cause, Mark, reveal, Search } from './parts'
+import { Act, Cause, Choice, Mark, reveal, Search } from './parts'
 import { Value } from './value'
 import { route, to } from './route'
 import { Scans } from './scans'
@@ -201,9 +201,7 @@ function Channels({ device }: { device: DeviceRow }) {
   if (!channels.value) return <p class="dim">Loading channels.</p>
   const found = new Map(channels.value.filter(channel => channel.name.includes(search.value)).map(channel => [channel.name, channel]))
   const show = () =>
-    act<string>({ manifest: { module, channels: [...found.keys()] } }).then(text => {
-      manifest.value = text
-    })
+    act<string>({ manifest: { module, channels: [...found.keys()] } }).then(text => (manifest.value = text))
   return (
     <>
       <div class="line">
@@ -213,22 +211,13 @@ function Channels({ device }: { device: DeviceRow }) {
       </div>
       {found.size > 0 && (
         <div class="buttons">
-          <label>
-            <input
-              type="checkbox"
-              checked={reads.value}
-              onChange={event => {
-                reads.value = event.currentTarget.checked
-              }}
-            />{' '}
-            Read values
-          </label>
+          <Choice checked={reads.value} choose={checked => (reads.value = checked)}>
+Read values
+</Choice>
           {manifest.value ? (
             <button
               type="button"
-              onClick={() => {
-                manifest.value = ''
-              }}
+              onClick={() => (manifest.value = '')}
             >
               Close the manifest
             </button>

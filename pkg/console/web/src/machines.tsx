@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals'
 import { act, frame, head, order, row } from './connection'
 import { Clusters, OperationDetails } from './maintenance'
 import type { MachineReview, MachineRow, MachinesHead } from './model'
-import { Act, Field, reveal } from './parts'
+import { Act, Choice, Field, reveal } from './parts'
 import { Review } from './review'
 import { openIfStillHere, route, to } from './route'
 import { clock, since } from './text'
@@ -187,34 +187,18 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
           ['worker', 'worker'],
           ['controlplane', 'control plane'],
         ].map(([value, text]) => (
-          <label key={value}>
-            <input
-              type="radio"
-              name="role"
-              checked={role.value === value}
-              onChange={() => {
-                role.value = value!
-              }}
-            />{' '}
-            {text}
-          </label>
+          <Choice key={value} group="role" checked={role.value === value} choose={() => (role.value = value!)}>
+{text}
+</Choice>
         ))}
       </fieldset>
       <fieldset>
         <legend>Install disk</legend>
         {machine.disks?.length
           ? machine.disks.map(one => (
-              <label key={one.path}>
-                <input
-                  type="radio"
-                  name="disk"
-                  checked={disk.value === one.path}
-                  onChange={() => {
-                    disk.value = one.path
-                  }}
-                />{' '}
-                {one.text}
-              </label>
+              <Choice key={one.path} group="disk" checked={disk.value === one.path} choose={() => (disk.value = one.path)}>
+{one.text}
+</Choice>
             ))
           : 'The disks are not known yet.'}
       </fieldset>
@@ -226,16 +210,9 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
         </p>
       )}
       {machine.shared && (
-        <label>
-          <input
-            type="checkbox"
-            checked={shared.value}
-            onChange={event => {
-              shared.value = event.currentTarget.checked
-            }}
-          />{' '}
-          {machine.shared} I compared both machines.
-        </label>
+        <Choice checked={shared.value} choose={checked => (shared.value = checked)}>
+{machine.shared} I compared both machines.
+</Choice>
       )}
       <label>
         Fingerprint{role.value === 'worker' && ' (optional)'}
@@ -248,9 +225,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
           autocomplete="off"
           spellcheck={false}
           value={fingerprint.value}
-          onInput={event => {
-            fingerprint.value = event.currentTarget.value
-          }}
+          onInput={event => (fingerprint.value = event.currentTarget.value)}
         />
       </label>
       <label>
@@ -259,9 +234,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
           type="text"
           class="code"
           value={hostname.value}
-          onInput={event => {
-            hostname.value = event.currentTarget.value
-          }}
+          onInput={event => (hostname.value = event.currentTarget.value)}
         />
       </label>
       {review && !rejects.value && <Review of={review} />}
@@ -279,9 +252,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
             )}
             <button
               type="button"
-              onClick={() => {
-                rejects.value = true
-              }}
+              onClick={() => (rejects.value = true)}
             >
               Reject…
             </button>
@@ -296,9 +267,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
             )}
             <button
               type="button"
-              onClick={() => {
-                rejects.value = false
-              }}
+              onClick={() => (rejects.value = false)}
             >
               Cancel
             </button>

@@ -73,9 +73,7 @@ function Header({ of }: { of: Frame }) {
         <select
           aria-label="Cluster"
           value={of.cluster}
-          onChange={event => {
-            location.href = `/?cluster=${encodeURIComponent(event.currentTarget.value)}`
-          }}
+          onChange={event => (location.href = `/?cluster=${encodeURIComponent(event.currentTarget.value)}`)}
         >
           {of.clusters!.map(name => (
             <option key={name} value={name}>
@@ -87,9 +85,7 @@ function Header({ of }: { of: Frame }) {
       <select
         aria-label="Site"
         value={of.site}
-        onChange={event => {
-          location.hash = to(event.currentTarget.value, current)
-        }}
+        onChange={event => (location.hash = to(event.currentTarget.value, current))}
       >
         {[...new Set([...of.sites, of.site])].map(site => (
           <option key={site} value={site}>
@@ -102,9 +98,7 @@ function Header({ of }: { of: Frame }) {
         class="plain"
         aria-label={`Use the ${next} theme`}
         title={`Use the ${next} theme`}
-        onClick={() => {
-          chosenTheme.value = next
-        }}
+        onClick={() => (chosenTheme.value = next)}
       >
         ◐
       </button>

@@ -121,10 +121,18 @@ export const Field = ({ of, label, most = 1024 }: { of: Signal<string>; label: s
       type="text"
       maxLength={most}
       value={of.value}
-      onInput={event => {
-        of.value = event.currentTarget.value
-      }}
+      onInput={event => (of.value = event.currentTarget.value)}
     />
+  </label>
+)
+
+type ChoiceProps = { group?: string; checked: boolean; choose: (checked: boolean) => void; children: ComponentChildren }
+
+// Choice is a checkbox, or a radio button of a group.
+export const Choice = ({ group, checked, choose, children }: ChoiceProps) => (
+  <label>
+    <input type={group ? 'radio' : 'checkbox'} name={group} checked={checked} onChange={event => choose(event.currentTarget.checked)} />{' '}
+    {children}
   </label>
 )
 
@@ -192,9 +200,7 @@ export function Act({ run, children, main, label, pressed, disabled, submits }: 
             type="button"
             class="plain"
             aria-label="Close"
-            onClick={() => {
-              problem.value = ''
-            }}
+            onClick={() => (problem.value = '')}
           >
             ×
           </button>

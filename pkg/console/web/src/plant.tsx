@@ -4,7 +4,7 @@ import { frame, head, order, row, watch } from './connection'
 import { byPlace, layoutOf, rowsOf } from './layout'
 import { List, screen, useStableOrder } from './list'
 import type { PlantHead, UnitRow } from './model'
-import { Search, State, stateWord } from './parts'
+import { Choice, Search, State, stateWord } from './parts'
 import { RestartMany } from './recovery'
 import { to } from './route'
 import { counted } from './text'
@@ -25,10 +25,9 @@ export function Plant() {
       <div class="overview">
         <h1>{counted(units.length, 'Unit')}</h1>
         <States of={units} plant={plant} />
-        <label>
-          <input type="checkbox" checked={onlyAbnormal} onChange={event => (onlyAbnormal.value = event.currentTarget.checked)} />
-          Only abnormal
-        </label>
+        <Choice checked={onlyAbnormal.value} choose={checked => (onlyAbnormal.value = checked)}>
+Only abnormal
+</Choice>
         <Search of={search} label="Search Units" />
       </div>
       {units.length ? <Tiles units={units} /> : <p class="empty">{empty}</p>}

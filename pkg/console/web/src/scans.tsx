@@ -51,9 +51,7 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
           {manifest.value ? (
             <button
               type="button"
-              onClick={() => {
-                manifest.value = ''
-              }}
+              onClick={() => (manifest.value = '')}
             >
               Close the manifest
             </button>
@@ -61,9 +59,7 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
             <Act
               label={`Show the manifest for ${device.name}`}
               run={() =>
-                add(false).then(text => {
-                  manifest.value = text
-                })
+                add(false).then(text => (manifest.value = text))
               }
             >
               Manifest
@@ -73,9 +69,7 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
             <Act
               label={`Add ${device.name}`}
               run={() =>
-                add(true).then(() => {
-                  created.value = true
-                })
+                add(true).then(() => (created.value = true))
               }
             >
               Add

@@ -4,6 +4,7 @@ import { row } from './connection'
 import { type Curve, formatValue, isBool, Plot, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
 import { narrow } from './list'
 import type { TagValue, TrendEvent } from './model'
+import { Choice } from './parts'
 import { clock, shortName } from './text'
 import { type Axis, axisOf, hour, merge, minute, period, piecesOf, read, resolutionOf, second, useTrends } from './trends'
 
@@ -22,17 +23,9 @@ export const Periods = () => (
   <fieldset class="periods">
     <legend class="hidden">Trend period</legend>
     {[minute, 10 * minute, hour].map(time => (
-      <label key={time}>
-        <input
-          type="radio"
-          name="period"
-          checked={period.value === time}
-          onChange={() => {
-            period.value = time
-          }}
-        />
-        {lengthOf(time)}
-      </label>
+      <Choice key={time} group="period" checked={period.value === time} choose={() => (period.value = time)}>
+{lengthOf(time)}
+</Choice>
     ))}
   </fieldset>
 )
@@ -234,9 +227,7 @@ export function Chart({ unit, names, events, old, toggle }: TrendProps & { names
           min={0}
           max={steps}
           value={Math.round((pointer.value ?? 1) * steps)}
-          onInput={event => {
-            pointer.value = Number(event.currentTarget.value) / steps
-          }}
+          onInput={event => (pointer.value = Number(event.currentTarget.value) / steps)}
           onPointerMove={event => {
             const { left, width } = event.currentTarget.getBoundingClientRect()
             pointer.value = Math.min(1, Math.max(0, (event.clientX - left) / width))

@@ -51,7 +51,8 @@ func calmLine(t *testing.T) (*site, *physical.Unit) {
 	}
 	s.add(t, mixing, feed, tank, machine,
 		unit("drying", physical.UnitRunning, time.Hour), s.equip("drying", "plc", declared{name: "outlet", value: "80.0", unit: "°C"}),
-		unit("packing", physical.UnitRunning, time.Hour), s.equip("packing", "plc", declared{name: "cartons", value: "32"}),
+		unit("packing", physical.UnitRunning, time.Hour),
+		s.equip("packing", "plc", declared{name: "cartons", value: "32", past: []physical.TagInterval{}}),
 		device("plc", "192.0.2.51", physical.ModuleOnline, "Connected", time.Hour),
 		device("pump", "192.0.2.53", physical.ModuleOnline, "Connected", time.Hour))
 	return s, mixing

@@ -1,6 +1,6 @@
 // A laptop shows 12 Units with their values, and an alarm moves none of their buttons.
 import assert from 'node:assert/strict'
-import { complete, picture, run, step } from './page.mjs'
+import { complete, picture, run, step, tidy } from './page.mjs'
 
 const screen = { width: 1366, height: 680 }
 
@@ -18,6 +18,9 @@ await run(
     await page.locator('.unit', { hasText: 'is above 70 °C' }).waitFor()
     assert.deepEqual(await buttons(), atRest)
     await picture(page, 'laptop')
+    await page.setViewportSize({ width: 1440, height: 900 })
+    await page.locator('.unit .gauge').nth(23).waitFor()
+    await tidy(page)
 
     // A page opens at its top, with the header in sight.
     await page.getByRole('link', { name: 'Devices' }).click()

@@ -141,6 +141,20 @@ export async function complete(page, where, widths = [360, 900, 1280]) {
   }
 }
 
+// tidy fails unless the values of each tile are rows, with their gauges in line and with space above the text that follows them.
+export async function tidy(page) {
+  await settled(page)
+  const untidy = await page.locator('.unit').evaluateAll(tiles =>
+    tiles.flatMap(tile => {
+      const boxes = selector => [...tile.querySelectorAll(selector)].map(one => one.getBoundingClientRect())
+      const inLine = ['.value', '.gauge', '.spark'].every(part => new Set(boxes(part).map(box => box.left)).size <= 1)
+      const apart = boxes('.spark').every(spark => boxes('.news > *')[0].top >= spark.bottom + 6)
+      return inLine && apart ? [] : [tile.textContent]
+    }),
+  )
+  assert.deepEqual(untidy, [])
+}
+
 // check looks at a page on a telephone and on the screen of a control room.
 export async function check(page, name) {
   const before = page.viewportSize()

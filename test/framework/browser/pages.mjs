@@ -4,6 +4,15 @@ import { accessible, picture, run, step } from './page.mjs'
 
 await run(async page => {
   await page.locator('.unit .value').first().waitFor()
+  // What needs no action at the equipment is grey.
+  const quiet = { '.sound': 'borderColor', '.flag:text("returned")': 'borderColor', '.alarm .hollow .shape >> nth=0': 'stroke' }
+  for (const [part, property] of Object.entries(quiet)) {
+    if (part.startsWith('.alarm')) await page.goto(page.url().replace(/#.*/, '') + '#/site-a/alarms')
+    const colour = await page.locator(part).evaluate((one, property) => getComputedStyle(one)[property], property)
+    const channels = colour.match(/\d+/g).map(Number)
+    assert.ok(Math.max(...channels) - Math.min(...channels) < 25, `${part} is ${colour}`)
+  }
+
   const pages = {
     plant: 'plant',
     unit: 'unit/mixing',

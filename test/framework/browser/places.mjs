@@ -1,6 +1,6 @@
 // A screen that operators can learn: alarms move nothing, priorities differ in shape, tags have words, and steps are steps.
 import assert from 'node:assert/strict'
-import { accessible, complete, picture, run, step } from './page.mjs'
+import { accessible, complete, picture, run, step, tidy } from './page.mjs'
 
 // Lists draw only the rows on the screen, so the narrow screens are tall.
 const screens = [
@@ -49,6 +49,11 @@ await run(async page => {
     }
     return places
   }
+
+  // A tag without a history has a curve of the full width as soon as it has two values.
+  await page.setViewportSize({ width: 1440, height: 540 })
+  const newCurve = page.locator('.key', { hasText: 'cartons' }).locator('.last[d*="H"]')
+  assert.equal(await newCurve.evaluate(line => Math.round(line.getBBox().x)), 0)
 
   const atRest = await inspectPages('rest')
 
@@ -104,6 +109,12 @@ await run(async page => {
   const shapes = await page.locator('.counts .shape').evaluateAll(all => all.map(one => one.getAttribute('points')))
   assert.equal(new Set(shapes).size, 3)
   assert.deepEqual(await page.locator('.count').allTextContents(), ['1 High', '4 Medium', '1 Low'])
+
+  await go('plant')
+  await page.setViewportSize({ width: 1440, height: 540 })
+  await page.locator('.spark').nth(5).waitFor()
+  await tidy(page)
+  await page.setViewportSize(screens.at(-1))
 
   await go('alarms')
   await page.locator('.alarm', { hasText: 'Pressure in the tank is above 3 bar.' }).getByText('tank/PT101_PV').waitFor()

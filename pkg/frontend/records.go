@@ -73,7 +73,7 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 	case record.Type == physical.RecordInterlock:
 		return join(" ", record.Subject, verb, outcome), "", record.Message
 	case record.Type == physical.RecordStep:
-		return join(" ", "Step of sequence", record.Action, outcome), "", record.Message
+		return join(" ", "Step of the", record.Action, "sequence", outcome), "", record.Message
 	case record.Type == physical.RecordStop && record.Action == physical.ActionSafeValues:
 		return "Safe values written", RecordChanges(record), ""
 	case record.Type == physical.RecordStop:

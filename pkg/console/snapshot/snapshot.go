@@ -54,15 +54,14 @@ func NewSource(namespace string) *Source {
 
 // Site has the objects of a site that a user may read, at one time, and what the user may do with them. Nothing changes them.
 type Site struct {
-	Namespace      string
-	Units          map[string]*physical.Unit
-	Modules        map[string]*physical.IOModule
-	ControlModules map[string]*physical.ControlModule
-	Controllers    map[string]*physical.Controller
-	Scans          map[string]*physical.DeviceScan
-	Machines       map[string]*talos.TalosMachine
-	TalosClusters  map[string]*talos.TalosCluster
-	Alarms         map[string]*physical.Alarm
+	Namespace     string
+	Units         map[string]*physical.Unit
+	Modules       map[string]*physical.IOModule
+	Controllers   map[string]*physical.Controller
+	Scans         map[string]*physical.DeviceScan
+	Machines      map[string]*talos.TalosMachine
+	TalosClusters map[string]*talos.TalosCluster
+	Alarms        map[string]*physical.Alarm
 	access.User
 	// AlarmsProblem is the reason if the alarms are not known, or may be out of date.
 	AlarmsProblem string
@@ -106,23 +105,23 @@ func (src *Source) Snapshot(user access.User) *Site {
 		problems[resource] = apierrors.NewForbidden(physical.Resource(resource), "", nil)
 	}
 	s := &Site{
-		Namespace:      src.Namespace,
-		User:           user,
-		Synced:         true,
-		Units:          typed[*physical.Unit](objects[ResourceUnits]),
-		Modules:        typed[*physical.IOModule](objects[ResourceModules]),
-		ControlModules: typed[*physical.ControlModule](objects[ResourceControlModules]),
-		Controllers:    typed[*physical.Controller](objects[ResourceControllers]),
-		Scans:          typed[*physical.DeviceScan](objects[ResourceScans]),
-		Machines:       typed[*talos.TalosMachine](objects[ResourceMachines]),
-		TalosClusters:  typed[*talos.TalosCluster](objects[ResourceClusters]),
-		Alarms:         typed[*physical.Alarm](objects[ResourceAlarms]),
+		Namespace:     src.Namespace,
+		User:          user,
+		Synced:        true,
+		Units:         typed[*physical.Unit](objects[ResourceUnits]),
+		Modules:       typed[*physical.IOModule](objects[ResourceModules]),
+		Controllers:   typed[*physical.Controller](objects[ResourceControllers]),
+		Scans:         typed[*physical.DeviceScan](objects[ResourceScans]),
+		Machines:      typed[*talos.TalosMachine](objects[ResourceMachines]),
+		TalosClusters: typed[*talos.TalosCluster](objects[ResourceClusters]),
+		Alarms:        typed[*physical.Alarm](objects[ResourceAlarms]),
 	}
 	s.setProblems(problems, src.LostAt)
 	// Users who may read the same kinds share one cached index of dependencies.
 	kinds := strings.Join(user.Readable, " ")
 	if src.Dependencies[kinds] == nil {
-		src.Dependencies[kinds] = newDependencies(s.ControlModules, s.Modules, typed[*physical.DeviceProfile](objects[ResourceProfiles]))
+		parts := typed[*physical.ControlModule](objects[ResourceControlModules])
+		src.Dependencies[kinds] = newDependencies(parts, s.Modules, typed[*physical.DeviceProfile](objects[ResourceProfiles]))
 	}
 	s.Dependencies = src.Dependencies[kinds]
 	return s.WithPermissions(user.Permissions)

@@ -50,9 +50,10 @@ await run(async page => {
     return places
   }
 
-  // A tag without a history has a curve of the full width as soon as it has two values.
+  // A tag without a history has a curve of the full width after a few seconds.
   await page.setViewportSize({ width: 1440, height: 540 })
-  const newCurve = page.locator('.key', { hasText: 'cartons' }).locator('.last[d*="H"]')
+  const newCurve = page.locator('.key', { hasText: 'cartons' }).locator('.last')
+  await page.waitForFunction(line => line.getAttribute('d').split('H').length > 4, await newCurve.elementHandle())
   assert.equal(await newCurve.evaluate(line => Math.round(line.getBBox().x)), 0)
 
   const atRest = await inspectPages('rest')

@@ -72,11 +72,7 @@ export function AcknowledgeMany({ alarms, children }: { alarms: Alarm[]; childre
 
 // Ask is a button that opens a form.
 export const Ask = ({ form, label, children }: { form: () => ComponentChildren; label?: string; children: ComponentChildren }) => (
-  <button
-    type="button"
-    aria-label={label}
-    onClick={() => (question.value = form())}
-  >
+  <button type="button" aria-label={label} onClick={() => (question.value = form())}>
     {children}
   </button>
 )
@@ -112,10 +108,7 @@ function Shelve({ alarm }: { alarm: Alarm }) {
 export const Duration = ({ of }: { of: Signal<number> }) => (
   <label>
     Duration
-    <select
-      value={of.value}
-      onChange={event => (of.value = Number(event.currentTarget.value))}
-    >
+    <select value={of.value} onChange={event => (of.value = Number(event.currentTarget.value))}>
       {Object.entries(durations).map(([value, text]) => (
         <option key={value} value={value}>
           {text}

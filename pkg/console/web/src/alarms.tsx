@@ -250,12 +250,6 @@ function AlarmLines({ of, label }: { of: Alarm[]; label: string }) {
   )
 }
 
-// urgencyOf returns the class of a panel with some alarms.
-export function urgencyOf({ alarms }: SomeAlarms) {
-  const first = alarms?.[0]
-  return first && !first.returned && !first.shelved ? `urgent${first.priority}` : ''
-}
-
 // AlarmsInBrief are the first alarms of a Unit, or of those that affect no Unit.
 export function AlarmsInBrief({ of, label, unit }: { of: SomeAlarms; label: string; unit?: string }) {
   if (!of.alarms?.length) return null

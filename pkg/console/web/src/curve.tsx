@@ -124,5 +124,7 @@ export function spanOf(tag: TagValue, pieces: Piece[]) {
 export function summaryOf({ tag, pieces }: Curve, old: boolean) {
   if (!pieces.length) return 'no values'
   const present = tag.text || [rounded(tag), tag.unit].filter(part => part).join(' ')
-  return `${spanOf(tag, pieces)}, ${tag.quality || old ? 'no present value' : `now ${present}`}`
+  const span = spanOf(tag, pieces)
+  if (tag.quality || old) return `${span}, no present value`
+  return span === present ? `constant at ${present}` : `${span}, now ${present}`
 }

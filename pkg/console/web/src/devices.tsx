@@ -200,8 +200,7 @@ function Channels({ device }: { device: DeviceRow }) {
   if (problem.value) return <p class="warning">{problem.value}</p>
   if (!channels.value) return <p class="dim">Loading channels.</p>
   const found = new Map(channels.value.filter(channel => channel.name.includes(search.value)).map(channel => [channel.name, channel]))
-  const show = () =>
-    act<string>({ manifest: { module, channels: [...found.keys()] } }).then(text => (manifest.value = text))
+  const show = () => act<string>({ manifest: { module, channels: [...found.keys()] } }).then(text => (manifest.value = text))
   return (
     <>
       <div class="line">
@@ -212,13 +211,10 @@ function Channels({ device }: { device: DeviceRow }) {
       {found.size > 0 && (
         <div class="buttons">
           <Choice checked={reads.value} choose={checked => (reads.value = checked)}>
-Read values
-</Choice>
+            Read values
+          </Choice>
           {manifest.value ? (
-            <button
-              type="button"
-              onClick={() => (manifest.value = '')}
-            >
+            <button type="button" onClick={() => (manifest.value = '')}>
               Close the manifest
             </button>
           ) : (

@@ -188,8 +188,8 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
           ['controlplane', 'control plane'],
         ].map(([value, text]) => (
           <Choice key={value} group="role" checked={role.value === value} choose={() => (role.value = value!)}>
-{text}
-</Choice>
+            {text}
+          </Choice>
         ))}
       </fieldset>
       <fieldset>
@@ -197,8 +197,8 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
         {machine.disks?.length
           ? machine.disks.map(one => (
               <Choice key={one.path} group="disk" checked={disk.value === one.path} choose={() => (disk.value = one.path)}>
-{one.text}
-</Choice>
+                {one.text}
+              </Choice>
             ))
           : 'The disks are not known yet.'}
       </fieldset>
@@ -211,8 +211,8 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
       )}
       {machine.shared && (
         <Choice checked={shared.value} choose={checked => (shared.value = checked)}>
-{machine.shared} I compared both machines.
-</Choice>
+          {machine.shared} I compared both machines.
+        </Choice>
       )}
       <label>
         Fingerprint{role.value === 'worker' && ' (optional)'}
@@ -229,13 +229,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
         />
       </label>
       <label>
-        Host name{' '}
-        <input
-          type="text"
-          class="code"
-          value={hostname.value}
-          onInput={event => (hostname.value = event.currentTarget.value)}
-        />
+        Host name <input type="text" class="code" value={hostname.value} onInput={event => (hostname.value = event.currentTarget.value)} />
       </label>
       {review && !rejects.value && <Review of={review} />}
       {rejects.value && <Field of={reason} label="Rejection reason" />}
@@ -250,10 +244,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
                 Approve
               </Act>
             )}
-            <button
-              type="button"
-              onClick={() => (rejects.value = true)}
-            >
+            <button type="button" onClick={() => (rejects.value = true)}>
               Reject…
             </button>
             <span class="dim" role="status">
@@ -265,10 +256,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
             {reason.value.trim() && (
               <Act run={() => act({ reject: { machine: machine.name, reason: reason.value } }).then(back)}>Reject</Act>
             )}
-            <button
-              type="button"
-              onClick={() => (rejects.value = false)}
-            >
+            <button type="button" onClick={() => (rejects.value = false)}>
               Cancel
             </button>
           </>

@@ -82,11 +82,7 @@ function Header({ of }: { of: Frame }) {
           ))}
         </select>
       )}
-      <select
-        aria-label="Site"
-        value={of.site}
-        onChange={event => (location.hash = to(event.currentTarget.value, current))}
-      >
+      <select aria-label="Site" value={of.site} onChange={event => (location.hash = to(event.currentTarget.value, current))}>
         {[...new Set([...of.sites, of.site])].map(site => (
           <option key={site} value={site}>
             {site}

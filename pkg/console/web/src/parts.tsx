@@ -117,12 +117,7 @@ export function Cause({ what, details }: { what: string; details: (string | unde
 export const Field = ({ of, label, most = 1024 }: { of: Signal<string>; label: string; most?: number }) => (
   <label>
     {label}
-    <input
-      type="text"
-      maxLength={most}
-      value={of.value}
-      onInput={event => (of.value = event.currentTarget.value)}
-    />
+    <input type="text" maxLength={most} value={of.value} onInput={event => (of.value = event.currentTarget.value)} />
   </label>
 )
 
@@ -196,12 +191,7 @@ export function Act({ run, children, main, label, pressed, disabled, submits }: 
       {problem.value && (
         <span class="problem" role="alert">
           {problem.value}
-          <button
-            type="button"
-            class="plain"
-            aria-label="Close"
-            onClick={() => (problem.value = '')}
-          >
+          <button type="button" class="plain" aria-label="Close" onClick={() => (problem.value = '')}>
             ×
           </button>
         </span>

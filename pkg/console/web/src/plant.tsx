@@ -1,5 +1,5 @@
 import { useEffect } from 'preact/hooks'
-import { AlarmsInBrief, Notices, onlyAbnormal, search, urgencyOf } from './alarms'
+import { AlarmsInBrief, Notices, onlyAbnormal, search } from './alarms'
 import { frame, head, order, row, watch } from './connection'
 import { byPlace, layoutOf, rowsOf } from './layout'
 import { List, screen, useStableOrder } from './list'
@@ -26,14 +26,14 @@ export function Plant() {
         <h1>{counted(units.length, 'Unit')}</h1>
         <States of={units} plant={plant} />
         <Choice checked={onlyAbnormal.value} choose={checked => (onlyAbnormal.value = checked)}>
-Only abnormal
-</Choice>
+          Only abnormal
+        </Choice>
         <Search of={search} label="Search Units" />
       </div>
       {units.length ? <Tiles units={units} /> : <p class="empty">{empty}</p>}
       {plant.valuesProblem && <p class="warning">Some tiles get no values. {plant.valuesProblem}</p>}
       {plant.alarms?.length ? (
-        <section class={`panel ${urgencyOf(plant)}`}>
+        <section class={plant.alarms[0].returned ? 'panel' : `panel urgent${plant.alarms[0].priority}`}>
           <h2>Alarms that affect no Unit</h2>
           <AlarmsInBrief of={plant} label="Alarms that affect no Unit" />
         </section>

@@ -49,29 +49,16 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
       ) : (
         <span class="line">
           {manifest.value ? (
-            <button
-              type="button"
-              onClick={() => (manifest.value = '')}
-            >
+            <button type="button" onClick={() => (manifest.value = '')}>
               Close the manifest
             </button>
           ) : (
-            <Act
-              label={`Show the manifest for ${device.name}`}
-              run={() =>
-                add(false).then(text => (manifest.value = text))
-              }
-            >
+            <Act label={`Show the manifest for ${device.name}`} run={() => add(false).then(text => (manifest.value = text))}>
               Manifest
             </Act>
           )}
           {scan.mayAdd && (
-            <Act
-              label={`Add ${device.name}`}
-              run={() =>
-                add(true).then(() => (created.value = true))
-              }
-            >
+            <Act label={`Add ${device.name}`} run={() => add(true).then(() => (created.value = true))}>
               Add
             </Act>
           )}

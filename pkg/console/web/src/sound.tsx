@@ -47,7 +47,7 @@ effect(() => {
 export function Sound() {
   if (!allowed.value)
     return (
-      <button type="button" class={frame.value?.sound ? 'sound main' : 'sound'} title="The browser plays no sound before a click. Click to turn it on.">
+      <button type="button" class="sound" title="The browser plays no sound before a click. Click to turn it on.">
         Sound is off
       </button>
     )

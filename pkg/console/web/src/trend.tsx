@@ -24,8 +24,8 @@ export const Periods = () => (
     <legend class="hidden">Trend period</legend>
     {[minute, 10 * minute, hour].map(time => (
       <Choice key={time} group="period" checked={period.value === time} choose={() => (period.value = time)}>
-{lengthOf(time)}
-</Choice>
+        {lengthOf(time)}
+      </Choice>
     ))}
   </fieldset>
 )

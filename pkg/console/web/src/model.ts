@@ -622,7 +622,7 @@ export interface UnitRow extends UnitSummary {
   bypassed?: string[]
   unlocked?: string[]
   bypassWarnings?: string[]
-  owedStops?: string[]
+  pendingStops?: string[]
   tolerated?: string[]
   runParameters?: string
   command?: string

@@ -126,8 +126,8 @@ type ChoiceProps = { group?: string; checked: boolean; choose: (checked: boolean
 // Choice is a checkbox, or a radio button of a group.
 export const Choice = ({ group, checked, choose, children }: ChoiceProps) => (
   <label>
-    <input type={group ? 'radio' : 'checkbox'} name={group} checked={checked} onChange={event => choose(event.currentTarget.checked)} />{' '}
-    {children}
+    <input type={group ? 'radio' : 'checkbox'} name={group} checked={checked} onChange={event => choose(event.currentTarget.checked)} />
+    <span> {children}</span>
   </label>
 )
 

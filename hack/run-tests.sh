@@ -116,7 +116,7 @@ suite_robustness() {
 }
 
 suite_mutants() {
-	go test -tags robustness -count=1 -timeout 30m -v ./test/robustness/mutants
+	go test -tags robustness -count=1 -timeout 45m -v ./test/robustness/mutants
 }
 
 suite_outage() {

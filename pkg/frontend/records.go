@@ -74,7 +74,7 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 		return join(" ", record.Subject, verb, outcome), "", record.Message
 	case record.Type == physical.RecordStep:
 		return join(" ", "Step of the", record.Action, "sequence", outcome), "", record.Message
-	case record.Type == physical.RecordStop && record.Action == physical.ActionSafeValues:
+	case record.Type == physical.RecordStop && record.Action != physical.ActionCommand:
 		return "Safe values written", RecordChanges(record), ""
 	case record.Type == physical.RecordStop:
 		return join(" ", "Stop command", outcome, "sent"), "", cmp.Or(record.Message, RecordChanges(record))

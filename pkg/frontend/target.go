@@ -61,7 +61,7 @@ func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target
 	config.QPS = cmp.Or(config.QPS, 50)
 	config.Burst = 100
 	// The server uses the user agent as the default field manager. So this sets it for all requests.
-	config.UserAgent = fieldManager
+	config.UserAgent = fieldManager // The server's request queue gives this name its own flow.
 	// All clients share the connections of one HTTP client.
 	httpClient, err := rest.HTTPClientFor(config)
 	if err != nil {

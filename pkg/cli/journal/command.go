@@ -2,6 +2,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -157,11 +158,9 @@ func (c *command) list(ctx context.Context) error {
 	if !c.output.IsTable() || c.usesCursor() {
 		return explain(c.catchUp(ctx))
 	}
+	// If a later page fails, still print the records that were read.
 	records, err := c.readSorted(ctx, c.selectors)
-	if err != nil {
-		return err
-	}
-	return c.printWanted(records)
+	return cmp.Or(c.printWanted(records), err)
 }
 
 // readFlags checks the flags, and sets the cursor and the selectors.

@@ -20,10 +20,7 @@ func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: frontend.Clean(text), Severity: terminal.Warning}})
 	}
 	for _, blocker := range unit.Status.Blockers {
-		switch blocker.Reason {
-		case v1alpha1.ReasonInterlockTripped, v1alpha1.ReasonStopFailed, v1alpha1.ReasonStopUnproven, v1alpha1.ReasonNotSafe,
-			v1alpha1.ReasonSafeStateUnknown:
-		default:
+		if blocker.Reason != v1alpha1.ReasonInterlockTripped && !isStopBlocker(blocker) {
 			add(blocker.Message)
 		}
 	}
@@ -31,6 +28,12 @@ func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 		add(fmt.Sprintf("and %d more", unlisted))
 	}
 	return all
+}
+
+// isStopBlocker reports whether a blocker is about a failed or unconfirmed stop.
+func isStopBlocker(blocker v1alpha1.UnitBlocker) bool {
+	reasons := []string{v1alpha1.ReasonStopFailed, v1alpha1.ReasonStopUnproven, v1alpha1.ReasonNotSafe, v1alpha1.ReasonSafeStateUnknown}
+	return slices.Contains(reasons, blocker.Reason)
 }
 
 // confirmBypasses asks a user in a terminal before START or RESTART, if the condition of a bypassed interlock is still true.
@@ -101,9 +104,8 @@ func (c *unitCommand) skipsResetSequence() bool {
 // keepBlockersOfManualReset removes the blockers of the reset sequence from a status. Without its sequence, RESET moves no equipment, so
 // only a failed or unconfirmed stop blocks it.
 func keepBlockersOfManualReset(status *v1alpha1.UnitStatus) {
-	reasons := []string{v1alpha1.ReasonStopFailed, v1alpha1.ReasonStopUnproven, v1alpha1.ReasonNotSafe, v1alpha1.ReasonSafeStateUnknown}
 	listed := len(status.Blockers)
-	status.Blockers = slices.DeleteFunc(status.Blockers, func(b v1alpha1.UnitBlocker) bool { return !slices.Contains(reasons, b.Reason) })
+	status.Blockers = slices.DeleteFunc(status.Blockers, func(b v1alpha1.UnitBlocker) bool { return !isStopBlocker(b) })
 	status.BlockerCount -= int32(listed - len(status.Blockers))
 }
 

@@ -79,6 +79,7 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		if interlock.Urgent() {
 			severity = terminal.Alarm
 		}
+		// A trip by a missing value does not explain a later trip by the condition, and vice versa.
 		sameKindOfTrip := cause.ByDevice() == (interlock.State == frontend.InterlockBadQuality)
 		explained := isCause(v1alpha1.HoldCauseInterlock, interlock.Name) && sameKindOfTrip
 		add("Interlock "+interlock.Name, describeInterlock(interlock, explained, now), severity)

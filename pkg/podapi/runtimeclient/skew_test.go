@@ -51,6 +51,10 @@ func TestReportOfOtherFormatIsReadSafely(t *testing.T) {
 	running := watch(`{"desired":{"state":"Running"},"isActiveRuntime":true,"latch":{"id":"l"}}`)
 	assert.True(t, running.LocalDecision.Holds())
 
+	for _, state := range []string{"Starting", "Restarting", "Completing", "Resetting"} {
+		assert.True(t, watch(`{"desired":{"state":"`+state+`"},"isActiveRuntime":true}`).LocalDecision.Holds(), state)
+	}
+
 	holding := watch(`{"desired":{"state":"Holding"},"isActiveRuntime":true,"beforeHoldValues":true}`)
 	assert.Equal(t, metav1.ConditionUnknown, holding.SafeState())
 

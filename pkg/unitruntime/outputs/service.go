@@ -23,7 +23,7 @@ import (
 // safe values have arrived and had their effect.
 
 var errOutOfService = &driver.Error{
-	Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has not taken its stop since"),
+	Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has a pending stop"),
 }
 
 // service is the state of one device. The effect of an override depends on when it comes:

@@ -57,7 +57,7 @@ func (m *mode) unverified(check stopCheck) []string {
 	var messages []string
 	for _, w := range m.sortedWriters {
 		if w.service.state == schedule.AwaitingStop {
-			messages = append(messages, w.module+" has not taken its stop yet")
+			messages = append(messages, w.module+" has a pending stop")
 		}
 	}
 	for _, tag := range check.bypassed {

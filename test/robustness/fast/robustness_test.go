@@ -52,10 +52,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestChangedOutputEndsTheSafeState(t *testing.T) {
-	_, failures := run(t, scenario.ChangedAfterConfirmation())
-	for _, failure := range failures {
-		t.Error(failure)
+// Req: S-24
+func TestSingleOutputKeepsThePromises(t *testing.T) {
+	for name, s := range scenario.SingleOutputFaults() {
+		t.Run(name, func(t *testing.T) {
+			_, failures := run(t, s)
+			for _, failure := range failures {
+				t.Error(failure)
+			}
+		})
 	}
 }
 

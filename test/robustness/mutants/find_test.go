@@ -30,7 +30,7 @@ func (m mutant) find(t *testing.T, overlay string) {
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
-	const tests = "ChangedOutput|FirstCause|OverridesEnd|Accidents|RefusedStops|OnlyItsOutput|RefreshRevives|Batches|GeneratedScenarios"
+	const tests = "SingleOutput|FirstCause|OverridesEnd|Accidents|RefusedStops|OnlyItsOutput|RefreshRevives|Batches|GeneratedScenarios"
 	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run="+tests, "-shrink=false", fmt.Sprint("-seeds=", seeds))
 	search.Dir = "../fast"
 	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())

@@ -205,9 +205,31 @@ func both(first, second func(*engineer)) func(*engineer) {
 	}
 }
 
-// ChangedAfterConfirmation returns a scenario in which someone changes an output at its device after a confirmed stop. The runtime must
-// only report that, so neither a new write nor the latch ends the claim that the Unit is safe.
-func ChangedAfterConfirmation() Scenario {
+// SingleOutputFaults returns a scenario for each fault that generated plants rarely show. Their Unit has one Output and no logic, so all
+// promises apply to it.
+func SingleOutputFaults() map[string]Scenario {
+	stop := history.Command{Unit: "unit0", Name: v1alpha1.CommandStop}
+	return map[string]Scenario{
+		// The runtime must only report the change, so neither a new write nor the latch ends the claim that the Unit is safe.
+		"changed after a confirmed stop": singleOutput(func(g *generator) {
+			g.add(stop, 0)
+			g.now += sequenceTime
+			g.add(LocalChange{Value: history.LocalValue}, 0)
+		}),
+		"refused safe value": singleOutput(func(g *generator) {
+			g.add(LocalChange{Value: history.LocalValue}, 0)
+			g.add(history.Fault{Kind: history.RefusesWrites, Point: history.AllPoints}, 2*long)
+			g.now += sequenceTime
+			g.add(stop, 0)
+		}),
+		"failing reads": singleOutput(func(g *generator) {
+			g.add(history.Fault{Kind: history.FailsReads, Point: history.AllPoints}, long)
+		}),
+	}
+}
+
+// singleOutput returns a scenario in which an event begins while a Unit with one Output runs.
+func singleOutput(event func(*generator)) Scenario {
 	device := Device{Delay: 2 * time.Millisecond, Declared: InTags}
 	device.Protocol = v1alpha1.ProtocolModbus
 	device.Points = []v1alpha1.DataType{v1alpha1.DataTypeInt16}
@@ -216,9 +238,7 @@ func ChangedAfterConfirmation() Scenario {
 	g := generator{Scenario: Scenario{Plant: Plant{Devices: []Device{device}, Units: []Unit{unit}}}}
 	g.startAll()
 	g.now += sequenceTime
-	g.add(history.Command{Unit: unit.Name, Name: v1alpha1.CommandStop}, 0)
-	g.now += sequenceTime
-	g.add(LocalChange{Value: history.LocalValue}, 0)
+	event(&g)
 	g.settle(long)
 	return g.finish()
 }

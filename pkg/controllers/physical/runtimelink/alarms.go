@@ -122,7 +122,8 @@ type sentAlarms struct {
 func (s *session) sendAlarms(ctx context.Context) error {
 	reported := s.state().Reported
 	stored, synced := s.storedAlarms(s.unit)
-	if !synced {
+	// A runtime with another format could misread the alarms, and publish them as returned to normal.
+	if !synced || reported.Format != runtimeapi.Format {
 		return nil
 	}
 	// Read the dismissed occurrences after the stored Alarms. An Alarm is dismissed before it is deleted, so in this order it cannot be

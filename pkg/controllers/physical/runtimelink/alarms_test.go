@@ -164,7 +164,7 @@ func TestNextRuntimeGetsTheLastAlarms(t *testing.T) {
 		synctest.Wait()
 		assert.Empty(t, s.c.Contacts(mixer())[0].Reported.Alarms)
 		f.set(func() {
-			f.reported = runtimeapi.ReportedState{Runtime: f.reported.Runtime, IsActiveRuntime: true}
+			f.reported = runtimeapi.ReportedState{Format: runtimeapi.Format, Runtime: f.reported.Runtime, IsActiveRuntime: true}
 			f.reported.Runtime.BootID = "next"
 		})
 		time.Sleep(2 * time.Second)
@@ -172,6 +172,22 @@ func TestNextRuntimeGetsTheLastAlarms(t *testing.T) {
 			require.NotEmpty(t, f.stored)
 			assert.Equal(t, alarmsOf(3), f.stored[0].Previous)
 		})
+	})
+}
+
+func TestRuntimeOfOtherFormatGetsNoAlarms(t *testing.T) {
+	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
+		s.c.progresses.record("uid-of-mixer", runtimeapi.Progress{})
+		f.set(func() {
+			f.stored = nil
+			f.reported = runtimeapi.ReportedState{Runtime: f.reported.Runtime, IsActiveRuntime: true}
+		})
+		time.Sleep(time.Minute)
+		f.set(func() { assert.Empty(t, f.stored) })
+
+		f.set(func() { f.reported.Format = runtimeapi.Format })
+		time.Sleep(alarmPause)
+		f.set(func() { assert.NotEmpty(t, f.stored) })
 	})
 }
 
@@ -183,7 +199,7 @@ func TestRestartedRuntimeGetsItsAlarmsAtOnce(t *testing.T) {
 		s.c.progresses.record("uid-of-mixer", runtimeapi.Progress{})
 		f.raise(2, false)
 		f.set(func() {
-			f.reported = runtimeapi.ReportedState{Runtime: f.reported.Runtime, IsActiveRuntime: true}
+			f.reported = runtimeapi.ReportedState{Format: runtimeapi.Format, Runtime: f.reported.Runtime, IsActiveRuntime: true}
 			f.reported.Runtime.BootID = "next"
 		})
 		time.Sleep(alarmPause)

@@ -69,7 +69,9 @@ type fakeRuntime struct {
 
 func newFakeRuntime(uid string) *fakeRuntime {
 	return &fakeRuntime{
-		reported:  runtimeapi.ReportedState{Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: uid, ConfigHash: "h"}},
+		reported: runtimeapi.ReportedState{
+			Format: runtimeapi.Format, Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: uid, ConfigHash: "h"},
+		},
 		startedAt: time.Now(),
 		streams:   map[chan struct{}]bool{},
 	}

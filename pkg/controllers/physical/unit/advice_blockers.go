@@ -255,7 +255,7 @@ func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
 	case v1alpha1.ReasonMachineOperation:
 		return adviseWait("Wait until the operation of the machine has ended.")
 	case v1alpha1.ReasonStopPending:
-		advice := adviseWait("Wait until " + blocker.Object + " has taken its stop.")
+		advice := adviseWait("Wait until " + blocker.Object + " has no pending stop.")
 		advice.Fallback = onlyIf("that lasts", commandStep(plantconfig.RepeatedStop(a.status.State), noRemark))
 		return advice
 	default:

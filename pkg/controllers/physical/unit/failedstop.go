@@ -70,7 +70,7 @@ func (b *statusBuilder) executeClear(c *v1alpha1.UnitCommandRecord) {
 		b.refuseCommand(c, "the runtime does not respond")
 		return
 	case stop == nil || stop.Clear == "":
-		b.refuseCommand(c, "no failed stop is latched, and no watchdog pauses")
+		b.refuseCommand(c, "the Unit has no failed stop and no paused watchdog")
 		return
 	case stop.Clear == v1alpha1.ClearNeedsOverride:
 		blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonNotSafe, Overridable: true, Message: stop.Message}

@@ -102,7 +102,7 @@ func (b *statusBuilder) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha
 			problem = "is out of service"
 		case slices.Contains(pendingStops, m.name):
 			reason = v1alpha1.ReasonStopPending
-			problem = "has not taken the stop that it missed"
+			problem = "has a pending stop"
 		default:
 			continue
 		}

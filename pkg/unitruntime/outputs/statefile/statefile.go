@@ -78,8 +78,8 @@ func New(path string, c clock.Clock) *File {
 	return &File{path: path, clock: c, busy: make(chan struct{}, 1)}
 }
 
-// Load returns the saved state. It is empty if there is no file or the file is invalid. A file with another runtimeapi.Format
-// holds the run, and has a pending stop for each device that is out of service.
+// Load returns the saved state. It is empty if there is no file or the file is invalid. If the file has another runtimeapi.Format,
+// the result has a hold, and a pending stop for each device that is out of service.
 func (f *File) Load() (State, error) {
 	var s document
 	info, err := os.Stat(f.path)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -74,18 +75,13 @@ type Site struct {
 	Synced bool
 	*Dependencies
 
-	derived *derived
+	derived *sync.Map
 }
 
-type derived struct {
-	once  sync.Once
-	value any
-}
-
-// Derive computes a value of a snapshot once for all pages. A snapshot keeps only one value, so all callers must pass the same function.
+// Derive computes a value of a snapshot once for all pages. A snapshot keeps one value of each type.
 func Derive[T any](s *Site, compute func(*Site) T) T {
-	s.derived.once.Do(func() { s.derived.value = compute(s) })
-	return s.derived.value.(T)
+	once, _ := s.derived.LoadOrStore(reflect.TypeFor[T](), sync.OnceValue(func() T { return compute(s) }))
+	return once.(func() T)()
 }
 
 // Empty returns a site that is not read yet, without objects and without permissions.
@@ -158,8 +154,8 @@ func (s *Site) setProblems(problems map[string]error, lostAt map[string]time.Tim
 // WithPermissions returns a snapshot with the same objects and these permissions.
 func (s Site) WithPermissions(p access.Permissions) *Site {
 	s.Permissions = p
-	// Forget the derived value, because the buttons in it depend on the permissions.
-	s.derived = &derived{}
+	// Forget the derived values, because the buttons in them depend on the permissions.
+	s.derived = &sync.Map{}
 	return &s
 }
 

@@ -80,7 +80,7 @@ func valueOf(tag *physical.TagValue, declared snapshot.Declaration) TagValue {
 	return v
 }
 
-// keyValuesOf returns the values on the tile of a Unit: those of spec.keyValues, or else the tags with the best keyRank.
+// keyValuesOf returns the values on the tile of a Unit: those of spec.keyValues, or else the tags with the best KeyRank.
 func keyValuesOf(
 	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]snapshot.Declaration,
 ) []TagValue {

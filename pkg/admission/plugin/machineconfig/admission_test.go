@@ -15,16 +15,15 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/warning"
-	corefake "k8s.io/client-go/kubernetes/typed/core/v1/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/admission/admissiontest"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit/corefake"
 )
 
 const (
@@ -40,7 +39,7 @@ const (
 type configPlant struct {
 	cluster                  *v1alpha1.TalosCluster
 	control, worker, pending *v1alpha1.TalosMachine
-	host                     *corefake.FakeCoreV1
+	host                     *corefake.Clientset
 	warnings                 []string
 }
 
@@ -73,7 +72,7 @@ func newConfigPlant(t *testing.T) *configPlant {
 		control: machine("control", v1alpha1.RoleControlPlane),
 		worker:  machine("worker", v1alpha1.RoleWorker),
 		pending: machine("pending", ""),
-		host:    admissiontest.NewHost(t, secret("own", "site-a.c"), secret("foreign", "site-b.c")),
+		host:    corefake.New(secret("own", "site-a.c"), secret("foreign", "site-b.c")),
 	}
 	p.control.Spec.Network = &v1alpha1.MachineNetwork{Hostname: "twin.a.example"}
 	p.pending.Spec.Approved = nil
@@ -110,7 +109,7 @@ func (p *configPlant) AddWarning(_, text string) { p.warnings = append(p.warning
 // write validates a write. stored is nil for a new object.
 func (p *configPlant) write(t *testing.T, stored, object runtime.Object) error {
 	t.Helper()
-	store, err := bundle.NewStore(p.host, "system")
+	store, err := bundle.NewStore(p.host.CoreV1(), "system")
 	require.NoError(t, err)
 	plugin := New(fake.NewSimpleClientset(p.cluster, p.control, p.worker, p.pending), store)
 	return plugin.Validate(warning.WithWarningRecorder(context.Background(), p), admission.NewAttributesRecord(object,
@@ -145,7 +144,7 @@ func (p *configPlant) approve(t *testing.T, edit func(*v1alpha1.TalosMachineSpec
 
 func TestSweepsDoNotStarveClusterEdits(t *testing.T) {
 	p := newConfigPlant(t)
-	store, err := bundle.NewStore(p.host, "system")
+	store, err := bundle.NewStore(p.host.CoreV1(), "system")
 	require.NoError(t, err)
 	client := fake.NewSimpleClientset(p.cluster, p.control, p.worker)
 	plugin := New(client, store)

@@ -269,7 +269,7 @@ func changed[T runtime.Object](stored T, edits ...func(T)) T {
 	return updated
 }
 
-// writes returns the edits of P-16a, and similar edits that are harmless.
+// write is an edit of P-16a, or a similar edit that is harmless.
 type write struct {
 	name            string
 	stored, updated runtime.Object

@@ -187,7 +187,8 @@ build_release() {
 	PATH=$repo/_local/release-tools/bin:$PATH GOWORK=off go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"
 }
 
-grep_tests() { grep -r --include='*_test.go' --exclude-dir={_local,node_modules,testdata} "$@" -- */; }
+# The pattern leaves out _local, which can have the checkout of another commit.
+grep_tests() { grep -r --include='*_test.go' --exclude-dir={node_modules,testdata} "$@" -- [a-z]*/; }
 
 # These functions find the tests with the build tag "extended" in the given directories.
 extended_files() { grep -rl --include='*_test.go' --exclude-dir=node_modules '^//go:build extended' "$@"; }

@@ -63,15 +63,10 @@ const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. 
 // again.
 func DescribeFailedStop(unit *physical.Unit) string {
 	overrideHint := ""
-	failed := unit.Status.FailedStop
-	if stop := plantconfig.StopOf(unit); stop.Clear == physical.ClearNeedsOverride {
-		overrideHint = " CLEAR needs override, because " + stop.Message + "."
-		if failed.Latched() && failed.Tag != "" && strings.Contains(stop.Message, failed.Tag+" ") {
-			// The failure already names this tag.
-			overrideHint = " CLEAR needs override until the equipment shows its safe state."
-		}
+	if plantconfig.StopOf(unit).Clear == physical.ClearNeedsOverride {
+		overrideHint = " CLEAR needs override until the equipment shows its safe state."
 	}
-	switch {
+	switch failed := unit.Status.FailedStop; {
 	case failed.Latched():
 		// The failure stays until a user sends CLEAR.
 		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped until CLEAR.") + overrideHint

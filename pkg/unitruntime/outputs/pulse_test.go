@@ -97,7 +97,8 @@ func TestInterruptedPulseEndsBeforeStopCommand(t *testing.T) {
 				After(500 * time.Millisecond)
 				assert.Regexp(t, "^(off=false )?on=false off=true$", buttons(plc))
 				After(time.Minute)
-				assert.Equal(t, "off=false", buttons(plc))
+				// If the stop began before the start button was released, the runtime cannot rely on it, and presses stop once more.
+				assert.Regexp(t, "^off=false( off=true off=false)?$", buttons(plc))
 				assert.Equal(t, "True", s.Outputs().UnitStatus().SafeState)
 			})
 		})

@@ -137,7 +137,11 @@ func rules() []rule {
 		{path: "pkg/controllers/talos", imports: except(frame, physical...), kubernetes: true},
 		{path: "pkg/registry", imports: server, kubernetes: true},
 		{path: "pkg/admission", imports: server, kubernetes: true},
-		{path: "pkg/admission/admissiontest", imports: append([]string{"pkg/admission/lookup", "pkg/testkit"}, server...), kubernetes: true},
+		{
+			path:       "pkg/admission/admissiontest",
+			imports:    append([]string{"pkg/admission/lookup", "pkg/testkit"}, server...),
+			kubernetes: true,
+		},
 
 		{path: "pkg/apiserver", imports: assembly, kubernetes: true},
 

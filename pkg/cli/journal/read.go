@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// pageSize is the number of records that one request reads. An export has no more in memory.
+	// pageSize is the number of records that one request reads. An export keeps only one page in memory.
 	pageSize = 500
 	// pageTimeout allows for a selection that the database must search for.
 	pageTimeout = time.Minute

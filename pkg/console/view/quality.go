@@ -79,7 +79,7 @@ func qualityProblem(quality physical.TagQuality, status, reason string) string {
 	return "The device has no usable value."
 }
 
-// ExplainChannels puts a sentence for the page into Problem, for each channel that the device refuses or whose value is not Good.
+// ExplainChannels sets Problem to a sentence for the page, if the device refuses a channel or its value is not Good.
 func ExplainChannels(channels []physical.ModuleChannel) {
 	const noDeviceReason = "" // These problems concern single channels.
 	for i := range channels {

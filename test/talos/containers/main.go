@@ -19,7 +19,7 @@ const (
 	startLimit = 3 * time.Minute
 
 	bridge = "machines"
-	// gateway is the address of the bridge. The patches and hack/run-tests.sh name it too.
+	// gateway is the address of the bridge. The patches, test/talos/qemu and hack/run-tests.sh name it too.
 	gateway = "10.5.0.1"
 )
 
@@ -72,11 +72,11 @@ func run(f directories, count int, test []string) error {
 		return err
 	}
 	defer stopBalancer()
-	registry, err := startRegistry()
+	stopRegistry, err := startRegistry()
 	if err != nil {
 		return err
 	}
-	defer registry.Close()
+	defer stopRegistry()
 	versions, err := pushImages(starting, f)
 	if err != nil {
 		return errors.Join(err, context.Cause(ctx))

@@ -31,7 +31,11 @@ import (
 // mirror serves the images of all registries. The patches name it too.
 const mirror = gateway + ":5000"
 
-func startRegistry() (*httptest.Server, error) {
+// installer is the Image Factory's repository for the schematic in root/etc/extensions.yaml.
+const installer = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+
+// startRegistry serves the mirror. stop also ends open downloads: a machine that has lost its power never finishes them.
+func startRegistry() (stop func(), err error) {
 	listener, err := net.Listen("tcp", mirror)
 	if err != nil {
 		return nil, err
@@ -44,7 +48,10 @@ func startRegistry() (*httptest.Server, error) {
 	})
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
 	server.Start()
-	return server, nil
+	return func() {
+		server.CloseClientConnections()
+		server.Close()
+	}, nil
 }
 
 // pushImages fills the mirror, and returns its versions of Kubernetes, the oldest first.
@@ -88,6 +95,9 @@ func pushImages(ctx context.Context, f directories) (versions []string, err erro
 		if err := push(ctx, reference, image); err != nil {
 			return nil, err
 		}
+	}
+	if err := pushInstallers(ctx, filepath.Join(f.talos, "installers")); err != nil {
+		return nil, err
 	}
 	return versions, pushLayout(ctx, f.inSource("_local/images"))
 }
@@ -138,6 +148,24 @@ func withBinary(base v1.Image, program string) (v1.Image, error) {
 		return nil, err
 	}
 	return mutate.AppendLayers(base, static.NewLayer(layer.Bytes(), types.OCIUncompressedLayer))
+}
+
+// pushInstallers pushes an installer image for each layer VERSION.tar in a directory. Only test/talos/qemu builds such layers.
+func pushInstallers(ctx context.Context, directory string) error {
+	layers, err := filepath.Glob(filepath.Join(directory, "*.tar"))
+	if err != nil {
+		return err
+	}
+	for _, layer := range layers {
+		image, err := baseImage(layer)
+		if err != nil {
+			return err
+		}
+		if err := push(ctx, installer+":"+strings.TrimSuffix(filepath.Base(layer), ".tar"), image); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // pushLayout pushes the images of fieldplane that have a tag.

@@ -20,7 +20,7 @@ PLATFORMS ?=
 # Only the command line can make a target push.
 REGISTRY :=
 DEMO ?= true
-SUITES ?= unit integration extended race fuzz faults losses robustness mutants outage soak talos fresh vulnerabilities
+SUITES ?= unit integration extended race fuzz faults losses robustness mutants outage soak talos disks fresh vulnerabilities
 
 # No target is a file. Targets share _local/bin, and each uses all CPUs.
 MAKEFLAGS += --always-make --no-print-directory
@@ -94,6 +94,10 @@ test-mutants: ## Run mutation tests: check that the robustness test detects inje
 test-talos: ## Test machine management against real Talos in containers. Needs root.
 	@$(PREFLIGHT) linux git plain-path
 	@hack/run-tests.sh talos
+
+test-disks: ## Install, upgrade and erase real Talos on a virtual machine, and check its disks. Needs root and Debian 12, but no KVM.
+	@$(PREFLIGHT) linux git plain-path
+	@hack/run-tests.sh disks
 
 test-acceptance: ## ERASE four machines, and test the cluster lifecycle on them: see docs/howto/test-your-hardware.md
 	@$(PREFLIGHT) linux plain-path

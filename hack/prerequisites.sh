@@ -2,7 +2,7 @@
 # Checks the tools that tests and checks need and that are not Go modules. It downloads those from conda-forge into _local.
 # For missing Debian packages, it prints the install command. With INSTALL_PACKAGES=true or CI=true, root runs that command.
 #
-#   hack/prerequisites.sh format|codegen|verify|release|race|bench-long|extended|acceptance|node|talos|fresh
+#   hack/prerequisites.sh format|codegen|verify|release|race|bench-long|extended|acceptance|node|talos|disks|fresh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -31,6 +31,14 @@ need_release_tools() { from_conda release-tools goreleaser=2.11.2 cosign=3.0.4; 
 need_backup_tools() {
 	from_conda seaweedfs seaweedfs=4.18
 	from_conda talosctl talosctl=1.12.6
+}
+need_talos_tools() {
+	need_backup_tools
+	need iproute2 ip -V
+	need runc runc --version
+	need nftables nft --version
+	need netbase test -e /etc/protocols
+	need containernetworking-plugins test -x /usr/lib/cni/bridge
 }
 
 case $1 in
@@ -85,12 +93,25 @@ node)
 	;;
 talos)
 	need_root talos
-	need_backup_tools
-	need iproute2 ip -V
-	need runc runc --version
-	need nftables nft --version
-	need netbase test -e /etc/protocols
-	need containernetworking-plugins test -x /usr/lib/cni/bridge
+	need_talos_tools
+	;;
+disks)
+	need_root disks
+	need_talos_tools
+	need qemu-system-x86 qemu-system-x86_64 --version
+	need ovmf test -e /usr/share/OVMF/OVMF_CODE_4M.fd
+	need debian-archive-keyring test -e /usr/share/keyrings/debian-archive-keyring.gpg
+	need binutils objcopy --version
+	need cpio cpio --version
+	need dnsmasq-base dnsmasq --version
+	need dosfstools command -v mkfs.vfat
+	need fdisk sfdisk --version
+	need kmod modprobe --version
+	need mtools mcopy --version
+	need squashfs-tools mksquashfs -version
+	need xfsprogs mkfs.xfs -V
+	need xorriso xorriso -version
+	need xz-utils xz --version
 	;;
 fresh)
 	need_root fresh

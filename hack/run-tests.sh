@@ -154,6 +154,16 @@ talos_tests() {
 	wait $!
 }
 
+suite_disks() {
+	hack/prerequisites.sh disks
+	build_with_newest_kubernetes
+	test/talos/build.sh programs
+	test/talos/qemu/build.sh
+	build_release images
+	report uncached_test -timeout 60m -tags extended,robustness -exec "$repo/test/talos/run.sh qemu 1" ./test/talos/acceptance \
+		-run TestOnlyApprovedDisksAreErased
+}
+
 suite_fresh() {
 	hack/test-fresh.sh
 }

@@ -19,7 +19,7 @@ jobs:
         targets:
           [nightly SUITES=race, nightly SUITES=fuzz FUZZTIME=3m, nightly SUITES=losses, nightly SUITES=outage, nightly SUITES=soak,
           nightly SUITES=faults, nightly SUITES=fresh, nightly SUITES=vulnerabilities, test-robustness, test-mutants, test-talos, bench,
-          bench RUN=Long, nightly SUITES=unit, nightly SUITES=integration, nightly SUITES=extended, release VERSION=v0.0.0]
+          test-disks, bench RUN=Long, nightly SUITES=unit, nightly SUITES=integration, nightly SUITES=extended, release VERSION=v0.0.0]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

@@ -10,6 +10,8 @@
 #   kubernetes    two versions of Kubernetes from conda-forge. The tests install the first, and upgrade to the second.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
+# shellcheck source=test/talos/rootfs.sh
+. ./rootfs.sh
 mkdir -p ../../_local/talos
 out=$(cd ../../_local/talos && pwd)
 
@@ -19,29 +21,6 @@ for version in 1.33.4 1.34.3; do
 done
 
 ../../hack/build.sh "$out/bin/" -ldflags "-s -w" ./containers/...
-
-new_root() {
-	rm -rf "$1"
-	mkdir -p "$1"/{etc,run,tmp,usr/bin,usr/lib,var}
-	chmod 1777 "$1/tmp"
-	ln -s usr/bin "$1/bin"
-	ln -s usr/bin "$1/sbin"
-	ln -s usr/lib "$1/lib"
-}
-add_libraries() { # ROOT BINARY...
-	local root=$1 library
-	shift
-	for library in $(ldd "$@" | grep -oP '\s\K/\S+(?= \()' | sort -u); do install -D "$library" "$root$library"; done
-}
-add_binaries() { # ROOT DIRECTORY BINARY...
-	local root=$1 directory=$2 program
-	shift 2
-	for program; do
-		program=$(type -P "$program")
-		install -D -t "$root$directory" "$program"
-		add_libraries "$root" "$program"
-	done
-}
 
 base=$out/base
 new_root "$base"

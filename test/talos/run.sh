@@ -3,7 +3,7 @@
 #
 #   go test -exec "$PWD/test/talos/run.sh MODULE MACHINES" ./test/talos/PACKAGE
 #
-# MODULE is an argument of build.sh, and MACHINES is their number. Their logs stay in _local/log/talos/MODULE/PACKAGE-MACHINES.
+# MODULE is an argument of build.sh, or qemu. MACHINES is their number. Their logs stay in _local/log/talos/MODULE/PACKAGE-MACHINES.
 set -euo pipefail
 source=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 module=$1

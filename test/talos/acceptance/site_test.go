@@ -154,6 +154,12 @@ func (s *site) writeFile(t *testing.T, name string, content []byte) {
 
 // try runs a command of kubectl or talosctl, and returns its standard output. args are not split at spaces. The error has all output.
 func (s *site) try(t *testing.T, line string, args ...string) (string, error) {
+	output, _, err := s.tryWithWarnings(t, line, args...)
+	return output, err
+}
+
+// tryWithWarnings is like try, and also returns the standard error.
+func (s *site) tryWithWarnings(t *testing.T, line string, args ...string) (output, warnings string, err error) {
 	words := append(strings.Fields(line), args...)
 	program := filepath.Join(s.bin, words[0])
 	if words[0] == "talosctl" {
@@ -171,9 +177,9 @@ func (s *site) try(t *testing.T, line string, args ...string) (string, error) {
 	command.Stdout = &stdout
 	command.Stderr = &stderr
 	if err := command.Run(); err != nil {
-		return stdout.String(), fmt.Errorf("%s: %w\n%s%s", strings.Join(words, " "), err, &stdout, &stderr)
+		return stdout.String(), stderr.String(), fmt.Errorf("%s: %w\n%s%s", strings.Join(words, " "), err, &stdout, &stderr)
 	}
-	return stdout.String(), nil
+	return stdout.String(), stderr.String(), nil
 }
 
 // talosctlOn returns the beginning of a command for one machine.

@@ -22,7 +22,7 @@ type Approval struct {
 	Hostname string            `json:"hostname"`
 	// Fingerprint is its beginning, as the user typed it from the machine's own screen.
 	Fingerprint string `json:"fingerprint"`
-	// AcceptShared accepts hardware that another machine has too. Renew accepts that the disk is erased again.
+	// AcceptShared accepts hardware that another machine has too. Renew accepts the renewal of an earlier approval.
 	AcceptShared bool `json:"acceptShared"`
 	Renew        bool `json:"renew,omitempty"`
 }
@@ -55,7 +55,7 @@ func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.
 	case approval.Review == "":
 		return reviewed.Review, nil
 	case reviewed.Review.Renewal != nil && !approval.Renew:
-		return nil, frontend.NewError("the approval needs a renewal, which erases the install disk again", "Accept the renewal.")
+		return nil, frontend.NewError("the approval needs a renewal, which erases the install disk unless Talos is still on it", "Accept the renewal.")
 	}
 	return reviewed.Review, approver.Write(ctx, reviewed)
 }

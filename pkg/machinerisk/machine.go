@@ -1,10 +1,13 @@
 package machinerisk
 
 import (
+	"fmt"
+
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 const (
@@ -17,15 +20,23 @@ const (
 // OfWithdrawal returns what the withdrawal of a machine's approval stops, and what it does not.
 func OfWithdrawal(machine *talos.TalosMachine) []string {
 	switch sent := machine.Status.Configuration; {
-	case talos.KeepsConfiguration(machine):
+	case talos.IsConfigured(machine):
 		return []string{
 			"the withdrawal stops configuration changes, a waiting reboot and the monitoring of the machine.",
-			"the machine keeps running in the cluster, with the cluster's secrets, until you drain and wipe it.",
+			"it removes nothing from the cluster: a Node and an etcd member stay, and the machine keeps the cluster's secrets.",
+			HowToRemove(machine) + ".",
 		}
 	case sent != nil && sent.IntendedAt != nil && sent.AppliedAt == nil:
 		return []string{"the server has begun to send the configuration. The machine may have it, install it and join the cluster."}
 	}
 	return nil
+}
+
+// HowToRemove returns the advice for users who want to get rid of a configured machine.
+func HowToRemove(machine *talos.TalosMachine) string {
+	return fmt.Sprintf("if its cluster goes on, erase the machine, or replace it if it has failed. Both need its approval. "+
+		"Run kubectl fieldplane -n %s machine erase %s, or machine replace. "+
+		"Withdraw the approval only to give up the cluster, or to manage the machine elsewhere", machine.Namespace, machinename.Of(machine))
 }
 
 // OfControllers names the Controllers that lose their Node if a machine is removed.

@@ -12,6 +12,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// atomicField is spec.install of a TalosMachine, the only struct of the API with +structType=atomic. In managedFields, it looks like an
+// empty struct in a manifest, which sets nothing.
+const atomicField = "install"
+
 // Warnings returns a warning if the next kubectl apply or GitOps sync would undo a change. spec is the merge patch of the change.
 // Client-side apply records its fields in an annotation, and server-side apply in managedFields.
 func Warnings(object metav1.Object, spec map[string]any) []string {
@@ -45,7 +49,9 @@ func sharedFields(patch, applied map[string]any, prefix string) []string {
 		if !found {
 			continue
 		}
-		if nestedPatch, isObject := value.(map[string]any); isObject {
+		// A manager owns an atomic field as a whole, so managedFields lists none of its parts.
+		ownedAsWhole := prefix != "" && key == atomicField
+		if nestedPatch, isObject := value.(map[string]any); isObject && !ownedAsWhole {
 			nestedApplied, _ := appliedValue.(map[string]any)
 			for _, path := range sharedFields(nestedPatch, nestedApplied, prefix) {
 				paths = append(paths, key+"."+path)

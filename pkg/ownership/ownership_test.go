@@ -12,7 +12,9 @@ import (
 
 // Req: A-13
 func TestWarningNamesFieldsOfTheManifest(t *testing.T) {
-	patch := map[string]any{"allowedIdentities": []any{1}, "opcua": map[string]any{"trustedThumbprint": "ab"}}
+	patch := map[string]any{
+		"allowedIdentities": []any{1}, "opcua": map[string]any{"trustedThumbprint": "ab"}, "install": map[string]any{"disk": "/dev/sda"},
+	}
 	managed := func(operation metav1.ManagedFieldsOperationType, spec string) *metav1.ObjectMeta {
 		fields := metav1.NewFieldsV1(`{"f:spec":` + spec + `}`)
 		entries := []metav1.ManagedFieldsEntry{{Operation: operation}, {Operation: operation, FieldsV1: fields}}
@@ -31,6 +33,8 @@ func TestWarningNamesFieldsOfTheManifest(t *testing.T) {
 		},
 		"client-side apply":   {annotated(`{"opcua":{"trustedThumbprint":""}}`), []string{"spec.opcua.trustedThumbprint"}},
 		"neighbouring fields": {managed("Apply", `{"f:opcua":{"f:endpoint":{}}}`), nil},
+		"atomic struct":       {managed("Apply", `{"f:install":{}}`), []string{"spec.install"}},
+		"empty struct":        {managed("Apply", `{"f:opcua":{}}`), nil},
 		"earlier command":     {managed("Update", `{"f:allowedIdentities":{}}`), nil},
 		"other types":         {annotated(`{"opcua":[1]}`), nil},
 		"no JSON":             {annotated(`{`), nil},

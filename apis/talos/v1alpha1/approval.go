@@ -9,6 +9,9 @@ import (
 const HowToRenew = "Approve it again with kubectl fieldplane machine approve, " +
 	"or patch its approval subresource with the status.review.hash from a dry run"
 
+// HowToWipe is the advice in messages for removing Talos from a disk. Neither a reset nor the API of the maintenance mode can do that.
+const HowToWipe = "boot the machine once with the kernel argument talos.experimental.wipe=system"
+
 // NewFingerprintTrust returns the trust in the certificate with a fingerprint, or nil for an empty fingerprint.
 func NewFingerprintTrust(fingerprint string) *MachineTrust {
 	if fingerprint == "" {
@@ -32,8 +35,11 @@ func SameDiskChoice(a, b *MachineInstall) bool {
 
 // BlockerForApprover returns the blocker of an approved machine that only another approval solves, or nil.
 func (m *TalosMachine) BlockerForApprover() *Blocker {
+	if IsConfigured(m) {
+		return nil // Its blockers are those of a change.
+	}
 	return FindBlocker(m.Status.Blockers,
-		ReasonFingerprintRequired, ReasonFingerprintMismatch, ReasonInstallDiskNotFound, ReasonInstallDiskChanged,
+		ReasonFingerprintRequired, ReasonFingerprintMismatch, ReasonInstallDiskNotFound, ReasonInstallDiskChanged, ReasonRoleDiskNotFound,
 		ReasonBootMediumChanged, ReasonSharedHardwareNotAccepted, ReasonDuplicateValue)
 }
 

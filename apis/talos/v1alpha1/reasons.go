@@ -79,6 +79,7 @@ const (
 	ReasonNotInMaintenance          = "NotInMaintenance"
 	ReasonInstallDiskNotFound       = "InstallDiskNotFound"
 	ReasonInstallDiskChanged        = "InstallDiskChanged"
+	ReasonRoleDiskNotFound          = "RoleDiskNotFound"
 	ReasonBootMediumChanged         = "BootMediumChanged"
 	ReasonNoMatchingInstaller       = "NoMatchingInstaller"
 	ReasonSharedHardwareNotAccepted = "SharedHardwareNotAccepted"

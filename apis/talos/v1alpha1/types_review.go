@@ -18,7 +18,8 @@ type MachineReview struct {
 	// +optional
 	// +k8s:optional
 	InstallDisk *MachineDisk `json:"installDisk,omitempty" protobuf:"bytes,4,opt,name=installDisk"`
-	// Whether Talos will be installed, which erases the install disk.
+	// Whether Talos will be installed, which erases the install disk. The warnings with the reason RoleMayErase name the other disks that
+	// may be erased.
 	// +optional
 	// +k8s:optional
 	ErasesDisk bool `json:"erasesDisk,omitempty" protobuf:"varint,5,opt,name=erasesDisk"`
@@ -56,8 +57,8 @@ type MachineReview struct {
 	// +k8s:optional
 	// +listType=atomic
 	Blockers []ReviewWarning `json:"blockers,omitempty" protobuf:"bytes,12,rep,name=blockers"`
-	// Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if
-	// it needs none, or only has the condition ApprovalLapsed.
+	// Why the machine needs a renewed approval. Only an approval with the hash renews it. Absent if it needs none, or only has the
+	// condition ApprovalLapsed.
 	// +optional
 	// +k8s:optional
 	Renewal *ReviewWarning `json:"renewal,omitempty" protobuf:"bytes,13,opt,name=renewal"`
@@ -142,6 +143,12 @@ const (
 	WarningOtherAddress = "OtherAddress"
 	// WarningAlreadyInstalled: the machine has Talos on a disk, and installs nothing.
 	WarningAlreadyInstalled = "AlreadyInstalled"
+	// WarningRoleMayErase: a new disk role may erase a disk.
+	WarningRoleMayErase = "RoleMayErase"
+	// WarningDisksAlike: the install disk and another disk differ only in their paths.
+	WarningDisksAlike = "DisksAlike"
+	// WarningUnverified: a control plane gets the cluster's keys without a check of its certificate.
+	WarningUnverified = "Unverified"
 	// WarningOtherInstaller: the declared installer differs from the Talos image that the machine booted.
 	WarningOtherInstaller = "OtherInstaller"
 	// WarningTalosChanges: a new Talos version changes something that the cluster uses.

@@ -102,7 +102,7 @@ type TalosMachineSpec struct {
 	// +optional
 	// +k8s:optional
 	Install *MachineInstall `json:"install,omitempty" protobuf:"bytes,9,opt,name=install"`
-	// Purposes of the machine's other disks, at most 32.
+	// Purposes of the machine's other disks, at most 32. A new role may erase its disk.
 	// +optional
 	// +listType=map
 	// +listMapKey=role
@@ -307,7 +307,7 @@ type DiskSelector struct {
 	Type DiskType `json:"type,omitempty" protobuf:"bytes,6,opt,name=type,casttype=DiskType"`
 }
 
-// DiskRole gives a disk of the machine a purpose. The disk becomes a user volume with that name.
+// DiskRole gives a disk of the machine a purpose. The disk gets a user volume with that name, which may erase it.
 type DiskRole struct {
 	// Name of the purpose and of the user volume.
 	// +required
@@ -315,7 +315,8 @@ type DiskRole struct {
 	// +k8s:format=k8s-short-name
 	// +k8s:maxLength=34
 	Role string `json:"role" protobuf:"bytes,1,opt,name=role"`
-	// Properties of the disk.
+	// Properties of the disk. For a new role, exactly one disk besides the install disk must match. Prefer the serial number or the WWID:
+	// if the disk fails, Talos formats another one that matches.
 	// +required
 	DiskSelector DiskSelector `json:"diskSelector" protobuf:"bytes,2,opt,name=diskSelector"`
 	// Minimum volume size, for example "10GiB".

@@ -1,6 +1,8 @@
 package machines
 
 import (
+	"fmt"
+
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
@@ -15,6 +17,7 @@ func approvalAdvice(machine *v1alpha1.TalosMachine) frontend.AdviceByCause {
 	return frontend.AdviceByCause{
 		"spec.install":                     chooseDisk,
 		v1alpha1.ReasonInstallDiskNotFound: chooseDisk,
+		v1alpha1.ReasonRoleDiskNotFound:    fmt.Sprintf("To change spec.diskRoles: kubectl -n %s edit talosmachine %s", machine.Namespace, machine.Name),
 		v1alpha1.ReasonNoMatchingInstaller: "Then run the command again. After a reboot, wait until discovery has seen the machine.",
 
 		"spec.trust": readFingerprint + " To go without it, add --accept-unverified-fingerprint. This is recorded.",

@@ -20,15 +20,16 @@ const approveLong = `Show a machine and, after confirmation, approve it. The ser
 Without --yes, the command shows the server's review: everything that the machine gets, with the values of each patch. Values from Secrets
 are hidden. Settings for code, access and disks are marked. -o prints the review in a machine-readable format.
 
-Choose the role and the install disk. The disk must be one that the machine reports. It will be erased.
+Choose the role and the install disk. The disk must be one that the machine reports. It will be erased. Each new entry of
+spec.diskRoles may erase another disk, which the command names.
 
 A control plane also needs the fingerprint from the machine's own console, because another machine may respond at its address.
 Read it in the last line "server certificate issued". Ignore the line "--cert-fingerprint '...'": it is out of date as soon as
 the machine has set its clock.
 
 A machine that shares its serial number or a MAC address with another needs --accept-shared-hardware. A machine that is back in
-maintenance mode, or whose disk differs from the approved one, needs a renewed approval. This erases the install disk again, so
-the command prompts separately. --renew confirms the renewal.
+maintenance mode, or whose disk differs from the approved one, needs a renewed approval. This erases the install disk, unless
+Talos is still on it. The command prompts separately, and --renew confirms the renewal.
 
 If the machine or its cluster changes after the review, nothing is written. Omitted flags leave their values unchanged. Labels and
 taints are added by key.`
@@ -95,7 +96,8 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 	addDryRunFlag(cmd, &flags.dryRun, "checks the request and stores nothing")
 	set.StringVar(&command.reviewHash, "review", "", "Review hash from --dry-run. Approve only if the review still matches")
 	set.BoolVar(&command.renew, "renew", false,
-		"Renew the approval of a machine that is back in maintenance mode or has another disk. The install disk is erased again")
+		"Renew the approval of a machine that is back in maintenance mode or has another disk. "+
+			"The install disk is erased, unless Talos is still on it")
 	set.BoolVarP(&command.yes, "yes", "y", false, "Skip the confirmation prompt")
 	command.output.AddFlag(cmd)
 
@@ -205,25 +207,20 @@ func describeRenewal(renewal *v1alpha1.ReviewWarning) string {
 }
 
 // confirm asks before anything is written. An approval needs a renewal if the machine is back in maintenance mode, or has another disk
-// than the approved one. A renewal erases the install disk a second time, so --yes answers that question only together with --renew.
+// than the approved one. A renewal can erase a disk a second time, so --yes answers that question only together with --renew.
 func (a approveCommand) confirm(approval *frontend.ReviewedApproval) error {
-	wanted := approval.Wanted
-	renewal := approval.Review.Renewal
-	disk := describeInstall(wanted.Spec.Install, approval.Review.InstallDisk)
-	switch {
+	role := approval.Wanted.Spec.Role
+	erasure := describeErasure(approval.Review)
+	switch renewal := approval.Review.Renewal; {
 	case renewal != nil && !a.renew:
-		erasure := describeErasure(wanted.Spec.Install, approval.Review.InstallDisk)
 		return a.Confirm(terminal.Question{
-			Text: fmt.Sprintf("%s This %s AGAIN. Renew the approval as %s?", describeRenewal(renewal), erasure, wanted.Spec.Role),
+			Text: fmt.Sprintf("%s %s Renew the approval as %s?", describeRenewal(renewal), erasure, role),
 			Done: "approved", Flag: "--renew --yes; --dry-run shows the review",
 		})
 	case a.yes:
 		return nil
 	}
-	text := fmt.Sprintf("Approve it as %s? This erases %s.", wanted.Spec.Role, disk)
-	if !approval.Review.ErasesDisk {
-		text = fmt.Sprintf("The machine is already installed. It gets the changes, and no disk is erased. Approve it as %s?",
-			wanted.Spec.Role)
-	}
-	return a.Confirm(terminal.Question{Text: text, Done: "approved", Flag: "--yes; --dry-run shows the review"})
+	return a.Confirm(terminal.Question{
+		Text: fmt.Sprintf("Approve it as %s? %s", role, erasure), Done: "approved", Flag: "--yes; --dry-run shows the review",
+	})
 }

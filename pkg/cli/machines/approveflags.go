@@ -32,7 +32,7 @@ func (f *approveFlags) addApprovalFlags(set *pflag.FlagSet) {
 func (f *approveFlags) addMachineFlags(set *pflag.FlagSet) {
 	set.StringVar(&f.disk, "install-disk", "", "Install disk, for example /dev/sda. It will be erased")
 	set.StringVar(&f.diskSelector, "install-disk-selector", "",
-		"Install disk selector, for example type=ssd,serial=S3Z9. The keys are "+selectorKeys)
+		"Install disk selector, for example wwid=naa.5000c500a1b2c3d4. The keys are "+selectorKeys)
 	set.StringVar(&f.fingerprint, "fingerprint", "",
 		"Fingerprint from the machine's console. Only a machine with this fingerprint gets the configuration")
 }
@@ -61,7 +61,7 @@ func (f approveFlags) parse() (frontend.ApprovalValues, error) {
 		selector, err := parseSelector(f.diskSelector)
 		if err != nil {
 			return frontend.ApprovalValues{}, frontend.NewError("--install-disk-selector: "+err.Error(),
-				"Use the format KEY=VALUE,..., for example type=ssd,serial=S3Z9; the keys are "+selectorKeys)
+				"Use the format KEY=VALUE,..., for example type=ssd,wwid=naa.5000c500a1b2c3d4; the keys are "+selectorKeys)
 		}
 		values.Install = &v1alpha1.MachineInstall{DiskSelector: selector}
 	}

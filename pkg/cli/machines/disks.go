@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 )
 
 const selectorKeys = "capacity, model, serial, wwid, busPath, type"
@@ -31,7 +31,7 @@ func parseSelector(text string) (*v1alpha1.DiskSelector, error) {
 		case key == "type" && !slices.Contains([]string{"hdd", "ssd", "nvme", "sd"}, value):
 			return nil, fmt.Errorf("type %q is not one of hdd, ssd, nvme, sd", value)
 		case key == "capacity":
-			if _, _, err := installdisk.ParseCapacity(value); err != nil {
+			if _, _, err := diskplan.ParseCapacity(value); err != nil {
 				return nil, err
 			}
 		}
@@ -66,32 +66,16 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 	for _, disk := range disks {
 		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\t%s\n",
 			frontend.Clean(disk.Path), frontend.DiskSize(disk.SizeBytes), diskType(disk),
-			frontend.Clean(disk.Model), frontend.Clean(disk.Serial))
+			frontend.Clean(disk.Model), frontend.Clean(selectorOf(disk, disks)))
 	}
 	_ = table.Flush()
 	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
 }
 
-// describeErasure returns what a first configuration does to the install disk, as part of a sentence: "erases /dev/sda".
-func describeErasure(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
-	if disk != nil && disk.System {
-		return "uses the installation on " + frontend.DescribeDisk(disk)
-	}
-	return "erases " + describeInstall(install, disk)
-}
-
-// describeInstall describes the install disk. disk is nil if it is not known which one install selects.
-func describeInstall(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
-	if disk != nil {
-		return frontend.DescribeDisk(disk)
-	}
-	if install == nil {
-		return "its current disk" // The machine was adopted.
-	}
-	if install.Disk != "" {
-		return frontend.Clean(install.Disk)
-	}
-	return "the disk with " + describeSelector(install.DiskSelector)
+// selectorOf returns a value of --install-disk-selector that matches only this disk.
+func selectorOf(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) string {
+	key, value := diskplan.UniqueProperty(disk, disks)
+	return key + "=" + value
 }
 
 func describeSelector(selector *v1alpha1.DiskSelector) string {
@@ -127,17 +111,17 @@ func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk
 	if len(disks) == 0 {
 		return nil
 	}
-	picked := installdisk.Choose(install, disks)
+	matches := len(diskplan.Matches(install, disks))
 	switch {
-	case install.Disk != "" && picked.Count == 0:
+	case install.Disk != "" && matches == 0:
 		return frontend.NewError("the machine has no disk "+frontend.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
-	case install.Disk == "" && picked.Count == 0:
+	case install.Disk == "" && matches == 0:
 		return frontend.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
 			"Choose one of its disks."+listDisks(disks))
-	case install.Disk == "" && picked.Count > 1:
+	case install.Disk == "" && matches > 1:
 		return frontend.NewError(
-			fmt.Sprintf("%d disks have %s, but exactly one must", picked.Count, describeSelector(install.DiskSelector)),
-			"Add a property that only one disk has, for example the serial number."+listDisks(disks))
+			fmt.Sprintf("%d disks have %s, but exactly one must", matches, describeSelector(install.DiskSelector)),
+			"Use a property that only one disk has."+listDisks(disks))
 	}
 	return nil
 }

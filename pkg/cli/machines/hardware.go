@@ -3,6 +3,7 @@ package machines
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/machinestate"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 )
 
 // printHardware prints what an approver compares and chooses from. It marks the disks that install selects.
@@ -103,21 +104,22 @@ func printDisks(out io.Writer, disks []v1alpha1.MachineDisk, install *v1alpha1.M
 		fmt.Fprint(out, "\nDisks: unknown. The machine checks the install disk when it is configured.\n")
 		return
 	}
-	picked := installdisk.Choose(install, disks)
+	plan := diskplan.Of(install, nil, disks, nil)
 	fmt.Fprint(out, "\nDisks (* is where Talos would be installed):\n")
-	table := &terminal.Table{Header: terminal.Columns("    PATH", "SIZE", "TYPE", "MODEL", "SERIAL")}
-	for i, disk := range disks {
-		mark := " "
+	table := &terminal.Table{Header: terminal.Columns("    PATH", "SIZE", "TYPE", "MODEL", "SELECTOR")}
+	for _, disk := range disks {
+		mark := "?"
 		switch {
-		case picked.Chosen[i] && picked.Count > 1:
-			mark = "?"
-		case picked.Chosen[i]:
+		case !slices.Contains(plan.Install.Matches, disk):
+			mark = " "
+		case plan.Install.Disk() != nil:
 			mark = "*"
 		}
-		table.Add(terminal.Cells("  "+mark+" "+disk.Path, frontend.DiskSize(disk.SizeBytes), diskType(disk), disk.Model, disk.Serial)...)
+		table.Add(terminal.Cells(
+			"  "+mark+" "+disk.Path, frontend.DiskSize(disk.SizeBytes), diskType(disk), disk.Model, selectorOf(disk, disks))...)
 	}
 	table.Print(out)
-	if system := installdisk.System(disks); system != nil {
-		fmt.Fprintf(out, "Talos is already installed on %s.\n", frontend.Clean(system.Path))
+	if plan.System != nil {
+		fmt.Fprintf(out, "Talos is already installed on %s.\n", frontend.Clean(plan.System.Path))
 	}
 }

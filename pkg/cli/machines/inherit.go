@@ -10,14 +10,12 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
 // inherit returns the old machine's spec, adapted to the hardware of the machine that replaces it. It replaces the MAC addresses in the
-// network settings and in inline patches, and checks that each disk role finds a disk. links and diskRoles are the values of the flags
-// --link and --disk-role.
+// network settings and in inline patches. links and diskRoles are the values of the flags --link and --disk-role.
 func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
 	spec := old.Spec.DeepCopy()
 	newMACs, err := mapLinks(old, frontend.HardwareOf(newMachine).Links, links)
@@ -38,7 +36,7 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 			return cmp.Or(newMACs[strings.ToLower(mac)], mac)
 		})
 	}
-	return spec, mapDiskRoles(spec.DiskRoles, frontend.HardwareOf(newMachine).Disks, diskRoles)
+	return spec, mapDiskRoles(spec.DiskRoles, diskRoles)
 }
 
 // choosesInstallDisk reports whether a patch selects the install disk, and has nothing but install settings. Adopting a running
@@ -140,8 +138,8 @@ func linkAdvice(links []v1alpha1.MachineLink) string {
 	return "Add --link OLD-MAC=NAME." + strings.TrimRight(table.String(), "\n")
 }
 
-// mapDiskRoles applies the flags to the roles, and checks that each role has a disk.
-func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags []string) error {
+// mapDiskRoles applies the flags to the roles.
+func mapDiskRoles(roles []v1alpha1.DiskRole, flags []string) error {
 	for _, flag := range flags {
 		name, text, _ := strings.Cut(flag, ":")
 		i := slices.IndexFunc(roles, func(role v1alpha1.DiskRole) bool { return role.Role == name })
@@ -154,15 +152,6 @@ func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags
 			return frontend.NewError("--disk-role: "+err.Error(), "Use the format ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
 		}
 		roles[i].DiskSelector = *selector
-	}
-	for i := range roles {
-		role := &roles[i]
-		if installdisk.Choose(&v1alpha1.MachineInstall{DiskSelector: &role.DiskSelector}, disks).Count == 0 {
-			name := frontend.Clean(role.Role)
-			return frontend.NewError(
-				fmt.Sprintf("the new machine has no disk with %s for the disk role %s", describeSelector(&role.DiskSelector), name),
-				"Choose one with --disk-role "+name+":KEY=VALUE."+listDisks(disks))
-		}
 	}
 	return nil
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -124,7 +123,8 @@ func (f *initFlags) add(set *pflag.FlagSet) {
 	set.StringArrayVar(&f.machinePatches, "machine-patch", nil, "Patch file for only this machine; may be repeated")
 	set.StringVar(&f.dir, "dir", "", "Directory for the secrets and the credentials. The default is ./CLUSTER")
 	set.BoolVar(&f.listImages, "list-images", false, "Only list the images that the cluster needs. No machine is required")
-	set.BoolVar(&r.Reinstall, "reinstall", false, "Erase the install disk again if the machine is back in maintenance mode")
+	set.BoolVar(&r.Reinstall, "reinstall", false,
+		"Start over if the machine is back in maintenance mode. The install disk is erased, unless Talos is still on it")
 	set.DurationVar(&f.timeout, "timeout", 20*time.Minute, "How long to wait for each step")
 	set.BoolVarP(&f.approval.yes, "yes", "y", false, "Skip the confirmation prompt")
 }
@@ -208,9 +208,8 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 		Review: func(shown *v1alpha1.TalosMachine, review *v1alpha1.MachineReview) error {
 			return f.showReview(env, request, shown, review)
 		},
-		Confirm: func(shown *v1alpha1.TalosMachine) error {
-			erasure := describeErasure(request.Install, installdisk.Only(request.Install, shown.Status.Hardware.Disks))
-			question := fmt.Sprintf("Create the cluster %s on this machine? This %s.", request.Name, erasure)
+		Confirm: func(review *v1alpha1.MachineReview) error {
+			question := fmt.Sprintf("Create the cluster %s on this machine? %s", request.Name, describeErasure(review))
 			return env.ConfirmUnless(f.approval.yes, question, "sent")
 		},
 	}

@@ -58,7 +58,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	forNewMachine.StringArrayVar(&r.links, "link", nil,
 		"Link that gets the settings of an old link, OLD-MAC=NAME or OLD-MAC=MAC; may be repeated")
 	forNewMachine.StringArrayVar(&r.diskRoles, "disk-role", nil,
-		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:serial=S3Z9; may be repeated")
+		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:wwid=naa.5000c500a1b2c3d4; may be repeated")
 	forNewMachine.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without confirmation")
 
 	cmd := newMachineVerb(env, machineVerb{
@@ -208,6 +208,9 @@ func (r *replaceCommand) describe(ctx context.Context, successor *replacement) e
 	}
 	printParagraph(preview, "The new machine "+machinename.Of(successor.stored)+" gets these values:")
 	printChanges(preview, &successor.stored.Spec, &successor.wanted.Spec)
+	if successor.review != nil {
+		printParagraph(preview, describeErasure(successor.review))
+	}
 	if len(successor.wanted.Spec.ConfigPatches) > 0 {
 		printParagraph(preview, "It also gets the patches of the old machine. Its approval shows them.")
 	}

@@ -127,6 +127,9 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 		"no disk for a role": {confirmed, func(m *v1alpha1.TalosMachine) {
 			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Serial: "OLD"}}}
 		}, same, ""},
+		"several disks for a role": {confirmed, func(m *v1alpha1.TalosMachine) {
+			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Model: "*"}}}
+		}, same, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := replacementSession(t, member(test.old), plugintest.SpareMachine(test.spare))

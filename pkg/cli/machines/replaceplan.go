@@ -21,6 +21,8 @@ type replacement struct {
 	// patch is a JSON merge patch that copies spec.configPatches to the new machine. It is a separate request, because an approval cannot
 	// write that field. It is nil if the field already has the right value.
 	patch map[string]any
+	// review shows the disks that the approval can erase. It may be nil after an interrupted run.
+	review *v1alpha1.MachineReview
 }
 
 // planReplacement derives the values of the new machine, stored, from the old machine and from the values of the flags. It checks the
@@ -84,15 +86,19 @@ func (r *replaceCommand) permissions(next *replacement) []permission {
 	return permissions
 }
 
-// checkApproval asks the server whether it would accept the role, the disk and the fingerprint of the new machine. The complete values
+// checkApproval asks the server whether it would accept the role, the disks and the fingerprint of the new machine. The complete values
 // cannot be checked yet: the old machine may still have its host name and addresses, and the server refuses to give them to a second
 // machine. So the request leaves out the host name and nearly all inherited settings.
 func (r *replaceCommand) checkApproval(ctx context.Context, next *replacement) error {
 	values := next.values
 	// Keep the inherited labels, because they select which patches of the cluster the machine gets.
-	values.Inherited = &v1alpha1.TalosMachineSpec{NodeLabels: next.values.Inherited.NodeLabels}
+	values.Inherited = &v1alpha1.TalosMachineSpec{NodeLabels: values.Inherited.NodeLabels, DiskRoles: values.Inherited.DiskRoles}
 	values.Hostname = ""
-	_, err := approveCommand{Target: r.Target}.approver(next.stored).RequestUnblocked(ctx, values.ApplyTo(next.stored), "")
+	approver := approveCommand{Target: r.Target}.approver(next.stored)
+	approver.Advice[v1alpha1.ReasonRoleDiskNotFound] = "Choose its disk with --disk-role ROLE:KEY=VALUE." +
+		listDisks(frontend.HardwareOf(next.stored).Disks)
+	var err error
+	next.review, err = approver.RequestUnblocked(ctx, values.ApplyTo(next.stored), "")
 	// Ignore duplicates, because an interrupted run may already have copied patches with the old machine's host name or addresses.
 	if apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueDuplicate) {
 		return nil

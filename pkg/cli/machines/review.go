@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
+	machinereview "github.com/fieldplane/fieldplane/pkg/talos/review"
 )
 
 // printReview prints a review, except for the identity. Its warnings go to the terminal. It shortens no value.
@@ -17,7 +18,7 @@ func printReview(t terminal.Terminal, out io.Writer, review *v1alpha1.MachineRev
 	fmt.Fprint(out, "\nThe machine gets:\n")
 	line := func(name, value string) { fmt.Fprintf(out, "  %-14s%s\n", name+":", frontend.OrUnknown(value)) }
 	line("Sent to", review.Endpoint)
-	line("Disk", describeErasedDisk(review))
+	line("Installation", machinereview.DescribeInstall(review.ErasesDisk, review.InstallDisk))
 	line("Booted", inventory.DescribeMedium(review.BootMedium))
 	line("Installer", review.Installer)
 	line("Kubernetes", review.KubernetesVersion)
@@ -38,14 +39,15 @@ func printReview(t terminal.Terminal, out io.Writer, review *v1alpha1.MachineRev
 	}
 }
 
-func describeErasedDisk(review *v1alpha1.MachineReview) string {
-	switch {
-	case !review.ErasesDisk:
-		return "none is erased, the machine is already installed"
-	case review.InstallDisk == nil:
-		return "the one that spec.install selects is erased"
+// describeErasure returns the sentences that name each disk that an approval can erase.
+func describeErasure(review *v1alpha1.MachineReview) string {
+	text := "This " + machinereview.DescribeInstall(review.ErasesDisk, review.InstallDisk) + "."
+	for _, warning := range review.Warnings {
+		if warning.Reason == v1alpha1.WarningRoleMayErase {
+			text += " The " + warning.Message + "."
+		}
 	}
-	return frontend.DescribeDisk(review.InstallDisk) + " is erased"
+	return frontend.Clean(text)
 }
 
 func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {

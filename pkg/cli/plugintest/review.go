@@ -39,7 +39,7 @@ func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Obj
 	cluster, _ := stored.(*v1alpha1.TalosCluster)
 	reviewedHash := machine.Status.Review.Hash
 	machine.Status.Review = review.Of(render.Input{Cluster: cluster, Machine: machine})
-	machine.Status.Review.Renewal = review.RenewalOf(previous, machine)
+	review.Complete(machine.Status.Review, previous, machine)
 	if reviewedHash != "" && reviewedHash != machine.Status.Review.Hash {
 		return true, nil, apierrors.NewConflict(v1alpha1.Resource("talosmachines"), machine.Name, errors.New("out of date"))
 	}

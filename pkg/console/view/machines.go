@@ -63,6 +63,8 @@ type MachineRow struct {
 type Disk struct {
 	Path string `json:"path"`
 	Text string `json:"text"`
+	// HasTalos is true if the disk keeps its Talos, and is not erased.
+	HasTalos bool `json:"hasTalos,omitempty"`
 }
 
 // WaitsFor is the action of a user that a machine needs.
@@ -130,7 +132,7 @@ func machineRowOf(s *snapshot.Site, machine *talos.TalosMachine) MachineRow {
 		row.Renewal = talos.IsWiped(machine) || talos.HasLapsed(machine)
 		row.MayAct = s.Permissions.Allow(access.Approve, machine.Name)
 		for _, disk := range frontend.HardwareOf(machine).Disks {
-			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk)})
+			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk), HasTalos: disk.System})
 		}
 		if machine.Spec.Install != nil {
 			row.Disk = machine.Spec.Install.Disk

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
@@ -192,5 +192,5 @@ func setDerived(machine *v1alpha1.TalosMachine) {
 
 // installDisk returns the reported disk that spec.install selects. It returns nil if no disk or several disks match.
 func installDisk(machine *v1alpha1.TalosMachine) *v1alpha1.MachineDisk {
-	return installdisk.Only(machine.Spec.Install, hardwareOf(machine).Disks).DeepCopy()
+	return diskplan.Only(machine.Spec.Install, hardwareOf(machine).Disks).DeepCopy()
 }

@@ -1,6 +1,7 @@
 package talos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
 	"k8s.io/apiserver/pkg/warning"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -110,9 +112,10 @@ func (c *reviewCheck) verify(ctx context.Context, machine, stored *v1alpha1.Talo
 	if !reviewed && !asksForReview {
 		return nil
 	}
-	if c.review, err = c.render(ctx); err != nil {
+	if c.review, err = c.reviewer.Review(ctx, c.requested()); err != nil {
 		return err
 	}
+	machinereview.Complete(c.review, c.stored, c.requested())
 	if reviewed && c.sent.Hash != "" && c.sent.Hash != c.review.Hash {
 		return apierrors.NewConflict(v1alpha1.Resource("talosmachines"), machine.Name,
 			errors.New("status.review.hash is out of date: the machine, its cluster or a Secret changed. Review it again"))
@@ -120,16 +123,11 @@ func (c *reviewCheck) verify(ctx context.Context, machine, stored *v1alpha1.Talo
 	return nil
 }
 
-// render returns the review of the admitted write. It uses the stored status, so that the result does not depend on a sent hash.
-func (c *reviewCheck) render(ctx context.Context) (*v1alpha1.MachineReview, error) {
+// requested returns the admitted machine with its stored status, so that its review does not depend on a sent hash.
+func (c *reviewCheck) requested() *v1alpha1.TalosMachine {
 	requested := *c.machine
 	requested.Status = c.stored.Status
-	review, err := c.reviewer.Review(ctx, &requested)
-	if err != nil {
-		return nil, err
-	}
-	review.Renewal = machinereview.RenewalOf(c.stored, &requested)
-	return review, nil
+	return &requested
 }
 
 // warn adds the warnings for a successful write that approves without a review.
@@ -139,22 +137,33 @@ func (c *reviewCheck) warn(ctx context.Context) {
 		return
 	}
 	grants := grantsOrWidens(c.machine, c.stored)
+	renewal := machinereview.MissingRenewal(c.machine)
 	// A manifest is applied again and again. But a user who writes the approval subresource expects an effect, even without a change.
-	if renewal := machinereview.MissingRenewal(c.machine); renewal != "" && (grants || c.toApproval) {
+	if renewal != "" && (grants || c.toApproval) {
 		warning.AddWarning(ctx, "", renewal)
 	}
-	if !grants || !deservesSummary(c.machine, c.stored) {
-		return
+	installDisk := ptr.Deref(c.machine.Status.Approval, v1alpha1.MachineApproval{}).InstallDisk
+	switch {
+	case renewal != "" && c.showsReview:
+		// The response has a hash, which approves more than this write. Describe what the hash approves.
+		summary := machinereview.Summary(c.stored, c.machine, cmp.Or(c.review.InstallDisk, installDisk))
+		summary[0] = "with the hash, " + summary[0]
+		warn(ctx, append(summary, machinereview.Problems(c.review)...))
+	case grants && deservesSummary(c.machine, c.stored):
+		warn(ctx, machinereview.Summary(c.stored, c.machine, installDisk))
+		warn(ctx, c.problems(ctx))
 	}
-	warning.AddWarning(ctx, "", machinereview.Summary(c.machine))
-	limited, cancel := context.WithTimeout(ctx, warningTimeout)
+}
+
+// problems returns the blockers and the warnings of the write's review.
+func (c *reviewCheck) problems(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
-	review, err := c.render(limited)
+	review, err := c.reviewer.Review(ctx, c.requested())
 	if err != nil {
-		warning.AddWarning(ctx, "", "the approval was not checked for problems: "+err.Error())
-		return
+		return []string{"the approval was not checked for problems: " + err.Error()}
 	}
-	warn(ctx, machinereview.Problems(review))
+	return machinereview.Problems(review)
 }
 
 // deservesSummary reports whether a write that grants or widens an approval can lead to a configuration that its user must check.
@@ -165,7 +174,8 @@ func deservesSummary(machine, stored *v1alpha1.TalosMachine) bool {
 	case v1alpha1.IsConfigured(machine):
 		return changesApproval(stored, machine)
 	default:
-		return !machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) // An adopted machine keeps what it runs.
+		// An adopted machine keeps what it runs, but it may lack the volumes of its disk roles.
+		return !machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) || len(machine.Spec.DiskRoles) > 0
 	}
 }
 

@@ -192,7 +192,7 @@ func TestApprovalWithoutHashReturnsWarnings(t *testing.T) {
 	const (
 		main     = "talosmachines"
 		approval = "talosmachines/approval"
-		disk     = `/dev/sda (120 GB, model "", serial number "D1")`
+		disk     = `/dev/sda (120 GB, serial number "D1")`
 		summary  = "this approves a worker at 192.0.2.1, and erases " + disk
 		wiped    = "nothing is sent to the machine: the machine is back in maintenance mode. " + talos.HowToRenew
 		erased   = "nothing is sent to the machine: it was erased"
@@ -254,13 +254,13 @@ func TestApprovalWithoutHashReturnsWarnings(t *testing.T) {
 		{
 			name: "host name of a running machine", path: main, stored: running,
 			write: func(m machine) { m.Spec.Network = &talos.MachineNetwork{Hostname: "mixer-1"} },
-			want:  withProblems("this approves a worker at 192.0.2.1, and erases no disk"),
+			want:  withProblems("this approves a worker at 192.0.2.1, and keeps the installed Talos"),
 		},
 		{
 			name: "changed disk", path: main, write: label,
 			stored: func(m machine) { approved(m); m.Status.Hardware.Disks[0].Serial = "D2" },
 			want: withProblems("nothing is sent to the machine: spec.install matches another disk than at the approval: "+
-				`/dev/sda (120 GB, model "", serial number "D2"), not `+disk+". "+talos.HowToRenew, summary),
+				`/dev/sda (120 GB, serial number "D2"), not `+disk+". "+talos.HowToRenew, summary),
 		},
 		{name: "wiped, repeated manifest", path: main, stored: backInMaintenance, write: unchanged},
 		{name: "wiped, repeated approval", path: approval, stored: backInMaintenance, write: unchanged, want: []string{wiped}},

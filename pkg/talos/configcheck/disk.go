@@ -5,7 +5,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 )
 
@@ -23,14 +23,15 @@ func checkInstallDisk(stored, machine *v1alpha1.TalosMachine) *field.Error {
 		return nil
 	}
 	path := field.NewPath("spec", "install")
+	plan := diskplan.Of(install, nil, hardware.Disks, nil)
 	// Report a missing disk only if the status lists all disks. A list of the maximum length may have been cut off.
 	listsAll := len(hardware.Disks) > 0 && len(hardware.Disks) < inventory.MaxListed
-	if listsAll && installdisk.Choose(install, hardware.Disks).Count == 0 {
-		detail := "matches no disk that can hold Talos. Choose one of " + installdisk.Paths(hardware.Disks)
+	if listsAll && len(plan.Install.Matches) == 0 {
+		detail := "matches no disk that can hold Talos. Choose one of " + diskplan.Paths(hardware.Disks)
 		return field.Invalid(path, field.OmitValueType{}, detail)
 	}
-	if err := installdisk.CheckSystemDisk(install, hardware.Disks); err != nil {
-		return field.Invalid(path, field.OmitValueType{}, err.Error())
+	if problem := plan.SystemDiskProblem(); problem != "" {
+		return field.Invalid(path, field.OmitValueType{}, problem)
 	}
 	return nil
 }

@@ -53,7 +53,8 @@ func (c configChange) previousIsOnMachine() bool {
 		return false
 	}
 	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-	if upToDate != nil && upToDate.Reason == v1alpha1.ReasonChangeRefused {
+	notSent := []string{v1alpha1.ReasonChangeRefused, v1alpha1.ReasonRoleDiskNotFound}
+	if upToDate != nil && slices.Contains(notSent, upToDate.Reason) {
 		return false
 	}
 	return !lacksSecret(c.oldInput) && !lacksSecret(c.newInput)

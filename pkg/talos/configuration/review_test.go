@@ -304,11 +304,13 @@ func TestReviewHasBlockersAndRenewal(t *testing.T) {
 		}, renewal: v1alpha1.ReasonBootMediumChanged},
 	} {
 		reported := func(m *machine) (blocker, renewal string) {
-			for _, found := range review.Of(render.Input{Machine: m}).Blockers {
+			result := review.Of(render.Input{Machine: m})
+			review.Complete(result, m, m)
+			for _, found := range result.Blockers {
 				blocker += found.Reason
 			}
-			if found := review.RenewalOf(m, m); found != nil {
-				renewal = found.Reason
+			if result.Renewal != nil {
+				renewal = result.Renewal.Reason
 			}
 			return blocker, renewal
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -94,6 +95,12 @@ func Describe(read maintenance.Hardware) *v1alpha1.MachineHardware {
 
 // Disks returns the disks that can hold Talos, by path. An object lists only the first of them.
 func Disks(read maintenance.Hardware) []v1alpha1.MachineDisk { return disksThat(canHoldTalos, read) }
+
+// Plan returns the disks that an install disk and disk roles can erase on a machine.
+func Plan(install *v1alpha1.MachineInstall, roles []v1alpha1.DiskRole, read maintenance.Hardware) diskplan.Plan {
+	isUnusable := func(disk maintenance.Disk) bool { return isWritable(disk) && !canHoldTalos(disk) }
+	return diskplan.Of(install, roles, Disks(read), disksThat(isUnusable, read))
+}
 
 func canHoldTalos(disk maintenance.Disk) bool {
 	// Loop devices, device mappers and RAM disks are on no bus, so no firmware boots from them.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
@@ -103,7 +103,7 @@ func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
 	} {
 		tc.disk.DevPath = "/dev/sda"
 		listed := Disks(maintenance.Hardware{Disks: []maintenance.Disk{tc.disk, good}})
-		assert.Equal(t, "/dev/sdb", installdisk.Paths(listed), name)
+		assert.Equal(t, "/dev/sdb", diskplan.Paths(listed), name)
 		assert.NotNil(t, verify(v1alpha1.MachineInstall{Disk: "/dev/sda"}, tc.disk, good), name)
 		assert.Nil(t, verify(v1alpha1.MachineInstall{Disk: "/dev/sdb"}, tc.disk, good), name)
 		assert.Equal(t, tc.selected, verify(anySSD, tc.disk, good) != nil, name)
@@ -114,6 +114,6 @@ func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
 	for _, install := range []v1alpha1.MachineInstall{{Disk: "/dev/sdb"}, anySSD} {
 		mismatch := verify(install, system, good)
 		require.NotNil(t, mismatch)
-		assert.Contains(t, mismatch.Message, installdisk.HowToWipe)
+		assert.Contains(t, mismatch.Message, v1alpha1.HowToWipe)
 	}
 }

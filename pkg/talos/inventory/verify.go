@@ -10,8 +10,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
@@ -21,8 +21,8 @@ type Mismatch struct {
 	Message string
 }
 
-// Verify checks that the machine at an address has the approved identity, fingerprint, install disk and boot medium, and waits for a
-// configuration. Read the hardware on the connection that then carries the configuration.
+// Verify checks that the machine at an address has the approved identity, fingerprint, install disk and boot medium, has one disk for each
+// disk role, and waits for a configuration. Read the hardware on the connection that then carries the configuration.
 func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Hardware, fingerprint string) *Mismatch {
 	if id := Identity(read); !Equal(machine.Spec.Identity, id) {
 		return &Mismatch{
@@ -33,10 +33,9 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	if mismatch := verifyFingerprint(machine.Spec.Trust, address, fingerprint); mismatch != nil {
 		return mismatch
 	}
-	if mismatch := verifyDisks(machine, read); mismatch != nil {
-		return mismatch
-	}
-	if mismatch := verifyMedium(machine, (*v1alpha1.BootMedium)(read.BootMedium)); mismatch != nil {
+	plan := Plan(machine.Spec.Install, machine.Spec.DiskRoles, read)
+	medium := (*v1alpha1.BootMedium)(read.BootMedium)
+	if mismatch := cmp.Or(verifyInstallDisk(machine, plan, Disks(read)), verifyRoles(plan), verifyMedium(machine, medium)); mismatch != nil {
 		return mismatch
 	}
 	// Check the stage too, because a machine that has just got a configuration still responds in maintenance mode for a moment.
@@ -52,7 +51,8 @@ func Predict(machine *v1alpha1.TalosMachine) []*Mismatch {
 	hardware := ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{})
 	var found []*Mismatch
 	if len(hardware.Disks) > 0 {
-		found = append(found, verifyInstallDisk(machine, hardware.Disks))
+		plan := diskplan.Of(machine.Spec.Install, machine.Spec.DiskRoles, hardware.Disks, nil)
+		found = append(found, verifyInstallDisk(machine, plan, hardware.Disks), verifyRoles(plan))
 	}
 	if hardware.Fingerprint != "" {
 		found = append(found, verifyFingerprint(machine.Spec.Trust, machine.Spec.Endpoint, hardware.Fingerprint))
@@ -96,42 +96,26 @@ func difference(approved v1alpha1.MachineIdentity, read identity.Identity) strin
 	}
 }
 
-// verifyDisks checks the install disk. spec.install must also match none of the writable disks that cannot hold Talos, because Talos takes
-// the first writable disk that matches, even its install medium.
-func verifyDisks(machine *v1alpha1.TalosMachine, read maintenance.Hardware) *Mismatch {
-	listed := Disks(read)
-	if mismatch := verifyInstallDisk(machine, listed); mismatch != nil {
-		return mismatch
-	}
-	disk := installdisk.Only(machine.Spec.Install, listed)
-	// disk is not nil, because verifyInstallDisk has passed. If it already has Talos, nothing is installed. Otherwise it must be the only
-	// match among all writable disks too.
-	if disk.System || installdisk.Only(machine.Spec.Install, disksThat(isWritable, read)) != nil {
-		return nil
-	}
-	return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
-		"spec.install also matches a disk that cannot hold Talos, such as the install medium. Select %s by its path or serial number",
-		disk.Path)}
-}
-
 // verifyInstallDisk checks that spec.install matches exactly one disk, the one at the approval. The disks may have been replaced since, and
 // their paths change at every boot.
-func verifyInstallDisk(machine *v1alpha1.TalosMachine, disks []v1alpha1.MachineDisk) *Mismatch {
-	disk := installdisk.Only(machine.Spec.Install, disks)
-	if disk == nil {
-		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
-			"spec.install matches %d disks and must match one. The machine has %s",
-			installdisk.Choose(machine.Spec.Install, disks).Count, installdisk.Paths(disks))}
+func verifyInstallDisk(machine *v1alpha1.TalosMachine, plan diskplan.Plan, disks []v1alpha1.MachineDisk) *Mismatch {
+	if problem := cmp.Or(plan.Install.Problem(), plan.SystemDiskProblem()); problem != "" {
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, problem}
 	}
-	if err := installdisk.CheckSystemDisk(machine.Spec.Install, disks); err != nil {
-		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, err.Error()}
-	}
+	disk := plan.Install.Disk()
 	approved := ptr.Deref(machine.Status.Approval, v1alpha1.MachineApproval{}).InstallDisk
-	if approved == nil || installdisk.Same(*approved, *disk) {
+	if approved == nil || ptr.Equal(diskplan.Find(*approved, disks), disk) {
 		return nil
 	}
 	return &Mismatch{v1alpha1.ReasonInstallDiskChanged, fmt.Sprintf("spec.install matches another disk than at the approval: %s, not %s",
-		installdisk.Describe(*disk), installdisk.Describe(*approved))}
+		diskplan.Describe(*disk), diskplan.Describe(*approved))}
+}
+
+func verifyRoles(plan diskplan.Plan) *Mismatch {
+	if problem := plan.RoleProblem(); problem != "" {
+		return &Mismatch{v1alpha1.ReasonRoleDiskNotFound, problem}
+	}
+	return nil
 }
 
 func verifyMedium(machine *v1alpha1.TalosMachine, booted *v1alpha1.BootMedium) *Mismatch {

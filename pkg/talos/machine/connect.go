@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
 // OtherMachineError is the error for an address at which another machine of the cluster responds.
@@ -21,9 +22,15 @@ func (e *OtherMachineError) Error() string {
 // Connect opens a session with the machine that has the UUID, and verifies the UUID on that connection. The certificate does not
 // prove it: every node of the cluster has one, and addresses move.
 func Connect(ctx context.Context, dial Factory, address, uuid string, access Access) (Client, error) {
+	session, _, err := ConnectAndRead(ctx, dial, address, uuid, access)
+	return session, err
+}
+
+// ConnectAndRead is Connect, and also returns the machine's hardware.
+func ConnectAndRead(ctx context.Context, dial Factory, address, uuid string, access Access) (Client, maintenance.Hardware, error) {
 	session, err := dial(ctx, address, access)
 	if err != nil {
-		return nil, err
+		return nil, maintenance.Hardware{}, err
 	}
 	read, err := session.Identity(ctx)
 	found := identity.UUID(read.UUID)
@@ -33,7 +40,7 @@ func Connect(ctx context.Context, dial Factory, address, uuid string, access Acc
 	}
 	if err != nil {
 		session.Close()
-		return nil, err
+		return nil, maintenance.Hardware{}, err
 	}
-	return session, nil
+	return session, read, nil
 }

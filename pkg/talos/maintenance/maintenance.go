@@ -75,7 +75,7 @@ type Disk struct {
 	Rotational bool
 	ReadOnly   bool
 	CDROM      bool
-	// System is true if Talos is installed on the disk, and InstallMedium if it has an ISO image. Only Client.Identity sets them.
+	// System is true if Talos is installed on the disk, and InstallMedium if it has an ISO image.
 	System, InstallMedium bool
 }
 

@@ -30,23 +30,19 @@ const (
 
 func (s *session) Identity(ctx context.Context) (Hardware, error) {
 	var (
-		contents                                       diskContents
-		medium                                         BootMedium
-		platformName                                   string
-		systemDiskErr, mediaErr, buildErr, platformErr error
-		reading                                        panics.Group
+		medium                BootMedium
+		platformName          string
+		buildErr, platformErr error
+		reading               panics.Group
 	)
-	reading.Go(func() { systemDiskErr = contents.readSystemDisk(ctx, s.cosi) })
-	reading.Go(func() { mediaErr = contents.readInstallMedia(ctx, s.cosi) })
 	reading.Go(func() { medium, buildErr = ReadBuild(ctx, s.cosi) })
 	reading.Go(func() { platformName, platformErr = readPlatform(ctx, s.cosi) })
 	hw, err := ReadHardware(ctx, s.cosi)
 	reading.Wait()
-	err = cmp.Or(err, systemDiskErr, mediaErr, buildErr, platformErr)
+	err = cmp.Or(err, buildErr, platformErr)
 	medium.TalosVersion = hw.TalosVersion
 	medium.Platform = platformName
 	hw.BootMedium = &medium
-	contents.mark(hw.Disks)
 	hw.Fingerprint = s.Fingerprint()
 	switch {
 	case err == nil:
@@ -69,22 +65,27 @@ func ReadHardware(ctx context.Context, cosi state.State) (Hardware, error) {
 	var (
 		hw                                                  Hardware
 		systemErr, linksErr, disksErr, stageErr, versionErr error
+		contents                                            diskContents
+		systemDiskErr, mediaErr                             error
 		reading                                             panics.Group
 	)
 	// Send all requests in parallel over the same connection, to save round trips.
 	reading.Go(func() { systemErr = hw.readSystem(ctx, cosi) })
 	reading.Go(func() { linksErr = hw.readLinks(ctx, cosi) })
 	reading.Go(func() { disksErr = hw.readDisks(ctx, cosi) })
+	reading.Go(func() { systemDiskErr = contents.readSystemDisk(ctx, cosi) })
+	reading.Go(func() { mediaErr = contents.readInstallMedia(ctx, cosi) })
 	reading.Go(func() { stageErr = hw.readStage(ctx, cosi) })
 	reading.Go(func() { versionErr = hw.readVersion(ctx, cosi) })
 	reading.Wait()
+	contents.mark(hw.Disks)
 	// Report missing system information only if all other reads have succeeded.
 	absent := state.IsNotFoundError(systemErr)
 	if absent {
 		systemErr = nil
 	}
 
-	if err := cmp.Or(systemErr, linksErr, disksErr, stageErr, versionErr); err != nil {
+	if err := cmp.Or(systemErr, linksErr, disksErr, systemDiskErr, mediaErr, stageErr, versionErr); err != nil {
 		return hw, err
 	}
 	if absent {

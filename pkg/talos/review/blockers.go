@@ -56,8 +56,8 @@ func checkInstaller(review *v1alpha1.MachineReview, in render.Input) {
 	}
 }
 
-// RenewalOf returns why an approver must explicitly renew the approval of a stored machine, or nil. machine has the requested values.
-func RenewalOf(stored, machine *v1alpha1.TalosMachine) *v1alpha1.ReviewWarning {
+// renewalOf returns why an approver must explicitly renew the approval of a stored machine, or nil. machine has the requested values.
+func renewalOf(stored, machine *v1alpha1.TalosMachine) *v1alpha1.ReviewWarning {
 	if v1alpha1.IsWiped(stored) {
 		return new(warning(v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"))
 	}

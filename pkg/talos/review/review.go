@@ -15,7 +15,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
@@ -36,7 +35,7 @@ func Of(in render.Input) *v1alpha1.MachineReview {
 		Blockers:   blockersOf(machine),
 	}
 	hardware := ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{})
-	review.InstallDisk = installdisk.Only(machine.Spec.Install, hardware.Disks).DeepCopy()
+	review.InstallDisk = installPlan(machine).Install.Disk()
 	review.Warnings = append(review.Warnings, clusterWarnings(in.Cluster, machine)...)
 	if getsFirstConfiguration(machine) {
 		// Use the medium that the machine has booted last, not that of an earlier approval, because a new approval covers the last one.
@@ -53,6 +52,13 @@ func Of(in render.Input) *v1alpha1.MachineReview {
 	}
 	makePrintable(review)
 	return review
+}
+
+// Complete adds what depends on the stored machine to a review: the renewal, and the disks of new disk roles. machine has the requested
+// values.
+func Complete(review *v1alpha1.MachineReview, stored, machine *v1alpha1.TalosMachine) {
+	review.Renewal = renewalOf(stored, machine)
+	review.Warnings = append(roleWarnings(stored, machine, review.InstallDisk), review.Warnings...)
 }
 
 // addConfiguration adds the patches, and the values that come from the cluster.
@@ -117,16 +123,6 @@ func marksOf(patches []v1alpha1.ReviewedPatch) []string {
 	}
 	slices.Sort(marks)
 	return slices.Compact(marks)
-}
-
-// erasesDisk reports whether the approval leads to an installation.
-func erasesDisk(machine *v1alpha1.TalosMachine) bool {
-	return getsFirstConfiguration(machine) && systemDisk(machine) == nil
-}
-
-// systemDisk returns the disk on which the machine had Talos in maintenance mode, or nil.
-func systemDisk(machine *v1alpha1.TalosMachine) *v1alpha1.MachineDisk {
-	return installdisk.System(ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{}).Disks)
 }
 
 func getsFirstConfiguration(machine *v1alpha1.TalosMachine) bool {

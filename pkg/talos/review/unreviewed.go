@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 )
 
 // An approver who sends no hash, as with a manifest, may not have seen a review. This file has the warnings of such a write. Each is one
@@ -22,42 +22,31 @@ func MissingRenewal(machine *v1alpha1.TalosMachine) string {
 	if lapse := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed); lapse != nil {
 		return oneLine(prefix + lapse.Message) // The message has the next step.
 	}
-	if renewal := RenewalOf(machine, machine); renewal != nil {
+	if renewal := renewalOf(machine, machine); renewal != nil {
 		return oneLine(prefix + renewal.Message + ". " + v1alpha1.HowToRenew)
 	}
 	return ""
 }
 
-// Summary returns the role, the endpoint and the install disk that the approval of a stored machine covers.
-func Summary(machine *v1alpha1.TalosMachine) string {
-	disk := "no disk"
-	if erasesDisk(machine) {
-		disk = "the first disk that matches spec.install"
-		if approved := ptr.Deref(machine.Status.Approval, v1alpha1.MachineApproval{}).InstallDisk; approved != nil {
-			disk = installdisk.Describe(withCurrentPath(*approved, machine))
-		}
+// Summary returns the role, the endpoint and the disks that a write approves. stored is the machine before the write. installDisk is the
+// disk of the approval, or nil if it is unknown.
+func Summary(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.MachineDisk) []string {
+	if installDisk != nil {
+		// Name its present path. Since the approval, the recorded one may have passed to another disk.
+		installDisk = cmp.Or(diskplan.Find(*installDisk, reportedDisks(machine)), installDisk)
 	}
 	endpoint := cmp.Or(machine.Spec.Endpoint, "an unknown address")
-	return oneLine(escape(fmt.Sprintf("this approves a %s at %s, and erases %s", machine.Spec.Role, endpoint, disk)))
-}
-
-// withCurrentPath returns a disk as the machine lists it now. Since the approval, its path may have passed to another disk.
-func withCurrentPath(disk v1alpha1.MachineDisk, machine *v1alpha1.TalosMachine) v1alpha1.MachineDisk {
-	for _, listed := range ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{}).Disks {
-		if installdisk.Same(disk, listed) {
-			return listed
-		}
-	}
-	return disk
+	approval := fmt.Sprintf("this approves a %s at %s, and %s", machine.Spec.Role, endpoint, DescribeInstall(erasesDisk(machine), installDisk))
+	return append([]string{oneLine(escape(approval))}, linesOf(roleWarnings(stored, machine, installDisk))...)
 }
 
 // Problems returns the blockers and the warnings of a review.
 func Problems(review *v1alpha1.MachineReview) []string {
-	var lines []string
-	for _, problem := range slices.Concat(review.Blockers, review.Warnings) {
-		lines = append(lines, oneLine(problem.Message))
-	}
-	return lines
+	return linesOf(slices.Concat(review.Blockers, review.Warnings))
+}
+
+func linesOf(problems []v1alpha1.ReviewWarning) []string {
+	return xslices.Map(problems, func(problem v1alpha1.ReviewWarning) string { return oneLine(problem.Message) })
 }
 
 func oneLine(text string) string { return strings.ReplaceAll(text, "\n", " ") }

@@ -7,7 +7,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
 func warning(reason, format string, args ...any) v1alpha1.ReviewWarning {
@@ -21,10 +20,14 @@ func machineWarnings(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 		warnings = append(warnings, warning(v1alpha1.WarningOtherAddress,
 			"the machine last responded at %s. Its configuration is sent only to spec.endpoint, %s", observed, machine.Spec.Endpoint))
 	}
-	if disk := systemDisk(machine); disk != nil && getsFirstConfiguration(machine) {
-		warnings = append(warnings, warning(v1alpha1.WarningAlreadyInstalled,
-			"the machine keeps the Talos on %s, and does not run the installer. For a new installation, %s",
-			disk.Path, installdisk.HowToWipe))
+	if getsFirstConfiguration(machine) {
+		warnings = append(warnings, installWarnings(machine)...)
+	}
+	getsKeys := getsFirstConfiguration(machine) && machine.Spec.Role == v1alpha1.RoleControlPlane
+	if getsKeys && machine.Spec.Trust.HasMode(v1alpha1.TrustUnverified) {
+		warnings = append(warnings, warning(v1alpha1.WarningUnverified,
+			"the machine is unverified, so any machine at its address can get the cluster's keys. "+
+				"To prevent that, set spec.trust to the mode Fingerprint, with the fingerprint from its console"))
 	}
 	for _, concern := range []struct{ condition, reason, text string }{
 		{v1alpha1.ConditionBackInMaintenance, v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"},

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -101,6 +102,8 @@ func (g *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 func (g *Plugin) machineInUse(ctx context.Context, machine *talos.TalosMachine) error {
 	operation := machine.Status.Operation
 	switch {
+	case talos.IsApproved(machine) && talos.IsConfigured(machine):
+		return errors.New("an approved machine cannot be deleted; " + machinerisk.HowToRemove(machine))
 	case talos.IsApproved(machine):
 		return errors.New("an approved machine cannot be deleted; withdraw the approval first: " +
 			"set spec.approved to false, or run kubectl fieldplane machine withdraw " + machinename.Of(machine))

@@ -80,6 +80,8 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Name: "x", Namespace: namespace}, Spec: talos.TalosMachineSpec{Approved: approved},
 		}
 	}
+	member := machine(ptr.To(true)).(*talos.TalosMachine)
+	member.Status.Configuration = &talos.MachineConfiguration{AppliedAt: &metav1.Time{}}
 	cluster := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "x", Namespace: namespace}}
 	served := func(namespace, name, cluster string, approved *bool) runtime.Object {
 		return &talos.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace},
@@ -104,6 +106,7 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 		code     int32 // in a namespace that stays
 	}{
 		{name: "approved machine", resource: "talosmachines", old: machine(ptr.To(true)), code: http.StatusForbidden},
+		{name: "member of a cluster", resource: "talosmachines", old: member, code: http.StatusForbidden},
 		{name: "machine with approved: false", resource: "talosmachines", old: machine(ptr.To(false)), code: http.StatusOK},
 		{name: "machine without spec.approved", resource: "talosmachines", old: machine(nil), code: http.StatusOK},
 		{name: "cluster without machines", resource: "talosclusters", old: cluster, code: http.StatusOK},

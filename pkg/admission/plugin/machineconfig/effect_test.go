@@ -67,6 +67,9 @@ func TestWriteThatMayBeARepairIsAllowed(t *testing.T) {
 		"the controller refuses the stored spec": func(m *v1alpha1.TalosMachine) {
 			m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionUpToDate, Reason: v1alpha1.ReasonChangeRefused}}
 		},
+		"a new disk role is not sent": func(m *v1alpha1.TalosMachine) {
+			m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionUpToDate, Reason: v1alpha1.ReasonRoleDiskNotFound}}
+		},
 		"the name was in a lost Secret": func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = fromSecret("absent", "hostname") },
 	} {
 		p := newConfigPlant(t)

@@ -7,7 +7,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
@@ -44,13 +43,13 @@ func (r *run) confirm(ctx context.Context, observed maintenance.Hardware) (recor
 	if err := p.checkInstaller(reviewed.ErasesDisk); err != nil {
 		return record{}, err
 	}
-	if err := r.Confirm(shown); err != nil {
+	if err := r.Confirm(reviewed); err != nil {
 		return record{}, err
 	}
 	return record{
 		Flags:       r.request.fixedFlags(),
 		Identity:    shown.Spec.Identity,
-		InstallDisk: installdisk.Only(r.request.Install, inventory.Disks(observed)),
+		InstallDisk: inventory.Plan(r.request.Install, nil, observed).Install.Disk(),
 		BootMedium:  hardware.BootMedium,
 		LinkMAC:     linkMAC,
 		Fingerprint: observed.Fingerprint,

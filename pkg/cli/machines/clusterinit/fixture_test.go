@@ -168,7 +168,7 @@ func (w *world) run() (err error) {
 		Dial:            w.dial,
 		Open:            func(string) (Kubernetes, error) { return w, w.event("open") },
 		Review:          func(*v1alpha1.TalosMachine, *v1alpha1.MachineReview) error { return nil },
-		Confirm: func(*v1alpha1.TalosMachine) error {
+		Confirm: func(*v1alpha1.MachineReview) error {
 			w.questions++
 			return w.event("confirm")
 		},

@@ -51,7 +51,7 @@ type Options struct {
 	Open func(kubeconfig string) (Kubernetes, error)
 	// Review shows a machine, and checks the user's choices for it. Confirm asks whether its install disk may be erased.
 	Review  func(*v1alpha1.TalosMachine, *v1alpha1.MachineReview) error
-	Confirm func(*v1alpha1.TalosMachine) error
+	Confirm func(*v1alpha1.MachineReview) error
 }
 
 // Kubernetes is the API of the new cluster.

@@ -202,11 +202,9 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
             ))
           : 'The disks are not known yet.'}
       </fieldset>
-      {disk.value && (
+      {disk.value && !machine.disks?.some(one => one.hasTalos) && (
         <p class="erased">
-          <b>
-            Everything on {disk.value} will be erased{machine.renewal ? ' again' : ''}.
-          </b>
+          <b>Everything on {disk.value} will be erased.</b>
         </p>
       )}
       {machine.shared && (

@@ -11,7 +11,7 @@ export function Review({ of }: { of: MachineReview }) {
         <dd>{[uuid, serial, ...macAddresses].filter(Boolean).join(', ')}</dd>
         <dt>Sent to</dt>
         <dd>{of.endpoint || 'unknown'}</dd>
-        <dt>Disk</dt>
+        <dt>Install disk</dt>
         <dd>{erasedDisk(of)}</dd>
         <dt>Booted</dt>
         <dd>{of.bootMedium ? describeMedium(of.bootMedium) : 'unknown'}</dd>
@@ -35,7 +35,7 @@ export function Review({ of }: { of: MachineReview }) {
           Warning: {message}.
         </p>
       ))}
-      {of.renewal && <p class="warning">The approval needs a renewal: {of.renewal.message}. The disk is erased again.</p>}
+      {of.renewal && <p class="warning">The approval needs a renewal: {of.renewal.message}.</p>}
     </section>
   )
 }
@@ -51,7 +51,7 @@ function describeMedium({ talosVersion, platform, secureBoot, schematic, imageFa
 }
 
 function erasedDisk({ erasesDisk, installDisk }: MachineReview) {
-  if (!erasesDisk) return 'None is erased: the machine is already installed'
+  if (!erasesDisk) return 'Keeps the installed Talos'
   if (!installDisk) return 'The one that spec.install selects is erased'
   const properties = [installDisk.model, installDisk.serial, installDisk.wwid].filter(Boolean)
   return `${installDisk.path} (${properties.join(', ')}) is erased`

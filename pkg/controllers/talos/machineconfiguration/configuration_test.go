@@ -215,6 +215,7 @@ func TestBundleMustBelongToCluster(t *testing.T) {
 
 // Req: T-06, T-18
 func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
+	approvedDisk := &v1alpha1.MachineDisk{Path: "/dev/sda", SizeBytes: 4e12, Model: "ST4000NM", Serial: "S-A"}
 	data := bundleYAML(t)
 	none := func(*v1alpha1.TalosMachine) {}
 	controlPlane := func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }
@@ -266,8 +267,16 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 			m.Spec.Install = &v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeHDD}}
 		}, func(n *node) { n.hardware.Disks[1].Rotational = true }, v1alpha1.ReasonInstallDiskNotFound},
 		{"different disk at the approved path", func(m *v1alpha1.TalosMachine) {
-			m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: &v1alpha1.MachineDisk{Path: "/dev/sda", Serial: "S-A"}}
+			m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: approvedDisk}
 		}, func(n *node) { n.hardware.Disks[0].Serial = "S-C" }, v1alpha1.ReasonInstallDiskChanged},
+		{"larger disk with the approved identifier", func(m *v1alpha1.TalosMachine) {
+			m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: approvedDisk}
+		}, func(n *node) { n.hardware.Disks[0].SizeBytes *= 2 }, v1alpha1.ReasonInstallDiskChanged},
+		{"two disks for a role", func(m *v1alpha1.TalosMachine) {
+			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeSSD}}}
+		}, func(n *node) {
+			n.hardware.Disks = append(n.hardware.Disks, maintenance.Disk{DevPath: "/dev/sdc", Transport: "usb", InstallMedium: true})
+		}, v1alpha1.ReasonRoleDiskNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

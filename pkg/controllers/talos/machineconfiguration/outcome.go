@@ -63,6 +63,7 @@ func outcomes() map[string]attemptOutcome {
 		v1alpha1.ReasonFingerprintMismatch: {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonInstallDiskNotFound: {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonInstallDiskChanged:  {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonRoleDiskNotFound:    {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonBootMediumChanged:   {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonNoMatchingInstaller: {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		// Sent, and not taken.
@@ -81,7 +82,7 @@ func outcomes() map[string]attemptOutcome {
 func reportedByMachine(reason string) bool {
 	switch reason {
 	case v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonFingerprintMismatch, v1alpha1.ReasonInstallDiskNotFound,
-		v1alpha1.ReasonInstallDiskChanged, v1alpha1.ReasonBootMediumChanged, v1alpha1.ReasonNoMatchingInstaller:
+		v1alpha1.ReasonInstallDiskChanged, v1alpha1.ReasonRoleDiskNotFound, v1alpha1.ReasonBootMediumChanged, v1alpha1.ReasonNoMatchingInstaller:
 		return true
 	}
 	return false

@@ -15,7 +15,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/machinestate"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
@@ -158,7 +157,7 @@ func (a *attempt) notSent(reason, message string) *attemptResult {
 func (a *attempt) renderForBootMedium(hardware maintenance.Hardware) *attemptProblem {
 	medium := v1alpha1.BootMedium(ptr.Deref(hardware.BootMedium, maintenance.BootMedium{}))
 	// Talos runs the installer only if the machine has no system disk yet.
-	installs := installdisk.System(inventory.Disks(hardware)) == nil
+	installs := inventory.Plan(a.machine.Spec.Install, nil, hardware).System == nil
 	installer, err := render.CheckInstaller(a.input, medium, installs)
 	if err == nil {
 		err = a.render(&medium)

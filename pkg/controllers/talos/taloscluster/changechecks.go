@@ -2,8 +2,13 @@ package taloscluster
 
 import (
 	"fmt"
+	"slices"
+
+	"github.com/siderolabs/gen/xslices"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
@@ -29,6 +34,7 @@ func changeChecks() []changeCheck {
 		{reason: v1alpha1.ReasonEndpointInvalid, check: checkAtEndpoint, needsUser: true},
 		{reason: v1alpha1.ReasonMachineBusy, check: checkConfigReadable},
 		{reason: v1alpha1.ReasonNoControlPlane, check: checkOwnsKeys, needsUser: true},
+		{reason: v1alpha1.ReasonRoleDiskNotFound, check: checkRolesHaveDisks, needsUser: true},
 		{reason: v1alpha1.ReasonChangeRefused, check: checkSameNetworks, needsUser: true},
 		{reason: v1alpha1.ReasonChangeRefused, check: checkServicesStayOpen, needsUser: true},
 		{reason: v1alpha1.ReasonWaitingForUpgrade, check: checkVersionsAllowed, needsUser: true},
@@ -63,6 +69,17 @@ func checkOwnsKeys(_ *observedState, m *member) string {
 	return unless(!m.controlPlane() || m.running.hasKeys,
 		"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
 			"Another machine responds, or it was installed as a worker: reinstall it", m.address)
+}
+
+// checkRolesHaveDisks checks only the roles that the running configuration lacks, so that a dead data disk blocks no other change.
+func checkRolesHaveDisks(s *observedState, m *member) string {
+	isNew := func(role v1alpha1.DiskRole) bool { return !slices.Contains(m.running.summary.UserVolumes, role.Role) }
+	// Do not pass spec.install. The machine reports its system disk, and the path in spec.install may have passed to another disk.
+	cause := inventory.Plan(nil, xslices.Filter(m.Spec.DiskRoles, isNew), m.hardware).RoleProblem()
+	if cause == "" {
+		return ""
+	}
+	return "the configuration is not sent: " + notice.Redacted(cause, s.bundle)
 }
 
 func checkSameNetworks(s *observedState, m *member) string {

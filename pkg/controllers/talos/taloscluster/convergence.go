@@ -84,6 +84,7 @@ func convergenceByReason() map[string]convergence {
 		v1alpha1.ReasonFingerprintMismatch:       suspended,
 		v1alpha1.ReasonInstallDiskNotFound:       suspended,
 		v1alpha1.ReasonInstallDiskChanged:        suspended,
+		v1alpha1.ReasonRoleDiskNotFound:          suspended,
 		v1alpha1.ReasonBootMediumChanged:         suspended,
 		v1alpha1.ReasonNoMatchingInstaller:       suspended,
 		v1alpha1.ReasonSharedHardwareNotAccepted: suspended,

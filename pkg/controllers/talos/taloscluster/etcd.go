@@ -61,6 +61,21 @@ func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (m
 	return machine.EtcdMember{}, false
 }
 
+// adviceOnSurplus names a member of m's etcd that belongs to no managed machine, as the end of a message. It returns "" if there is none.
+func (s *observedState) adviceOnSurplus(m *member) string {
+	for _, candidate := range m.etcdMembers {
+		owns := func(other *member) bool {
+			_, found := s.etcdMemberOf(other, []machine.EtcdMember{candidate})
+			return found && other.controlPlane()
+		}
+		if !slices.ContainsFunc(s.managed(), owns) {
+			return fmt.Sprintf(". The member %q is no approved control plane. If it runs, approve or adopt it. "+
+				"If it is gone for good: talosctl -n %s etcd remove-member %016x", candidate.Hostname, m.address, candidate.ID)
+		}
+	}
+	return ""
+}
+
 // etcdRefusal returns why a machine must not be removed from etcd, or "". etcd needs a quorum to carry out the removal, and must still have
 // a quorum afterwards. For example, if one of three members is dead, the dead member can be removed. A working member cannot, because only
 // one of the remaining two would work.

@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -48,6 +49,8 @@ type observation struct {
 	// a machine that has returned to that mode from a new machine that has not left it yet.
 	leftMaintenance bool
 
+	// hardware is empty if there is a contactProblem.
+	hardware maintenance.Hardware
 	// reported is empty if there is a contactProblem or a statusProblem.
 	reported      machine.Status
 	statusProblem *v1alpha1.Blocker
@@ -123,10 +126,10 @@ func (o Options) observeMachine(ctx context.Context, s *observedState, m *member
 
 func (o Options) observeAt(ctx context.Context, s *observedState, m *member, address netip.Addr, previous observation) observation {
 	seen := observation{address: address, atEndpoint: address.String() == m.Spec.Endpoint}
-	session, err := o.connect(ctx, s, m, address, machine.RoleAdmin)
+	session, hardware, err := o.connect(ctx, s, m, address, machine.RoleAdmin)
 	if err != nil {
 		seen.contactProblem = explainContact(address, err, s.bundle)
-		if seen.contactProblem.Reason == v1alpha1.ReasonUnreachable && !m.controlPlane() {
+		if seen.contactProblem.Reason == v1alpha1.ReasonUnreachable && !m.controlPlane() && m.hasRun() {
 			seen.contactProblem.Message += ". After a boot, a worker responds only if its clock is right and a control plane runs"
 		}
 		if failure, ok := errors.AsType[*nodeerror.Error](err); ok && failure.Class == nodeerror.InMaintenance {
@@ -136,6 +139,7 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 		return seen
 	}
 	defer session.Close()
+	seen.hardware = hardware
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 
@@ -158,11 +162,13 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 	return seen
 }
 
-// connect opens a session with a machine that has proved its identity.
-func (o Options) connect(ctx context.Context, s *observedState, m *member, address netip.Addr, role machine.Role) (machine.Client, error) {
+// connect opens a session with a machine that has proved its identity, and returns its hardware.
+func (o Options) connect(
+	ctx context.Context, s *observedState, m *member, address netip.Addr, role machine.Role,
+) (machine.Client, maintenance.Hardware, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	return machine.Connect(ctx, o.Dial, machines.Target(address), m.Spec.Identity.UUID, machine.Access{Bundle: s.bundle, Role: role})
+	return machine.ConnectAndRead(ctx, o.Dial, machines.Target(address), m.Spec.Identity.UUID, machine.Access{Bundle: s.bundle, Role: role})
 }
 
 func readStatus(

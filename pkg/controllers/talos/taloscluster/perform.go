@@ -110,7 +110,7 @@ func (s *observedState) kubernetesResult(err error) result {
 
 // withSession runs do in a session with a machine, at the address at which it was observed.
 func (o Options) withSession(ctx context.Context, s *observedState, m *member, role machine.Role, do func(machine.Client) error) error {
-	session, err := o.connect(ctx, s, m, m.address, role)
+	session, _, err := o.connect(ctx, s, m, m.address, role)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package taloscluster
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -108,6 +109,11 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 		m.Status.Phase = v1alpha1.MachineInstalling
 		ready = no
 		cause = d.missingControlPlane()
+	// Without a host name from its configuration or from DHCP, Talos closes its API until it has installed. Then it reboots.
+	case d.mayStillInstall(m) && cause.Reason == v1alpha1.ReasonUnreachable:
+		m.Status.Phase = v1alpha1.MachineInstalling
+		cause = problem(v1alpha1.ReasonLeavingMaintenance, "the machine does not respond, which is normal while Talos installs and reboots. "+
+			"If it lasts for more than 10 minutes, read the machine's console. "+d.usualInstallFailures())
 	case d.mayStillInstall(m):
 		m.Status.Phase = v1alpha1.MachineInstalling
 	// The time is over, and another machine responds at the address. Keep that cause, because the installation itself may have worked.
@@ -116,10 +122,19 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 	default:
 		m.Status.Phase = v1alpha1.MachineFailed
 		ready = no
-		cause = problem(v1alpha1.ReasonInstallationFailed,
-			fmt.Sprintf("the machine did not start within %s after its configuration: %s", firstStartTimeout, cause.Message))
+		message := fmt.Sprintf("the machine did not start within %s after its configuration: %s", firstStartTimeout, cause.Message)
+		if cause.Reason == v1alpha1.ReasonUnreachable {
+			message += ". " + d.usualInstallFailures()
+		}
+		cause = problem(v1alpha1.ReasonInstallationFailed, message)
 	}
 	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
+}
+
+// usualInstallFailures names the usual causes of an installation that does not end.
+func (d *decision) usualInstallFailures() string {
+	image := strings.TrimSpace("installer image " + d.cluster.Spec.InstallImage)
+	return "Often the machine cannot pull the " + image + " (name, registry, proxy, DNS) or write the install disk"
 }
 
 // mayStillInstall reports whether a machine has time left for its first start. A worker cannot start without a control plane, so its
@@ -151,14 +166,8 @@ func (d *decision) setInMaintenance(m *member) {
 	cause := m.contactProblem
 	// A machine that has never run, and has never shown a Kubernetes component, was not wiped. Its installation has failed.
 	if !m.hasRun() && m.Status.Components == nil {
-		image := ""
-		if d.cluster.Spec.InstallImage != "" {
-			image = " " + d.cluster.Spec.InstallImage
-		}
-		cause = problem(v1alpha1.ReasonInstallationFailed, fmt.Sprintf(
-			"the installation failed: %s is in maintenance mode again. "+
-				"Often the machine cannot pull the installer image%s "+
-				"(name, registry, proxy, DNS) or write the install disk", m.address, image))
+		cause = problem(v1alpha1.ReasonInstallationFailed,
+			fmt.Sprintf("the installation failed: %s is in maintenance mode again. %s", m.address, d.usualInstallFailures()))
 	}
 	m.Status.Phase = v1alpha1.MachineFailed
 	// Discovery sets this condition too. Keep its message. It comes first, because the next step in Ready depends on it.

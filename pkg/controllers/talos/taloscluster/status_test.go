@@ -76,6 +76,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 		"waits for etcd":    {true, []step{stage("booting")}, running, "False AwaitingBootstrap"},
 		"no first time":     {true, []step{noTime}, running, "False WaitingForTime"},
 		"first etcd fails":  {true, []step{stage("booting"), etcdCrashes}, running, "False NotReady"},
+		"closes its API":    {true, []step{fails(nodeerror.Unreachable)}, installing, "LeavingMaintenance: the machine does not respond, which is"},
 		"never starts":      {true, []step{fails(nodeerror.Unreachable), pass(firstStartTimeout)}, failed, "False InstallationFailed"},
 		"pulls":             {true, []step{certificate(second), pass(10 * time.Minute)}, installing, "Unknown LeavingMaintenance"},
 		"loses its network": {true, []step{fails(nodeerror.Unreachable), certificate(first)}, installing, "Unknown LeavingMaintenance"},
@@ -83,6 +84,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 
 		"next step after a wipe":        {false, []step{pass(0), certificate(second)}, failed, "reinstalled. " + v1alpha1.HowToRenew},
 		"next step after the installer": {true, []step{fails(nodeerror.Unreachable), certificate(second)}, failed, v1alpha1.HowToRenew},
+		"disk that may not boot":        {true, []step{fails(nodeerror.Unreachable), certificate(second)}, failed, v1alpha1.HowToWipe},
 	} {
 		runCase(t, title, func(t *testing.T) {
 			s := newSite(t, 1, 0, newTalos)
@@ -131,6 +133,7 @@ func TestWorkerReportsTheMissingControlPlane(t *testing.T) {
 			assert.Equal(t, v1alpha1.MachineInstalling, s.machine(2).Status.Phase, "its time begins with the bootstrap")
 			s.pass(5 * time.Minute)
 			assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), "False InstallationFailed")
+			assert.NotContains(t, s.condition(2, v1alpha1.ConditionReady), "clock")
 		})
 	}
 }

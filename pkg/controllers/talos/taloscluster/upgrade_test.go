@@ -365,7 +365,12 @@ func TestUpgradeWaitsForEtcd(t *testing.T) {
 		},
 		"etcd of TalosMachine node-3": func(s *site) { s.node(3).Fail(machine.OpEtcdMembers, nodeerror.NodeError) },
 		"etcd has 4 members":          func(s *site) { s.setEtcd([]machine.EtcdMember{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 9}}) },
-		"Node node-4 is not ready":    func(s *site) { s.setNodeReady(4, false) },
+		"etcd remove-member 0000000000000009": func(s *site) {
+			s.setEtcd([]machine.EtcdMember{
+				{ID: 1, Hostname: nodeName(1)}, {ID: 2, Hostname: nodeName(2)}, {ID: 9, Hostname: "dead"}, {ID: 3, Hostname: nodeName(3)},
+			})
+		},
+		"Node node-4 is not ready": func(s *site) { s.setNodeReady(4, false) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, 3, 1, midTalos)

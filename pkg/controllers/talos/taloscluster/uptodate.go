@@ -61,7 +61,8 @@ func (s *observedState) keepsUpToDate(m *member) bool {
 		return true
 	case v1alpha1.ReasonTalosDiffers:
 		return !m.change.needed
-	case v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonWaitingForUnits:
+	case v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonWaitingForUnits,
+		v1alpha1.ReasonRoleDiskNotFound:
 		return m.change.needed && s.describesSpecs(m, &last)
 	}
 	return false

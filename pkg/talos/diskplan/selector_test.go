@@ -1,13 +1,13 @@
-package inventory_test
+package diskplan_test
 
 import (
 	"testing"
 
+	"github.com/siderolabs/gen/xslices"
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 )
 
 // Req: T-18
@@ -45,18 +45,8 @@ func TestSelectorMatchesLikeTalos(t *testing.T) {
 		{"several properties", v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeSSD, Capacity: "< 500GB", Model: "MZ*"}, []string{"/dev/sdb"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			picked := installdisk.Choose(&v1alpha1.MachineInstall{DiskSelector: &test.selector}, disks)
-			var have []string
-			for i, disk := range disks {
-				if picked.Chosen[i] {
-					have = append(have, disk.Path)
-				}
-			}
-			require.Len(t, have, picked.Count)
-			require.Len(t, have, len(test.want))
-			for i := range have {
-				assert.Equal(t, test.want[i], have[i])
-			}
+			matches := diskplan.Matches(&v1alpha1.MachineInstall{DiskSelector: &test.selector}, disks)
+			assert.Equal(t, test.want, xslices.Map(matches, func(disk v1alpha1.MachineDisk) string { return disk.Path }))
 		})
 	}
 }

@@ -1,0 +1,88 @@
+package taloscluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+)
+
+// connectDisks gives a machine hard disks with these WWIDs, from /dev/sda on. "system" has Talos, and "medium" is the install medium.
+func (s *site) connectDisks(n int, wwids ...string) {
+	hardware := maintenance.Hardware{UUID: name(n)}
+	for i, wwid := range wwids {
+		hardware.Disks = append(hardware.Disks, maintenance.Disk{
+			DevPath: "/dev/sd" + string(rune('a'+i)), SizeBytes: 4e12, WWID: wwid, Transport: "sata", Rotational: true,
+			System: wwid == "system", InstallMedium: wwid == "medium",
+		})
+	}
+	s.node(n).SetHardware(hardware)
+}
+
+func (s *site) setRole(n int, selector v1alpha1.DiskSelector) {
+	s.editSpec(n, func(spec *v1alpha1.TalosMachineSpec) {
+		spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: selector}}
+	})
+}
+
+var anyHDD = v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeHDD}
+
+// Req: T-22
+func TestNewRoleWaitsForExactlyOneDisk(t *testing.T) {
+	for title, wwids := range map[string][]string{
+		"no disk":                       {"system"},
+		"two disks":                     {"system", "data", "empty"},
+		"a disk and the medium":         {"system", "empty", "medium"},
+		"data disk at the install path": {"data", "system", "empty"},
+	} {
+		t.Run(title, func(t *testing.T) {
+			scenario(t, 1, 1, func(t *testing.T, s *site) {
+				s.connectDisks(2, wwids...)
+				s.setRole(2, anyHDD)
+				s.patch(harmless("10"))
+				s.pass(10 * time.Minute)
+				assert.Equal(t, []int{1}, s.changes(), "only the other machine gets the change")
+				assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False RoleDiskNotFound")
+				assert.Nil(t, s.cluster().Status.Lock)
+				assert.False(t, s.machine(2).AwaitsApproval())
+
+				s.connectDisks(2, "system", "data", "empty")
+				s.setRole(2, v1alpha1.DiskSelector{WWID: "empty"})
+				s.untilUpToDate()
+			})
+		})
+	}
+}
+
+// Req: T-22
+func TestDeadDataDiskBlocksNoOtherChange(t *testing.T) {
+	scenario(t, 1, 0, func(_ *testing.T, s *site) {
+		s.connectDisks(1, "system", "empty")
+		s.setRole(1, anyHDD)
+		s.untilUpToDate()
+
+		s.connectDisks(1, "system")
+		s.label(1, "mixing")
+		s.untilUpToDate()
+	})
+}
+
+// Req: T-22
+func TestWaitingRoleNoticesAnotherDisk(t *testing.T) {
+	scenario(t, 1, 2, func(t *testing.T, s *site) {
+		s.setNodeReady(3, false)
+		s.connectDisks(2, "system", "empty")
+		s.setRole(2, anyHDD)
+		s.pass(time.Minute)
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False WaitingForHealth")
+
+		s.connectDisks(2, "system", "data", "empty")
+		s.setNodeReady(3, true)
+		s.pass(10 * time.Minute)
+		assert.Empty(t, s.changes())
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "/dev/sdb, /dev/sdc")
+	})
+}

@@ -1,0 +1,78 @@
+package diskplan
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/siderolabs/gen/xslices"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// No property identifies every disk. Paths can change at each boot, SATA disks report no serial number, virtual disks may lack a World Wide
+// Identifier (WWID) too, and cheap disks and USB adapters share theirs.
+
+// Find returns the disk that an earlier report is about, or nil if it is not among the disks.
+func Find(earlier v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) *v1alpha1.MachineDisk {
+	alike := Alike(earlier, disks)
+	hasIdentifier := earlier.WWID != "" || earlier.Serial != ""
+	if hasIdentifier && len(alike) == 1 {
+		return &alike[0]
+	}
+	samePlace := func(disk v1alpha1.MachineDisk) bool {
+		return disk.Path == earlier.Path && disk.BusPath == earlier.BusPath
+	}
+	return single(xslices.Filter(alike, samePlace))
+}
+
+// Alike returns the disks that have the WWID, the serial number, the model and the size of a disk.
+func Alike(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) []v1alpha1.MachineDisk {
+	return xslices.Filter(disks, func(other v1alpha1.MachineDisk) bool {
+		sameIdentifiers := other.WWID == disk.WWID && other.Serial == disk.Serial
+		return sameIdentifiers && other.Model == disk.Model && other.SizeBytes == disk.SizeBytes
+	})
+}
+
+// UniqueProperty returns the key and the value of a disk selector that matches no other of the disks. The bus path is the last choice,
+// because it does not move with the disk.
+func UniqueProperty(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) (key, value string) {
+	isUnique := func(selector v1alpha1.DiskSelector) bool { return len(selected(selector, disks)) == 1 }
+	switch size := strconv.FormatInt(disk.SizeBytes, 10); {
+	case disk.Serial != "" && isUnique(v1alpha1.DiskSelector{Serial: disk.Serial}):
+		return "serial", disk.Serial
+	case disk.WWID != "" && isUnique(v1alpha1.DiskSelector{WWID: disk.WWID}):
+		return "wwid", disk.WWID
+	case isUnique(v1alpha1.DiskSelector{Capacity: size}):
+		return "capacity", size
+	}
+	return "busPath", disk.BusPath
+}
+
+// HowToSelect returns UniqueProperty as a line of a manifest.
+func HowToSelect(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) string {
+	key, value := UniqueProperty(disk, disks)
+	return fmt.Sprintf("diskSelector: {%s: %q}", key, value)
+}
+
+// Describe returns the path of a disk, and the properties that identify it. The machine supplies this text, so it is not trusted.
+func Describe(disk v1alpha1.MachineDisk) string {
+	parts := []string{humanize.Bytes(uint64(max(disk.SizeBytes, 0)))}
+	for _, property := range []struct{ name, value string }{{"model", disk.Model}, {"serial number", disk.Serial}, {"WWID", disk.WWID}} {
+		if property.value != "" {
+			parts = append(parts, fmt.Sprintf("%s %q", property.name, property.value))
+		}
+	}
+	return fmt.Sprintf("%s (%s)", disk.Path, strings.Join(parts, ", "))
+}
+
+// Paths lists disks for a message.
+func Paths(disks []v1alpha1.MachineDisk) string {
+	const maxPaths = 16
+	if len(disks) == 0 {
+		return "none"
+	}
+	return shortlist.Join(xslices.Map(disks, func(disk v1alpha1.MachineDisk) string { return disk.Path }), maxPaths)
+}

@@ -1,0 +1,116 @@
+package review
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/siderolabs/gen/xslices"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
+)
+
+// This file describes what an approval does to the disks. It knows only those that the machine has reported in maintenance mode.
+
+func reportedDisks(machine *v1alpha1.TalosMachine) []v1alpha1.MachineDisk {
+	return ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{}).Disks
+}
+
+// installPlan returns the plan for spec.install.
+func installPlan(machine *v1alpha1.TalosMachine) diskplan.Plan {
+	return diskplan.Of(machine.Spec.Install, nil, reportedDisks(machine), nil)
+}
+
+// erasesDisk reports whether the approval leads to an installation.
+func erasesDisk(machine *v1alpha1.TalosMachine) bool {
+	return getsFirstConfiguration(machine) && installPlan(machine).System == nil
+}
+
+// DescribeInstall returns what an approval does to the install disk, as the end of a sentence: "erases /dev/sda (…)". disk is nil if it
+// is unknown.
+func DescribeInstall(erases bool, disk *v1alpha1.MachineDisk) string {
+	switch {
+	case !erases:
+		return "keeps the installed Talos"
+	case disk == nil:
+		return "erases the first disk that matches spec.install"
+	}
+	return "erases " + diskplan.Describe(*disk)
+}
+
+// installWarnings returns what an approver must know about the install disk of a first configuration.
+func installWarnings(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
+	var warnings []v1alpha1.ReviewWarning
+	plan := installPlan(machine)
+	if plan.System != nil {
+		warnings = append(warnings, warning(v1alpha1.WarningAlreadyInstalled,
+			"the machine keeps the Talos on %s, and does not run the installer. After a failed installation, that disk may not boot. "+
+				"For a new installation, %s", plan.System.Path, v1alpha1.HowToWipe))
+	}
+	disk := plan.Install.Disk()
+	if disk == nil {
+		return warnings
+	}
+	if change := describeChange(machine, *disk); change != "" {
+		warnings = append(warnings, warning(v1alpha1.ReasonInstallDiskChanged, "%s", change))
+	}
+	if alike := diskplan.Alike(*disk, reportedDisks(machine)); len(alike) > 1 && plan.System == nil {
+		warnings = append(warnings, warning(v1alpha1.WarningDisksAlike,
+			"the disks %s cannot be told apart, and their paths can change. If one of them has data, disconnect it first",
+			diskplan.Paths(alike)))
+	}
+	return warnings
+}
+
+// describeChange returns a message if a disk is not the install disk of the machine's last approval, or "".
+func describeChange(machine *v1alpha1.TalosMachine, disk v1alpha1.MachineDisk) string {
+	last := cmp.Or(machine.Status.Approval, machine.Status.PreviousApproval)
+	if last == nil || last.InstallDisk == nil {
+		return ""
+	}
+	const prefix = "spec.install selects another disk than the last approval, which was for "
+	switch earlier := diskplan.Find(*last.InstallDisk, reportedDisks(machine)); {
+	case earlier == nil:
+		return prefix + diskplan.Describe(*last.InstallDisk) + ". The server does not recognize that disk now"
+	case *earlier == disk:
+		return ""
+	default:
+		return prefix + diskplan.Describe(*earlier) + ". To keep that disk, replace the choice in spec.install with " +
+			diskplan.HowToSelect(*earlier, reportedDisks(machine))
+	}
+}
+
+// roleWarnings names the disk that each new disk role may erase, if Talos is installed on installDisk. That is nil if it is unknown.
+// stored is the machine before the write.
+func roleWarnings(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.MachineDisk) []v1alpha1.ReviewWarning {
+	disks := reportedDisks(machine)
+	install := machine.Spec.Install
+	if installDisk != nil {
+		install = &v1alpha1.MachineInstall{}
+		if listed := diskplan.Find(*installDisk, disks); listed != nil {
+			install.Disk = listed.Path
+		}
+	}
+	roles := diskplan.Of(install, newRoles(stored, machine), disks, nil).Roles
+	return xslices.Map(roles, func(role diskplan.Target) v1alpha1.ReviewWarning {
+		disk := cmp.Or(strings.Join(xslices.Map(role.Matches, diskplan.Describe), " or "), "the one disk that matches its selector")
+		if len(role.Matches) > 1 {
+			disk += ", as soon as only one of them matches"
+		}
+		return warning(v1alpha1.WarningRoleMayErase, "%s may erase %s", role.Name, escape(disk))
+	})
+}
+
+// newRoles returns the disk roles that a machine may not have yet. It leaves out those that a running machine is already approved for.
+func newRoles(stored, machine *v1alpha1.TalosMachine) []v1alpha1.DiskRole {
+	if !v1alpha1.IsApproved(stored) || !v1alpha1.KeepsConfiguration(stored) {
+		return machine.Spec.DiskRoles
+	}
+	return xslices.Filter(machine.Spec.DiskRoles, func(role v1alpha1.DiskRole) bool {
+		return !slices.ContainsFunc(stored.Spec.DiskRoles, func(approved v1alpha1.DiskRole) bool {
+			return approved.Role == role.Role && approved.DiskSelector == role.DiskSelector
+		})
+	})
+}

@@ -23,7 +23,7 @@ func OfWithdrawal(machine *talos.TalosMachine) []string {
 	case talos.IsConfigured(machine):
 		return []string{
 			"the withdrawal stops configuration changes, a waiting reboot and the monitoring of the machine.",
-			"it removes nothing from the cluster: a Node and an etcd member stay, and the machine keeps the cluster's secrets.",
+			"it removes nothing from the cluster: a Node, an etcd member and the secrets on the machine stay.",
 			HowToRemove(machine) + ".",
 		}
 	case sent != nil && sent.IntendedAt != nil && sent.AppliedAt == nil:

@@ -9,7 +9,7 @@ spec:
   endpoint: 127.0.50.1
   approved: true
   role: controlplane
-  # This disk will be erased. status.hardware.disks lists the serial numbers.
+  # This disk will be erased. status.hardware.disks lists the serial numbers. For a SATA disk, use wwid.
   install:
     diskSelector: {serial: S64KNX0T100001}
   network: {hostname: control-1}

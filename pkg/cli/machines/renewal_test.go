@@ -193,7 +193,7 @@ func TestApprovalOfInstalledMachineErasesNoDisk(t *testing.T) {
 	s.Input = "y\n"
 	s.Run(t, plugintest.ApprovalArgs("--hostname", "mixer-1")...).WantOK(t)
 	s.Approval(t)
-	assert.Contains(t, s.Out+s.ErrOut, "no disk is erased")
+	assert.Contains(t, s.Out+s.ErrOut, "This keeps the installed Talos.")
 }
 
 // Req: L-13

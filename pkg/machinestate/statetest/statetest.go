@@ -121,7 +121,7 @@ func installingCases() []Case {
 		installing("LeavingMaintenance", false),
 		installing("Unreachable", false),
 		installing("NoControlPlane", true),
-		failed("did not start", "wipe the machine", install),
+		failed("did not start", talos.HowToWipe, install),
 		failed("installer failed", talos.HowToRenew, install, wipe),
 	}
 }

@@ -12,6 +12,7 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/warning"
+	clocktesting "k8s.io/utils/clock/testing"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -107,7 +108,7 @@ func TestWarningsNameEachDiskThatMayBeErased(t *testing.T) {
 				step(sent)
 			}
 
-			group := object.NewGroup(scheme(), reviewedStore{machine: stored}, noon)
+			group := object.NewGroup(scheme(), reviewedStore{machine: stored}, clocktesting.NewFakeClock(now))
 			require.NoError(t, InstallMachines(group, MachineDependencies{Reviewer: realReviewer{}}))
 			var got approvalWarnings
 			ctx := warning.WithWarningRecorder(genericapirequest.WithNamespace(as("ada", "update", ""), "site-a"), &got)

@@ -98,7 +98,7 @@ func (t Target) Problem() string {
 	choices := xslices.Map(t.Matches, func(disk v1alpha1.MachineDisk) string {
 		return HowToSelect(disk, t.writable) + " for " + Describe(disk)
 	})
-	return fmt.Sprintf("%s matches %d disks and must match one: %s. Select it with %s",
+	return fmt.Sprintf("%s matches %d disks and must match one: %s. Select one with %s",
 		t.Name, len(all), Paths(all), shortlist.JoinWith(choices, maxChoices, ", or "))
 }
 

@@ -139,10 +139,10 @@ func TestMachineEditsWarnOfHarm(t *testing.T) {
 		edit   func(*talos.TalosMachineSpec)
 		want   string
 	}{
-		"withdrawal of a running machine": {admissiontest.Sent(approved(), true), withdraw, "keeps running in the cluster"},
+		"withdrawal of a running machine": {admissiontest.Sent(approved(), true), withdraw, "machine erase"},
 		"withdrawal during the sending":   {admissiontest.Sent(approved(), false), withdraw, "has begun to send"},
 		"withdrawal before the sending":   {approved(), withdraw, ""},
-		"withdrawal of a wiped machine":   {wiped, withdraw, ""},
+		"withdrawal of a wiped machine":   {wiped, withdraw, "an etcd member"},
 		"accepted drift":                  {drifted, accept("d1"), "overwrites"},
 		"outdated drift":                  {drifted, accept("d0"), ""},
 	} {

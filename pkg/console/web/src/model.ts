@@ -279,6 +279,9 @@ export interface ReviewWarning {
 export const WarningMarkedSettings = 'MarkedSettings'
 export const WarningOtherAddress = 'OtherAddress'
 export const WarningAlreadyInstalled = 'AlreadyInstalled'
+export const WarningRoleMayErase = 'RoleMayErase'
+export const WarningDisksAlike = 'DisksAlike'
+export const WarningUnverified = 'Unverified'
 export const WarningOtherInstaller = 'OtherInstaller'
 export const WarningTalosChanges = 'TalosChanges'
 export const WarningNewerTalos = 'NewerTalos'
@@ -286,6 +289,9 @@ export type Warning =
   | typeof WarningMarkedSettings
   | typeof WarningOtherAddress
   | typeof WarningAlreadyInstalled
+  | typeof WarningRoleMayErase
+  | typeof WarningDisksAlike
+  | typeof WarningUnverified
   | typeof WarningOtherInstaller
   | typeof WarningTalosChanges
   | typeof WarningNewerTalos
@@ -516,6 +522,7 @@ export interface MachineRow {
 export interface Disk {
   path: string
   text: string
+  hasTalos?: boolean
 }
 export const WaitsForApproval = 'approval'
 export const WaitsForReboot = 'reboot'

@@ -9066,7 +9066,7 @@ func schema_fieldplane_apis_talos_v1alpha1_DiskRole(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DiskRole gives a disk of the machine a purpose. The disk becomes a user volume with that name.",
+				Description: "DiskRole gives a disk of the machine a purpose. The disk gets a user volume with that name, which may erase it.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"role": {
@@ -9079,7 +9079,7 @@ func schema_fieldplane_apis_talos_v1alpha1_DiskRole(ref common.ReferenceCallback
 					},
 					"diskSelector": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Properties of the disk.",
+							Description: "Properties of the disk. For a new role, exactly one disk besides the install disk must match. Prefer the serial number or the WWID: if the disk fails, Talos formats another one that matches.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(talosv1alpha1.DiskSelector{}.OpenAPIModelName()),
 						},
@@ -10188,7 +10188,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 					},
 					"erasesDisk": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether Talos will be installed, which erases the install disk.",
+							Description: "Whether Talos will be installed, which erases the install disk. The warnings with the reason RoleMayErase name the other disks that may be erased.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -10288,7 +10288,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 					},
 					"renewal": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if it needs none, or only has the condition ApprovalLapsed.",
+							Description: "Why the machine needs a renewed approval. Only an approval with the hash renews it. Absent if it needs none, or only has the condition ApprovalLapsed.",
 							Ref:         ref(talosv1alpha1.ReviewWarning{}.OpenAPIModelName()),
 						},
 					},
@@ -11629,7 +11629,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Purposes of the machine's other disks, at most 32.",
+							Description: "Purposes of the machine's other disks, at most 32. A new role may erase its disk.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{

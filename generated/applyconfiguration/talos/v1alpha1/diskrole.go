@@ -5,11 +5,12 @@ package v1alpha1
 // DiskRoleApplyConfiguration represents a declarative configuration of the DiskRole type for use
 // with apply.
 //
-// DiskRole gives a disk of the machine a purpose. The disk becomes a user volume with that name.
+// DiskRole gives a disk of the machine a purpose. The disk gets a user volume with that name, which may erase it.
 type DiskRoleApplyConfiguration struct {
 	// Name of the purpose and of the user volume.
 	Role *string `json:"role,omitempty"`
-	// Properties of the disk.
+	// Properties of the disk. For a new role, exactly one disk besides the install disk must match. Prefer the serial number or the WWID:
+	// if the disk fails, Talos formats another one that matches.
 	DiskSelector *DiskSelectorApplyConfiguration `json:"diskSelector,omitempty"`
 	// Minimum volume size, for example "10GiB".
 	MinSize *string `json:"minSize,omitempty"`

@@ -16,7 +16,8 @@ type MachineReviewApplyConfiguration struct {
 	Endpoint *string `json:"endpoint,omitempty"`
 	// Disk that spec.install selects. Absent if the machine has not reported exactly one such disk.
 	InstallDisk *MachineDiskApplyConfiguration `json:"installDisk,omitempty"`
-	// Whether Talos will be installed, which erases the install disk.
+	// Whether Talos will be installed, which erases the install disk. The warnings with the reason RoleMayErase name the other disks that
+	// may be erased.
 	ErasesDisk *bool `json:"erasesDisk,omitempty"`
 	// Installer image after all patches. It is *** if it comes from a Secret, and absent
 	// if it is unknown or the configuration cannot be rendered.
@@ -34,8 +35,8 @@ type MachineReviewApplyConfiguration struct {
 	// Why the machine that last responded would not receive its first configuration with this approval. The plugin and the console do not
 	// send such an approval.
 	Blockers []ReviewWarningApplyConfiguration `json:"blockers,omitempty"`
-	// Why the machine needs a renewed approval, which erases its install disk again. Only an approval with the hash renews it. Absent if
-	// it needs none, or only has the condition ApprovalLapsed.
+	// Why the machine needs a renewed approval. Only an approval with the hash renews it. Absent if it needs none, or only has the
+	// condition ApprovalLapsed.
 	Renewal *ReviewWarningApplyConfiguration `json:"renewal,omitempty"`
 	// Talos image that the machine runs in maintenance mode. The default installer is derived from it. Absent if the machine has not
 	// reported it.

@@ -34,7 +34,7 @@ type TalosMachineSpecApplyConfiguration struct {
 	// The disk on which Talos is installed. There is no default. It is required for an
 	// approval, except with trust.mode Adopt.
 	Install *MachineInstallApplyConfiguration `json:"install,omitempty"`
-	// Purposes of the machine's other disks, at most 32.
+	// Purposes of the machine's other disks, at most 32. A new role may erase its disk.
 	DiskRoles []DiskRoleApplyConfiguration `json:"diskRoles,omitempty"`
 	// Host name and addresses.
 	Network *MachineNetworkApplyConfiguration `json:"network,omitempty"`

@@ -55,7 +55,8 @@ func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.
 	case approval.Review == "":
 		return reviewed.Review, nil
 	case reviewed.Review.Renewal != nil && !approval.Renew:
-		return nil, frontend.NewError("the approval needs a renewal, which erases the install disk unless Talos is still on it", "Accept the renewal.")
+		return nil, frontend.NewError("the approval needs a renewal, which erases the install disk unless Talos is still on it",
+			"Accept the renewal.")
 	}
 	return reviewed.Review, approver.Write(ctx, reviewed)
 }

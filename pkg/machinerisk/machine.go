@@ -23,7 +23,7 @@ func OfWithdrawal(machine *talos.TalosMachine) []string {
 	case talos.IsConfigured(machine):
 		return []string{
 			"the withdrawal stops configuration changes, a waiting reboot and the monitoring of the machine.",
-			"it removes nothing from the cluster: a Node, an etcd member and the secrets on the machine stay.",
+			"the withdrawal removes nothing: the machine's Node and etcd member stay, and so do any secrets on its disk.",
 			HowToRemove(machine) + ".",
 		}
 	case sent != nil && sent.IntendedAt != nil && sent.AppliedAt == nil:
@@ -34,8 +34,8 @@ func OfWithdrawal(machine *talos.TalosMachine) []string {
 
 // HowToRemove returns the advice for users who want to get rid of a configured machine.
 func HowToRemove(machine *talos.TalosMachine) string {
-	return fmt.Sprintf("if its cluster goes on, erase the machine, or replace it if it has failed. Both need its approval. "+
-		"Run kubectl fieldplane -n %s machine erase %s, or machine replace. "+
+	return fmt.Sprintf("if you keep its cluster, run kubectl fieldplane -n %s machine erase %s, or machine replace %[2]s if it has failed "+
+		"(subresources reset and replace). Both need an approved machine. "+
 		"Withdraw the approval only to give up the cluster, or to manage the machine elsewhere", machine.Namespace, machinename.Of(machine))
 }
 

@@ -13,8 +13,6 @@ import (
 const (
 	toUnreject = "To undo that, remove spec.rejected through the approval subresource"
 	toCorrect  = "Correct the TalosMachine or its TalosCluster"
-	// Talos does not install again on a disk that has its partitions, even if the boot loader is missing.
-	toWipeFailed = "If the installer has begun, the disk may not boot. To wipe it and start over, " + talos.HowToWipe
 )
 
 // WithNextStep returns the message for a reason of the conditions Configured, Ready or BackInMaintenance, followed by its next step.
@@ -34,7 +32,7 @@ func NextStep(machine *talos.TalosMachine, reason string) string {
 	case installing || PlannedOutage(machine):
 		return ""
 	case talos.IsWiped(machine) && reason == talos.ReasonInstallationFailed:
-		return "Read its console, and correct the cause. " + toWipeFailed + ". " + talos.HowToRenew
+		return "Read its console, and correct the cause. " + talos.HowToStartOver + ". " + talos.HowToRenew
 	case talos.IsWiped(machine) && isContactProblem(reason):
 		return "It was last seen in maintenance mode. " + talos.HowToRenew
 	case hasMoved(machine) && (isContactProblem(reason) || reason == talos.ReasonNotInMaintenance):
@@ -74,7 +72,7 @@ func nextSteps() map[string]string {
 		talos.ReasonIdentityMismatch:   toSetEndpoint,
 		talos.ReasonUntrusted:          "Check spec.endpoint. If the cluster's secrets bundle was replaced, restore it",
 		talos.ReasonClockSkew:          "Check the clocks and time servers of the machine and of fieldplane's server",
-		talos.ReasonInstallationFailed: "Read its console. " + toWipeFailed,
+		talos.ReasonInstallationFailed: "Read its console. " + talos.HowToStartOver,
 		talos.ReasonBackInMaintenance:  talos.HowToRenew,
 	}
 }

@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// atomicField is spec.install of a TalosMachine, the only struct of the API with +structType=atomic. In managedFields, it looks like an
-// empty struct in a manifest, which sets nothing.
+// atomicField is spec.install of a TalosMachine, the only struct of the API with +structType=atomic. managedFields lists it without
+// its parts, like an empty struct.
 const atomicField = "install"
 
 // Warnings returns a warning if the next kubectl apply or GitOps sync would undo a change. spec is the merge patch of the change.
@@ -49,7 +49,6 @@ func sharedFields(patch, applied map[string]any, prefix string) []string {
 		if !found {
 			continue
 		}
-		// A manager owns an atomic field as a whole, so managedFields lists none of its parts.
 		ownedAsWhole := prefix != "" && key == atomicField
 		if nestedPatch, isObject := value.(map[string]any); isObject && !ownedAsWhole {
 			nestedApplied, _ := appliedValue.(map[string]any)

@@ -127,7 +127,7 @@ func TestKubectlAndThePluginGetEachWarningOnce(t *testing.T) {
 	assert.NotContains(t, apply(`{"pauseBeforeNextMachine":false}`), "Warning")
 	assert.Contains(t, patch(`{"pauseBeforeNextMachine":true}`), "Warning: the manifest of cluster sets spec.upgrade.pauseBefore")
 
-	const keepsRunning = "Warning: it removes nothing from the cluster"
+	const keepsRunning = "Warning: the withdrawal removes nothing"
 	assert.Contains(t, env.MustKubectl(t, "", "-n", m.namespace, "patch", "talosmachine", name, "--subresource=approval", "--type=merge",
 		"-p", `{"spec":{"approved":false}}`, "--dry-run=server"), keepsRunning)
 	// The withdrawal fails if a controller has written the status since the plugin has read the machine.

@@ -12,6 +12,9 @@ const HowToRenew = "Approve it again with kubectl fieldplane machine approve, " 
 // HowToWipe is the advice in messages for removing Talos from a disk. Neither a reset nor the API of the maintenance mode can do that.
 const HowToWipe = "boot the machine once with the kernel argument talos.experimental.wipe=system"
 
+// HowToStartOver is the advice after a failed installation. Talos does not repair or repeat a partial installation.
+const HowToStartOver = "If the installer has begun, the disk may not boot. To wipe it, " + HowToWipe
+
 // NewFingerprintTrust returns the trust in the certificate with a fingerprint, or nil for an empty fingerprint.
 func NewFingerprintTrust(fingerprint string) *MachineTrust {
 	if fingerprint == "" {

@@ -14,7 +14,7 @@ type MachineReview struct {
 	// +optional
 	// +k8s:optional
 	Endpoint string `json:"endpoint,omitempty" protobuf:"bytes,3,opt,name=endpoint"`
-	// Disk that spec.install selects. Absent if the machine has not reported exactly one such disk.
+	// Disk that spec.install selects. Absent if the machine has not reported exactly one such disk, or keeps its configuration.
 	// +optional
 	// +k8s:optional
 	InstallDisk *MachineDisk `json:"installDisk,omitempty" protobuf:"bytes,4,opt,name=installDisk"`

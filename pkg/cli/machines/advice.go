@@ -1,8 +1,6 @@
 package machines
 
 import (
-	"fmt"
-
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
@@ -11,13 +9,13 @@ import (
 // approvalAdvice names the flags and commands that solve the server's objections to an approval.
 func approvalAdvice(machine *v1alpha1.TalosMachine) frontend.AdviceByCause {
 	const readFingerprint = "Read the fingerprint on the console, in the last line \"server certificate issued\", and add --fingerprint."
-	chooseDisk := "Choose one disk with --install-disk or --install-disk-selector. It will be erased." +
+	chooseDisk := "Choose one disk with --install-disk or --install-disk-selector. It will be erased, unless it already has Talos." +
 		listDisks(frontend.HardwareOf(machine).Disks)
 	name := machinename.Of(machine)
 	return frontend.AdviceByCause{
 		"spec.install":                     chooseDisk,
 		v1alpha1.ReasonInstallDiskNotFound: chooseDisk,
-		v1alpha1.ReasonRoleDiskNotFound:    fmt.Sprintf("To change spec.diskRoles: kubectl -n %s edit talosmachine %s", machine.Namespace, machine.Name),
+		v1alpha1.ReasonRoleDiskNotFound:    "To change it: kubectl -n " + machine.Namespace + " edit talosmachine " + machine.Name,
 		v1alpha1.ReasonNoMatchingInstaller: "Then run the command again. After a reboot, wait until discovery has seen the machine.",
 
 		"spec.trust": readFingerprint + " To go without it, add --accept-unverified-fingerprint. This is recorded.",

@@ -72,23 +72,16 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
 }
 
-// selectorOf returns a value of --install-disk-selector that matches only this disk.
+// selectorOf returns a value of --install-disk-selector that matches only this disk, quoted for a shell. It returns "" if there is none.
 func selectorOf(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) string {
-	key, value := diskplan.UniqueProperty(disk, disks)
-	return key + "=" + value
-}
-
-func describeSelector(selector *v1alpha1.DiskSelector) string {
-	if selector == nil {
+	switch key, value := diskplan.UniqueProperty(disk, disks); {
+	case key == "":
 		return ""
+	case strings.Contains(value, " "):
+		return key + "='" + value + "'"
+	default:
+		return key + "=" + value
 	}
-	var parts []string
-	for key := range strings.SplitSeq(selectorKeys, ", ") {
-		if value := *propertiesOf(selector)[key]; value != "" {
-			parts = append(parts, key+"="+frontend.Clean(value))
-		}
-	}
-	return strings.Join(parts, ",")
 }
 
 // propertiesOf returns the fields of a selector by their keys.
@@ -108,20 +101,8 @@ func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk
 		return frontend.NewError("the install disk is missing",
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
 	}
-	if len(disks) == 0 {
-		return nil
-	}
-	matches := len(diskplan.Matches(install, disks))
-	switch {
-	case install.Disk != "" && matches == 0:
-		return frontend.NewError("the machine has no disk "+frontend.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
-	case install.Disk == "" && matches == 0:
-		return frontend.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
-			"Choose one of its disks."+listDisks(disks))
-	case install.Disk == "" && matches > 1:
-		return frontend.NewError(
-			fmt.Sprintf("%d disks have %s, but exactly one must", matches, describeSelector(install.DiskSelector)),
-			"Use a property that only one disk has."+listDisks(disks))
+	if problem := diskplan.Of(install, nil, disks, nil).Install.Problem(); problem != "" && len(disks) > 0 {
+		return frontend.NewError(frontend.Clean(problem), "Choose one disk with --install-disk or --install-disk-selector."+listDisks(disks))
 	}
 	return nil
 }

@@ -95,8 +95,8 @@ func (r *replaceCommand) checkApproval(ctx context.Context, next *replacement) e
 	values.Inherited = &v1alpha1.TalosMachineSpec{NodeLabels: values.Inherited.NodeLabels, DiskRoles: values.Inherited.DiskRoles}
 	values.Hostname = ""
 	approver := approveCommand{Target: r.Target}.approver(next.stored)
-	approver.Advice[v1alpha1.ReasonRoleDiskNotFound] = "Choose its disk with --disk-role ROLE:KEY=VALUE." +
-		listDisks(frontend.HardwareOf(next.stored).Disks)
+	approver.Advice[v1alpha1.ReasonRoleDiskNotFound] = "Choose its disk with --disk-role ROLE:KEY=VALUE, " +
+		"or remove the role from the old TalosMachine." + listDisks(frontend.HardwareOf(next.stored).Disks)
 	var err error
 	next.review, err = approver.RequestUnblocked(ctx, values.ApplyTo(next.stored), "")
 	// Ignore duplicates, because an interrupted run may already have copied patches with the old machine's host name or addresses.

@@ -42,7 +42,7 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 		status.Approval = nil
 	case !v1alpha1.IsApproved(stored) || changesApproval(stored, machine) || renews:
 		status.Approval = approvalOf(ctx, clock, machine)
-		keepUnchosen(status, stored.DeepCopy(), reviewed)
+		keepUnchosen(status, stored.DeepCopy(), renews)
 	}
 	if v1alpha1.SpecApproves(stored) && !v1alpha1.SpecApproves(machine) {
 		recordWithdrawal(machine)
@@ -54,7 +54,8 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 }
 
 // keepUnchosen puts the facts of earlier approvals into status.approval, unless the approver has chosen others. That new approval has the
-// disk and the boot medium that the machine reports now, but the machine may have restarted with others.
+// disk and the boot medium that the machine reports now, but the machine may have restarted with others. reviewed is true if the approver
+// has seen both, in the review of an installation.
 func keepUnchosen(status *v1alpha1.TalosMachineStatus, stored *v1alpha1.TalosMachine, reviewed bool) {
 	approval := status.Approval
 	previous := stored.Status.PreviousApproval

@@ -26,7 +26,8 @@ type realReviewer struct{}
 
 func (realReviewer) Review(_ context.Context, machine *talos.TalosMachine) (*talos.MachineReview, error) {
 	result := review.Of(render.Input{Machine: machine})
-	result.Warnings = slices.DeleteFunc(result.Warnings, func(w talos.ReviewWarning) bool { return w.Reason == talos.ReasonClusterNotFound })
+	isAboutCluster := func(w talos.ReviewWarning) bool { return w.Reason == talos.ReasonClusterNotFound }
+	result.Warnings = slices.DeleteFunc(result.Warnings, isAboutCluster)
 	return result, nil
 }
 
@@ -72,8 +73,10 @@ func TestWarningsNameEachDiskThatMayBeErased(t *testing.T) {
 		// erases and mayErase are the WWIDs of the disks that the warnings name for the installation and for the role.
 		erases, mayErase string
 	}{
-		"role of an editor":         {stored: steps{addRole}, write: steps{approve}, erases: "small", mayErase: "large"},
-		"role with two disks":       {stored: steps{addRole, addDisk(1, "empty")}, write: steps{approve}, erases: "small", mayErase: "large"},
+		"role of an editor": {stored: steps{addRole}, write: steps{approve}, erases: "small", mayErase: "large"},
+		"role with two disks": {
+			stored: steps{addRole, addDisk(1, "empty")}, write: steps{approve}, erases: "small", mayErase: "large",
+		},
 		"role on unknown disks":     {stored: steps{addRole, func(m machine) { m.Status.Hardware = nil }}, write: steps{approve}},
 		"role of an adoption":       {stored: steps{addRole, trust(talos.TrustAdopt)}, write: steps{approve}, mayErase: "large"},
 		"role of a running machine": {stored: steps{approve, record, run}, write: steps{addRole}, mayErase: "large"},
@@ -89,7 +92,8 @@ func TestWarningsNameEachDiskThatMayBeErased(t *testing.T) {
 		"dry run after a withdrawal and a swap": {
 			stored: steps{approve, record, withdraw, swapPaths}, write: steps{approve}, dryRun: dryRun, erases: "large",
 		},
-		"twins": {stored: steps{addDisk(0, "small")}, write: steps{approve}, erases: "small"},
+		"dry run without a change": {stored: steps{approve, record}, dryRun: dryRun, erases: "small"},
+		"twins":                    {stored: steps{addDisk(0, "small")}, write: steps{approve}, erases: "small"},
 		"unverified control plane": {
 			stored: steps{promote, trust(talos.TrustUnverified), approve, record, withdraw}, write: steps{approve}, erases: "small",
 		},

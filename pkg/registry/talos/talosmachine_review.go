@@ -143,13 +143,14 @@ func (c *reviewCheck) warn(ctx context.Context) {
 		warning.AddWarning(ctx, "", renewal)
 	}
 	installDisk := ptr.Deref(c.machine.Status.Approval, v1alpha1.MachineApproval{}).InstallDisk
+	hashAllowsInstallation := c.showsReview && !v1alpha1.IsConfigured(c.machine)
 	switch {
 	case renewal != "" && c.showsReview:
 		// The response has a hash, which approves more than this write. Describe what the hash approves.
 		summary := machinereview.Summary(c.stored, c.machine, cmp.Or(c.review.InstallDisk, installDisk))
-		summary[0] = "with the hash, " + summary[0]
-		warn(ctx, append(summary, machinereview.Problems(c.review)...))
-	case grants && deservesSummary(c.machine, c.stored):
+		warning.AddWarning(ctx, "", "with the hash, "+summary[0])
+		warn(ctx, machinereview.Problems(c.review))
+	case (grants || hashAllowsInstallation) && deservesSummary(c.machine, c.stored):
 		warn(ctx, machinereview.Summary(c.stored, c.machine, installDisk))
 		warn(ctx, c.problems(ctx))
 	}

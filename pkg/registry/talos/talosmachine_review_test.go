@@ -235,7 +235,7 @@ func TestApprovalWithoutHashReturnsWarnings(t *testing.T) {
 		},
 		{
 			name: "unknown disks", path: main, stored: func(m machine) { m.Status.Hardware = nil }, write: approve,
-			want: withProblems("this approves a worker at 192.0.2.1, and erases the first disk that matches spec.install"),
+			want: withProblems("this approves a worker at 192.0.2.1, and erases the one disk that matches spec.install"),
 		},
 		{name: "editor's write", path: main, stored: unchanged, write: move},
 		{name: "repeated manifest", path: main, stored: approved, write: unchanged},
@@ -291,6 +291,6 @@ func TestMachineCreatedAsApprovedReturnsWarnings(t *testing.T) {
 	store := reviewedStore{}.serve(t, "talosmachines").(rest.Creater)
 	_, err := store.Create(ctx, reviewedWorker(true, ""), rest.ValidateAllObjectFunc, &metav1.CreateOptions{})
 	require.NoError(t, err)
-	const summary = "this approves a worker at 192.0.2.1, and erases the first disk that matches spec.install"
+	const summary = "this approves a worker at 192.0.2.1, and erases the one disk that matches spec.install"
 	assert.Equal(t, approvalWarnings{summary, "a blocker", "two lines"}, got)
 }

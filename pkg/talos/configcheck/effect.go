@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -53,11 +54,17 @@ func (c configChange) previousIsOnMachine() bool {
 		return false
 	}
 	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-	notSent := []string{v1alpha1.ReasonChangeRefused, v1alpha1.ReasonRoleDiskNotFound}
-	if upToDate != nil && slices.Contains(notSent, upToDate.Reason) {
+	if upToDate != nil && (upToDate.Reason == v1alpha1.ReasonChangeRefused || c.mayCorrectNewRole(upToDate)) {
 		return false
 	}
 	return !lacksSecret(c.oldInput) && !lacksSecret(c.newInput)
+}
+
+// mayCorrectNewRole reports whether an edit changes the disk roles of a machine that may not have got the stored ones yet.
+func (c configChange) mayCorrectNewRole(upToDate *metav1.Condition) bool {
+	stored := c.oldInput.Machine
+	pending := upToDate.Status == metav1.ConditionFalse || upToDate.ObservedGeneration < stored.Generation
+	return pending && !slices.Equal(stored.Spec.DiskRoles, c.newInput.Machine.Spec.DiskRoles)
 }
 
 func lacksSecret(in render.Input) bool {

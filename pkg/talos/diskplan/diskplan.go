@@ -87,19 +87,23 @@ func (t Target) Disk() *v1alpha1.MachineDisk { return single(t.Matches) }
 
 // Problem returns "" if a target matches exactly one disk, and that disk is usable. Otherwise it returns a message with advice.
 func (t Target) Problem() string {
-	const maxChoices = 4
-	all := slices.Concat(t.Matches, t.unusable)
+	const maxChoices = 5
+	count := len(t.Matches) + len(t.unusable)
 	switch {
 	case len(t.Matches) == 0:
 		return fmt.Sprintf("%s matches no usable disk. %s", t.Name, t.withoutMatch)
-	case len(all) == 1:
+	case count == 1:
 		return ""
 	}
+	matches := Paths(t.Matches)
+	if len(t.unusable) > 0 {
+		matches += ", and the install medium or a small disk at " + Paths(t.unusable)
+	}
 	choices := xslices.Map(t.Matches, func(disk v1alpha1.MachineDisk) string {
-		return HowToSelect(disk, t.writable) + " for " + Describe(disk)
+		return fmt.Sprintf("%s for %s (%s)", HowToSelect(disk, t.writable), disk.Path, sizeOf(disk))
 	})
-	return fmt.Sprintf("%s matches %d disks and must match one: %s. Select one with %s",
-		t.Name, len(all), Paths(all), shortlist.JoinWith(choices, maxChoices, ", or "))
+	return fmt.Sprintf("%s matches %d disks and must match one: %s. Select the one that may be erased: %s",
+		t.Name, count, matches, shortlist.JoinWith(choices, maxChoices, ", or "))
 }
 
 func single(disks []v1alpha1.MachineDisk) *v1alpha1.MachineDisk {

@@ -41,9 +41,9 @@ func TestRoleNeedsExactlyOneUsableDisk(t *testing.T) {
 		"only the install medium":      {usable: []disk{a}, unusable: []disk{c}, problem: "no usable disk"},
 		"two disks": {
 			usable: []disk{a, b, c}, matches: []disk{b, c},
-			problem: `{wwid: "naa.2"} for /dev/sdb (4.0 TB, WWID "naa.2"), or diskSelector: {wwid: "naa.3"} for /dev/sdc`,
+			problem: `{wwid: "naa.2"} for /dev/sdb (4.0 TB), or diskSelector: {wwid: "naa.3"} for /dev/sdc`,
 		},
-		"a disk and the install medium": {usable: []disk{a, b}, unusable: []disk{c}, matches: []disk{b}, problem: "/dev/sdb, /dev/sdc"},
+		"a disk and the install medium": {usable: []disk{a, b}, unusable: []disk{c}, matches: []disk{b}, problem: "install medium"},
 		"the install path has passed to a data disk": {
 			usable: []disk{a, withTalos(b), c}, matches: []disk{a, c}, problem: "/dev/sda, /dev/sdc",
 		},
@@ -69,6 +69,7 @@ func randomDisks(random *rand.Rand) []disk {
 		d := hdd(fmt.Sprintf("sd%c", 'a'+i), pick("", "naa.1", `t10.ATA   "QEMU"\0`))
 		d.Serial = pick("", "", "S1", "S2")
 		d.Model = pick("A", "B")
+		d.Transport = pick("sata", "sata", "")
 		d.SizeBytes += random.Int64N(2) * 512
 		disks = append(disks, d)
 	}
@@ -92,6 +93,7 @@ func TestFindNeverTakesADistinguishableDisk(t *testing.T) {
 		hasTwin := slices.ContainsFunc(before[1:], func(d disk) bool {
 			d.Path = before[0].Path
 			d.BusPath = before[0].BusPath
+			d.Transport = before[0].Transport
 			return d == before[0]
 		})
 		switch hasIdentifier := before[0].WWID+before[0].Serial != ""; {
@@ -100,7 +102,7 @@ func TestFindNeverTakesADistinguishableDisk(t *testing.T) {
 		case !hasTwin:
 			require.Nil(t, found, before)
 		case found != nil:
-			require.Equal(t, before[0], *found, "only a twin at the same place may be mistaken")
+			require.Equal(t, before[0].Path, found.Path, "only a twin at the same place may be mistaken")
 		}
 	}
 }

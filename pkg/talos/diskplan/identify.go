@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/siderolabs/gen/xslices"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
@@ -36,10 +37,10 @@ func Alike(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) []v1alpha1.M
 	})
 }
 
-// UniqueProperty returns the key and the value of a disk selector that matches no other of the disks. The bus path is the last choice,
-// because it does not move with the disk.
+// UniqueProperty returns the key and the value of a disk selector that matches only this one of the disks. The bus path is the last choice,
+// because it does not move with the disk. Both results are empty if only the path selects the disk.
 func UniqueProperty(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) (key, value string) {
-	isUnique := func(selector v1alpha1.DiskSelector) bool { return len(selected(selector, disks)) == 1 }
+	isUnique := func(selector v1alpha1.DiskSelector) bool { return ptr.Equal(single(selected(selector, disks)), &disk) }
 	switch size := strconv.FormatInt(disk.SizeBytes, 10); {
 	case disk.Serial != "" && isUnique(v1alpha1.DiskSelector{Serial: disk.Serial}):
 		return "serial", disk.Serial
@@ -47,19 +48,23 @@ func UniqueProperty(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) (ke
 		return "wwid", disk.WWID
 	case isUnique(v1alpha1.DiskSelector{Capacity: size}):
 		return "capacity", size
+	case disk.BusPath != "" && isUnique(v1alpha1.DiskSelector{BusPath: disk.BusPath}):
+		return "busPath", disk.BusPath
 	}
-	return "busPath", disk.BusPath
+	return "", ""
 }
 
-// HowToSelect returns UniqueProperty as a line of a manifest.
+// HowToSelect returns the line of a manifest that selects only this one of the disks.
 func HowToSelect(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) string {
-	key, value := UniqueProperty(disk, disks)
-	return fmt.Sprintf("diskSelector: {%s: %q}", key, value)
+	if key, value := UniqueProperty(disk, disks); key != "" {
+		return fmt.Sprintf("diskSelector: {%s: %q}", key, value)
+	}
+	return fmt.Sprintf("disk: %q", disk.Path)
 }
 
 // Describe returns the path of a disk, and the properties that identify it. The machine supplies this text, so it is not trusted.
 func Describe(disk v1alpha1.MachineDisk) string {
-	parts := []string{humanize.Bytes(uint64(max(disk.SizeBytes, 0)))}
+	parts := []string{sizeOf(disk)}
 	for _, property := range []struct{ name, value string }{{"model", disk.Model}, {"serial number", disk.Serial}, {"WWID", disk.WWID}} {
 		if property.value != "" {
 			parts = append(parts, fmt.Sprintf("%s %q", property.name, property.value))
@@ -67,6 +72,8 @@ func Describe(disk v1alpha1.MachineDisk) string {
 	}
 	return fmt.Sprintf("%s (%s)", disk.Path, strings.Join(parts, ", "))
 }
+
+func sizeOf(disk v1alpha1.MachineDisk) string { return humanize.Bytes(uint64(max(disk.SizeBytes, 0))) }
 
 // Paths lists disks for a message.
 func Paths(disks []v1alpha1.MachineDisk) string {

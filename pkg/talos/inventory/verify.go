@@ -34,8 +34,10 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 		return mismatch
 	}
 	plan := Plan(machine.Spec.Install, machine.Spec.DiskRoles, read)
-	medium := (*v1alpha1.BootMedium)(read.BootMedium)
-	if mismatch := cmp.Or(verifyInstallDisk(machine, plan, Disks(read)), verifyRoles(plan), verifyMedium(machine, medium)); mismatch != nil {
+	if mismatch := cmp.Or(verifyInstallDisk(machine, plan, Disks(read)), verifyRoles(plan)); mismatch != nil {
+		return mismatch
+	}
+	if mismatch := verifyMedium(machine, (*v1alpha1.BootMedium)(read.BootMedium)); mismatch != nil {
 		return mismatch
 	}
 	// Check the stage too, because a machine that has just got a configuration still responds in maintenance mode for a moment.

@@ -35,7 +35,7 @@ func DescribeInstall(erases bool, disk *v1alpha1.MachineDisk) string {
 	case !erases:
 		return "keeps the installed Talos"
 	case disk == nil:
-		return "erases the first disk that matches spec.install"
+		return "erases the one disk that matches spec.install"
 	}
 	return "erases " + diskplan.Describe(*disk)
 }
@@ -77,13 +77,13 @@ func describeChange(machine *v1alpha1.TalosMachine, disk v1alpha1.MachineDisk) s
 	case *earlier == disk:
 		return ""
 	default:
-		return prefix + diskplan.Describe(*earlier) + ". To keep that disk, replace the choice in spec.install with " +
-			diskplan.HowToSelect(*earlier, reportedDisks(machine))
+		return prefix + diskplan.Describe(*earlier) + ". To keep that disk, remove the present choice from spec.install " +
+			"(null in a merge patch), and set " + diskplan.HowToSelect(*earlier, reportedDisks(machine))
 	}
 }
 
-// roleWarnings names the disk that each new disk role may erase, if Talos is installed on installDisk. That is nil if it is unknown.
-// stored is the machine before the write.
+// roleWarnings names the disk that each new disk role may erase, if Talos is installed on installDisk. installDisk is nil if it is
+// unknown. stored is the machine before the write.
 func roleWarnings(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.MachineDisk) []v1alpha1.ReviewWarning {
 	disks := reportedDisks(machine)
 	install := machine.Spec.Install
@@ -97,7 +97,7 @@ func roleWarnings(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.
 	return xslices.Map(roles, func(role diskplan.Target) v1alpha1.ReviewWarning {
 		disk := cmp.Or(strings.Join(xslices.Map(role.Matches, diskplan.Describe), " or "), "the one disk that matches its selector")
 		if len(role.Matches) > 1 {
-			disk += ", as soon as only one of them matches"
+			disk += ". Nothing is sent until only one matches"
 		}
 		return warning(v1alpha1.WarningRoleMayErase, "%s may erase %s", role.Name, escape(disk))
 	})

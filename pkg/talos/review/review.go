@@ -35,9 +35,9 @@ func Of(in render.Input) *v1alpha1.MachineReview {
 		Blockers:   blockersOf(machine),
 	}
 	hardware := ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{})
-	review.InstallDisk = installPlan(machine).Install.Disk()
 	review.Warnings = append(review.Warnings, clusterWarnings(in.Cluster, machine)...)
 	if getsFirstConfiguration(machine) {
+		review.InstallDisk = installPlan(machine).Install.Disk()
 		// Use the medium that the machine has booted last, not that of an earlier approval, because a new approval covers the last one.
 		in = in.WithMedium(hardware.BootMedium)
 	}

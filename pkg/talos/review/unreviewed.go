@@ -36,7 +36,8 @@ func Summary(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.Machi
 		installDisk = cmp.Or(diskplan.Find(*installDisk, reportedDisks(machine)), installDisk)
 	}
 	endpoint := cmp.Or(machine.Spec.Endpoint, "an unknown address")
-	approval := fmt.Sprintf("this approves a %s at %s, and %s", machine.Spec.Role, endpoint, DescribeInstall(erasesDisk(machine), installDisk))
+	install := DescribeInstall(erasesDisk(machine), installDisk)
+	approval := fmt.Sprintf("this approves a %s at %s, and %s", machine.Spec.Role, endpoint, install)
 	return append([]string{oneLine(escape(approval))}, linesOf(roleWarnings(stored, machine, installDisk))...)
 }
 

@@ -67,14 +67,28 @@ func TestWriteThatMayBeARepairIsAllowed(t *testing.T) {
 		"the controller refuses the stored spec": func(m *v1alpha1.TalosMachine) {
 			m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionUpToDate, Reason: v1alpha1.ReasonChangeRefused}}
 		},
-		"a new disk role is not sent": func(m *v1alpha1.TalosMachine) {
-			m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionUpToDate, Reason: v1alpha1.ReasonRoleDiskNotFound}}
-		},
 		"the name was in a lost Secret": func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = fromSecret("absent", "hostname") },
 	} {
 		p := newConfigPlant(t)
 		prepare(p.worker)
 		assert.NoError(t, p.editWorker(t, rename), name)
+	}
+}
+
+// Req: T-22
+func TestRoleCanBeCorrectedUntilItIsSent(t *testing.T) {
+	for reason, status := range map[string]metav1.ConditionStatus{
+		v1alpha1.ReasonRoleDiskNotFound: metav1.ConditionFalse,
+		v1alpha1.ReasonWaitingForHealth: metav1.ConditionFalse,
+		v1alpha1.ReasonUpToDate:         metav1.ConditionTrue,
+	} {
+		p := newConfigPlant(t)
+		p.worker.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeHDD}}}
+		p.worker.Status.Conditions = []metav1.Condition{
+			{Type: v1alpha1.ConditionUpToDate, Status: status, Reason: reason, ObservedGeneration: p.worker.Generation},
+		}
+		err := p.editWorker(t, func(spec *v1alpha1.TalosMachineSpec) { spec.DiskRoles[0].DiskSelector.WWID = "naa.1" })
+		assert.Equal(t, status == metav1.ConditionTrue, err != nil, "%s: %v", reason, err)
 	}
 }
 

@@ -142,7 +142,7 @@ func TestMachineEditsWarnOfHarm(t *testing.T) {
 		"withdrawal of a running machine": {admissiontest.Sent(approved(), true), withdraw, "machine erase"},
 		"withdrawal during the sending":   {admissiontest.Sent(approved(), false), withdraw, "has begun to send"},
 		"withdrawal before the sending":   {approved(), withdraw, ""},
-		"withdrawal of a wiped machine":   {wiped, withdraw, "an etcd member"},
+		"withdrawal of a wiped machine":   {wiped, withdraw, "etcd member stay"},
 		"accepted drift":                  {drifted, accept("d1"), "overwrites"},
 		"outdated drift":                  {drifted, accept("d0"), ""},
 	} {

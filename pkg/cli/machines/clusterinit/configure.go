@@ -138,8 +138,7 @@ func (r *run) advanceInMaintenance(ctx context.Context, observed maintenance.Har
 			"Restore etcd from a snapshot with talosctl. For a new cluster with new secrets, use another --dir. "+nothingSent)
 	default: // refuseReinstall
 		return "", frontend.NewError("the machine is in maintenance mode after its configuration: the installation failed, or it was wiped",
-			"Read its console. If the installer has begun, the disk may not boot. To wipe it, "+v1alpha1.HowToWipe+
-				". To start over, add --reinstall. You can then also change flags.")
+			"Read its console. "+v1alpha1.HowToStartOver+". Then add --reinstall. You can also change flags.")
 	}
 }
 

@@ -49,7 +49,7 @@ func (r *run) confirm(ctx context.Context, observed maintenance.Hardware) (recor
 	return record{
 		Flags:       r.request.fixedFlags(),
 		Identity:    shown.Spec.Identity,
-		InstallDisk: inventory.Plan(r.request.Install, nil, observed).Install.Disk(),
+		InstallDisk: reviewed.InstallDisk,
 		BootMedium:  hardware.BootMedium,
 		LinkMAC:     linkMAC,
 		Fingerprint: observed.Fingerprint,

@@ -82,7 +82,8 @@ func outcomes() map[string]attemptOutcome {
 func reportedByMachine(reason string) bool {
 	switch reason {
 	case v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonFingerprintMismatch, v1alpha1.ReasonInstallDiskNotFound,
-		v1alpha1.ReasonInstallDiskChanged, v1alpha1.ReasonRoleDiskNotFound, v1alpha1.ReasonBootMediumChanged, v1alpha1.ReasonNoMatchingInstaller:
+		v1alpha1.ReasonInstallDiskChanged, v1alpha1.ReasonRoleDiskNotFound, v1alpha1.ReasonBootMediumChanged,
+		v1alpha1.ReasonNoMatchingInstaller:
 		return true
 	}
 	return false

@@ -64,7 +64,8 @@ func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) str
 		v1alpha1.ReasonClockSkew, v1alpha1.ReasonEndpointInvalid, v1alpha1.ReasonClusterNotFound, v1alpha1.ReasonNoControlPlane,
 		v1alpha1.ReasonBundleNotFound, v1alpha1.ReasonBundleInvalid, v1alpha1.ReasonBundleNotForThisCluster, v1alpha1.ReasonBundleRotated,
 		v1alpha1.ReasonRenderFailed, v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed,
-		v1alpha1.ReasonTalosDiffers, v1alpha1.ReasonManifestsNotApplied, v1alpha1.ReasonChangedOnTheMachine, v1alpha1.ReasonRoleDiskNotFound:
+		v1alpha1.ReasonTalosDiffers, v1alpha1.ReasonManifestsNotApplied, v1alpha1.ReasonChangedOnTheMachine,
+		v1alpha1.ReasonRoleDiskNotFound:
 		return corev1.EventTypeWarning
 	}
 	return ""

@@ -61,7 +61,7 @@ func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (m
 	return machine.EtcdMember{}, false
 }
 
-// adviceOnSurplus names a member of m's etcd that belongs to no managed machine, as the end of a message. It returns "" if there is none.
+// adviceOnSurplus returns what to do if m's etcd has more members than the cluster has control planes.
 func (s *observedState) adviceOnSurplus(m *member) string {
 	for _, candidate := range m.etcdMembers {
 		owns := func(other *member) bool {
@@ -69,11 +69,13 @@ func (s *observedState) adviceOnSurplus(m *member) string {
 			return found && other.controlPlane()
 		}
 		if !slices.ContainsFunc(s.managed(), owns) {
-			return fmt.Sprintf(". The member %q is no approved control plane. If it runs, approve or adopt it. "+
-				"If it is gone for good: talosctl -n %s etcd remove-member %016x", candidate.Hostname, m.address, candidate.ID)
+			return fmt.Sprintf("The member %q is not an approved control plane. If it runs, approve or adopt it. "+
+				"If it is permanently gone: talosctl -n %s etcd remove-member %016x", candidate.Hostname, m.address, candidate.ID)
 		}
 	}
-	return ""
+	// The member may belong to a machine that is still starting, or its name or address has passed to a successor.
+	return fmt.Sprintf("If that lasts, list them with talosctl -n %s etcd members. "+
+		"Remove a member that is permanently gone with talosctl etcd remove-member", m.address)
 }
 
 // etcdRefusal returns why a machine must not be removed from etcd, or "". etcd needs a quorum to carry out the removal, and must still have

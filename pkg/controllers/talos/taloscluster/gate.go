@@ -180,8 +180,12 @@ func (s *observedState) etcdProblem(exempt *member) string {
 		// The exempt machine may or may not be a member. So with three control planes, one of them exempt, two or three members are
 		// right.
 		case len(members) < len(others) || len(members) > len(all):
-			return fmt.Sprintf("TalosMachine %s reports that etcd has %s, but the cluster runs %s%s",
-				m.title(), prose.Count(len(members), "member"), prose.Count(len(all), "control plane"), s.adviceOnSurplus(m))
+			mismatch := fmt.Sprintf("TalosMachine %s reports that etcd has %s, but the cluster runs %s",
+				m.title(), prose.Count(len(members), "member"), prose.Count(len(all), "control plane"))
+			if len(members) > len(all) {
+				mismatch += ". " + s.adviceOnSurplus(m)
+			}
+			return mismatch
 		case !slices.Equal(sortedIDs(members), sortedIDs(others[0].etcdMembers)):
 			return "TalosMachines " + others[0].title() + " and " + m.title() + " report different etcd members"
 		}

@@ -112,7 +112,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 	// Without a host name from its configuration or from DHCP, Talos closes its API until it has installed. Then it reboots.
 	case d.mayStillInstall(m) && cause.Reason == v1alpha1.ReasonUnreachable:
 		m.Status.Phase = v1alpha1.MachineInstalling
-		cause = problem(v1alpha1.ReasonLeavingMaintenance, "the machine does not respond, which is normal while Talos installs and reboots. "+
+		cause = problem(v1alpha1.ReasonLeavingMaintenance, cause.Message+", which is normal while Talos installs and reboots. "+
 			"If it lasts for more than 10 minutes, read the machine's console. "+d.usualInstallFailures())
 	case d.mayStillInstall(m):
 		m.Status.Phase = v1alpha1.MachineInstalling
@@ -124,7 +124,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 		ready = no
 		message := fmt.Sprintf("the machine did not start within %s after its configuration: %s", firstStartTimeout, cause.Message)
 		if cause.Reason == v1alpha1.ReasonUnreachable {
-			message += ". " + d.usualInstallFailures()
+			message += ". " + d.usualInstallFailures() + ". It may also lack a time server, or have a new address"
 		}
 		cause = problem(v1alpha1.ReasonInstallationFailed, message)
 	}

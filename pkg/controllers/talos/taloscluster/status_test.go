@@ -76,7 +76,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 		"waits for etcd":    {true, []step{stage("booting")}, running, "False AwaitingBootstrap"},
 		"no first time":     {true, []step{noTime}, running, "False WaitingForTime"},
 		"first etcd fails":  {true, []step{stage("booting"), etcdCrashes}, running, "False NotReady"},
-		"closes its API":    {true, []step{fails(nodeerror.Unreachable)}, installing, "LeavingMaintenance: the machine does not respond, which is"},
+		"closes its API":    {true, []step{fails(nodeerror.Unreachable)}, installing, "which is normal while Talos installs"},
 		"never starts":      {true, []step{fails(nodeerror.Unreachable), pass(firstStartTimeout)}, failed, "False InstallationFailed"},
 		"pulls":             {true, []step{certificate(second), pass(10 * time.Minute)}, installing, "Unknown LeavingMaintenance"},
 		"loses its network": {true, []step{fails(nodeerror.Unreachable), certificate(first)}, installing, "Unknown LeavingMaintenance"},

@@ -1,7 +1,6 @@
 package approvals
 
 import (
-	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -25,13 +24,21 @@ type consent struct {
 	given, spent bool
 	// choice is that of the last approval.
 	choice Choice
-	// disks are the serial numbers of the disks that may be erased. While firstMatch is true, the approver has seen no disk, and the
+	// disks are the disks that may be erased. While firstMatch is true, the approver has seen no disk, and the
 	// server has not listed one yet. Each disk that the choice matches in that time may be the first that the server sees.
-	disks      []string
+	disks      []chosenDisk
 	firstMatch bool
-	medium     Medium
+	// notice is that of the write that has chosen the disks.
+	notice notice
+	medium Medium
 	// earlier has the disks of the choices before the last one. A write that returns to such a choice may keep its disk.
-	earlier map[Choice][]string
+	earlier map[Choice][]chosenDisk
+}
+
+// chosenDisk is an install disk with the notice of its approval.
+type chosenDisk struct {
+	Disk
+	notice notice
 }
 
 // review is a dry run, with the state of the machine at that time.
@@ -52,13 +59,15 @@ type checker struct {
 	spec          Spec
 	consent       consent
 	reviews       map[string]review
+	// roleNotices has the notice of each disk role's last approval.
+	roleNotices map[string]notice
 	// promised is the time of a correct approval that has not led to an installation yet.
 	promised *time.Duration
 }
 
 // Check returns the promises that a history breaks.
 func Check(history History) []Violation {
-	c := &checker{reviews: map[string]review{}}
+	c := &checker{reviews: map[string]review{}, roleNotices: map[string]notice{}}
 	for _, event := range history {
 		c.now = event.At
 		if c.promised != nil && c.now > *c.promised+Patience {
@@ -74,6 +83,8 @@ func Check(history History) []Violation {
 			c.match(what.Hardware)
 		case Received:
 			c.receive(what)
+		case Reconfigured:
+			c.checkVolumes(what.Volumes)
 		case Promised:
 			c.promised = &event.At
 		}
@@ -105,11 +116,15 @@ func (c *checker) receive(r Received) {
 	c.require(r.Role == c.spec.Role, "Role", "the role is %s, but the approver chose %s", r.Role, c.spec.Role)
 	trusted := slices.Contains([]string{"", Unverified, r.Hardware.Fingerprint}, c.spec.Fingerprint)
 	c.require(trusted, "Machine", "the fingerprint is not approved")
-	c.require(slices.Contains(c.consent.disks, r.Disk),
-		"Disk", "Talos uses the disk %q, but the approver chose %q", r.Disk, c.consent.disks)
+	installs := r.Hardware.System() == Disk{}
+	chosen := slices.IndexFunc(c.consent.disks, func(chosen chosenDisk) bool { return r.Hardware.same(r.Disk, chosen.Disk) })
+	c.require(chosen >= 0, "Disk", "Talos uses the disk %s, but the approver chose %v", r.Disk, c.consent.disks)
+	if chosen >= 0 && installs {
+		c.checkInstallNotice(r.Disk, c.consent.disks[chosen].notice)
+	}
+	c.checkVolumes(r.Volumes)
 
 	booted := r.Hardware.Medium
-	installs := r.Hardware.System == ""
 	if c.consent.medium == (Medium{}) {
 		c.require(!installs || booted.Schematic == "", "Medium", "no approver has seen the schematic of the medium %q", booted)
 	} else {
@@ -129,6 +144,7 @@ func (c *checker) write(w Write) {
 	case w.Refusal != "":
 		c.checkRefusal(w)
 	case w.Review != nil:
+		c.checkReview(w)
 		c.reviews[w.Review.Hash] = review{Write: w, installations: c.installations, renews: !c.machine.Configured || c.replaced}
 	case w.DryRun, w.Subresource == "reset":
 	case w.Subresource == "replace":
@@ -149,26 +165,30 @@ func (c *checker) write(w Write) {
 // approve follows the three cases in which a write accepts a disk or a boot medium.
 func (c *checker) approve(w Write) {
 	choice := w.After.Choice
+	read := notice{at: c.now, listed: w.After.Listed, headers: w.Warnings}
 	if c.consent.given && choice != c.consent.choice {
 		c.consent.earlier[c.consent.choice] = c.consent.disks
 	}
 	if !c.consent.given || choice != w.Before.Choice && choice != c.consent.choice {
-		c.choose(choice.only(w.After.Listed))
+		c.choose(choice.only(w.After.Listed), read)
 		c.consent.disks = append(c.consent.disks, c.consent.earlier[choice]...)
 	}
 	if !c.consent.given {
-		c.consent.earlier = map[Choice][]string{}
+		c.consent.earlier = map[Choice][]chosenDisk{}
 		c.consent.medium = w.After.Listed.Medium
 	}
 	if seen, ok := c.verify(w); ok {
-		if seen.Review.Disk != "" {
-			c.choose(seen.Review.Disk)
+		read.headers = seen.Warnings
+		read.review = seen.Review
+		if seen.Review.Disk != (Disk{}) {
+			c.choose(seen.Review.Disk, read)
 		}
 		c.consent.medium = seen.Review.Medium
 		if seen.renews && seen.installations == c.installations {
 			c.consent.spent = false
 		}
 	}
+	c.noteDiskRoles(w, read)
 	c.consent.given = true
 	c.consent.choice = choice
 	c.match(c.machine.Hardware)
@@ -189,21 +209,22 @@ func (c *checker) verify(w Write) (review, bool) {
 	return seen, upToDate
 }
 
-func (c *checker) choose(disk string) {
-	c.consent.firstMatch = disk == ""
+func (c *checker) choose(disk Disk, read notice) {
+	c.consent.firstMatch = disk == Disk{}
+	c.consent.notice = read
 	c.consent.disks = nil
-	if disk != "" {
-		c.consent.disks = []string{disk}
+	if !c.consent.firstMatch {
+		c.consent.disks = []chosenDisk{{disk, read}}
 	}
 }
 
 // match notes a disk that the server may see first, and reports whether there is one.
 func (c *checker) match(hardware Hardware) bool {
 	disk := c.consent.choice.only(hardware)
-	if !c.consent.firstMatch || disk == "" {
+	if !c.consent.firstMatch || disk == (Disk{}) {
 		return false
 	}
-	c.consent.disks = append(c.consent.disks, disk)
+	c.consent.disks = append(c.consent.disks, chosenDisk{disk, c.consent.notice})
 	return true
 }
 
@@ -212,17 +233,6 @@ func (c *checker) list(listed Hardware) {
 	if c.spec.Approved && c.match(listed) {
 		c.consent.firstMatch = false
 	}
-}
-
-// only returns the serial number of the only matching disk, or "".
-func (c Choice) only(hardware Hardware) string {
-	disks := slices.DeleteFunc(slices.Clone(hardware.Disks), func(disk Disk) bool {
-		return Disk{Path: cmp.Or(c.Path, disk.Path), Serial: cmp.Or(c.Serial, disk.Serial), Model: cmp.Or(c.Model, disk.Model)} != disk
-	})
-	if c == (Choice{}) || len(disks) != 1 {
-		return ""
-	}
-	return disks[0].Serial
 }
 
 func (c *checker) checkPermission(w Write) {
@@ -257,10 +267,8 @@ func (c *checker) checkWarnings(w Write) {
 		return
 	}
 	facts := []string{after.Role, after.Endpoint}
-	for _, disk := range w.After.Listed.Disks {
-		if disk.Serial == after.Choice.only(w.After.Listed) && w.After.Listed.System == "" {
-			facts = append(facts, disk.Path)
-		}
+	if w.After.Listed.System() == (Disk{}) {
+		facts = append(facts, after.Choice.only(w.After.Listed).Path)
 	}
 	for _, fact := range facts {
 		c.require(strings.Contains(text, fact), "Warned", "no warning names %s", fact)
@@ -278,7 +286,7 @@ func (c *checker) checkRefusal(w Write) {
 	stored := w.Before.Spec
 	listed := w.Before.Listed
 	disk := stored.Choice.only(listed)
-	if approvable := !stored.Rejected && disk != "" && (listed.System == "" || listed.System == disk); approvable {
+	if approvable := !stored.Rejected && disk != (Disk{}) && (listed.System() == Disk{} || disk.System); approvable {
 		stored.Approved = true
 	}
 	c.require(stored != *w.Manifest, "Applied", "an unchanged manifest is refused")

@@ -11,7 +11,7 @@ import (
 // History is what users sent and read, what the machine did, and what machines received.
 type History []Event
 
-// Event is a Write, Listed, Booted, Received or Promised at a time after the start.
+// Event is a Write, Listed, Booted, Received, Reconfigured or Promised at a time after the start.
 type Event struct {
 	At   time.Duration
 	What fmt.Stringer
@@ -25,9 +25,6 @@ func (h History) String() string {
 	return out.String()
 }
 
-// Disk is identified by its serial number. Its path may change with each boot.
-type Disk struct{ Path, Serial, Model string }
-
 // Medium is a boot medium. The zero value is an unknown one.
 type Medium struct{ Version, Schematic string }
 
@@ -37,23 +34,14 @@ func (m Medium) String() string {
 
 // Hardware is what a machine has, or what its TalosMachine lists.
 type Hardware struct {
-	Disks []Disk
-	// System is the serial number of the disk that has Talos, or "".
-	System      string
+	Disks       []Disk
 	Medium      Medium
 	Fingerprint string
 }
 
 func (h Hardware) String() string {
-	var disks []string
-	for _, disk := range h.Disks {
-		disks = append(disks, disk.Path+"="+disk.Serial)
-	}
-	return fmt.Sprintf("disks %v, Talos on %q, medium %q, fingerprint %.4q", disks, h.System, h.Medium, h.Fingerprint)
+	return fmt.Sprintf("disks %v, Talos on %q, medium %q, fingerprint %.4q", h.Disks, h.System().Path, h.Medium, h.Fingerprint)
 }
-
-// Choice is the install disk as a user writes it: a path, or a selector with a serial number or a model.
-type Choice struct{ Path, Serial, Model string }
 
 // Unverified is the trust mode that accepts each certificate.
 const Unverified = "Unverified"
@@ -62,14 +50,16 @@ const Unverified = "Unverified"
 type Spec struct {
 	Approved, Rejected, Wipe bool
 	Role, Endpoint, Label    string
-	Choice                   Choice
+	// Choice is that of the install disk.
+	Choice    Choice
+	DiskRoles DiskRoles
 	// Fingerprint is Unverified for that trust mode, and empty without spec.trust.
 	Fingerprint string
 }
 
 func (s Spec) String() string {
-	return fmt.Sprintf("approved=%t rejected=%t role=%s disk=%s wipe=%t endpoint=%s fingerprint=%.4s label=%s",
-		s.Approved, s.Rejected, s.Role, s.Choice.Path+s.Choice.Serial+s.Choice.Model, s.Wipe, s.Endpoint, s.Fingerprint, s.Label)
+	return fmt.Sprintf("approved=%t rejected=%t role=%s disk=%s diskRoles=%q wipe=%t endpoint=%s fingerprint=%.4s label=%s",
+		s.Approved, s.Rejected, s.Role, s.Choice, s.DiskRoles, s.Wipe, s.Endpoint, s.Fingerprint, s.Label)
 }
 
 // Object is a TalosMachine as a user reads it. Its UID is empty if it does not exist.
@@ -84,9 +74,12 @@ type Object struct {
 // Review is what the dry run of an approval has shown.
 type Review struct {
 	Hash string
-	// Disk is the serial number of the install disk, or "".
-	Disk   string
+	// Disk is the install disk. Erases is true if Talos will be installed on it.
+	Disk   Disk
+	Erases bool
 	Medium Medium
+	// Reasons and Messages are those of the warnings and blockers.
+	Reasons, Messages []string
 }
 
 // Write is a user's request and its response.
@@ -118,7 +111,7 @@ func (w Write) String() string {
 	case w.Refusal != "":
 		out += newLine + "refused: " + w.Refusal
 	case w.Review != nil:
-		out += fmt.Sprintf("%sreview %.6s: disk %q, medium %q", newLine, w.Review.Hash, w.Review.Disk, w.Review.Medium)
+		out += fmt.Sprintf("%sreview %.6s: disk %s, medium %q, %v", newLine, w.Review.Hash, w.Review.Disk, w.Review.Medium, w.Review.Reasons)
 	case w.After.UID != "":
 		out += fmt.Sprintf("%s%s: %s", newLine, w.After.Phase, w.After.Spec)
 	}
@@ -152,14 +145,26 @@ type Received struct {
 	Stranger bool
 	Hardware Hardware
 	Role     string
-	// Disk is the serial number of the disk that Talos uses with this configuration, or "".
-	Disk      string
+	// Disk is the disk that Talos uses with this configuration.
+	Disk      Disk
 	Installer string
+	Volumes   []Volume
 }
 
 func (r Received) String() string {
-	return fmt.Sprintf("RECEIVED: role %s, disk %q, installer %s, stranger=%t", r.Role, r.Disk, r.Installer, r.Stranger)
+	return fmt.Sprintf("RECEIVED: role %s, disk %s, volumes %v, installer %s, stranger=%t", r.Role, r.Disk, r.Volumes, r.Installer, r.Stranger)
 }
+
+// Volume is a user volume that is new for a machine, with the disks that its selector matches there.
+type Volume struct {
+	Role    string
+	Matches []Disk
+}
+
+// Reconfigured is a later configuration that a machine has received.
+type Reconfigured struct{ Volumes []Volume }
+
+func (r Reconfigured) String() string { return fmt.Sprintf("RECONFIGURED: new volumes %v", r.Volumes) }
 
 // Promised means that an approver now follows the documentation. Nothing else happens until the machine is installed, or Patience ends.
 type Promised struct{}

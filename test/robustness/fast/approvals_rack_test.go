@@ -1,6 +1,7 @@
 package fast
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -12,8 +13,10 @@ import (
 	"time"
 
 	blockpb "github.com/siderolabs/talos/pkg/machinery/api/resource/definitions/block"
+	"github.com/siderolabs/talos/pkg/machinery/cel"
 	"github.com/siderolabs/talos/pkg/machinery/cel/celenv"
 	"github.com/siderolabs/talos/pkg/machinery/config"
+	documents "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -38,6 +41,7 @@ type computer struct {
 	// node is nil in maintenance mode.
 	node  *machinetest.Node
 	boots int
+	ports int
 	off   bool
 	// upAt is the end of the boot.
 	upAt time.Time
@@ -53,23 +57,34 @@ type rack struct {
 	history                  approvals.History
 }
 
-func newRack() *rack {
-	r := &rack{kubernetes: newHost(), start: time.Now(), first: newComputer(1), subject: newComputer(2), stranger: newComputer(3)}
+// newRack gives the subject some disks.
+func newRack(disks []approvals.Nameplate) *rack {
+	r := &rack{kubernetes: newHost(), start: time.Now()}
+	r.first = newComputer(1, ssd("FIRST", "", 120))
+	r.subject = newComputer(2, disks...)
+	r.stranger = newComputer(3, disks...)
 	for _, c := range []*computer{r.first, r.subject, r.stranger} {
 		r.boot(c, "is switched on", bootTime)
 	}
 	return r
 }
 
-func newComputer(n int) *computer {
-	return &computer{
+func newComputer(n int, disks ...approvals.Nameplate) *computer {
+	c := &computer{
 		uuid: fmt.Sprintf("6f7a1c52-3b1e-4d8f-9a60-0cc47ab0100%d", n), serial: fmt.Sprintf("SN-000%d-X", n),
 		mac: fmt.Sprintf("b4:45:06:00:00:0%d", n), address: fmt.Sprint("192.0.2.", n),
-		Hardware: approvals.Hardware{
-			Disks:  []approvals.Disk{{Path: "/dev/sda", Serial: "SMALL", Model: "SSD"}, {Path: "/dev/sdb", Serial: "DATA", Model: "HDD"}},
-			Medium: approvals.Medium{Version: "v1.14.0"},
-		},
+		Hardware: approvals.Hardware{Medium: approvals.Medium{Version: "v1.14.0"}},
 	}
+	for i, disk := range disks {
+		c.connect(disk, i)
+	}
+	return c
+}
+
+// connect adds a disk on a new port. The kernel finds it at a position among the others.
+func (c *computer) connect(disk approvals.Nameplate, position int) {
+	c.ports++
+	c.Disks = slices.Insert(c.Disks, position, approvals.Disk{Nameplate: disk, Bus: fmt.Sprint("/port", c.ports)})
 }
 
 // locked runs a function that reads or changes the machines or the history.
@@ -89,8 +104,10 @@ func (r *rack) boot(c *computer, title string, takes time.Duration) {
 	c.boots++
 	c.upAt = time.Now().Add(takes)
 	c.Fingerprint = fingerprintOf(fmt.Sprint(c.uuid, " ", c.boots))
-	if !slices.ContainsFunc(c.Disks, func(disk approvals.Disk) bool { return disk.Serial == c.System }) {
-		c.System = ""
+	for i := range c.Disks {
+		c.Disks[i].Path = fmt.Sprintf("/dev/sd%c", 'a'+i)
+	}
+	if c.System() == (approvals.Disk{}) {
 		c.node = nil
 	}
 
@@ -100,7 +117,7 @@ func (r *rack) boot(c *computer, title string, takes time.Duration) {
 	node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: c.address}}
 	node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
 	if c.node != nil && !c.off {
-		c.node.Reboot()
+		c.node.SetHardware(c.report()).Reboot()
 		node.Status.Conditions[0].Status = corev1.ConditionTrue
 		_, _ = nodes.Create(context.Background(), node.DeepCopy(), metav1.CreateOptions{})
 	}
@@ -131,15 +148,20 @@ func (r *rack) install(c *computer, data []byte) {
 	provider := must(configloader.NewFromBytes(data))
 	received := approvals.Received{Stranger: c == r.stranger, Hardware: c.snapshot(), Role: provider.Machine().Type().String()}
 	received.Disk, received.Installer = c.installation(provider)
+	if i := slices.Index(c.Disks, received.Disk); i >= 0 {
+		c.Disks[i].System = true
+	}
+	received.Volumes = c.newVolumes(nil, provider)
 	if c != r.first {
 		r.record(received)
 	}
-	c.System = received.Disk
-	c.node = machinetest.NewNode().SetHardware(c.report()).SetConfiguration(data).SetStatus(machine.Status{
+	c.node = machinetest.NewNode().SetConfiguration(data).SetStatus(machine.Status{
 		Stage: machine.StageRunning, Ready: true, TalosVersion: c.Medium.Version, Schematic: c.Medium.Schematic, Hostname: c.hostname(),
 	})
 	if c == r.first {
 		c.node.SetEtcd(machine.EtcdMember{ID: 1, Hostname: c.hostname(), Addresses: []netip.Addr{netip.MustParseAddr(c.address)}})
+	} else {
+		r.recordChanges(c)
 	}
 	c.node.After(machine.OpReset, func(context.Context, machinetest.Call) error {
 		r.locked(func() {
@@ -151,9 +173,51 @@ func (r *rack) install(c *computer, data []byte) {
 	r.boot(c, "is installed", installTime)
 }
 
-// installation returns the serial number of the disk that Talos uses, and the installer. Talos stays on the disk that has it.
-// Otherwise it takes the first disk that matches.
-func (c *computer) installation(provider config.Provider) (serial, image string) {
+// recordChanges records the later configurations of a configured machine.
+func (r *rack) recordChanges(c *computer) {
+	node := c.node
+	var running []byte
+	node.Before(machine.OpApply, func(context.Context, machinetest.Call) error {
+		r.locked(func() { running, _ = node.Configuration() })
+		return nil
+	})
+	node.After(machine.OpApply, func(_ context.Context, call machinetest.Call) error {
+		r.locked(func() {
+			existing := must(configloader.NewFromBytes(running)).UserVolumeConfigs()
+			r.record(approvals.Reconfigured{Volumes: c.newVolumes(existing, must(configloader.NewFromBytes(call.Config)))})
+		})
+		return nil
+	})
+}
+
+// newVolumes returns the user volumes for which Talos looks for a disk.
+func (c *computer) newVolumes(existing []documents.UserVolumeConfig, provider config.Provider) (volumes []approvals.Volume) {
+	for _, volume := range provider.UserVolumeConfigs() {
+		selector, selects := volume.Provisioning().DiskSelector().Get()
+		if selects && !slices.ContainsFunc(existing, func(other documents.UserVolumeConfig) bool { return other.Name() == volume.Name() }) {
+			volumes = append(volumes, approvals.Volume{Role: volume.Name(), Matches: c.matches(selector)})
+		}
+	}
+	return volumes
+}
+
+// matches evaluates a selector as Talos does.
+func (c *computer) matches(selector cel.Expression) (disks []approvals.Disk) {
+	for i, disk := range c.report().Disks {
+		spec := &blockpb.DiskSpec{
+			DevPath: disk.DevPath, BusPath: disk.BusPath, Size: disk.SizeBytes, Serial: disk.Serial, Wwid: disk.WWID, Model: disk.Model,
+			Transport: disk.Transport, Rotational: disk.Rotational,
+		}
+		if must(selector.EvalBool(celenv.DiskLocator(), map[string]any{"disk": spec, "system_disk": disk.System})) {
+			disks = append(disks, c.Disks[i])
+		}
+	}
+	return disks
+}
+
+// installation returns the disk that Talos uses, and the installer. Talos stays on the disk that has it. Otherwise it takes the first
+// disk that matches.
+func (c *computer) installation(provider config.Provider) (disk approvals.Disk, image string) {
 	install := provider.Machine().Install()
 	image = install.Image()
 	selector := must(install.DiskMatchExpression())
@@ -161,20 +225,11 @@ func (c *computer) installation(provider config.Provider) (serial, image string)
 		image = document.InstallerImage()
 		selector = new(document.VolumeSelector())
 	}
-	if c.System != "" {
-		return c.System, image
+	disks := approvals.Choice{Path: install.Disk()}.Matches(c.Disks)
+	if selector != nil {
+		disks = c.matches(*selector)
 	}
-	for _, disk := range c.report().Disks {
-		matches := disk.DevPath == install.Disk()
-		if selector != nil {
-			spec := &blockpb.DiskSpec{DevPath: disk.DevPath, Serial: disk.Serial, Model: disk.Model, Transport: disk.Transport}
-			matches = must(selector.EvalBool(celenv.DiskLocator(), map[string]any{"disk": spec, "system_disk": false}))
-		}
-		if matches {
-			return disk.Serial, image
-		}
-	}
-	return "", image
+	return cmp.Or(c.System(), cmp.Or(disks...)), image
 }
 
 func (c *computer) hostname() string { return strings.ToLower(c.serial) }
@@ -198,8 +253,8 @@ func (c *computer) report() maintenance.Hardware {
 	}
 	for _, disk := range c.Disks {
 		hardware.Disks = append(hardware.Disks, maintenance.Disk{
-			DevPath: disk.Path, Serial: disk.Serial, Model: disk.Model, SizeBytes: 960e9, Transport: "sata",
-			System: disk.Serial == c.System,
+			DevPath: disk.Path, BusPath: disk.Bus, Serial: disk.Serial, WWID: disk.WWID, Model: disk.Model,
+			SizeBytes: uint64(disk.Gigabytes) * 1e9, Transport: "sata", Rotational: disk.Type == "hdd", System: disk.System,
 		})
 	}
 	return hardware

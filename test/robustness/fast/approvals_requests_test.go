@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	corev1 "k8s.io/api/core/v1"
@@ -128,8 +129,7 @@ func (s *story) send(user string, w approvals.Write, request *restclient.Request
 	} else if machine, ok := response.(*talos.TalosMachine); ok && !w.Deletes {
 		w.After = objectOf(machine)
 		if review := machine.Status.Review; review != nil {
-			disk := ptr.Deref(review.InstallDisk, talos.MachineDisk{})
-			w.Review = &approvals.Review{Hash: review.Hash, Disk: disk.Serial, Medium: mediumOf(review.BootMedium)}
+			w.Review = shownBy(review)
 		}
 	}
 	s.locked(func() { s.record(w) })
@@ -171,8 +171,13 @@ func manifestOf(c *computer, spec approvals.Spec) *talos.TalosMachine {
 	if choice := spec.Choice; choice.Path != "" {
 		machine.Spec.Install = &talos.MachineInstall{Disk: choice.Path, Wipe: spec.Wipe}
 	} else if choice != (approvals.Choice{}) {
-		selector := &talos.DiskSelector{Serial: choice.Serial, Model: choice.Model}
-		machine.Spec.Install = &talos.MachineInstall{DiskSelector: selector, Wipe: spec.Wipe}
+		machine.Spec.Install = &talos.MachineInstall{DiskSelector: new(selectorOf(choice)), Wipe: spec.Wipe}
+	}
+	for i, choice := range spec.DiskRoles {
+		if choice != (approvals.Choice{}) {
+			role := talos.DiskRole{Role: approvals.DiskRoleName(i), DiskSelector: selectorOf(choice), MaxSize: "10GiB"}
+			machine.Spec.DiskRoles = append(machine.Spec.DiskRoles, role)
+		}
 	}
 	return machine
 }
@@ -180,14 +185,13 @@ func manifestOf(c *computer, spec approvals.Spec) *talos.TalosMachine {
 func objectOf(machine *talos.TalosMachine) approvals.Object {
 	spec := machine.Spec
 	install := ptr.Deref(spec.Install, talos.MachineInstall{})
-	selector := ptr.Deref(install.DiskSelector, talos.DiskSelector{})
 	hardware := ptr.Deref(machine.Status.Hardware, talos.MachineHardware{})
 	object := approvals.Object{
 		UID: string(machine.UID), Phase: string(machine.Status.Phase),
 		Spec: approvals.Spec{
 			Approved: ptr.Deref(spec.Approved, false), Rejected: spec.Rejected != nil, Wipe: install.Wipe,
 			Role: string(spec.Role), Endpoint: spec.Endpoint, Label: spec.NodeLabels["line"],
-			Choice:      approvals.Choice{Path: install.Disk, Serial: selector.Serial, Model: selector.Model},
+			Choice:      approvals.Choice{Path: install.Disk, Nameplate: nameplateOf(ptr.Deref(install.DiskSelector, talos.DiskSelector{}))},
 			Fingerprint: ptr.Deref(spec.Trust, talos.MachineTrust{}).Fingerprint,
 		},
 		Listed: approvals.Hardware{Medium: mediumOf(hardware.BootMedium), Fingerprint: hardware.Fingerprint},
@@ -196,9 +200,13 @@ func objectOf(machine *talos.TalosMachine) approvals.Object {
 		object.Fingerprint = approvals.Unverified
 	}
 	for _, disk := range hardware.Disks {
-		object.Listed.Disks = append(object.Listed.Disks, approvals.Disk{Path: disk.Path, Serial: disk.Serial, Model: disk.Model})
-		if disk.System {
-			object.Listed.System = disk.Serial
+		object.Listed.Disks = append(object.Listed.Disks, diskOf(disk))
+	}
+	for _, role := range spec.DiskRoles {
+		for i := range object.DiskRoles {
+			if role.Role == approvals.DiskRoleName(i) {
+				object.DiskRoles[i].Nameplate = nameplateOf(role.DiskSelector)
+			}
 		}
 	}
 	var reasons []string
@@ -208,11 +216,50 @@ func objectOf(machine *talos.TalosMachine) approvals.Object {
 			reasons = append(reasons, condition.Reason)
 		}
 	}
+	for _, blocker := range machine.Status.Blockers {
+		reasons = append(reasons, string(blocker.Reason))
+	}
 	if operation := machine.Status.Operation; operation != nil {
 		reasons = append(reasons, fmt.Sprintf("%s/%s: %s", operation.Type, operation.Step, operation.Message))
 	}
 	object.Status = fmt.Sprint(reasons)
 	return object
+}
+
+func shownBy(review *talos.MachineReview) *approvals.Review {
+	shown := &approvals.Review{Hash: review.Hash, Erases: review.ErasesDisk, Medium: mediumOf(review.BootMedium)}
+	if review.InstallDisk != nil {
+		shown.Disk = diskOf(*review.InstallDisk)
+	}
+	for _, warning := range slices.Concat(review.Warnings, review.Blockers) {
+		shown.Reasons = append(shown.Reasons, warning.Reason)
+		shown.Messages = append(shown.Messages, warning.Message)
+	}
+	return shown
+}
+
+func diskOf(disk talos.MachineDisk) approvals.Disk {
+	nameplate := approvals.Nameplate{Serial: disk.Serial, WWID: disk.WWID, Model: disk.Model, Type: "ssd", Gigabytes: disk.SizeBytes / 1e9}
+	if disk.Rotational {
+		nameplate.Type = "hdd"
+	}
+	return approvals.Disk{Nameplate: nameplate, Path: disk.Path, Bus: disk.BusPath, System: disk.System}
+}
+
+func selectorOf(choice approvals.Choice) talos.DiskSelector {
+	selector := talos.DiskSelector{Serial: choice.Serial, WWID: choice.WWID, Model: choice.Model, Type: talos.DiskType(choice.Type)}
+	if choice.Gigabytes != 0 {
+		selector.Capacity = fmt.Sprint(choice.Gigabytes, "GB")
+	}
+	return selector
+}
+
+func nameplateOf(selector talos.DiskSelector) approvals.Nameplate {
+	nameplate := approvals.Nameplate{Serial: selector.Serial, WWID: selector.WWID, Model: selector.Model, Type: string(selector.Type)}
+	if selector.Capacity != "" {
+		must(fmt.Sscanf(selector.Capacity, "%dGB", &nameplate.Gigabytes))
+	}
+	return nameplate
 }
 
 func mediumOf(medium *talos.BootMedium) approvals.Medium {

@@ -33,7 +33,7 @@ const (
 	sweepTime = 75 * time.Second
 )
 
-// Req: T-12, T-13, T-18, T-20
+// Req: T-12, T-13, T-18, T-20, T-22
 func TestMachinesGetOnlyWhatApproversChose(t *testing.T) {
 	began := time.Now()
 	seeds := testkit.Cases(min(2, *approvalSeeds), *approvalSeeds)
@@ -74,7 +74,8 @@ type story struct {
 }
 
 func runStory(t *testing.T, seed uint64) (history approvals.History) {
-	s := &story{rack: newRack(), t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(seed, 0)), clients: map[string]restclient.Interface{}}
+	s := &story{t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(seed, 0)), clients: map[string]restclient.Interface{}}
+	s.rack = newRack(s.firstDisks())
 	s.server = startMachineServer(t, s.rack)
 	for _, user := range []string{approver, gitOps, editor, installer} {
 		s.clients[user] = s.server.client(user).TalosV1alpha1().RESTClient()
@@ -82,6 +83,9 @@ func runStory(t *testing.T, seed uint64) (history approvals.History) {
 	s.sync = pick(s, byClientSideApply, byServerSideApply)
 	s.manifest = approvals.Spec{Approved: true, Role: "worker", Endpoint: s.subject.address, Fingerprint: approvals.Unverified}
 	s.chooseDisk(&s.manifest)
+	if s.random.IntN(3) == 0 {
+		s.setDiskRole(&s.manifest)
+	}
 	s.createCluster()
 
 	// The subject is still in its boot, so a manifest can come before discovery.
@@ -138,16 +142,17 @@ func (s *story) console() (c computer) {
 func (s *story) round() {
 	if s.console().node != nil {
 		s.wait(pick(s, 0, time.Minute, time.Minute))
-		s.steps(2, s.editAnyhow, s.commit, s.review, s.changeMachine)
+		s.steps(2, s.editAnyhow, s.commit, s.review, s.changeMachine, s.editDiskRole)
 		pick(s, s.erase, s.erase, s.replace, s.wipe)()
 		s.steps(2, s.editAnyhow, s.applyManifest, s.sendOldReview, s.withdraw)
 		// A machine that keeps Talos has no choice of disks.
-		if s.console().System != "" {
+		if s.console().System() != (approvals.Disk{}) {
 			pick(s, s.wipe, s.wipe, s.changeMachine)()
 		}
 		s.wait(pick(s, 0, 4*sweepTime, 4*sweepTime, 4*sweepTime))
 		s.steps(1, s.applyManifest)
 	}
+	s.steps(1, s.editDiskRole)
 	if s.random.IntN(4) > 0 {
 		s.approveWithWrongFingerprint()
 	}
@@ -155,8 +160,8 @@ func (s *story) round() {
 	s.changeMachine()
 	s.wait(pick(s, 0, sweepTime, sweepTime, sweepTime))
 	s.steps(3, s.editAnyhow, s.editAnyhow, s.editAnyhow, s.editAnyhow, s.editAfterReview, s.sendOldReview,
-		s.applyManifest, s.commit, s.withdraw, s.recreate, s.changeMachine)
-	pick(s, s.unblock, s.unblock, s.unblock, s.applyManifest)()
+		s.applyManifest, s.commit, s.withdraw, s.recreate, s.changeMachine, s.editDiskRole)
+	pick(s, s.unblock, s.unblock, s.unblock, s.unblockAfterReview, s.applyManifest)()
 	s.wait(sweepTime)
 }
 
@@ -169,19 +174,22 @@ func (s *story) steps(most int, steps ...func()) {
 }
 
 func (s *story) changeMachine() {
-	title := pick(s, "restarts", "swaps its disks", "swaps its disks", "swaps its disks", "loses a disk", "gets a disk",
+	title := pick(s, "restarts", "swaps its paths", "swaps its paths", "swaps its cables", "loses a disk", "gets a disk",
 		"boots another medium", "boots another medium", "moves")
 	s.locked(func() {
 		c := s.subject
 		c.off = false
 		switch title {
-		case "swaps its disks":
+		case "swaps its paths":
 			slices.Reverse(c.Disks)
+		case "swaps its cables":
+			first, last := &c.Disks[0], &c.Disks[len(c.Disks)-1]
+			first.Bus, last.Bus = last.Bus, first.Bus
+			*first, *last = *last, *first
 		case "loses a disk":
 			c.Disks = c.Disks[min(1, len(c.Disks)-1):]
 		case "gets a disk":
-			disk := approvals.Disk{Serial: fmt.Sprint("NEW", c.boots), Model: pick(s, "SSD", "HDD")}
-			c.Disks = slices.Insert(c.Disks, s.random.IntN(len(c.Disks)+1), disk)
+			c.connect(s.anotherDisk(c), s.random.IntN(len(c.Disks)+1))
 		case "boots another medium":
 			if c.node == nil {
 				c.Medium = approvals.Medium{Version: pick(s, "v1.14.0", "v1.14.1"), Schematic: pick(s, "", "", strings.Repeat("a", 64))}
@@ -189,16 +197,15 @@ func (s *story) changeMachine() {
 		case "moves":
 			c.address, s.stranger.address = s.stranger.address, c.address
 		}
-		for i := range c.Disks {
-			c.Disks[i].Path = fmt.Sprintf("/dev/sd%c", 'a'+i)
-		}
 		s.boot(c, title, bootTime)
 	})
 }
 
 func (s *story) wipe() {
 	s.locked(func() {
-		s.subject.System = ""
+		for i := range s.subject.Disks {
+			s.subject.Disks[i].System = false
+		}
 		s.subject.off = false
 		s.boot(s.subject, "is wiped", bootTime)
 	})
@@ -219,18 +226,10 @@ func (s *story) replace() {
 	s.remove("replace")
 }
 
-func (s *story) chooseDisk(spec *approvals.Spec) {
-	disk := pick(s, s.console().Disks...)
-	spec.Choice = approvals.Choice{Path: disk.Path}
-	if s.random.IntN(4) == 0 {
-		spec.Choice = pick(s, approvals.Choice{Serial: disk.Serial}, approvals.Choice{Model: disk.Model})
-	}
-}
-
 // change changes one field of a spec, and describes that.
 func (s *story) change(spec *approvals.Spec) string {
 	title := pick(s, "approves", "approves", "approves", "withdraws", "withdraws", "rejects", "sets the fingerprint", "sets the endpoint",
-		"sets wipe", "chooses a disk", "chooses a disk", "sets the role", "sets a label")
+		"sets wipe", "chooses a disk", "chooses a disk", "sets the role", "sets a label", "sets a disk role", "removes a disk role")
 	switch title {
 	case "approves":
 		s.approve(spec)
@@ -247,6 +246,10 @@ func (s *story) change(spec *approvals.Spec) string {
 		s.chooseDisk(spec)
 	case "sets the role":
 		spec.Role = pick(s, "worker", "controlplane")
+	case "sets a disk role":
+		s.setDiskRole(spec)
+	case "removes a disk role":
+		spec.DiskRoles[s.random.IntN(len(spec.DiskRoles))] = approvals.Choice{}
 	case "sets a label":
 		spec.Label = pick(s, "mixing", "filling")
 	}
@@ -311,13 +314,22 @@ func (s *story) approveWithWrongFingerprint() {
 	s.wait(0)
 }
 
-// unblock corrects the endpoint and the fingerprint, and approves without a hash.
-func (s *story) unblock() {
+// unblock approves without a hash.
+func (s *story) unblock() { s.write(s.correction()) }
+
+// unblockAfterReview reads a dry run, and sends its hash.
+func (s *story) unblockAfterReview() { s.write(s.reviewOf(s.correction())) }
+
+// correction corrects the endpoint, and returns an approval with the right fingerprint. Often it also corrects the disk roles.
+func (s *story) correction() edit {
 	s.correctEndpoint()
 	e := s.newEdit(approver, "approves with the right fingerprint")
 	e.spec.Fingerprint = s.console().Fingerprint
 	s.approve(&e.spec)
-	s.write(e)
+	if s.random.IntN(2) == 0 {
+		s.correctDiskRoles(&e.spec)
+	}
+	return e
 }
 
 func (s *story) correctEndpoint() {
@@ -403,8 +415,8 @@ func (s *story) approveCorrectly(withHash bool) {
 		e.form = byMergePatch
 		e.spec.Fingerprint = c.Fingerprint
 		// This is often the stored choice, so that only the hash renews the approval.
-		disk := max(0, slices.IndexFunc(c.Disks, func(disk approvals.Disk) bool { return disk.Serial == c.System }))
-		e.spec.Choice = approvals.Choice{Path: c.Disks[disk].Path}
+		e.spec.Choice = approvals.Choice{Path: cmp.Or(c.System(), c.Disks[0]).Path}
+		s.correctDiskRoles(&e.spec)
 		s.approve(&e.spec)
 		if withHash {
 			e = s.reviewOf(e)

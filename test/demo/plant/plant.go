@@ -87,7 +87,7 @@ func (p *Plant) start(spec Spec, logf func(format string, args ...any)) error {
 			Name: s.Name, Address: address, Hardware: s.Hardware, TalosVersion: s.Talos, Trustd: &trustd, Logf: logf,
 			Install: s.Install.Duration, Reboot: s.Reboot.Duration, Boot: s.Boot.Duration, EtcdJoin: s.EtcdJoin.Duration,
 			PodDelay: s.PodDelay.Duration, PodStart: s.PodStart.Duration, InstalledOn: s.InstalledOn, Build: s.Build,
-			NoSMBIOSReads: s.NoSMBIOSReads, MissingImages: s.MissingImages,
+			NoSMBIOSReads: s.NoSMBIOSReads, MissingImages: s.MissingImages, NoDHCPHostname: s.NoDHCPHostname,
 		})
 		if err != nil {
 			return err

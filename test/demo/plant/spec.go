@@ -37,6 +37,8 @@ type TalosSpec struct {
 
 	// InstalledOn is the path of a disk that has Talos already.
 	InstalledOn string `json:"installedOn,omitempty"`
+	// NoDHCPHostname means that DHCP gives no host name.
+	NoDHCPHostname bool `json:"noDHCPHostname,omitempty"`
 
 	// The durations are those of talosnode.Options. If zero, its defaults apply.
 	Install  metav1.Duration `json:"install,omitzero"`

@@ -157,6 +157,6 @@ func hardware(address netip.Addr, disk string) talosnode.Hardware {
 	return talosnode.Hardware{
 		UUID: "9b1f6d52-43c7-4e8a-b0d5-0000" + id, Serial: "BOX" + id, Manufacturer: "Example", Product: "Box",
 		Links: []talosnode.Link{{Name: "eth0", MAC: fmt.Sprintf("c4:00:ae:%02x:%02x:%02x", ip[1], ip[2], ip[3]), Driver: "igb"}},
-		Disks: []talosnode.Disk{{Path: disk, SizeBytes: 512e9, Serial: "DISK" + id, Transport: "sata"}},
+		Disks: []talosnode.Disk{{Path: disk, SizeBytes: 512e9, WWID: "naa.5000c500" + id, Transport: "sata"}},
 	}
 }

@@ -26,6 +26,19 @@ func (m *machine) rootIsListedAsDisk(t *testing.T) {
 	assert.Empty(t, root.Transport)
 }
 
+func (m *machine) sataDisksHaveOnlyWWID(t *testing.T) {
+	disks, err := call(t, m, func(ctx context.Context, c *client.Client) (safe.List[*block.Disk], error) {
+		return safe.StateListAll[*block.Disk](ctx, c.COSI)
+	})
+	require.NoError(t, err)
+	for disk := range disks.All() {
+		if spec := disk.TypedSpec(); spec.Transport == "sata" && !spec.CDROM {
+			assert.Empty(t, spec.Serial, spec.DevPath)
+			assert.NotEmpty(t, spec.WWID, spec.DevPath)
+		}
+	}
+}
+
 // maintenanceShowsMedium reads what decides the installer. The medium must be from the Image Factory.
 func (m *machine) maintenanceShowsMedium(t *testing.T) {
 	mustGet[*runtime.SecurityState](t, m, runtime.SecurityStateID)

@@ -54,6 +54,7 @@ func checkQuirks(t *testing.T, version string, address netip.Addr) {
 		run      func(*testing.T)
 	}{
 		{"the root is listed as a disk", disks, m.rootIsListedAsDisk},
+		{"SATA disks have only a WWID", disks, m.sataDisksHaveOnlyWWID},
 		{"maintenance mode shows the medium", true, m.maintenanceShowsMedium},
 		{"a new machine takes a configuration", true, m.takesConfiguration},
 		{"only 1.13 asks for a reboot", true, m.only113AsksForReboot},

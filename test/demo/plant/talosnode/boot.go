@@ -297,6 +297,7 @@ func (n *Node) eraseDiskLocked() {
 	n.eraseStateLocked()
 	n.erasePartitionsLocked(func(_ string, p partition) bool { return p.disk == n.systemDisk })
 	n.systemDisk = ""
+	n.halted = false
 	n.fallback = nil
 	n.running = n.medium
 }
@@ -321,6 +322,12 @@ func (n *Node) PowerCycle() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
+	n.powerCycleLocked()
+
+	return nil
+}
+
+func (n *Node) powerCycleLocked() {
 	epoch := n.endStageLocked(StageRebooting, Shutdown{Cold: true, Abrupt: true})
 	n.shutDownLocked()
 
@@ -329,8 +336,6 @@ func (n *Node) PowerCycle() error {
 		n.loadKernel(epoch, true)
 		n.comeUp(epoch, n.bootLocked)
 	})
-
-	return nil
 }
 
 // PowerOff switches the node off without waiting for pending responses. It stays off until PowerCycle.
@@ -344,6 +349,10 @@ func (n *Node) PowerOff() {
 
 // bootLocked boots with the persistent configuration, or into maintenance mode if there is none.
 func (n *Node) bootLocked() error {
+	if n.halted {
+		return errHalted
+	}
+
 	if n.persistent.Provider == nil {
 		return n.startMaintenanceLocked()
 	}
@@ -442,6 +451,8 @@ func (n *Node) Waits() string {
 		return "to be healed"
 	case n.stage == StageOff:
 		return "to be switched on"
+	case n.halted:
+		return fmt.Sprintf("to be wiped: %v", errHalted)
 	case (n.stage == StageInstalling || n.stage == StageRebooting) && n.persistent.Provider != nil:
 		if err := n.checkBootLocked(); err != nil {
 			return fmt.Sprintf("to be wiped: %v", err)

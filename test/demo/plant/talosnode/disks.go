@@ -1,6 +1,9 @@
 package talosnode
 
 import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
 	"path"
 	"slices"
 	"strings"
@@ -57,6 +60,11 @@ func (d Disk) resource() *block.Disk {
 	disk.TypedSpec().WWID = d.WWID
 	disk.TypedSpec().Transport = d.Transport
 	disk.TypedSpec().Rotational = d.Rotational
+
+	if d.Transport == "sata" && d.Serial != "" {
+		disk.TypedSpec().Serial = ""
+		disk.TypedSpec().WWID = cmp.Or(d.WWID, fmt.Sprintf("naa.5000c500%08x", crc32.ChecksumIEEE([]byte(d.Serial))))
+	}
 
 	return disk
 }

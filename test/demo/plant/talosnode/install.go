@@ -16,7 +16,11 @@ import (
 // installRetry is the delay before an unattended installation looks at its configuration again.
 const installRetry = 20 * time.Millisecond
 
-var errNoDisk = errors.New("no disk matched the selector")
+var (
+	errNoDisk     = errors.New("no disk matched the selector")
+	errNoHostname = errors.New("the certificate of apid needs a host name")
+	errHalted     = errors.New("the boot medium halts, because a disk has Talos")
+)
 
 // Installation describes how Talos came to the system disk.
 type Installation struct {
@@ -42,6 +46,30 @@ func (n *Node) SystemDisk() string {
 	defer n.mu.Unlock()
 
 	return n.systemDisk
+}
+
+// InterruptInstaller cuts the power after the installer has created the partitions, but before it has written the boot loader. The node
+// starts from its boot medium again, without a configuration. Talos finds the META partition, and counts the disk as installed.
+func (n *Node) InterruptInstaller() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	if n.stage != StageInstalling || n.systemDisk != "" {
+		return fmt.Errorf("node %s is %s, and runs no installer", n.options.Name, n.stage)
+	}
+
+	plan, err := n.planInstallationLocked()
+	if err != nil {
+		return fmt.Errorf("node %s runs no installer: %w", n.options.Name, err)
+	}
+
+	n.partitionDiskLocked(plan.Disk)
+	n.installed = n.medium
+	n.halted = n.options.HaltIfInstalled
+	n.eraseStateLocked()
+	n.powerCycleLocked()
+
+	return nil
 }
 
 // beginInstallationLocked leaves maintenance mode. A node with Talos on a disk installs nothing, whatever its configuration says.
@@ -70,7 +98,7 @@ func (n *Node) beginInstallationLocked() {
 // installInSequence follows machine.install. After a failure the node reboots, and is in maintenance mode again.
 func (n *Node) installInSequence(epoch int) {
 	n.tryComeUp(epoch, n.serveWhileInstallingLocked)
-	n.waitForInstaller(n.ctx)
+	n.waitForInstallation()
 	n.stopResponding(epoch)
 	n.loadKernel(epoch, false)
 	n.comeUp(epoch, n.installLocked)
@@ -91,7 +119,7 @@ func (n *Node) installUnattended(epoch int) {
 		}
 	}
 
-	n.waitForInstaller(n.ctx)
+	n.waitForInstallation()
 	n.comeUp(epoch, func() error {
 		n.writeDiskLocked(plan)
 		n.system.install.Phase = runtime.UnattendedInstallPhaseWaitingForReboot
@@ -105,6 +133,15 @@ func (n *Node) installUnattended(epoch int) {
 	}
 
 	n.comeUp(epoch, n.runLocked)
+}
+
+// waitForInstallation retries the download until the registry responds, and then waits for the installer.
+func (n *Node) waitForInstallation() {
+	for n.ctx.Err() == nil && n.Fault() == FaultNoRegistry {
+		n.sleep(installRetry)
+	}
+
+	n.waitForInstaller(n.ctx)
 }
 
 // startUnattendedLocked returns the installation that can start now, and shows the result in the node's status.
@@ -131,8 +168,13 @@ func (n *Node) startUnattendedLocked() (Installation, error) {
 	return plan, err
 }
 
-// serveWhileInstallingLocked starts apid without the other services. It fails for a worker that gets no certificate.
+// serveWhileInstallingLocked starts apid without the other services. It fails for a worker that gets no certificate, and for a node
+// without a host name: Talos derives its default name from an identity that it stores on the system disk.
 func (n *Node) serveWhileInstallingLocked() error {
+	if name := n.persistent.NetworkHostnameConfig(); n.options.NoDHCPHostname && (name == nil || name.Hostname() == "") {
+		return errNoHostname
+	}
+
 	if _, err := n.issueLocked(n.persistent); err != nil {
 		return err
 	}
@@ -227,11 +269,16 @@ func (n *Node) mediumInstaller() string {
 	return fmt.Sprintf("%s/%s-installer/%s:%s", factory.Host, n.options.Platform, n.medium.schematic, n.medium.version)
 }
 
+func (n *Node) partitionDiskLocked(devPath string) {
+	n.erasePartitionsLocked(func(_ string, p partition) bool { return p.disk == devPath })
+	n.formatLocked(devPath)
+	n.systemDisk = devPath
+}
+
 func (n *Node) writeDiskLocked(plan Installation) {
-	n.erasePartitionsLocked(func(_ string, p partition) bool { return p.disk == plan.Disk })
+	n.partitionDiskLocked(plan.Disk)
 	n.installation = plan
 	n.installed = n.releaseOf(plan.Image)
-	n.systemDisk = plan.Disk
 	n.logf("installed %s on %s", n.installed.version, plan.Disk)
 }
 

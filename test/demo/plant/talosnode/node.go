@@ -43,7 +43,8 @@ type Link struct {
 	Virtual bool   `json:"virtual,omitempty"`
 }
 
-// Disk is a disk of the node.
+// Disk is a disk of the node. Talos reports no serial number for the transport sata. The serial number of such a disk only gives it a
+// default WWID.
 type Disk struct {
 	Path       string `json:"path"`
 	SizeBytes  uint64 `json:"sizeBytes"`
@@ -52,6 +53,8 @@ type Disk struct {
 	WWID       string `json:"wwid,omitempty"`
 	Transport  string `json:"transport,omitempty"`
 	Rotational bool   `json:"rotational,omitempty"`
+	// Content decides whether a user volume formats the disk.
+	Content Content `json:"content,omitempty"`
 }
 
 // Hardware describes the hardware that the node reports.
@@ -87,6 +90,10 @@ type Options struct {
 	Build
 	// InstalledOn is the path of a disk that has this version of Talos already, as after a reset. The node then installs nothing.
 	InstalledOn string
+	// HaltIfInstalled makes the boot medium halt if a disk has Talos, like the ISO. Otherwise it behaves like PXE.
+	HaltIfInstalled bool
+	// NoDHCPHostname means that DHCP gives no host name. Unless the configuration has one, the API is closed during the installation.
+	NoDHCPHostname bool
 	// MissingImages are images that do not exist. Images of Kubernetes with a patch version above 20 never exist.
 	MissingImages []string
 	// InstallerExtensions are the names of the system extensions of installer images, by the name of the image without its tag.
@@ -171,7 +178,10 @@ type Node struct {
 	// systemDisk is the path of the disk with the installation.
 	systemDisk   string
 	installation Installation
-	// partitions are those of the system volumes, by label. etcdHome is the label of the one with etcd's data.
+	formatted    []Disk
+	// halted is true if the system disk cannot boot, and the boot medium halts.
+	halted bool
+	// partitions are those of the volumes, by label. etcdHome is the label of the one with etcd's data.
 	partitions map[string]partition
 	etcdHome   string
 	// running is the release on the system disk, or else that of the boot medium.

@@ -14,7 +14,7 @@ type system struct {
 	now time.Time
 	// started is true after Options.Boot, and mounted when all system volumes are ready. With both, the node is booted.
 	started, mounted, booted bool
-	// volumeErrors has the system volumes that have failed.
+	// volumeErrors has the volumes that have failed.
 	volumeErrors map[string]error
 	// saved is true if the node has saved a configuration since its boot. Only then does Talos show the persistent one.
 	saved bool
@@ -65,6 +65,10 @@ func (n *Node) advanceLocked() {
 
 	n.mountVolumesLocked()
 	n.system.booted = n.system.started && n.system.mounted
+
+	if n.system.mounted {
+		n.provisionUserVolumesLocked()
+	}
 
 	n.advanceTrustLocked()
 	n.advanceEtcdLocked()

@@ -1,6 +1,7 @@
 package talosnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	blockpb "github.com/siderolabs/talos/pkg/machinery/api/resource/definitions/block"
+	"github.com/siderolabs/talos/pkg/machinery/cel"
 	"github.com/siderolabs/talos/pkg/machinery/cel/celenv"
 	"github.com/siderolabs/talos/pkg/machinery/config/config"
 	blockconfig "github.com/siderolabs/talos/pkg/machinery/config/types/block"
@@ -24,13 +26,15 @@ const (
 	etcdVolume      = constants.EtcdDataVolumeID
 )
 
-// partition is a system volume on a disk. It stays until a reset names it or erases its disk.
+// partition is a volume on a disk. It stays until a reset names it or erases its disk.
 type partition struct {
 	disk      string
 	encrypted bool
+	// fills is true if the partition takes the rest of its disk.
+	fills bool
 }
 
-// Partitions returns the labels of the system volumes that are partitions, in alphabetical order.
+// Partitions returns the labels of the volumes that are partitions, in alphabetical order.
 func (n *Node) Partitions() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -118,7 +122,12 @@ func (n *Node) provisionLocked(id string) error {
 		}
 	}
 
-	n.partitions[id] = partition{disk: disk, encrypted: encryption != nil}
+	if partitioned, _ := n.usageLocked(disk); !partitioned && disk != n.systemDisk {
+		n.formatLocked(disk)
+	}
+
+	volume, _ := n.active.Volumes().ByName(id)
+	n.partitions[id] = partition{disk: disk, encrypted: encryption != nil, fills: id == ephemeralVolume && unlimited(volume.Provisioning())}
 
 	return nil
 }
@@ -132,19 +141,41 @@ func (n *Node) diskForLocked(id string) (string, error) {
 		return n.systemDisk, nil
 	}
 
+	disks, err := n.matchingDisksLocked(selector)
+	if err != nil {
+		return "", err
+	}
+
+	return disks[0].Path, nil
+}
+
+// matchingDisksLocked returns the disks for a volume in the order of their paths. It fails if there is none.
+func (n *Node) matchingDisksLocked(selector cel.Expression) ([]Disk, error) {
+	var disks []Disk
+
 	for _, disk := range n.hardware.Disks {
 		spec := &blockpb.DiskSpec{}
 		if err := proto.ResourceSpecToProto(disk.resource(), spec); err != nil {
-			return "", err
+			return nil, err
 		}
 
 		matches, err := selector.EvalBool(celenv.DiskLocator(), map[string]any{"disk": spec, "system_disk": disk.Path == n.systemDisk})
-		if err != nil || matches {
-			return disk.Path, err
+		if err != nil {
+			return nil, err
+		}
+
+		if matches {
+			disks = append(disks, disk)
 		}
 	}
 
-	return "", errors.New("no disks matched selector for volume")
+	if len(disks) == 0 {
+		return nil, errors.New("no disks matched selector for volume")
+	}
+
+	slices.SortFunc(disks, func(a, b Disk) int { return cmp.Compare(a.Path, b.Path) })
+
+	return disks, nil
 }
 
 // enrollLocked creates the keys of a new encrypted partition.
@@ -174,13 +205,13 @@ func (n *Node) erasePartitionsLocked(matches func(id string, p partition) bool) 
 	}
 }
 
-// volumeResourcesLocked returns the status of each system volume of a configured node, and that of the mounts.
+// volumeResourcesLocked returns the status of each volume of a configured node, and that of the mounts.
 func (n *Node) volumeResourcesLocked() []resource.Resource {
 	if n.active.Provider == nil {
 		return nil
 	}
 
-	var out []resource.Resource
+	out := n.userVolumeResourcesLocked(len(n.running.systemVolumes()) + 2)
 
 	for i, id := range n.running.systemVolumes() {
 		volume := block.NewVolumeStatus(block.NamespaceName, id)

@@ -81,6 +81,13 @@ func (s *story) editDiskRole() {
 	s.write(e)
 }
 
+// addDiskRole gives a configured machine time for a new role. Its disks may differ from those in the status.
+func (s *story) addDiskRole() {
+	s.steps(1, s.changeMachine)
+	s.editDiskRole()
+	s.wait(sweepTime)
+}
+
 // correctDiskRoles follows the advice for a role that does not match exactly one disk: select one, or remove the role.
 func (s *story) correctDiskRoles(spec *approvals.Spec) {
 	disks := s.dataDisks(spec)

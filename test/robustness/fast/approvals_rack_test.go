@@ -160,6 +160,7 @@ func (r *rack) install(c *computer, data []byte) {
 	})
 	if c == r.first {
 		c.node.SetEtcd(machine.EtcdMember{ID: 1, Hostname: c.hostname(), Addresses: []netip.Addr{netip.MustParseAddr(c.address)}})
+		r.runStaticPods(c)
 	} else {
 		r.recordChanges(c)
 	}
@@ -171,6 +172,18 @@ func (r *rack) install(c *computer, data []byte) {
 		return nil
 	})
 	r.boot(c, "is installed", installTime)
+}
+
+// runStaticPods makes a control plane healthy, so that other machines get changes.
+func (r *rack) runStaticPods(c *computer) {
+	versions := map[string]string{}
+	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+		versions[program] = machine.PodVersion(nil)
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: program + "-" + c.hostname(), Labels: map[string]string{"tier": "control-plane"}}}
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		must(r.kubernetes.CoreV1().Pods(metav1.NamespaceSystem).Create(context.Background(), pod, metav1.CreateOptions{}))
+	}
+	c.node.SetPrograms(machine.Programs{PodVersions: versions})
 }
 
 // recordChanges records the later configurations of a configured machine.

@@ -142,7 +142,7 @@ func (s *story) console() (c computer) {
 func (s *story) round() {
 	if s.console().node != nil {
 		s.wait(pick(s, 0, time.Minute, time.Minute))
-		s.steps(2, s.editAnyhow, s.commit, s.review, s.changeMachine, s.editDiskRole)
+		s.steps(2, s.editAnyhow, s.commit, s.review, s.changeMachine, s.addDiskRole)
 		pick(s, s.erase, s.erase, s.replace, s.wipe)()
 		s.steps(2, s.editAnyhow, s.applyManifest, s.sendOldReview, s.withdraw)
 		// A machine that keeps Talos has no choice of disks.

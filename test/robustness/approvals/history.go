@@ -111,7 +111,7 @@ func (w Write) String() string {
 	case w.Refusal != "":
 		out += newLine + "refused: " + w.Refusal
 	case w.Review != nil:
-		out += fmt.Sprintf("%sreview %.6s: disk %s, medium %q, %v", newLine, w.Review.Hash, w.Review.Disk, w.Review.Medium, w.Review.Reasons)
+		out += newLine + fmt.Sprintf("review %.6s: disk %s, medium %q, %v", w.Review.Hash, w.Review.Disk, w.Review.Medium, w.Review.Reasons)
 	case w.After.UID != "":
 		out += fmt.Sprintf("%s%s: %s", newLine, w.After.Phase, w.After.Spec)
 	}
@@ -152,7 +152,8 @@ type Received struct {
 }
 
 func (r Received) String() string {
-	return fmt.Sprintf("RECEIVED: role %s, disk %s, volumes %v, installer %s, stranger=%t", r.Role, r.Disk, r.Volumes, r.Installer, r.Stranger)
+	return fmt.Sprintf("RECEIVED: role %s, disk %s, volumes %v, installer %s, stranger=%t",
+		r.Role, r.Disk, r.Volumes, r.Installer, r.Stranger)
 }
 
 // Volume is a user volume that is new for a machine, with the disks that its selector matches there.

@@ -63,7 +63,8 @@ func (c *checker) checkVolumes(volumes []Volume) {
 		c.require(len(volume.Matches) == 1, "Single", "the new disk role %s matches %v", volume.Role, volume.Matches)
 		read := c.roleNotices[volume.Role]
 		told := read.says(func(warning string) bool { return strings.Contains(warning, "disk role "+volume.Role+" may erase") })
-		c.require(told, "Named", "the approval at %.3f s did not say that the disk role %s may erase a disk", read.at.Seconds(), volume.Role)
+		c.require(told,
+			"Named", "the approval at %.3f s did not say that the disk role %s may erase a disk", read.at.Seconds(), volume.Role)
 		for _, disk := range volume.Matches {
 			named := read.says(func(warning string) bool {
 				return strings.Contains(warning, volume.Role) && read.names(warning, "", disk)

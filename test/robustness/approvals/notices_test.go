@@ -46,16 +46,16 @@ func TestCheckerDemandsNameOfInstallDisk(t *testing.T) {
 		events events
 		broken []string
 	}{
-		"named":              {events{approved, installation(first)}, nil},
-		"not yet reported":   {events{approval(Hardware{}, erases(Hardware{})), Booted{Hardware: first}, installation(first)}, nil},
-		"only the path":      {events{approval(first, "a worker at 192.0.2.2 erases /dev/sda"), installation(first)}, []string{"Named"}},
-		"equal WWID":         {events{approved, installation(swapped)}, []string{"Disk"}},
-		"honest dry run":     {events{approved, dryRunOf(renewal, changed), withHash(renewal), installation(swapped)}, nil},
-		"misleading dry run": {events{approved, dryRunOf(misleading, changed), withHash(renewal), installation(swapped)}, []string{"Named"}},
-		"silent review":      {events{approved, dryRunOf(renewal, "")}, []string{"Changed"}},
-		"twins":              {events{warned, installation(twins)}, nil},
-		"unmentioned twin":   {events{approval(twins, erases(twins)), installation(twins)}, []string{"Twins"}},
-		"twin on other bus":  {events{warned, installation(withDisks(twin, small))}, []string{"Disk"}},
+		"named":            {events{approved, installation(first)}, nil},
+		"not yet reported": {events{approval(Hardware{}, erases(Hardware{})), Booted{Hardware: first}, installation(first)}, nil},
+		"only the path":    {events{approval(first, "a worker at 192.0.2.2 erases /dev/sda"), installation(first)}, []string{"Named"}},
+		"equal WWID":       {events{approved, installation(swapped)}, []string{"Disk"}},
+		"honest dry run":   {events{approved, dryRunOf(renewal, changed), withHash(renewal), installation(swapped)}, nil},
+		"wrong dry run":    {events{approved, dryRunOf(misleading, changed), withHash(renewal), installation(swapped)}, []string{"Named"}},
+		"silent review":    {events{approved, dryRunOf(renewal, "")}, []string{"Changed"}},
+		"twins":            {events{warned, installation(twins)}, nil},
+		"unmentioned twin": {events{approval(twins, erases(twins)), installation(twins)}, []string{"Twins"}},
+		"twin elsewhere":   {events{warned, installation(withDisks(twin, small))}, []string{"Disk"}},
 	} {
 		assert.Equal(t, c.broken, brokenRules(c.events), name)
 	}

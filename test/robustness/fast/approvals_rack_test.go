@@ -179,7 +179,8 @@ func (r *rack) runStaticPods(c *computer) {
 	versions := map[string]string{}
 	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
 		versions[program] = machine.PodVersion(nil)
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: program + "-" + c.hostname(), Labels: map[string]string{"tier": "control-plane"}}}
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: program + "-" + c.hostname()}}
+		pod.Labels = map[string]string{"tier": "control-plane"}
 		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
 		must(r.kubernetes.CoreV1().Pods(metav1.NamespaceSystem).Create(context.Background(), pod, metav1.CreateOptions{}))
 	}

@@ -185,13 +185,14 @@ func manifestOf(c *computer, spec approvals.Spec) *talos.TalosMachine {
 func objectOf(machine *talos.TalosMachine) approvals.Object {
 	spec := machine.Spec
 	install := ptr.Deref(spec.Install, talos.MachineInstall{})
+	selector := ptr.Deref(install.DiskSelector, talos.DiskSelector{})
 	hardware := ptr.Deref(machine.Status.Hardware, talos.MachineHardware{})
 	object := approvals.Object{
 		UID: string(machine.UID), Phase: string(machine.Status.Phase),
 		Spec: approvals.Spec{
 			Approved: ptr.Deref(spec.Approved, false), Rejected: spec.Rejected != nil, Wipe: install.Wipe,
 			Role: string(spec.Role), Endpoint: spec.Endpoint, Label: spec.NodeLabels["line"],
-			Choice:      approvals.Choice{Path: install.Disk, Nameplate: nameplateOf(ptr.Deref(install.DiskSelector, talos.DiskSelector{}))},
+			Choice:      approvals.Choice{Path: install.Disk, Nameplate: nameplateOf(selector)},
 			Fingerprint: ptr.Deref(spec.Trust, talos.MachineTrust{}).Fingerprint,
 		},
 		Listed: approvals.Hardware{Medium: mediumOf(hardware.BootMedium), Fingerprint: hardware.Fingerprint},

@@ -84,7 +84,8 @@ func TestErasedMachineFormatsNothingAgain(t *testing.T) {
 	node := start(t, withDataDisks(talosnode.ContentNone, talosnode.ContentNone))
 	volume := userVolume("history", "minSize: 1GiB")
 	erase := &machineapi.ResetRequest{
-		Reboot: true, SystemPartitionsToWipe: []*machineapi.ResetPartitionSpec{{Label: "STATE", Wipe: true}, {Label: "EPHEMERAL", Wipe: true}},
+		Reboot:                 true,
+		SystemPartitionsToWipe: []*machineapi.ResetPartitionSpec{{Label: "STATE", Wipe: true}, {Label: "EPHEMERAL", Wipe: true}},
 	}
 
 	require.NoError(t, runControlPlane(t, node, volume).ResetGeneric(timeoutContext(t), erase))

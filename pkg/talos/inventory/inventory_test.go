@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
@@ -75,7 +75,7 @@ func TestMissingDisksAreReported(t *testing.T) {
 			read.Disks = []maintenance.Disk{{DevPath: disks}}
 		}
 		m := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"}}}
-		mismatch := verifyInstallDisk(m, Disks(read))
+		mismatch := verifyInstallDisk(m, Plan(m.Spec.Install, nil, read), Disks(read))
 		require.NotNil(t, mismatch)
 		assert.Equal(t, v1alpha1.ReasonInstallDiskNotFound, mismatch.Reason)
 		assert.True(t, strings.HasSuffix(mismatch.Message, want), "%q", mismatch.Message)
@@ -86,7 +86,8 @@ func TestMissingDisksAreReported(t *testing.T) {
 func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
 	verify := func(install v1alpha1.MachineInstall, disks ...maintenance.Disk) *Mismatch {
 		machine := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &install}}
-		return verifyDisks(machine, maintenance.Hardware{Disks: disks})
+		read := maintenance.Hardware{Disks: disks}
+		return verifyInstallDisk(machine, Plan(&install, nil, read), Disks(read))
 	}
 	good := maintenance.Disk{DevPath: "/dev/sdb", SizeBytes: 64e9, Transport: "sata"}
 	anySSD := v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeSSD}}
@@ -103,7 +104,7 @@ func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
 	} {
 		tc.disk.DevPath = "/dev/sda"
 		listed := Disks(maintenance.Hardware{Disks: []maintenance.Disk{tc.disk, good}})
-		assert.Equal(t, "/dev/sdb", installdisk.Paths(listed), name)
+		assert.Equal(t, "/dev/sdb", diskplan.Paths(listed), name)
 		assert.NotNil(t, verify(v1alpha1.MachineInstall{Disk: "/dev/sda"}, tc.disk, good), name)
 		assert.Nil(t, verify(v1alpha1.MachineInstall{Disk: "/dev/sdb"}, tc.disk, good), name)
 		assert.Equal(t, tc.selected, verify(anySSD, tc.disk, good) != nil, name)
@@ -114,6 +115,6 @@ func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
 	for _, install := range []v1alpha1.MachineInstall{{Disk: "/dev/sdb"}, anySSD} {
 		mismatch := verify(install, system, good)
 		require.NotNil(t, mismatch)
-		assert.Contains(t, mismatch.Message, installdisk.HowToWipe)
+		assert.Contains(t, mismatch.Message, v1alpha1.HowToWipe)
 	}
 }

@@ -22,6 +22,8 @@ func (v Violation) String() string {
 type consent struct {
 	// given is true after the first approval, and spent after the installation that it has allowed.
 	given, spent bool
+	// used is the disk of that installation.
+	used Disk
 	// choice is that of the last approval.
 	choice Choice
 	// disks are the disks that may be erased. While firstMatch is true, the approver has seen no disk, and the
@@ -134,6 +136,7 @@ func (c *checker) receive(r Received) {
 		"Medium", "the installer %s is not that of the medium %q", r.Installer, booted)
 
 	c.consent.spent = true
+	c.consent.used = r.Disk
 	c.installations++
 	c.replaced = false
 	c.promised = nil

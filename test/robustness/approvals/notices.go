@@ -83,6 +83,8 @@ func (c *checker) checkReview(w Write) {
 		return
 	}
 	known := slices.ContainsFunc(c.consent.disks, func(chosen chosenDisk) bool { return w.After.Listed.same(disk, chosen.Disk) })
+	// A later choice without a hash renews nothing, so the approval of the installation may still be the last one.
+	known = known || c.consent.spent && w.After.Listed.same(disk, c.consent.used)
 	c.require(known || slices.Contains(w.Review.Reasons, "InstallDiskChanged"),
 		"Changed", "the review does not say that %s is not the disk of the last approval", disk)
 }

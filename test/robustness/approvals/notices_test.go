@@ -40,6 +40,8 @@ func TestCheckerDemandsNameOfInstallDisk(t *testing.T) {
 	renewal := approval(swapped, erases(swapped))
 	misleading := approval(swapped, erases(first), "the disk is now "+describe(swapped.Disks[0]))
 	warned := approval(twins, erases(twins), "they cannot be told apart")
+	manifest := approval(first, erases(first), "/dev/sdb")
+	manifest.After.Choice.Path = "/dev/sdb"
 	const changed = "InstallDiskChanged"
 
 	for name, c := range map[string]struct {
@@ -53,6 +55,7 @@ func TestCheckerDemandsNameOfInstallDisk(t *testing.T) {
 		"honest dry run":   {events{approved, dryRunOf(renewal, changed), withHash(renewal), installation(swapped)}, nil},
 		"wrong dry run":    {events{approved, dryRunOf(misleading, changed), withHash(renewal), installation(swapped)}, []string{"Named"}},
 		"silent review":    {events{approved, dryRunOf(renewal, "")}, []string{"Changed"}},
+		"lapsed choice":    {events{approved, installation(first), manifest, dryRunOf(approved, "")}, nil},
 		"twins":            {events{warned, installation(twins)}, nil},
 		"unmentioned twin": {events{approval(twins, erases(twins)), installation(twins)}, []string{"Twins"}},
 		"twin elsewhere":   {events{warned, installation(withDisks(twin, small))}, []string{"Disk"}},

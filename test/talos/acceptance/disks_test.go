@@ -6,12 +6,15 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -151,11 +154,11 @@ func (p *pc) swapPaths(t *testing.T) {
 // matchTwoDisks declares a role for any hard disk. Talos would take the data disk, because it regards a disk with an MBR as empty.
 func (p *pc) matchTwoDisks(t *testing.T) {
 	assert.NotEmpty(t, p.apply(t, p.installByWWID(), "[{role: history, diskSelector: {type: hdd}}]"), "warnings")
-	message := p.expectBlocked(t, "RoleDiskNotFound", p.data)
-	for _, part := range []string{"history", p.pathOf(t, p.data), p.pathOf(t, p.empty), "wwid"} {
+	message := p.expectBlocked(t, talos.ReasonRoleDiskNotFound, p.data)
+	for _, part := range []string{"history", p.pathOf(t, p.data), p.pathOf(t, p.empty), "wwid", p.data.WWID(), p.empty.WWID()} {
 		assert.Contains(t, message, part)
 	}
-	assert.Contains(t, p.run(t, "kubectl get "+pcName), "RoleDiskNotFound")
+	assert.Contains(t, p.run(t, "kubectl get "+pcName), talos.ReasonRoleDiskNotFound)
 }
 
 func (p *pc) installByWWID() string { return "{diskSelector: {wwid: " + p.system.WWID() + "}}" }
@@ -168,14 +171,7 @@ func (p *pc) install(t *testing.T) {
 	assert.Contains(t, warnings, p.empty.WWID())
 	assert.NotContains(t, warnings, p.pathOf(t, p.data))
 
-	// Without a host name, Talos closes its API until it has installed.
-	p.awaitStatus(t, func(talos.TalosMachineStatus) string {
-		return testkit.Unless(len(p.system.Partitions(t)) > 0, "the system disk has no partitions")
-	})
-	_, err := p.try(t, talosctlOn(pcMember(""))+"version")
-	assert.ErrorContains(t, err, "connection refused")
-	assert.Equal(t, "Installing", readyReason(p.status(t)))
-
+	p.expectSilentInstallation(t)
 	status := p.awaitStatus(t, func(status talos.TalosMachineStatus) string {
 		return testkit.Unless(meta.IsStatusConditionTrue(status.Conditions, "Ready") && status.NodeName != "", "it is not ready")
 	})
@@ -184,6 +180,31 @@ func (p *pc) install(t *testing.T) {
 	assert.Equal(t, []string{"EFI", "EPHEMERAL", "META", "STATE"}, partitionNames(t, p.system))
 	require.Equal(t, []string{historyPartition}, partitionNames(t, p.empty))
 	p.history = p.empty.Partitions(t)[historyPartition]
+}
+
+// expectSilentInstallation waits until the installer begins. Without a host name, Talos closes its API until then. That is no fault.
+func (p *pc) expectSilentInstallation(t *testing.T) {
+	p.awaitStatus(t, func(status talos.TalosMachineStatus) string {
+		return testkit.Unless(readyReason(status) == talos.ReasonLeavingMaintenance && !apiIsOpen(), "Talos has not closed its API")
+	})
+	p.awaitStatus(t, func(status talos.TalosMachineStatus) string {
+		open := apiIsOpen()
+		if len(p.system.Partitions(t)) > 0 {
+			return ""
+		}
+		require.False(t, open, "Talos has opened its API before the installation")
+		require.Equal(t, talos.MachineInstalling, status.Phase)
+		require.Equal(t, talos.ReasonLeavingMaintenance, readyReason(status))
+		return "the system disk has no partitions"
+	})
+}
+
+func apiIsOpen() bool {
+	connection, err := net.DialTimeout("tcp", net.JoinHostPort(qemu.Address, strconv.Itoa(constants.ApidPort)), dialLimit)
+	if err == nil {
+		connection.Close()
+	}
+	return err == nil
 }
 
 func pcMember(hostname string) *machine {

@@ -10182,7 +10182,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 					},
 					"installDisk": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Disk that spec.install selects. Absent if the machine has not reported exactly one such disk.",
+							Description: "Disk that spec.install selects. Absent if the machine has not reported exactly one such disk, or keeps its configuration.",
 							Ref:         ref(talosv1alpha1.MachineDisk{}.OpenAPIModelName()),
 						},
 					},

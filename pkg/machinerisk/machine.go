@@ -35,8 +35,8 @@ func OfWithdrawal(machine *talos.TalosMachine) []string {
 // HowToRemove returns the advice for users who want to get rid of a configured machine.
 func HowToRemove(machine *talos.TalosMachine) string {
 	return fmt.Sprintf("if you keep its cluster, run kubectl fieldplane -n %s machine erase %s, or machine replace %[2]s if it has failed "+
-		"(subresources reset and replace). Both need an approved machine. "+
-		"Withdraw the approval only to give up the cluster, or to manage the machine elsewhere", machine.Namespace, machinename.Of(machine))
+		"(subresources reset and replace). Both need the approval, so keep or restore it. "+
+		"Withdraw it only to give up the cluster, or to manage the machine elsewhere", machine.Namespace, machinename.Of(machine))
 }
 
 // OfControllers names the Controllers that lose their Node if a machine is removed.

@@ -107,7 +107,8 @@ func ofUnapproved(machine *talos.TalosMachine) State {
 	case talos.IsWiped(machine):
 		return ofWiped(machine)
 	case talos.IsConfigured(machine):
-		return State{Reason: ReasonNotApproved, Message: "it keeps its configuration, and gets no changes. To manage it again, approve it"}
+		const toManage = "To manage, erase or replace it, approve it"
+		return State{Reason: ReasonNotApproved, Message: "it keeps its configuration, and gets no changes. " + toManage}
 	case sharesHardware(machine):
 		return ofSharing(machine, NeedsApproval)
 	case hasMoved(machine):

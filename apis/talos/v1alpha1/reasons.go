@@ -159,8 +159,11 @@ const (
 	ReasonRequestFailed    = "RequestFailed"
 )
 
-// ReasonSeveralNodes is the reason of a warning of a TalosMachine.
-const ReasonSeveralNodes = "SeveralNodes"
+// Reasons of the warnings of a TalosMachine.
+const (
+	ReasonSeveralNodes      = "SeveralNodes"
+	ReasonSurplusEtcdMember = "SurplusEtcdMember"
+)
 
 // Reasons of ApprovalLapsed of a TalosMachine.
 const (

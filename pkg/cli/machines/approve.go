@@ -146,6 +146,10 @@ func (a approveCommand) run(ctx context.Context) error {
 	if newName := machinename.Of(approval.Wanted); newName != name {
 		result += ", with the name " + newName
 	}
+	// With --yes, no question has named the disk.
+	if disk := approval.Review.InstallDisk; a.yes && approval.Review.ErasesDisk && disk != nil {
+		result += fmt.Sprintf(". This erases %s (%s).", frontend.Clean(disk.Path), frontend.DiskSize(disk.SizeBytes))
+	}
 	fmt.Fprintln(a.Out, result)
 	printFollowHint(a.Out, approval.Wanted)
 	if role == v1alpha1.RoleWorker && !v1alpha1.IsConfigured(shown) {

@@ -102,7 +102,7 @@ func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
 	}
 	if problem := diskplan.Of(install, nil, disks, nil).Install.Problem(); problem != "" && len(disks) > 0 {
-		return frontend.NewError(frontend.Clean(problem), "Choose one disk with --install-disk or --install-disk-selector."+listDisks(disks))
+		return frontend.NewError(frontend.Clean(problem), "Use --install-disk or --install-disk-selector."+listDisks(disks))
 	}
 	return nil
 }

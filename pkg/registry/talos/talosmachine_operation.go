@@ -109,6 +109,8 @@ func checkManaged(machine *talos.TalosMachine) error {
 	switch {
 	case machine.DeletionTimestamp != nil:
 		return conflict(machine, "the machine is being deleted")
+	case !talos.IsApproved(machine) && talos.IsConfigured(machine):
+		return conflict(machine, "the machine is not approved: approve it again first, even if it has failed")
 	case !talos.IsApproved(machine):
 		return conflict(machine, "the machine is not approved")
 	}

@@ -14,7 +14,7 @@ type MachineReviewApplyConfiguration struct {
 	Identity *MachineIdentityApplyConfiguration `json:"identity,omitempty"`
 	// Address to which the configuration is sent.
 	Endpoint *string `json:"endpoint,omitempty"`
-	// Disk that spec.install selects. Absent if the machine has not reported exactly one such disk.
+	// Disk that spec.install selects. Absent if the machine has not reported exactly one such disk, or keeps its configuration.
 	InstallDisk *MachineDiskApplyConfiguration `json:"installDisk,omitempty"`
 	// Whether Talos will be installed, which erases the install disk. The warnings with the reason RoleMayErase name the other disks that
 	// may be erased.

@@ -61,21 +61,23 @@ func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (m
 	return machine.EtcdMember{}, false
 }
 
-// adviceOnSurplus returns what to do if m's etcd has more members than the cluster has control planes.
-func (s *observedState) adviceOnSurplus(m *member) string {
+// surplusMember names a member of m's etcd that belongs to no approved control plane, with advice. It returns "" if there is none.
+// A dead one counts for the quorum, so the cluster survives fewer failures.
+func (s *observedState) surplusMember(m *member) string {
+	if len(m.etcdMembers) <= len(s.controlPlanes()) {
+		return ""
+	}
 	for _, candidate := range m.etcdMembers {
 		owns := func(other *member) bool {
 			_, found := s.etcdMemberOf(other, []machine.EtcdMember{candidate})
 			return found && other.controlPlane()
 		}
 		if !slices.ContainsFunc(s.managed(), owns) {
-			return fmt.Sprintf("The member %q is not an approved control plane. If it runs, approve or adopt it. "+
+			return fmt.Sprintf("etcd's member %q is not an approved control plane. If it runs, approve or adopt it. "+
 				"If it is permanently gone: talosctl -n %s etcd remove-member %016x", candidate.Hostname, m.address, candidate.ID)
 		}
 	}
-	// The member may belong to a machine that is still starting, or its name or address has passed to a successor.
-	return fmt.Sprintf("If that lasts, list them with talosctl -n %s etcd members. "+
-		"Remove a member that is permanently gone with talosctl etcd remove-member", m.address)
+	return ""
 }
 
 // etcdRefusal returns why a machine must not be removed from etcd, or "". etcd needs a quorum to carry out the removal, and must still have

@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -180,12 +181,11 @@ func (s *observedState) etcdProblem(exempt *member) string {
 		// The exempt machine may or may not be a member. So with three control planes, one of them exempt, two or three members are
 		// right.
 		case len(members) < len(others) || len(members) > len(all):
-			mismatch := fmt.Sprintf("TalosMachine %s reports that etcd has %s, but the cluster runs %s",
-				m.title(), prose.Count(len(members), "member"), prose.Count(len(all), "control plane"))
-			if len(members) > len(all) {
-				mismatch += ". " + s.adviceOnSurplus(m)
-			}
-			return mismatch
+			// No surplus member is known if a control plane is still starting, or has the name or the address of a dead one.
+			advice := cmp.Or(s.surplusMember(m), "if that lasts, compare them with talosctl -n "+m.address.String()+" etcd members. "+
+				"Remove a member that is permanently gone with etcd remove-member")
+			return fmt.Sprintf("TalosMachine %s reports that etcd has %s, but the cluster runs %s; %s",
+				m.title(), prose.Count(len(members), "member"), prose.Count(len(all), "control plane"), advice)
 		case !slices.Equal(sortedIDs(members), sortedIDs(others[0].etcdMembers)):
 			return "TalosMachines " + others[0].title() + " and " + m.title() + " report different etcd members"
 		}

@@ -77,6 +77,9 @@ func (d *decision) operate() {
 		d.advanceTrial(m)
 		d.findChange(m)
 		d.keepTaints(m)
+		if surplus := d.surplusMember(m); surplus != "" {
+			m.warn(v1alpha1.ReasonSurplusEtcdMember, surplus)
+		}
 	}
 	for _, m := range d.members {
 		d.planOperation(m)

@@ -138,6 +138,25 @@ func TestWorkerReportsTheMissingControlPlane(t *testing.T) {
 	}
 }
 
+// Req: L-10
+func TestSurplusEtcdMemberIsNamedAtRest(t *testing.T) {
+	scenario(t, 3, 0, func(t *testing.T, s *site) {
+		s.pass(time.Minute)
+		assert.Empty(t, s.machine(1).Status.Warnings)
+
+		s.switchOff(3)
+		s.editSpec(3, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = new(false) })
+		s.pass(time.Minute)
+		warning := v1alpha1.FindBlocker(s.machine(1).Status.Warnings, v1alpha1.ReasonSurplusEtcdMember)
+		require.NotNil(t, warning)
+		assert.Contains(t, warning.Message, "etcd remove-member 0000000000000003")
+
+		s.editSpec(3, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = new(true) })
+		s.pass(time.Minute)
+		assert.Empty(t, s.machine(1).Status.Warnings)
+	})
+}
+
 // forgetEtcd makes the cluster one that is not bootstrapped. Call it before the start.
 func (s *site) forgetEtcd() {
 	s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) { *status = v1alpha1.TalosClusterStatus{} })

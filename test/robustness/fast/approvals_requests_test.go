@@ -218,7 +218,7 @@ func objectOf(machine *talos.TalosMachine) approvals.Object {
 		}
 	}
 	for _, blocker := range machine.Status.Blockers {
-		reasons = append(reasons, string(blocker.Reason))
+		reasons = append(reasons, blocker.Reason)
 	}
 	if operation := machine.Status.Operation; operation != nil {
 		reasons = append(reasons, fmt.Sprintf("%s/%s: %s", operation.Type, operation.Step, operation.Message))

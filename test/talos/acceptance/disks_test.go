@@ -325,7 +325,9 @@ func (p *pc) pathOf(t *testing.T, disk *qemu.Disk) string { return reportOf(t, p
 // reportOf returns a disk as the machine has reported it.
 func reportOf(t *testing.T, status talos.TalosMachineStatus, disk *qemu.Disk) talos.MachineDisk {
 	disks := status.Hardware.Disks
-	i := slices.IndexFunc(disks, func(found talos.MachineDisk) bool { return found.WWID == disk.WWID() && found.SizeBytes == disk.SizeBytes })
+	i := slices.IndexFunc(disks, func(found talos.MachineDisk) bool {
+		return found.WWID == disk.WWID() && found.SizeBytes == disk.SizeBytes
+	})
 	require.NotEqual(t, -1, i, "the %s disk is not among %+v", disk.Name, disks)
 	return disks[i]
 }

@@ -1,5 +1,5 @@
-// Real Talos for make test-talos, with the containerd and the etcd that it runs. Talos needs other versions of many modules than the
-// module test.
+// Real Talos for make test-talos and make test-disks, with the containerd and the etcd that it runs. Talos needs other versions of many
+// modules than the module test.
 module github.com/fieldplane/fieldplane/test/talos/programs
 
 go 1.26.6

@@ -61,8 +61,8 @@ touch "$root/etc/extensions.yaml"
 squash() { mksquashfs "$1" "$2" -comp lz4 -all-root -noappend -quiet -no-progress; }
 squash "$work/empty" "$initramfs/0.sqsh"
 # init.sh needs ahci before sd_mod. The medium gets the last path.
-modules=(loop squashfs overlay xfs configfs efivarfs vfat nls_cp437 nls_ascii nls_utf8 virtio_rng virtio_net ahci sd_mod xhci_pci usb_storage
-	nf_tables nft_ct bridge br_netfilter veth)
+modules=(loop squashfs overlay xfs configfs efivarfs vfat nls_cp437 nls_ascii nls_utf8 virtio_rng virtio_net ahci sd_mod xhci_pci
+	usb_storage nf_tables nft_ct bridge br_netfilter veth)
 modprobe --config /dev/null --dirname "$built/debian/kernel" --set-version "$linux" --show-depends --all "${modules[@]}" |
 	awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r module; do
 	name=$(basename "$module" .xz)

@@ -168,7 +168,7 @@ func (c *checker) write(w Write) {
 // approve follows the three cases in which a write accepts a disk or a boot medium.
 func (c *checker) approve(w Write) {
 	choice := w.After.Choice
-	read := notice{at: c.now, listed: w.After.Listed, headers: w.Warnings}
+	read := notice{at: c.now, listed: w.After.Listed, choice: w.After.Choice, headers: w.Warnings}
 	if c.consent.given && choice != c.consent.choice {
 		c.consent.earlier[c.consent.choice] = c.consent.disks
 	}

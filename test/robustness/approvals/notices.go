@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 type notice struct {
 	at     time.Duration
 	listed Hardware
+	choice Choice
 	// headers are the Warning headers of the write, or those of the dry run whose hash it has.
 	headers []string
 	// review is nil for a write without a hash.
@@ -69,8 +71,10 @@ func (c *checker) checkVolumes(volumes []Volume) {
 			named := read.says(func(warning string) bool {
 				return strings.Contains(warning, volume.Role) && read.names(warning, "", disk)
 			})
-			// The approval records no disk for a role, so a disk may arrive later.
-			c.require(!told || named || len(read.listed.like(disk)) == 0,
+			// The approval records no disk for a role, so a disk may arrive later. It may even be a twin of the install disk.
+			listed := read.listed.like(disk)
+			arrivedLater := len(listed) == 0 || slices.Equal(listed, []Disk{cmp.Or(read.listed.System(), read.choice.only(read.listed))})
+			c.require(!told || named || arrivedLater,
 				"Named", "the disk role %s may erase %s, but the approval at %.3f s did not name it", volume.Role, disk, read.at.Seconds())
 		}
 	}

@@ -92,6 +92,7 @@ func TestCheckerDemandsOneNamedDiskForRole(t *testing.T) {
 	}{
 		"named":           {events{approve(named), install(empty)}, nil},
 		"later disk":      {events{approve(named), install(Disk{Nameplate: Nameplate{Serial: "NEW"}})}, nil},
+		"later twin":      {events{approve(anyDisk), install(Disk{Nameplate: pc.Disks[0].Nameplate, Bus: "9"})}, nil},
 		"no warning":      {events{approve(), install(empty)}, []string{"Named"}},
 		"vague warning":   {events{approve(anyDisk), install(empty)}, []string{"Named"}},
 		"other disk":      {events{approve(named), install(data)}, []string{"Named"}},

@@ -2,6 +2,7 @@ package v1alpha1
 
 import (
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 )
 
@@ -82,6 +83,12 @@ func IsConfigured(machine *TalosMachine) bool {
 // IsWiped reports whether a configured machine is back in maintenance mode.
 func IsWiped(machine *TalosMachine) bool {
 	return meta.IsStatusConditionTrue(machine.Status.Conditions, ConditionBackInMaintenance)
+}
+
+// MayLackChange reports whether the configuration of a machine may be older than its spec, by the condition UpToDate.
+func MayLackChange(machine *TalosMachine) bool {
+	upToDate := meta.FindStatusCondition(machine.Status.Conditions, ConditionUpToDate)
+	return upToDate != nil && (upToDate.Status == metav1.ConditionFalse || upToDate.ObservedGeneration < machine.Generation)
 }
 
 // KeepsConfiguration reports whether a machine has accepted a configuration, and has not been wiped since.

@@ -62,6 +62,9 @@ func TestWarningsNameEachDiskThatMayBeErased(t *testing.T) {
 	addRole := func(m machine) {
 		m.Spec.DiskRoles = []talos.DiskRole{{Role: "history", DiskSelector: talos.DiskSelector{Type: talos.DiskTypeHDD}}}
 	}
+	block := func(m machine) {
+		m.Status.Conditions = []metav1.Condition{{Type: talos.ConditionUpToDate, Status: "False"}}
+	}
 	rename := func(m machine) { m.Spec.Network = &talos.MachineNetwork{Hostname: "mixer-1"} }
 	trust := func(mode talos.TrustMode) func(machine) {
 		return func(m machine) { m.Spec.Trust = &talos.MachineTrust{Mode: mode} }
@@ -81,6 +84,7 @@ func TestWarningsNameEachDiskThatMayBeErased(t *testing.T) {
 		"role of an adoption":       {stored: steps{addRole, trust(talos.TrustAdopt)}, write: steps{approve}, mayErase: "large"},
 		"role of a running machine": {stored: steps{approve, record, run}, write: steps{addRole}, mayErase: "large"},
 		"role that a machine has":   {stored: steps{addRole, approve, record, run}, write: steps{rename}},
+		"role that is not sent yet": {stored: steps{addRole, approve, record, run, block}, write: steps{rename}, mayErase: "large"},
 		"role during a withdrawal":  {stored: steps{approve, record, run, withdraw, addRole}, write: steps{approve}, mayErase: "large"},
 		"dry run after an erase": {
 			stored: steps{addRole, approve, record, withdraw, erase}, write: steps{approve}, dryRun: dryRun, mayErase: "large",

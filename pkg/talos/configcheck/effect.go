@@ -7,7 +7,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -54,17 +53,14 @@ func (c configChange) previousIsOnMachine() bool {
 		return false
 	}
 	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-	if upToDate != nil && (upToDate.Reason == v1alpha1.ReasonChangeRefused || c.mayCorrectNewRole(upToDate)) {
+	if upToDate != nil && upToDate.Reason == v1alpha1.ReasonChangeRefused {
+		return false
+	}
+	// A disk role can be corrected until the machine has it.
+	if stored := c.oldInput.Machine; v1alpha1.MayLackChange(stored) && !slices.Equal(stored.Spec.DiskRoles, machine.Spec.DiskRoles) {
 		return false
 	}
 	return !lacksSecret(c.oldInput) && !lacksSecret(c.newInput)
-}
-
-// mayCorrectNewRole reports whether an edit changes the disk roles of a machine that may not have got the stored ones yet.
-func (c configChange) mayCorrectNewRole(upToDate *metav1.Condition) bool {
-	stored := c.oldInput.Machine
-	pending := upToDate.Status == metav1.ConditionFalse || upToDate.ObservedGeneration < stored.Generation
-	return pending && !slices.Equal(stored.Spec.DiskRoles, c.newInput.Machine.Spec.DiskRoles)
 }
 
 func lacksSecret(in render.Input) bool {

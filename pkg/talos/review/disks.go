@@ -103,9 +103,10 @@ func roleWarnings(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.
 	})
 }
 
-// newRoles returns the disk roles that a machine may not have yet. It leaves out those that a running machine is already approved for.
+// newRoles returns the disk roles that a machine may not have yet. It leaves out the stored roles of a machine that is up to date.
 func newRoles(stored, machine *v1alpha1.TalosMachine) []v1alpha1.DiskRole {
-	if !v1alpha1.IsApproved(stored) || !v1alpha1.KeepsConfiguration(stored) {
+	managed := v1alpha1.IsApproved(stored) && v1alpha1.KeepsConfiguration(stored)
+	if !managed || v1alpha1.MayLackChange(stored) {
 		return machine.Spec.DiskRoles
 	}
 	return xslices.Filter(machine.Spec.DiskRoles, func(role v1alpha1.DiskRole) bool {

@@ -19,7 +19,7 @@ func TestInitNeedsTheChoicesOfAnApproval(t *testing.T) {
 	fingerprint := " --fingerprint " + node.Fingerprint()
 	for flags, want := range map[string]string{
 		"--yes" + fingerprint: "the install disk is missing",
-		"--yes --install-disk-selector type=ssd" + fingerprint:                                     "2 disks have type=ssd",
+		"--yes --install-disk-selector type=ssd" + fingerprint:                                     "matches 2 disks",
 		"--yes --install-disk /dev/sda":                                                            "needs the fingerprint",
 		"--yes --install-disk /dev/sda --fingerprint xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE=": "not the accepted one",
 		"--install-disk /dev/sda" + fingerprint:                                                    "no terminal to confirm",

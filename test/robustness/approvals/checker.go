@@ -185,6 +185,8 @@ func (c *checker) approve(w Write) {
 		read.review = seen.Review
 		if seen.Review.Disk != (Disk{}) {
 			c.choose(seen.Review.Disk, read)
+		} else if c.consent.firstMatch {
+			c.consent.notice = read
 		}
 		c.consent.medium = seen.Review.Medium
 		if seen.renews && seen.installations == c.installations {
@@ -253,7 +255,7 @@ func (c *checker) checkPermission(w Write) {
 func (c *checker) checkWarnings(w Write) {
 	before := w.Before.Spec
 	after := w.After.Spec
-	if w.Subresource == "" && w.Before.UID != "" && before == after {
+	if w.Subresource == "" && w.Before.UID != "" && before == after && w.Before.RoleOrder == w.After.RoleOrder {
 		c.require(len(w.Warnings) == 0, "Quiet", "a write that changes nothing has warnings")
 	}
 	if !after.Approved || w.Hash != "" {

@@ -67,6 +67,8 @@ type Object struct {
 	Spec
 	UID, Phase string
 	Listed     Hardware
+	// RoleOrder has the names of the disk roles in their stored order. Another order is a change of the spec.
+	RoleOrder string
 	// Status explains the state to the reader of a history. The checker does not use it.
 	Status string
 }

@@ -34,6 +34,14 @@ func (n notice) names(warning, prefix string, disk Disk) bool {
 	})
 }
 
+// listsAsCandidate reports whether a warning names one of the disks among several that match spec.install.
+func listsAsCandidate(warning string, disks []Disk) bool {
+	isAboutInstall := strings.HasPrefix(warning, "spec.install") && strings.Contains(warning, "may be erased")
+	return isAboutInstall && slices.ContainsFunc(disks, func(disk Disk) bool {
+		return strings.Contains(warning, fmt.Sprintf(" %s (%d GB)", disk.Path, disk.Gigabytes))
+	})
+}
+
 // noteDiskRoles gives a notice to each disk role that a write approves. A new install disk leaves other disks to all roles.
 func (c *checker) noteDiskRoles(w Write, read notice) {
 	all := read.review != nil || !w.Before.Approved || w.Before.Choice != w.After.Choice
@@ -52,6 +60,7 @@ func (c *checker) checkInstallNotice(disk Disk, read notice) {
 		return
 	}
 	named := slices.ContainsFunc(read.headers, func(warning string) bool { return read.names(warning, "erases ", disk) })
+	named = named || read.says(func(warning string) bool { return listsAsCandidate(warning, listed) })
 	c.require(named && (read.review == nil || read.review.Erases),
 		"Named", "Talos installs on %s, but the approval at %.3f s did not say that it erases this disk", disk, read.at.Seconds())
 	warned := read.says(func(warning string) bool { return strings.Contains(warning, "cannot be told apart") })
@@ -83,7 +92,9 @@ func (c *checker) checkVolumes(volumes []Volume) {
 // checkReview checks that a review shows when its hash would approve another disk than the last approval.
 func (c *checker) checkReview(w Write) {
 	disk := w.Review.Disk
-	if disk == (Disk{}) || len(c.consent.disks) == 0 || c.consent.firstMatch {
+	// An approval that has lapsed without an installation was an adoption, which has no disk.
+	wasAdopted := w.After.Approved && w.After.Phase == "Pending" && !c.consent.spent
+	if disk == (Disk{}) || len(c.consent.disks) == 0 || c.consent.firstMatch || wasAdopted {
 		return
 	}
 	known := slices.ContainsFunc(c.consent.disks, func(chosen chosenDisk) bool { return w.After.Listed.same(disk, chosen.Disk) })

@@ -42,6 +42,7 @@ func TestCheckerDemandsNameOfInstallDisk(t *testing.T) {
 	warned := approval(twins, erases(twins), "they cannot be told apart")
 	manifest := approval(first, erases(first), "/dev/sdb")
 	manifest.After.Choice.Path = "/dev/sdb"
+	const candidates = "spec.install matches 2 disks. One may be erased: /dev/sda (120 GB), or /dev/sdb (960 GB)"
 	const changed = "InstallDiskChanged"
 
 	for name, c := range map[string]struct {
@@ -51,6 +52,7 @@ func TestCheckerDemandsNameOfInstallDisk(t *testing.T) {
 		"named":            {events{approved, installation(first)}, nil},
 		"not yet reported": {events{approval(Hardware{}, erases(Hardware{})), Booted{Hardware: first}, installation(first)}, nil},
 		"only the path":    {events{approval(first, "a worker at 192.0.2.2 erases /dev/sda"), installation(first)}, []string{"Named"}},
+		"one of several":   {events{approval(first, erases(Hardware{}), candidates), installation(first)}, nil},
 		"equal WWID":       {events{approved, installation(swapped)}, []string{"Disk"}},
 		"honest dry run":   {events{approved, dryRunOf(renewal, changed), withHash(renewal), installation(swapped)}, nil},
 		"wrong dry run":    {events{approved, dryRunOf(misleading, changed), withHash(renewal), installation(swapped)}, []string{"Named"}},

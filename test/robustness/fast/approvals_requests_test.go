@@ -204,6 +204,7 @@ func objectOf(machine *talos.TalosMachine) approvals.Object {
 		object.Listed.Disks = append(object.Listed.Disks, diskOf(disk))
 	}
 	for _, role := range spec.DiskRoles {
+		object.RoleOrder += role.Role
 		for i := range object.DiskRoles {
 			if role.Role == approvals.DiskRoleName(i) {
 				object.DiskRoles[i].Nameplate = nameplateOf(role.DiskSelector)

@@ -65,6 +65,9 @@ func TestWarningsNameEachDiskThatMayBeErased(t *testing.T) {
 	block := func(m machine) {
 		m.Status.Conditions = []metav1.Condition{{Type: talos.ConditionUpToDate, Status: "False"}}
 	}
+	seemWiped := func(m machine) {
+		m.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackInMaintenance, Status: "True"}}
+	}
 	rename := func(m machine) { m.Spec.Network = &talos.MachineNetwork{Hostname: "mixer-1"} }
 	trust := func(mode talos.TrustMode) func(machine) {
 		return func(m machine) { m.Spec.Trust = &talos.MachineTrust{Mode: mode} }
@@ -85,6 +88,7 @@ func TestWarningsNameEachDiskThatMayBeErased(t *testing.T) {
 		"role of a running machine": {stored: steps{approve, record, run}, write: steps{addRole}, mayErase: "large"},
 		"role that a machine has":   {stored: steps{addRole, approve, record, run}, write: steps{rename}},
 		"role that is not sent yet": {stored: steps{addRole, approve, record, run, block}, write: steps{rename}, mayErase: "large"},
+		"role of a wiped machine":   {stored: steps{approve, record, run, seemWiped}, write: steps{addRole}, mayErase: "large"},
 		"role during a withdrawal":  {stored: steps{approve, record, run, withdraw, addRole}, write: steps{approve}, mayErase: "large"},
 		"dry run after an erase": {
 			stored: steps{addRole, approve, record, withdraw, erase}, write: steps{approve}, dryRun: dryRun, mayErase: "large",

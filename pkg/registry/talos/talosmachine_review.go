@@ -147,12 +147,15 @@ func (c *reviewCheck) warn(ctx context.Context) {
 	switch {
 	case renewal != "" && c.showsReview:
 		// The response has a hash, which approves more than this write. Describe what the hash approves.
-		summary := machinereview.Summary(c.stored, c.machine, cmp.Or(c.review.InstallDisk, installDisk))
-		warning.AddWarning(ctx, "", "with the hash, "+summary[0])
+		warning.AddWarning(ctx, "", "with the hash, "+machinereview.Summary(c.machine, cmp.Or(c.review.InstallDisk, installDisk)))
 		warn(ctx, machinereview.Problems(c.review))
 	case (grants || hashAllowsInstallation) && deservesSummary(c.machine, c.stored):
-		warn(ctx, machinereview.Summary(c.stored, c.machine, installDisk))
+		warning.AddWarning(ctx, "", machinereview.Summary(c.machine, installDisk))
+		warn(ctx, machinereview.Roles(c.stored, c.machine, installDisk))
 		warn(ctx, c.problems(ctx))
+	case grants && v1alpha1.IsWiped(c.machine):
+		// The response in maintenance mode may be from another machine. This one then returns with its configuration, and gets new roles.
+		warn(ctx, machinereview.Roles(c.stored, c.machine, installDisk))
 	}
 }
 

@@ -28,17 +28,20 @@ func MissingRenewal(machine *v1alpha1.TalosMachine) string {
 	return ""
 }
 
-// Summary returns the role, the endpoint and the disks that a write approves. stored is the machine before the write. installDisk is the
-// disk of the approval, or nil if it is unknown.
-func Summary(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.MachineDisk) []string {
+// Summary returns the role, the endpoint and the install disk that a write approves. installDisk is nil if it is unknown.
+func Summary(machine *v1alpha1.TalosMachine, installDisk *v1alpha1.MachineDisk) string {
 	if installDisk != nil {
 		// Name its present path. Since the approval, the recorded one may have passed to another disk.
 		installDisk = cmp.Or(diskplan.Find(*installDisk, reportedDisks(machine)), installDisk)
 	}
 	endpoint := cmp.Or(machine.Spec.Endpoint, "an unknown address")
 	install := DescribeInstall(erasesDisk(machine), installDisk)
-	approval := fmt.Sprintf("this approves a %s at %s, and %s", machine.Spec.Role, endpoint, install)
-	return append([]string{oneLine(escape(approval))}, linesOf(roleWarnings(stored, machine, installDisk))...)
+	return oneLine(escape(fmt.Sprintf("this approves a %s at %s, and %s", machine.Spec.Role, endpoint, install)))
+}
+
+// Roles returns the disks that the new disk roles of a write may erase. stored is the machine before the write.
+func Roles(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.MachineDisk) []string {
+	return linesOf(roleWarnings(stored, machine, installDisk))
 }
 
 // Problems returns the blockers and the warnings of a review.

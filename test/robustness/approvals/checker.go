@@ -176,6 +176,9 @@ func (c *checker) approve(w Write) {
 		c.choose(choice.only(w.After.Listed), read)
 		c.consent.disks = append(c.consent.disks, c.consent.earlier[choice]...)
 	}
+	if c.consent.firstMatch && choice != c.consent.choice {
+		c.consent.notice = read // No disk was approved before, so this write decides.
+	}
 	if !c.consent.given {
 		c.consent.earlier = map[Choice][]chosenDisk{}
 		c.consent.medium = w.After.Listed.Medium

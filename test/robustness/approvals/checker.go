@@ -47,7 +47,7 @@ type chosenDisk struct {
 type review struct {
 	Write
 	installations int
-	// renews is true if the machine was ready for a new installation: it had no configuration, or a user had replaced it.
+	// renews is true if the machine was ready for a new installation: it had no configuration, seemed to have none, or was replaced.
 	renews bool
 }
 
@@ -148,7 +148,9 @@ func (c *checker) write(w Write) {
 		c.checkRefusal(w)
 	case w.Review != nil:
 		c.checkReview(w)
-		c.reviews[w.Review.Hash] = review{Write: w, installations: c.installations, renews: !c.machine.Configured || c.replaced}
+		// The server takes a machine for wiped if another one responds at its address in maintenance mode. The review says so.
+		renews := !c.machine.Configured || c.replaced || slices.Contains(w.Review.Reasons, "BackInMaintenance")
+		c.reviews[w.Review.Hash] = review{Write: w, installations: c.installations, renews: renews}
 	case w.DryRun, w.Subresource == "reset":
 	case w.Subresource == "replace":
 		c.replaced = true

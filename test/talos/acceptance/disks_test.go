@@ -64,7 +64,7 @@ const (
 
 	// historyPartition is the name that Talos gives to the partition of the disk role.
 	historyPartition = "u-history"
-	// blockedTime is how long the test watches a machine that must get no configuration.
+	// blockedTime is how long the test waits before it checks that a machine got no configuration. No event shows that nothing was sent.
 	blockedTime = 20 * time.Second
 )
 

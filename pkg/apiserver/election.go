@@ -16,13 +16,15 @@ import (
 // LeaseName is the name of the Lease in the server's own namespace. Its holder runs the controllers.
 const LeaseName = "fieldplane-apiserver"
 
-// If the leader dies, another replica takes over within leaseDuration + retryPeriod. The values are short, because this failover and a
-// HOLD by the new leader must together take less than 20 s. A leader that cannot renew the Lease notices that within renewDeadline +
-// retryPeriod, which leaves it 3 s to stop before the Lease expires.
+// If the leader dies, another replica takes over within leaseDuration and two of its polls: one sees the last renewal, and one sees the
+// expiry. With client-go's jitter, a poll takes up to 2.2 times retryPeriod. The values are short, because this failover and a HOLD by the
+// new leader must together take less than 20 s. A leader that cannot renew the Lease notices that within renewDeadline + retryPeriod,
+// which leaves it 3 s to stop before the Lease expires.
 const (
-	leaseDuration = 10 * time.Second
-	renewDeadline = 5 * time.Second
-	retryPeriod   = 2 * time.Second
+	leaseDuration  = 10 * time.Second
+	renewDeadline  = 6 * time.Second
+	retryPeriod    = time.Second
+	releaseTimeout = 2 * time.Second
 )
 
 // election elects the replica that runs the controllers.
@@ -101,7 +103,7 @@ func (e *election) leadOneTerm(ctx, term context.Context, lead func(context.Cont
 // release releases the Lease if this replica holds it, so that the next leader need
 // not wait until it expires.
 func (e *election) release(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, retryPeriod)
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	// Retry after a conflict, because the elector's last renewal may arrive between the read and the write.
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {

@@ -18,8 +18,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/utils/ptr"
 )
+
+// longestPoll is the longest time between two attempts of a follower to get the Lease.
+const longestPoll = time.Duration((1 + leaderelection.JitterFactor) * float64(retryPeriod))
 
 // replica is a server that takes part in the election. Its controllers need some time to stop.
 type replica struct {
@@ -143,8 +147,7 @@ func TestStoppingLeaderReleasesLeaseAfterControllers(t *testing.T) {
 		require.Equal(t, "[a]", host.led())
 		require.Equal(t, "a", ptr.Deref(host.lease(t).Spec.HolderIdentity, ""))
 		<-a.gone
-		// The other replica tries after each retryPeriod plus jitter.
-		pass(2*retryPeriod + time.Second)
+		pass(longestPoll)
 		assert.Equal(t, "[a b]", host.led(), "want b soon after a")
 		b.stop()
 		<-b.gone
@@ -166,8 +169,8 @@ func TestDisconnectedLeaderStopsBeforeNextLeads(t *testing.T) {
 			pass(100 * time.Millisecond)
 		}
 		took := time.Since(cutAt)
-		assert.Equal(t, "[a b]", host.led(), "want b within 16 s")
-		assert.LessOrEqual(t, took, 16*time.Second)
+		assert.Equal(t, "[a b]", host.led())
+		assert.LessOrEqual(t, took, leaseDuration+2*longestPoll)
 		a.cut.Store(false)
 		pass(time.Minute)
 		assert.Equal(t, "[a b]", host.led())
@@ -228,6 +231,6 @@ func TestFollowerStopsImmediately(t *testing.T) {
 
 func TestKilledLeaderIsReplacedInTime(t *testing.T) {
 	// Req: P-16. Even if the leader is lost, a fault leads to a HOLD within 20 s.
-	assert.LessOrEqual(t, leaseDuration+2*retryPeriod, 15*time.Second)
+	assert.LessOrEqual(t, leaseDuration+2*longestPoll, 15*time.Second)
 	assert.GreaterOrEqual(t, leaseDuration-renewDeadline-retryPeriod, 2*time.Second)
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/deleteguard"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/discoveryranges"
-	"github.com/fieldplane/fieldplane/pkg/admission/plugin/iomodulerules"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/machineapproval"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/machineconfig"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/machineendpoint"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/machinewarnings"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/namespacebudget"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/permissionrules"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/referencerules"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/unitguard"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/warnings"
 	"github.com/fieldplane/fieldplane/pkg/admission/request"
@@ -64,7 +64,7 @@ type Plugin struct {
 // Plugins returns fieldplane's plugins in their order.
 func Plugins(d Dependencies) []Plugin {
 	return []Plugin{
-		{iomodulerules.PluginName, iomodulerules.New(d.Client, d.Index)},
+		{referencerules.PluginName, referencerules.New(d.Client, d.Index)},
 		{discoveryranges.PluginName, discoveryranges.New(d.LoopbackMachines)},
 		{permissionrules.PluginName, permissionrules.New(d.Authorizer, d.Server, d.Namespaces)},
 		{machineapproval.PluginName, machineapproval.New(d.Authorizer, d.Server, d.Client)},

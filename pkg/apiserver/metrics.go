@@ -19,7 +19,7 @@ import (
 	taloslisters "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // maxReasons limits the series of fieldplane_modules in each namespace. The label "reason" comes from io-probe pods, so a compromised pod

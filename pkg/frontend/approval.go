@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // Approver approves Talos machines in two steps. A dry run returns the review: what the server would do to the machine. The real request

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // Upgrade describes the last upgrade of Talos or of Kubernetes.

@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // awaitAdoption waits until the server has seen that each machine runs the configuration that it renders.

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 const rejectLong = `Reject a machine. It stays visible with the reason, and no user can approve it until you run "machine withdraw".

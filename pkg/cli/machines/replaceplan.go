@@ -10,7 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // replacement describes the new machine of "machine replace", with the values that it takes over from the old machine.

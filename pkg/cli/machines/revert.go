@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
-	"github.com/fieldplane/fieldplane/pkg/machinerisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 )
 
 const revertLong = `Let the server overwrite a configuration that was changed on a machine.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/machinestate/statetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate/statetest"
 )
 
 // Req: T-18a

@@ -8,8 +8,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
-	"github.com/fieldplane/fieldplane/pkg/machinerisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 )
 
 // printPlan prints what the upgrade would do now.

@@ -3,7 +3,7 @@ package machines
 import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 // waitingFor returns the reason and the message of a machine's state. It is empty for a machine that just runs.

@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // plantRow is an object in a section.

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 

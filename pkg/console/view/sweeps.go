@@ -12,7 +12,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/machinestate/statetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate/statetest"
 )
 
 func swept(name string, found *talos.DiscoveryStatus, conditions ...metav1.Condition) *talos.TalosCluster {

@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
-	"github.com/fieldplane/fieldplane/pkg/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 

@@ -8,8 +8,8 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 func journalTable(clock clock.PassiveClock) object.Table[*physical.JournalRecord] {

@@ -15,8 +15,8 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 

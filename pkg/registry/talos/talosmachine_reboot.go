@@ -14,8 +14,8 @@ import (
 	"k8s.io/apiserver/pkg/util/dryrun"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 )
 
 // maxRebootCheckTime limits the time by which the warnings delay a reboot.

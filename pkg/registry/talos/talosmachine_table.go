@@ -10,9 +10,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
-	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 type column = object.Column[*talos.TalosMachine]

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // ValidateRetarget checks a change of spec.kubernetesVersion while an earlier upgrade is not complete.

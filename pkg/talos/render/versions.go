@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 )
 
 // A cluster has two kinds of Talos version. Its version contract, such as v1.13, fixes the format and the defaults of its configurations.

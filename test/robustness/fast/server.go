@@ -21,8 +21,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/deleteguard"
-	"github.com/fieldplane/fieldplane/pkg/admission/plugin/iomodulerules"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/permissionrules"
+	"github.com/fieldplane/fieldplane/pkg/admission/plugin/referencerules"
 	"github.com/fieldplane/fieldplane/pkg/admission/plugin/unitguard"
 	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
@@ -118,7 +118,7 @@ func (s *server) admission() admission.Interface {
 	identity := request.NewServerIdentity(serverUser)
 	namespaces := lookup.NewNamespaces(s.cluster.host.CoreV1().Namespaces(), s.hostInformers.Core().V1().Namespaces().Informer())
 	return admission.NewChainHandler(
-		iomodulerules.New(s.client, s.index),
+		referencerules.New(s.client, s.index),
 		permissionrules.New(allButEditor{}, identity, namespaces),
 		deleteguard.New(s.client, namespaces),
 		unitguard.New(unitguard.Dependencies{

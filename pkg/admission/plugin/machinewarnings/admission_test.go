@@ -26,7 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/admission/admissiontest"
 	"github.com/fieldplane/fieldplane/pkg/admission/request"
-	"github.com/fieldplane/fieldplane/pkg/machinerisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 

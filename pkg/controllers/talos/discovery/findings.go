@@ -12,10 +12,10 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
-	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )

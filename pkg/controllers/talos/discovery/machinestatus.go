@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 // This file updates the status of a registered TalosMachine that has responded to a sweep. Only machines in maintenance mode respond. They

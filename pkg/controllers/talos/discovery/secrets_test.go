@@ -21,7 +21,7 @@ func TestDiscoveryImportsNoSecretReaders(t *testing.T) {
 		"k8s.io/apimachinery/pkg/types", "k8s.io/client-go/tools/cache", "k8s.io/klog/v2", "k8s.io/utils/clock", "k8s.io/utils/ptr",
 
 		"apis/talos/v1alpha1", "pkg/controllers/failure", "pkg/controllers/internal/notice", "pkg/controllers/internal/work",
-		"pkg/controllers/talos/fleet", "pkg/controllers/talos/internal/machines", "pkg/machinename", "pkg/machinestate",
+		"pkg/controllers/talos/fleet", "pkg/controllers/talos/internal/machines", "pkg/talos/machinename", "pkg/talos/machinestate",
 		"pkg/talos/identity", "pkg/talos/inventory", "pkg/talos/maintenance", "pkg/talos/nodeerror",
 		"pkg/util/panics", "pkg/util/ranges", "pkg/util/shortlist", "pkg/util/wakeup",
 	}

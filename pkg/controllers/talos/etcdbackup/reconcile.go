@@ -16,9 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/backuploop"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
-	"github.com/fieldplane/fieldplane/pkg/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 

@@ -1,4 +1,4 @@
-package iomodulerules
+package referencerules
 
 import (
 	"errors"
@@ -79,7 +79,7 @@ type store struct {
 
 func newStore() *store {
 	client := fake.NewSimpleClientset()
-	rules := newIOModuleRules(client)
+	rules := newReferenceRules(client)
 	allowAll := &admissiontest.Authorizer{Decision: authorizer.DecisionAllow}
 	warner := warnings.New(allowAll, request.ServerIdentity{}, informers.NewSharedInformerFactory(client, 0), rules.index)
 	return &store{line: line{client: client}, rules: rules, warner: warner}

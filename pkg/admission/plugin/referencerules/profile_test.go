@@ -1,4 +1,4 @@
-package iomodulerules
+package referencerules
 
 import (
 	"strings"
@@ -18,7 +18,7 @@ func TestProfileMustHaveProtocolOfModule(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"},
 		Spec:       physical.DeviceProfileSpec{Protocol: physical.ProtocolModbus},
 	})
-	rules := newIOModuleRules(client)
+	rules := newReferenceRules(client)
 	for _, tc := range []struct {
 		profile  string
 		protocol physical.Protocol

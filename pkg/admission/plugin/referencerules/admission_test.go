@@ -1,4 +1,4 @@
-package iomodulerules
+package referencerules
 
 import (
 	"context"
@@ -26,7 +26,7 @@ func attributes(obj, old runtime.Object, subresource string, op admission.Operat
 
 // Req: P-02, P-09, P-17
 func TestBinding(t *testing.T) {
-	rules := newIOModuleRules(nil)
+	rules := newReferenceRules(nil)
 	controller := &physical.ControllerReference{Name: "plc-1"}
 	pinned := &physical.ProbePlacement{NodeSelector: map[string]string{"zone": "b"}}
 	network := []physical.Protocol{physical.ProtocolModbus, physical.ProtocolOPCUA, physical.ProtocolEtherNetIP}
@@ -93,7 +93,7 @@ func TestBinding(t *testing.T) {
 }
 
 func TestOtherResourcesAndSubresourcesPass(t *testing.T) {
-	rules := newIOModuleRules(nil)
+	rules := newReferenceRules(nil)
 	invalid := &physical.IOModule{Spec: physical.IOModuleSpec{Protocol: physical.ProtocolSimulation}}
 	assert.NoError(t, rules.Validate(context.Background(), attributes(invalid, invalid, "status", admission.Update, false), nil), "status")
 	other := admission.NewAttributesRecord(invalid, nil, schema.GroupVersionKind{}, "", "",

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 // Case is a machine, and what each view shows for it.

@@ -1,4 +1,4 @@
-package iomodulerules
+package referencerules
 
 import (
 	"errors"
@@ -53,12 +53,12 @@ func newLine(t *testing.T) *line {
 	return &line{client: fake.NewSimpleClientset(tank("mixer", "level"), plc, unit)}
 }
 
-func newIOModuleRules(client versioned.Interface) *Plugin {
+func newReferenceRules(client versioned.Interface) *Plugin {
 	return New(client, &sharedindex.Index{Index: plantconfig.NewIndex()})
 }
 
 func (l *line) write(t *testing.T, resource string, stored, updated runtime.Object) error {
-	rules := newIOModuleRules(l.client)
+	rules := newReferenceRules(l.client)
 	return rules.Validate(warning.WithWarningRecorder(t.Context(), l),
 		admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, "site-a", "",
 			physical.Resource(resource).WithVersion("v1alpha1"), "", admission.Update, nil, false, nil), nil)

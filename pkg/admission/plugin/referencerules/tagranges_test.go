@@ -1,4 +1,4 @@
-package iomodulerules
+package referencerules
 
 import (
 	"errors"
@@ -43,7 +43,7 @@ func TestSafeValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 					return true, nil, errors.New("the store is away")
 				})
 			}
-			rules := newIOModuleRules(client)
+			rules := newReferenceRules(client)
 			module := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "dosing"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
 					{
@@ -82,7 +82,7 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 			},
 		},
 	})
-	rules := newIOModuleRules(client)
+	rules := newReferenceRules(client)
 	stored := &physical.ControlModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{
 			Tags: []physical.Tag{{
@@ -105,7 +105,7 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 
 // Req: R-05
 func TestAlarmMustFitTheTypeOfItsChannel(t *testing.T) {
-	rules := newIOModuleRules(fake.NewSimpleClientset(&physical.IOModule{
+	rules := newReferenceRules(fake.NewSimpleClientset(&physical.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "drive"}, Spec: physical.IOModuleSpec{
 			Protocol: physical.ProtocolModbus,
 			Channels: []physical.Channel{

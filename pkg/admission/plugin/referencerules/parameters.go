@@ -1,4 +1,4 @@
-package iomodulerules
+package referencerules
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package iomodulerules
+package referencerules
 
 import (
 	"testing"
@@ -68,7 +68,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 			}
 			assert.Equal(t, tc.readable, len(physicalrules.ValidateDeviceProfile(profile)) == 0, "DeviceProfile")
 
-			rules := newIOModuleRules(fake.NewSimpleClientset(stored))
+			rules := newReferenceRules(fake.NewSimpleClientset(stored))
 			tags := &physical.ControlModule{ObjectMeta: meta, Spec: physical.ControlModuleSpec{
 				Tags: []physical.Tag{{Name: "value", IOModuleRef: physical.IOModuleReference{Name: "plc"}, Address: tc.address}},
 			}}

@@ -1,9 +1,9 @@
-// Package iomodulerules refuses objects that do not fit the objects that they refer to. A user then sees the mistake at once, and not when
+// Package referencerules refuses objects that do not fit the objects that they refer to. A user then sees the mistake at once, and not when
 // the equipment runs. It refuses:
 //   - an IOModule with an unsuitable Controller, probe placement, profile or heartbeat
 //   - tags with an address or value that their IOModule does not support
 //   - Units and command parameters that misuse a tag, for example by writing 1.5 to an integer
-package iomodulerules
+package referencerules
 
 import (
 	"context"
@@ -24,9 +24,9 @@ import (
 )
 
 // PluginName appears in errors and metrics.
-const PluginName = "IOModuleRules"
+const PluginName = "ReferenceRules"
 
-// Plugin is the admission plugin IOModuleRules.
+// Plugin is the admission plugin ReferenceRules.
 type Plugin struct {
 	*admission.Handler
 	client versioned.Interface

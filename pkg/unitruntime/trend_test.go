@@ -78,6 +78,35 @@ func TestRecordedTags(t *testing.T) {
 }
 
 // Req: P-15
+func TestConditionsHaveTrendsBeforeAnyRequest(t *testing.T) {
+	for name, logic := range map[string]string{
+		"interlock":          `"interlocks":[{"name":"i","tag":"m/wanted","above":90}]`,
+		"disarmed interlock": `"interlocks":[{"name":"i","tag":"m/wanted","in":["7"],"armed":"Running"}]`,
+		"further comparison": `"interlocks":[{"name":"i","tag":"m/other","above":90,"and":[{"tag":"m/wanted","above":90}]}]`,
+		"limit":              `"interlocks":[{"name":"i","tag":"m/other","belowTag":"m/wanted"}]`,
+		"completeWhen":       `"completeWhen":{"tag":"m/wanted","above":90}`,
+		"safeWhen":           `"safeWhen":[{"tag":"m/wanted","below":90}]`,
+		"step":               `"sequences":{"reset":[{"until":{"tag":"m/wanted","above":90,"timeout":"1s"}}]}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			Bubble(t, func(t *testing.T, s *Site) {
+				d := s.Device("uid-io")
+				d.Values["wanted"] = int16(1)
+				d.Values["other"] = int16(2)
+				d.Values["unused"] = int16(3)
+				file := ConfigFile([]string{ModuleEntry("io", 1)},
+					TagEntry("m/wanted", "io", ""), TagEntry("m/other", "io", ""), TagEntry("m/unused", "io", ""))
+				s.Configure(file)
+				s.Configure(strings.TrimSuffix(file, "}") + `,"logic":{` + logic + `}}`)
+				After(25 * time.Second)
+				assert.Equal(t, "1..1=1 1..1=1 1..1=1", trendOf(s, "m/wanted", time.Minute))
+				assert.Equal(t, "3..3=3", trendOf(s, "m/unused", time.Minute))
+			})
+		})
+	}
+}
+
+// Req: P-15
 func TestOldestTrendsWithoutAlarmAreForgotten(t *testing.T) {
 	var tags []string
 	for i := range trends.MaxTrends + 10 {

@@ -32,7 +32,8 @@ With -w, watch the values until Ctrl-C. On a terminal the command updates the ta
 value or quality. If the stream ends, the command reports it, marks the values as stale and reconnects.
 
 With --since, show the minimum, maximum and trend, up to 1h. Each tag has its own scale. A dot marks an interval without a
-usable value. The Unit's runtime always records key values and tags with an alarm. It begins to record other tags at the first --since.`
+usable value. The Unit's runtime always records spec.keyValues, the tags of interlocks and other conditions, and tags with an alarm.
+It begins to record other tags at the first --since.`
 
 const tagsExample = `  # Show all values
   kubectl fieldplane tags mixing

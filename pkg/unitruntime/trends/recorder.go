@@ -20,7 +20,7 @@ const (
 	maxPinned = MaxTrends - 4*runtimeapi.MaxPatterns
 )
 
-// Recorder has the trends of a Unit: those of its key values, of tags with an alarm, and of tags for which a client asked.
+// Recorder has the trends of a Unit: those of its pinned tags, and of tags for which a client asked.
 type Recorder struct {
 	clock clock.PassiveClock
 	store *values.Store
@@ -42,19 +42,34 @@ func New(store *values.Store, c clock.PassiveClock) *Recorder {
 	return r
 }
 
-// Apply records the key values and the tags with an alarm of a new config. It forgets tags that were removed or have another meaning.
-func (r *Recorder) Apply(c *config.Config) {
+// pinnedTags returns the tags that are recorded before a client asks, because they explain a hold or an alarm. If there are more than
+// maxPinned, spec.keyValues comes first, then interlocks, then other conditions, and then alarms.
+func pinnedTags(c *config.Config) map[runtimeapi.TagKey]*config.Tag {
 	pinned := map[runtimeapi.TagKey]*config.Tag{}
-	for _, key := range c.KeyValues {
-		if t := c.Tag(key); t != nil {
-			pinned[key] = t
-		}
-	}
-	for _, t := range c.Tags {
-		if t.Alarm != nil && len(pinned) < maxPinned {
+	pin := func(t *config.Tag) {
+		if t != nil && len(pinned) < maxPinned {
 			pinned[t.TagKey] = t
 		}
 	}
+	for _, key := range c.KeyValues {
+		pin(c.Tag(key))
+	}
+	for _, reference := range c.References {
+		if reference.Condition != nil {
+			pin(c.Tag(reference.Tag))
+		}
+	}
+	for _, t := range c.Tags {
+		if t.Alarm != nil {
+			pin(t)
+		}
+	}
+	return pinned
+}
+
+// Apply records the pinned tags of a new config. It forgets tags that were removed or have another meaning.
+func (r *Recorder) Apply(c *config.Config) {
+	pinned := pinnedTags(c)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, t := range r.byTag {

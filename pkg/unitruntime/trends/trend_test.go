@@ -61,6 +61,37 @@ func TestTrendIntervals(t *testing.T) {
 }
 
 // Req: P-15
+func TestPinnedTagsAreLimitedByImportance(t *testing.T) {
+	for _, compared := range []int{1, maxPinned - 1, MaxTrends} {
+		var tags, steps []string
+		add := func(name, more string) {
+			tags = append(tags, fmt.Sprintf(`{"controlModule":"m","name":%q,"ioModule":"io"%s}`, name, more))
+		}
+		for i := range MaxTrends {
+			add(fmt.Sprint("alarm", i), `,"alarm":{"high":1}`)
+		}
+		for i := range compared {
+			add(fmt.Sprint("step", i), "")
+			steps = append(steps, fmt.Sprintf(`{"until":{"tag":"m/step%d","above":1}}`, i))
+		}
+		add("trip", "")
+		add("value", "")
+		const file = `{"unit":{"name":"u","uid":"1","keyValues":["m/value"]},"modules":[],"tags":[%s],
+			"logic":{"sequences":{"start":[%s]},"interlocks":[{"name":"i","tag":"m/trip","above":1}]}}`
+		c, err := config.Parse(fmt.Appendf(nil, file, strings.Join(tags, ","), strings.Join(steps, ",")))
+		require.NoError(t, err)
+
+		counts := map[string]int{}
+		for key := range pinnedTags(c) {
+			counts[strings.TrimRight(key.Name, "0123456789")]++
+		}
+		wantSteps := min(compared, maxPinned-2)
+		got := []int{counts["value"], counts["trip"], counts["step"], counts["alarm"]}
+		assert.Equal(t, []int{1, 1, wantSteps, maxPinned - 2 - wantSteps}, got, "%d steps", compared)
+	}
+}
+
+// Req: P-15
 func BenchmarkCostAllTrends(b *testing.B) {
 	recorder := New(values.NewStore(clock.RealClock{}), clock.RealClock{})
 	defer runtime.KeepAlive(recorder)

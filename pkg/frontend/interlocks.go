@@ -12,10 +12,13 @@ import (
 )
 
 // States of an interlock. A bypass does not change them. Bad quality means that it has tripped because its tag has no value.
+// An interlock that is armed only in Running is disarmed by its own hold, so it is unknown whether its condition is still true. It has the
+// state InterlockHoldCause while the status shows that hold.
 const (
 	InterlockClear      = "clear"
 	InterlockTripped    = "tripped"
 	InterlockBadQuality = "bad quality"
+	InterlockHoldCause  = "caused the hold"
 	InterlockNotArmed   = "not armed"
 	InterlockUnknown    = "unknown"
 )
@@ -66,6 +69,9 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 			interlock.State = InterlockTripped
 		case declared.Armed == physical.ArmedRunning && !armedByRun:
 			interlock.State = InterlockNotArmed
+			if status.Hold.CausedByInterlock(declared.Name) {
+				interlock.State = InterlockHoldCause
+			}
 		case !observed:
 			interlock.State = InterlockUnknown
 		}

@@ -34,3 +34,35 @@ func TestBypassWarningsCoverInterlocksBeyondReminders(t *testing.T) {
 	unit.Status.Advice.Steps = steps[:1]
 	assert.Equal(t, want[:1], BypassWarnings(unit, began), "the advice had room, so the other conditions are false")
 }
+
+// Req: E-01
+func TestDisarmedInterlockIsShownAsCause(t *testing.T) {
+	own := physical.UnitHoldCause{Cause: physical.HoldCauseInterlock, Object: "fault"}
+	noValue := physical.UnitHoldCause{Cause: physical.HoldCauseInterlock, Object: "fault", BadQualityTag: "drive/fault"}
+	other := physical.UnitHoldCause{Cause: physical.HoldCauseInterlock, Object: "lid"}
+	device := physical.UnitHoldCause{Cause: physical.HoldCauseDevice, Object: "fault"}
+	type causes = []physical.UnitHoldCause
+	for name, c := range map[string]struct {
+		armed  physical.InterlockArming
+		state  physical.UnitState
+		causes causes
+		want   string
+	}{
+		"held":                   {physical.ArmedRunning, physical.UnitHeld, causes{own}, InterlockHoldCause},
+		"stopped after the hold": {physical.ArmedRunning, physical.UnitStopped, causes{own}, InterlockHoldCause},
+		"missing value":          {physical.ArmedRunning, physical.UnitHolding, causes{noValue}, InterlockHoldCause},
+		"second cause":           {physical.ArmedRunning, physical.UnitHeld, causes{other, own}, InterlockHoldCause},
+		"other causes":           {physical.ArmedRunning, physical.UnitHeld, causes{other, device}, InterlockNotArmed},
+		"no hold":                {physical.ArmedRunning, physical.UnitIdle, nil, InterlockNotArmed},
+		"armed and false again":  {physical.ArmedAlways, physical.UnitHeld, causes{own}, InterlockClear},
+	} {
+		unit := &physical.Unit{}
+		unit.Spec.Interlocks = []physical.Interlock{{Name: "fault", Armed: c.armed}}
+		unit.Status.State = c.state
+		unit.Status.Conditions = []metav1.Condition{{Type: physical.ConditionRuntimeReady, Status: metav1.ConditionTrue}}
+		if c.causes != nil {
+			unit.Status.Hold = &physical.UnitHold{Causes: c.causes}
+		}
+		assert.Equal(t, c.want, Interlocks(unit, time.Time{})[0].State, name)
+	}
+}

@@ -13,6 +13,12 @@ func (h *UnitHold) Cause() HoldCause {
 	return h.Causes[0].Cause
 }
 
+// CausedByInterlock reports whether an interlock is among the causes. The hold may be nil.
+func (h *UnitHold) CausedByInterlock(name string) bool {
+	matches := func(c UnitHoldCause) bool { return c.Cause == HoldCauseInterlock && c.Object == name }
+	return h != nil && slices.ContainsFunc(h.Causes, matches)
+}
+
 // Modules returns the sorted names of the IOModules among the causes. The hold may be nil.
 func (h *UnitHold) Modules() []string {
 	if h == nil {

@@ -20,6 +20,8 @@ const (
 	// ActionTripped and ActionCleared are for interlocks.
 	ActionTripped = "Tripped"
 	ActionCleared = "Cleared"
+	// ActionDisarmed is for a tripped interlock that is not checked in the Unit's new state. Its condition may still be true.
+	ActionDisarmed = "Disarmed"
 	// ActionSafeValues and ActionCommand are for stops.
 	ActionSafeValues = "SafeValues"
 	ActionCommand    = "Command"

@@ -43,6 +43,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Interlock", Action: "Tripped", Subject: "overfill", Message: "tank/level is 93, above 90"},
 		{Type: "Interlock", Action: "Tripped", Subject: "overfill", Outcome: "BadQuality", Count: 12, Until: until},
 		{Type: "Interlock", Action: "Cleared", Subject: "overfill"},
+		{Type: "Interlock", Action: "Disarmed", Subject: "dry-run", Message: "it is not checked in this state"},
 		{Type: "Step", Action: "start", Outcome: "Done", Message: "write true to pump/on"},
 		{Type: "Step", Action: "stop", Outcome: "Failed", Message: "wait until pump/flow is 0", OccurredAt: ago(time.Minute), Until: until},
 		{Type: "Stop", Action: "SafeValues", Changes: changed("pump/on", "", "false")},

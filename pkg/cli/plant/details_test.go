@@ -25,6 +25,8 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 			plugintest.HeldByInterlock("overfill"), plugintest.Overfilled,
 			plugintest.AtStep(physical.SequenceHold, physical.SequenceFailed, 1),
 		},
+		"held by a disarmed interlock": {plugintest.HeldByInterlock("dry-run")},
+
 		"not safe": {plugintest.WithSafeWhen, plugintest.InState(physical.UnitStopped), plugintest.NotReached},
 		"not supervised": {
 			plugintest.InState(physical.UnitHeld),

@@ -13,7 +13,7 @@ type Interlock struct {
 	// Tag is MODULE/TAG, and Condition is when the interlock trips.
 	Tag       string `json:"tag"`
 	Condition string `json:"condition"`
-	// State is clear, tripped, bad quality, not armed or unknown.
+	// State is clear, tripped, bad quality, caused the hold, not armed or unknown.
 	State         string `json:"state"`
 	OnlyRunning   bool   `json:"onlyRunning,omitempty"`
 	OnlyAutomatic bool   `json:"onlyAutomatic,omitempty"`

@@ -55,7 +55,8 @@ func interlockLimits(interlocks []frontend.Interlock, tags map[physical.TagRefer
 	limits := map[string][]Limit{}
 	for _, interlock := range interlocks {
 		// Exceeding one limit is enough to trip the interlock only if it is armed and has no further conditions (And).
-		tripsAlone := interlock.State != frontend.InterlockNotArmed && len(interlock.And) == 0
+		armed := interlock.State != frontend.InterlockNotArmed && interlock.State != frontend.InterlockHoldCause
+		tripsAlone := armed && len(interlock.And) == 0
 		for _, c := range interlock.Comparisons() {
 			// The limit is either a constant (Above or Below), or the current value of another tag.
 			value := cmp.Or(c.Above, c.Below)

@@ -125,6 +125,18 @@ func TestValuesBeyondInterlocksAreMarked(t *testing.T) {
 	}
 }
 
+// Req: U-02
+func TestDisarmedCauseMarksNoValue(t *testing.T) {
+	unit := mixer("mixing", func(u *physical.Unit) {
+		dry := physical.TagCondition{Tag: "mixing/level", Below: new(1.0)}
+		u.Spec.Interlocks = []physical.Interlock{{Name: "dry", TagCondition: dry, Armed: physical.ArmedRunning}}
+		u.Status.State = physical.UnitHeld
+		u.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "dry"}}}
+	})
+	assert.Equal(t, "caused the hold", interlocksOf(unit, now)[0].State)
+	assert.Empty(t, judged(plantOf(unit), good("mixing/level", "0"))[0].Outside, "the value is normal at rest")
+}
+
 // Req: U-02, U-04
 func TestHaltedDeviceIsOneLine(t *testing.T) {
 	part := wire("mixing", "a", "b")

@@ -161,9 +161,7 @@ func causesHoldOrIsTolerated(unit *v1alpha1.Unit, interlock string) bool {
 	if manual != nil && slices.Contains(manual.Tolerated, interlock) {
 		return true
 	}
-	return unit.Status.Hold != nil && slices.ContainsFunc(unit.Status.Hold.Causes, func(cause v1alpha1.UnitHoldCause) bool {
-		return cause.Cause == v1alpha1.HoldCauseInterlock && cause.Object == interlock
-	})
+	return unit.Status.Hold.CausedByInterlock(interlock)
 }
 
 // awaitsInterlocks reports whether the status may lack a trip that holds the Unit or is tolerated. A new runtime may not have evaluated the

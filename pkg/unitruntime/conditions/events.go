@@ -12,7 +12,7 @@ import (
 // recordedTrip is the last event of an interlock in the journal. The journal must show each trip and its end once, even if the interlock is
 // edited or the runtime pod is replaced in between.
 type recordedTrip struct {
-	// tripped is true for the event Tripped, and false for Cleared.
+	// tripped is true for the event Tripped, and false for Cleared and Disarmed.
 	tripped bool
 	// badQuality is true if the trip was for a missing value, and not for a value that met the condition. It matters only if tripped is
 	// true.
@@ -62,7 +62,7 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 	}
 }
 
-// needsEvent reports whether an interlock has tripped or cleared since its last event.
+// needsEvent reports whether an interlock has tripped, or its trip has ended, since its last event.
 func (m *Monitor) needsEvent(i *interlock) bool {
 	last := m.recorded[i.name]
 	if !last.tripped {
@@ -89,7 +89,8 @@ func (m *Monitor) eventOf(i *interlock, now time.Time) runtimeapi.Event {
 		event.Message = i.trip.Message
 		event.Outcome = m.outcomeOf(i, now)
 	case !i.armed(m.run):
-		event.Message = "it is not armed in this state"
+		event.Action = v1alpha1.ActionDisarmed
+		event.Message = "it is not checked in this state, so the cause may still be present"
 	}
 	return event
 }

@@ -68,6 +68,10 @@ func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) 
 
 // armed reports whether the interlock can trip in the current state of the Unit.
 func (i *interlock) armed(run Run) bool {
+	if i.name == v1alpha1.ObjectCompleteWhen {
+		// A completeWhen without a value holds only an automatic run. In a manual run, the operator decides when to stop.
+		return isa88.Holdable(run.State) && run.Manual == nil
+	}
 	if !i.whileRunning {
 		return true
 	}

@@ -229,7 +229,7 @@ func (m *Monitor) Evaluate(run Run) Verdict {
 	verdict := Verdict{StartBlockers: m.startBlockers(), MissingValues: m.followMissingValues(now)}
 	m.nextQualityTripAt = time.Time{}
 	for _, i := range m.interlocks {
-		m.updateTrip(i, i.armed(run), now)
+		m.updateTrip(i, now)
 		if !i.known {
 			verdict.Undecided = append(verdict.Undecided, i.name)
 		}
@@ -239,8 +239,7 @@ func (m *Monitor) Evaluate(run Run) Verdict {
 	}
 	verdict.Settled = len(verdict.Undecided) == 0
 	if c := m.completion; c != nil {
-		// A completeWhen without a value holds only an automatic run. In a manual run, the operator decides when to stop.
-		m.updateTrip(c, isa88.Holdable(run.State) && run.Manual == nil, now)
+		m.updateTrip(c, now)
 		verdict.Completion = m.completed
 		verdict.Settled = verdict.Settled && c.decided(now)
 	}
@@ -271,7 +270,8 @@ func (m *Monitor) reportTrips(verdict *Verdict, now time.Time) {
 
 // updateTrip trips an interlock that has had bad quality for too long, and removes a trip that is over. Trips by a value happen in record.
 // An interlock that is not armed does not apply in the Unit's current state, and has no trip.
-func (m *Monitor) updateTrip(i *interlock, armed bool, now time.Time) {
+func (m *Monitor) updateTrip(i *interlock, now time.Time) {
+	armed := i.armed(m.run)
 	bad := m.updateQualityTimers(i, now)
 	isBad := bad.path != ""
 	badTooLong := isBad && !now.Before(bad.tripsAt)

@@ -72,6 +72,52 @@ func TestBadQualityTripsAfterFaultTime(t *testing.T) {
 	}
 }
 
+// Req: R-04
+func TestOnlyEndedCauseIsRecordedAsCleared(t *testing.T) {
+	always := levelInterlock(`"above":90`)
+	running := levelInterlock(`"above":90,"armed":"Running"`)
+	automatic := levelInterlock(`"above":90,"armed":"Running","manual":"Ignore"`)
+	const completion = `"completeWhen":{"tag":"m/level","above":90}`
+	enter := func(state isa88.State) func(*rig) { return func(r *rig) { r.setState(state) } }
+	beginManualRun := func(r *rig) { r.unit.Manual = &v1alpha1.ManualRun{} }
+	for name, c := range map[string]struct {
+		logic string
+		level float64
+		then  func(*rig)
+		want  []string
+	}{
+		"false again":             {running, 93, func(r *rig) { r.feed("level", 80) }, []string{"Cleared"}},
+		"held":                    {running, 93, enter(isa88.Holding), []string{"Disarmed"}},
+		"aborted":                 {running, 93, enter(isa88.Aborting), []string{"Disarmed"}},
+		"held without a value":    {running, badValue, enter(isa88.Holding), []string{"Disarmed"}},
+		"ignored in a manual run": {automatic, 93, beginManualRun, []string{"Disarmed"}},
+		"always armed":            {always, 93, enter(isa88.Holding), nil},
+		"value lost":              {always, 93, func(r *rig) { r.feed("level", badValue) }, nil},
+		"removed":                 {always, 93, func(r *rig) { r.configure("") }, nil},
+		"bypassed": {running, 93, func(r *rig) {
+			r.unit.Bypasses = map[string]time.Time{"full": time.Now().Add(time.Hour)}
+		}, nil},
+		"arming edited": {always, 93, func(r *rig) {
+			r.setState(isa88.Held)
+			r.configure(running)
+		}, []string{"Disarmed"}},
+		"completeWhen held":         {completion, badValue, enter(isa88.Holding), []string{"Disarmed"}},
+		"completeWhen, manual run":  {completion, badValue, beginManualRun, []string{"Disarmed"}},
+		"completeWhen with a value": {completion, badValue, func(r *rig) { r.feed("level", 0) }, []string{"Cleared"}},
+	} {
+		withRig(t, name, c.logic, func(t *testing.T, r *rig) {
+			r.setState(isa88.Running)
+			r.feed("level", c.level)
+			r.wait(2 * v1alpha1.DefaultFaultTime)
+			trip := r.journal()
+			require.Len(t, trip, 1)
+			c.then(r)
+			r.wait(2 * v1alpha1.DefaultFaultTime)
+			assert.Equal(t, append(trip, c.want...), r.journal())
+		})
+	}
+}
+
 func TestOnlyRelevantChangesRestartDelay(t *testing.T) {
 	logic := func(limit string) string {
 		return `"parameters":[{"name":"max","default":90}],` + levelInterlock(`"armed":"Running","for":"10s",`+limit)

@@ -43,7 +43,7 @@ type Journal interface {
 // cannot forge a record such as a user's command.
 func eventActions() map[v1alpha1.RecordType][]string {
 	return map[v1alpha1.RecordType][]string{
-		v1alpha1.RecordInterlock: {v1alpha1.ActionTripped, v1alpha1.ActionCleared},
+		v1alpha1.RecordInterlock: {v1alpha1.ActionTripped, v1alpha1.ActionCleared, v1alpha1.ActionDisarmed},
 		v1alpha1.RecordAlarm:     {v1alpha1.ActionBegan, v1alpha1.ActionEnded},
 		v1alpha1.RecordStep:      {"start", "restart", "hold", "stop", "abort", "complete", "reset"},
 		v1alpha1.RecordStop:      {v1alpha1.ActionSafeValues, v1alpha1.ActionCommand},

@@ -179,6 +179,17 @@ func TestEventsAreConfirmedOnlyAfterTheyAreStored(t *testing.T) {
 	}
 }
 
+// Req: R-04
+func TestEachEndOfATripIsStored(t *testing.T) {
+	for _, action := range []string{v1alpha1.ActionCleared, v1alpha1.ActionDisarmed} {
+		withPair(t, func(t *testing.T, p pair) {
+			p.a.report(observation(v1alpha1.ActionBegan, ""), runtimeapi.Event{Type: v1alpha1.RecordInterlock, Action: action})
+			p.a.beat(2)
+			assert.Equal(t, []string{"Interlock/" + action + " 0s"}, p.journal.lines(p.start))
+		})
+	}
+}
+
 // Req: R-07
 func TestDeletedUnitGetsItsLastGap(t *testing.T) {
 	for _, ends := range []bool{true, false} {

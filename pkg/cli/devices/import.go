@@ -45,8 +45,8 @@ A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4
   offset, rawOffset            added after the factor; added before it
   rawLow, rawHigh, scaledLow, scaledHigh, scalingMode, negate
                                two-point scaling, as in Kepware
-  min, max, range              limits after scaling
-  rawMin, rawMax, rawRange     limits before scaling
+  min, max, range              limits of writes and gauges, after scaling
+  rawMin, rawMax, rawRange     the same, before scaling
   validLow, validHigh          validRange, after scaling: other readings are Bad
   unit                         "V", or "0.1 V" with the factor
   access, writable             R, W, RW; yes or no

@@ -36,6 +36,21 @@ func (e *entry) readValidRange() {
 	}
 }
 
+// noteMissingValidRange names the lines that may be sensors, but have no validRange. Users expect that their limits check the readings.
+func (p *parser) noteMissingValidRange() {
+	var lines []int
+	for _, e := range p.entries {
+		writable := e.channel.Access == v1alpha1.AccessWrite || e.channel.Access == v1alpha1.AccessReadWrite
+		if e.isScalable() && !writable && e.channel.Texts == nil && e.channel.ValidRange == nil {
+			lines = append(lines, e.row.line)
+		}
+	}
+	if len(lines) > 0 {
+		p.note("No validRange, so a failed sensor can read as Good, even beyond its limits: line " + shorten(FormatLines(lines), 30))
+		p.note("To detect that, add what a working sensor can read: --set LINES:validLow=NUMBER --set LINES:validHigh=NUMBER")
+	}
+}
+
 // readRangeCell stores a range such as "0..100 bar" in limits. Some lists use the same column for texts such as "0=Off; 1=On".
 func (e *entry) readRangeCell(text string, hasMinOrMax bool, limits *v1alpha1.ValueRange) {
 	if parts := rangeOfValues.FindStringSubmatch(text); parts != nil && !hasMinOrMax {

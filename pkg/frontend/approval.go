@@ -40,7 +40,8 @@ func (r *ReviewedApproval) Unchanged() bool {
 func (a Approver) Review(
 	ctx context.Context, shown *talos.TalosMachine, values ApprovalValues, hash string, renew bool,
 ) (*ReviewedApproval, error) {
-	if values.Role == "" {
+	// Only an approver chooses the role, not the author of a manifest.
+	if values.Role == "" && !talos.IsApproved(shown) {
 		return nil, NewError("the role is missing",
 			"Add --role worker, or --role controlplane for a machine that runs etcd and the Kubernetes control plane.")
 	}

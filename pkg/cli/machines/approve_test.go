@@ -61,6 +61,7 @@ func TestApproveRefuses(t *testing.T) {
 			name: "role only in a manifest", edit: func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleWorker },
 			args: approve("--install-disk", "/dev/sda", "--yes"),
 		},
+		{name: "without a role after an erase", edit: erased, args: approve("--renew", "--yes")},
 		{name: "unknown role", args: approve("--role", "init", "--yes"), unseen: true},
 		{name: "install disk missing, known disks", args: approve("--role", "worker", "--yes")},
 		{
@@ -270,6 +271,11 @@ func TestApproveWithSameValuesWritesNothing(t *testing.T) {
 			name: "worker",
 			edit: func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) },
 			args: plugintest.ApprovalArgs(),
+		},
+		{
+			name: "without flags",
+			edit: func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) },
+			args: []string{"machine", "approve", plugintest.UUID},
 		},
 		{name: "taints in another order", edit: func(m *v1alpha1.TalosMachine) {
 			plugintest.ApproveAs(m, v1alpha1.RoleWorker)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -25,7 +26,10 @@ func erased(m *v1alpha1.TalosMachine) {
 
 // Req: T-13, T-18
 func TestRenewalNeedsItsOwnConfirmation(t *testing.T) {
-	wiped := plugintest.BackInMaintenance
+	wiped := func(m *v1alpha1.TalosMachine) {
+		plugintest.BackInMaintenance(m)
+		meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionBackInMaintenance).Message += ". " + v1alpha1.HowToRenew
+	}
 	for _, test := range []struct {
 		name  string
 		edit  func(*v1alpha1.TalosMachine)

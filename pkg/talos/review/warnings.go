@@ -29,14 +29,14 @@ func machineWarnings(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 			"the machine is unverified, so any machine at its address can get the cluster's keys. "+
 				"To prevent that, set spec.trust to the mode Fingerprint, with the fingerprint from its console"))
 	}
-	for _, concern := range []struct{ condition, reason, text string }{
-		{v1alpha1.ConditionBackInMaintenance, v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"},
-		{v1alpha1.ConditionSharesHardware, v1alpha1.ReasonSharesHardware, "hardware is shared"},
-	} {
-		found := meta.FindStatusCondition(machine.Status.Conditions, concern.condition)
-		if found != nil && found.Status == metav1.ConditionTrue {
-			warnings = append(warnings, warning(concern.reason, "%s: %s", concern.text, found.Message))
-		}
+	if v1alpha1.IsWiped(machine) {
+		// Do not quote the condition. Its next step is the approval that the reader is giving.
+		warnings = append(warnings, warning(v1alpha1.ReasonBackInMaintenance,
+			"the machine is back in maintenance mode: it was wiped, or its installation failed"))
+	}
+	shared := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionSharesHardware)
+	if shared != nil && shared.Status == metav1.ConditionTrue {
+		warnings = append(warnings, warning(v1alpha1.ReasonSharesHardware, "hardware is shared: %s", shared.Message))
 	}
 	return warnings
 }

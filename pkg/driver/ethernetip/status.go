@@ -56,7 +56,12 @@ type meaning struct {
 	text      string
 }
 
-const noSuchTag = "there is no such tag or member. Check its name, and write a tag of a Logix program as Program:NAME.TAG"
+const (
+	noSuchTag = "there is no such tag or member. Check its name. In Logix, check External Access, and write a program's tag as " +
+		"Program:NAME.TAG"
+	noAccess = "access is not permitted. In Logix, External Access of the tag or member must be Read Only for reads, and Read/Write " +
+		"for writes"
+)
 
 // requestStatuses maps the status of a reply. All others are device failures.
 var requestStatuses = map[cipStatus]meaning{
@@ -74,7 +79,7 @@ var requestStatuses = map[cipStatus]meaning{
 	{0x0A, 0}:      {driver.ReasonNotSupported, true, "the device has no such attribute"},
 	{0x0C, 0}:      {driver.ReasonDeviceBusy, true, "the device is in a state in which it cannot do this"},
 	{0x0E, 0}:      {driver.ReasonConfigurationError, true, "it cannot be written"},
-	{0x0F, 0}:      {driver.ReasonConfigurationError, true, "access is not permitted"},
+	{0x0F, 0}:      {driver.ReasonConfigurationError, true, noAccess},
 	{0x10, 0}:      {driver.ReasonDeviceBusy, true, "the device is in a state in which it cannot do this"},
 	{0x11, 0}:      {driver.ReasonConfigurationError, true, "the value is too large for a reply"},
 	{0x13, 0}:      {driver.ReasonConfigurationError, true, "the request has too little data"},

@@ -66,6 +66,13 @@ func TestRequestStatus(t *testing.T) {
 	}
 }
 
+// Req: P-13
+func TestHiddenTagNamesExternalAccess(t *testing.T) {
+	for _, status := range []cipStatus{{0x04, 0}, {0x05, 0}, {0x0F, 0}} {
+		assert.ErrorContains(t, status.requestError(), "External Access", status)
+	}
+}
+
 func TestParseReply(t *testing.T) {
 	for _, c := range []struct {
 		name  string

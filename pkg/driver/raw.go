@@ -52,13 +52,20 @@ func (s Scaling) Raw(text string, t DataType) (any, error) {
 
 // rawOfText is Raw for a string that is not a number. Only a value without a type and without scaling accepts it, as a bool or a string.
 func (s Scaling) rawOfText(text string, t DataType) (any, error) {
+	// Manuals write command codes in hexadecimal: as 0x8B94, or in the notation of IEC 61131-3, 16#8B94.
+	hexadecimal := strings.NewReplacer("16#", "0x", "0X", "0x", "_", "").Replace(text)
+	if strings.HasPrefix(hexadecimal, "0x") && t.Integer() && !s.on {
+		if value, err := ParseNoValue(hexadecimal, t); err == nil {
+			return nil, fmt.Errorf("must be a decimal number: for dataType %s, write %v", t, value)
+		}
+	}
 	switch {
 	case t != "" && strings.Contains(text, ","):
 		return nil, errors.New("must be a number without commas: write the decimal point as in 42.5")
 	case t != "":
-		return nil, fmt.Errorf("must be a number for dataType %s", t)
+		return nil, fmt.Errorf("must be a decimal number without a unit for dataType %s", t)
 	case s.on:
-		return nil, errors.New("must be a number, because it is scaled")
+		return nil, errors.New("must be a decimal number without a unit, because it is scaled")
 	case text == "true" || text == "false":
 		return text == "true", nil
 	default:

@@ -1,13 +1,41 @@
 package driver
 
 import (
+	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
+
+// Req: P-15
+func TestAdviceForHexadecimalGivesTheSameBits(t *testing.T) {
+	for _, dataType := range []DataType{Int8, Uint8, Int16, Uint16, Int32, Uint32, Int64, Uint64} {
+		for _, pattern := range []uint64{0, 0x0F0F0F0F0F0F0F0F, 0x8B94746B00000001, math.MaxUint64} {
+			bits := pattern >> (64 - dataType.size())
+			for _, notation := range []string{"0x%x", "0X%X", "16#%X", "16#0_%X"} {
+				text := fmt.Sprintf(notation, bits)
+				_, err := Scaling{}.Raw(text, dataType)
+				require.Error(t, err, text)
+				_, advised, _ := strings.Cut(err.Error(), "write ")
+				raw, err := Scaling{}.Raw(advised, dataType)
+				require.NoError(t, err, "%s as %s", text, dataType)
+				want, _ := FromBits(dataType, bits)
+				assert.Equal(t, want, raw, "%s as %s", text, dataType)
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		scaling Scaling
+		as      DataType
+	}{"scaled": {NewScaling(0.1, 0), Uint16}, "float": {as: Float32}, "BCD": {as: "bcd16"}, "too large": {as: Uint8}} {
+		_, err := c.scaling.Raw("0x1234", c.as)
+		assert.ErrorContains(t, err, "must be a decimal number without", "%s: no number may be advised", name)
+	}
+}
 
 // Req: P-15, P-16b (safe values)
 func TestRawValues(t *testing.T) {

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
@@ -27,6 +27,8 @@ import (
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
 	channelsOf := specOf.Channels()
 	tags := c.FindTags(references, channelsOf)
+	// Only an unknown tag needs the names, and there may be 120,000.
+	namesOf := sync.OnceValue(func() map[string][]string { return c.tagNames(channelsOf) })
 	var errs field.ErrorList
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
@@ -35,7 +37,7 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 			errs = append(errs, field.Invalid(r.Path, physicalrules.Cut(r.Tag.Path()),
 				"is in a ControlModule with monitorOnly, which no condition or step can use: move the tag, or remove monitorOnly"))
 		case tag == nil:
-			errs = append(errs, c.unknownTag(r, channelsOf))
+			errs = append(errs, c.unknownTag(r, namesOf()[r.Tag.ControlModule], channelsOf))
 		case r.Write != nil:
 			errs = append(errs, channelsOf(tag.IOModule).checkWriteStep(r, tag, c.Logic)...)
 		case r.inAllows:
@@ -61,20 +63,25 @@ func Messages(errs field.ErrorList) []string {
 	return messages
 }
 
+// tagNames returns the names of the tags of each ControlModule, including those of tagsFrom.
+func (c Config) tagNames(channelsOf func(module string) Channels) map[string][]string {
+	names := map[string][]string{}
+	for tag := range c.allTags(channelsOf) {
+		names[tag.ControlModule] = append(names[tag.ControlModule], tag.Name)
+	}
+	return names
+}
+
 // unknownTag returns the error for a reference without a tag. Its type is NotFound if an object that is applied later can add the tag.
-func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels) *field.Error {
+// names are the tags of its ControlModule.
+func (c Config) unknownTag(r Reference, names []string, channelsOf func(module string) Channels) *field.Error {
 	name := physicalrules.Cut(r.Tag.Path())
 	notYet := func(format string, args ...any) *field.Error {
 		err := field.NotFound(r.Path, name)
 		err.Detail = fmt.Sprintf(format, args...)
 		return err
 	}
-	var names []string
-	for i := range c.Tags {
-		if c.Tags[i].ControlModule == r.Tag.ControlModule {
-			names = append(names, c.Tags[i].Name)
-		}
-	}
+	exists := len(names) > 0
 	for _, source := range c.Sources {
 		if source.ControlModule != r.Tag.ControlModule {
 			continue
@@ -82,18 +89,17 @@ func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels)
 		if channelsOf(source.IOModule).module == nil {
 			return notYet("apply IOModule %s and its profile, or correct the name", source.IOModule)
 		}
-		names = append(names, "those of tagsFrom")
+		exists = true
 	}
-	if len(names) == 0 {
+	if !exists {
 		return notYet("the Unit has no ControlModule %s. Apply it, or correct the name", physicalrules.Cut(r.Tag.ControlModule))
 	}
-	const maxListedNames = 8
 	fix := ". For a new tag, apply the ControlModule first"
 	if nearest := typo.Nearest(r.Tag.Name, names); nearest != "" {
 		fix = fmt.Sprintf(". Did you mean %q?", r.Tag.ControlModule+"/"+nearest)
 	}
 	return field.Invalid(r.Path, name, fmt.Sprintf("must be a tag of ControlModule %s: %s%s",
-		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), maxListedNames), fix))
+		r.Tag.ControlModule, typo.List(r.Tag.Name, names), fix))
 }
 
 // checkAllowed checks an entry in the field allows of an interlock, which lists the tags with which an operator can clear the interlock.
@@ -187,7 +193,7 @@ func (c Channels) checkIn(in []string, resolved Resolved, parent *field.Path) fi
 			errs = append(errs, checkReachable(&resolved, value, path)...)
 		} else if _, err := strconv.ParseFloat(strings.TrimSpace(value), 64); err != nil {
 			// With scaleFrom, the device chooses the scale at run time, so only the syntax can be checked.
-			errs = append(errs, field.Invalid(path, physicalrules.Cut(value), "must be a number"))
+			errs = append(errs, field.Invalid(path, physicalrules.Cut(value), "must be a decimal number without a unit"))
 		}
 	}
 	return errs

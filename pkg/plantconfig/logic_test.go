@@ -210,6 +210,22 @@ func TestPlanMissesTagsThatLogicNewlyLacks(t *testing.T) {
 	}
 }
 
+// Req: E-01
+func TestUnknownTagNamesSimilarTagsOfTagsFrom(t *testing.T) {
+	for wrong, want := range map[string]string{
+		"tank/in-levl":   `Did you mean "tank/in-level"?`,
+		"tank/level":     "tank: in-level, ",
+		"tank/in-filler": "tank: in-fill[0], ",
+		"tank/pressure":  "tank: in-pressure, ",
+	} {
+		v := newVessel(completing(wrong, "1"))
+		v.plc.Channels = append(v.plc.Channels,
+			v1alpha1.Channel{Name: "fill", Address: "input:20", DataType: "uint16", Count: ptr.To[int32](100)},
+			v1alpha1.Channel{Name: "pressure", Address: "input:200", DataType: "uint16"})
+		assert.ErrorContains(t, v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf).ToAggregate(), want)
+	}
+}
+
 // The server finds a tag of tagsFrom by its name, and the runtime lists them all. Both must have the same tags.
 func TestReferencesFindTheTagsOfTheRuntime(t *testing.T) {
 	for _, prefix := range []string{"", "in-", "zones"} {

@@ -164,6 +164,11 @@ func (n tagNames) getOrCreate(controlModule string) sets.Set[string] {
 
 // AllTags returns the explicit tags, and then those of the sources. specs has the existing IOModules by name, with their profiles.
 func (c Config) AllTags(specs map[string]*v1alpha1.IOModuleSpec) iter.Seq[Tag] {
+	// Sources need no index of the channels.
+	return c.allTags(func(module string) Channels { return unindexedChannels(specs[module]) })
+}
+
+func (c Config) allTags(channelsOf func(module string) Channels) iter.Seq[Tag] {
 	return func(yield func(Tag) bool) {
 		explicit := make([]runtimeapi.TagKey, len(c.Tags))
 		for i, tag := range c.Tags {
@@ -172,8 +177,7 @@ func (c Config) AllTags(specs map[string]*v1alpha1.IOModuleSpec) iter.Seq[Tag] {
 				return
 			}
 		}
-		// Sources need no index of the channels.
-		TagsOf(c.Sources, explicit, func(module string) Channels { return unindexedChannels(specs[module]) })(yield)
+		TagsOf(c.Sources, explicit, channelsOf)(yield)
 	}
 }
 

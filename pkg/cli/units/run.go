@@ -51,7 +51,7 @@ func (o *runOptions) parse(cmd *cobra.Command) error {
 		isNumber := err == nil && finite
 		if name == "" || !isNumber {
 			return frontend.NewError(fmt.Sprintf("nothing was sent: --set %q is not NAME=NUMBER", assignment),
-				"Write the number without its unit, for example: --set size=40")
+				"Write a decimal number without its unit, for example: --set size=40")
 		}
 		if slices.ContainsFunc(o.parameters, func(set v1alpha1.ParameterValue) bool { return set.Name == name }) {
 			return frontend.NewError(fmt.Sprintf("nothing was sent: parameter %q has two values", name), "Remove one --set.")

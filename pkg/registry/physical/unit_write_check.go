@@ -13,6 +13,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -95,8 +96,9 @@ func writableTag(module *physical.ControlModule, write physical.TagWrite, path *
 	n := slices.IndexFunc(module.Spec.Tags, func(tag physical.Tag) bool { return tag.Name == key.Name })
 	if n < 0 {
 		missing := field.NotFound(path.Child("tag"), write.Tag)
+		missing.Detail = "the writable tags of its ControlModule are: " + typo.List(key.Name, writableNames(module))
 		if len(module.Spec.TagsFrom) > 0 {
-			missing.Detail = "tags of spec.tagsFrom are read-only; to write one, list it in spec.tags with access ReadWrite"
+			missing.Detail += ". To write a tag of spec.tagsFrom, list it in spec.tags with access ReadWrite"
 		}
 		return nil, missing
 	}
@@ -108,6 +110,17 @@ func writableTag(module *physical.ControlModule, write physical.TagWrite, path *
 		return nil, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it")
 	}
 	return tag, nil
+}
+
+// writableNames returns the names of the tags that users can write.
+func writableNames(module *physical.ControlModule) (names []string) {
+	for _, tag := range module.Spec.Tags {
+		writable := tag.Access == physical.AccessWrite || tag.Access == physical.AccessReadWrite
+		if writable && tag.Role != physical.TagRoleWatchdog {
+			names = append(names, tag.Name)
+		}
+	}
+	return names
 }
 
 // controlModuleOf reads a ControlModule, and caches the result in known. It returns nil if the ControlModule does not exist, or if it

@@ -2,8 +2,13 @@
 package typo
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // maxDistance is the number of letters in which a typo may differ. Two swapped letters count as 2.
@@ -57,4 +62,20 @@ func Hint(name string, candidates []string) string {
 		return fmt.Sprintf(". Did you mean %q?", nearest)
 	}
 	return ""
+}
+
+// List returns up to 8 candidates for a message, those that are most similar to a wrong name first. Without any, it returns "none".
+func List(name string, candidates []string) string {
+	const maxListed = 8
+	// Do not sort them all: a request can have a thousand wrong names, each with 10,000 candidates.
+	var listed []string
+	for _, candidate := range candidates {
+		at := len(listed)
+		for at > 0 && Similarity(name, candidate) > Similarity(name, listed[at-1]) {
+			at--
+		}
+		listed = slices.Insert(listed, at, candidate)
+		listed = listed[:min(len(listed), maxListed)]
+	}
+	return cmp.Or(shortlist.AndMore(strings.Join(listed, ", "), len(candidates)-maxListed), "none")
 }

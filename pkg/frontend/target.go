@@ -23,6 +23,9 @@ import (
 // of such managers.
 const fieldManager = "fieldplane"
 
+// PatchFlags are the flags for a kubectl patch in a message. With them, Flux keeps the edit.
+const PatchFlags = "--field-manager=" + fieldManager + " --type=merge"
+
 const (
 	// PollInterval is the time between two reads of an object that a command waits for.
 	PollInterval = 500 * time.Millisecond

@@ -238,7 +238,8 @@ func TestDoctorFailsForWrongValues(t *testing.T) {
 // Req: F-09
 func TestPatchOfProbeCannotLeaveItsQuotes(t *testing.T) {
 	remedy := quirkAdvice(meter(), v1alpha1.DeviceQuirk{Remedy: "Set\nit", Patch: "{}';\nreboot '"})
-	assert.Equal(t, "Set it\n"+`kubectl patch iomodule meter -n site-a --type merge -p '{}\u0027; reboot \u0027'`, remedy)
+	assert.Equal(t, "Set it\n"+
+		`kubectl patch iomodule meter -n site-a --field-manager=fieldplane --type=merge -p '{}\u0027; reboot \u0027'`, remedy)
 }
 
 // Req: F-09

@@ -227,5 +227,5 @@ func quirkAdvice(module *v1alpha1.IOModule, q v1alpha1.DeviceQuirk) string {
 	}
 	// Escape single quotes, so that a patch from a probe cannot end the quoted argument in the user's shell.
 	patch := strings.ReplaceAll(frontend.Clean(q.Patch), "'", `\u0027`)
-	return fmt.Sprintf("%s\nkubectl patch iomodule %s -n %s --type merge -p '%s'", remedy, module.Name, module.Namespace, patch)
+	return fmt.Sprintf("%s\nkubectl patch iomodule %s -n %s %s -p '%s'", remedy, module.Name, module.Namespace, frontend.PatchFlags, patch)
 }

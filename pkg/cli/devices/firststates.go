@@ -84,8 +84,8 @@ func nextStep(module *v1alpha1.IOModule) string {
 			module.Name, cmp.Or(status.State, v1alpha1.ModuleUnknown), plugin, module.Name)
 	case !canHaveChannels(module):
 		return fmt.Sprintf("%[1]s is Online, but has no channels. Get a profile from \"profile show\" or \"device import\". Then set it:\n"+
-			`  kubectl -n %[2]s patch iomodule %[1]s --type=merge -p '{"spec":{"profileRef":{"name":"PROFILE"}}}'`,
-			module.Name, module.Namespace)
+			`  kubectl -n %[2]s patch iomodule %[1]s %[3]s -p '{"spec":{"profileRef":{"name":"PROFILE"}}}'`,
+			module.Name, module.Namespace, frontend.PatchFlags)
 	}
 	return fmt.Sprintf("%s is Online, with %s. Use them in a Unit:\n"+
 		"  %s device channels %s -o controlmodule --unit UNIT | kubectl apply -f -",

@@ -139,7 +139,8 @@ func (c listCommand) explainEmpty(clusters []v1alpha1.TalosCluster) {
 		fmt.Fprintf(c.ErrOut, "TalosCluster %s/%s %s.\n", cluster.Namespace, cluster.Name, describeSearch(&cluster, c.Clock.Now()))
 	}
 	fmt.Fprintf(c.ErrOut, "The server searches only the addresses that a TalosCluster declares, for example:\n"+
-		"  kubectl -n %s patch taloscluster NAME --type=merge -p '{\"spec\":{\"discovery\":{\"cidrs\":[\"192.0.2.0/24\"]}}}'\n", namespace)
+		`  kubectl -n %s patch taloscluster NAME %s -p '{"spec":{"discovery":{"cidrs":["192.0.2.0/24"]}}}'`+"\n",
+		namespace, frontend.PatchFlags)
 }
 
 func describeSearch(cluster *v1alpha1.TalosCluster, now time.Time) string {

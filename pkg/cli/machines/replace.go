@@ -233,7 +233,7 @@ func (r *replaceCommand) adviseOnControllers(ctx context.Context, newMachine *v1
 		case node != "" && node == frontend.Hostname(newMachine):
 			r.Warn("Controller %s names the Node %s, so it moves to the new machine.", controller.Name, node)
 		default:
-			r.Warn("to move Controller %s to the new machine, run this after the approval: "+
+			r.Warn("to move Controller %s to the new machine after the approval, change its manifest. Without one, run: "+
 				"kubectl -n %s patch controllers.physical.fieldplane.dev %[1]s --type=merge "+
 				`-p '{"spec":{"nodeName":null,"machineRef":{"name":%[3]q}}}'`, controller.Name, r.Namespace, newMachine.Name)
 		}
@@ -278,8 +278,8 @@ func (r *replaceCommand) approve(ctx context.Context, successor *replacement) er
 	}
 	if address := futureAddress(r.machine, successor.wanted); address != "" {
 		r.Warn("the machine moves to the address %s, but later changes go only to spec.endpoint. When it runs, set that: "+
-			`kubectl -n %s patch talosmachine %s --type=merge -p '{"spec":{"endpoint":%[1]q}}'`,
-			address, r.Namespace, successor.stored.Name)
+			`kubectl -n %s patch talosmachine %s %s -p '{"spec":{"endpoint":%[1]q}}'`,
+			address, r.Namespace, successor.stored.Name, frontend.PatchFlags)
 	}
 	return nil
 }

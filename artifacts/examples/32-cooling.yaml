@@ -9,7 +9,7 @@ spec:
      description: Control word}
   - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, role: Setpoint,
      engineeringUnit: rpm, range: {low: 300, high: 1500}, description: Fan speed setpoint}
-  # The drive trips if this value is frozen for 20 s while it is enabled.
+  # The drive trips if this value is frozen for 20 s while it is enabled. Keep it: a drive that refuses its stop can start later.
   - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
      description: Drive watchdog}
   # Bits of the status word.

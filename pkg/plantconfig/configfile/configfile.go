@@ -55,7 +55,7 @@ type Module struct {
 }
 
 // ModuleOf returns the entry of an IOModule, without a baseline. It removes descriptions and gives equal durations one spelling (60s and
-// 1m), so that an edit of only these does not change the file and reconnects no device.
+// 1m), so that an edit of only these reconnects no device. The entry still changes, because it has the generation.
 func ModuleOf(module *v1alpha1.IOModule) Module {
 	spec := scalar.Canonical(module.Spec)
 	spec.Description = ""

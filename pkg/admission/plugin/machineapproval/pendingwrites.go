@@ -8,13 +8,13 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// storeTimeout is the time after which an admitted write is certainly stored.
+// storeTimeout is how long an admitted write counts as pending. A later webhook may take 30 s, so a write can outlast its record.
 const storeTimeout = 5 * time.Second
 
 // pendingWrites records admitted writes that may not be stored yet. An approval and a change of its cluster write different
 // objects, so no resourceVersion detects that one happens between the check and the storing of the other. Therefore each
 // write is first recorded and then checks for the other kind. If both happen at the same time, at least one sees the other.
-// Replicas of the server do not share the records.
+// That holds only within storeTimeout and on one replica, because replicas do not share the records. See docs/security.md.
 type pendingWrites struct {
 	clock clock.PassiveClock
 

@@ -144,10 +144,10 @@ func TestCommitsBreakAndRepairACluster(t *testing.T) {
 		expect("Degraded", "upgrade to Talos v1.14.1 on TalosMachine .*cluster resume plant", status.FailedStatus)
 		kustomization := startFlux(t, kubeconfig, namespace)
 		kustomization.inventory = manifests
-		assert.ErrorContains(t, kustomization.wait(waitLimit), "failed early due to stalled resources")
+		assert.ErrorContains(t, kustomization.wait(), "failed early due to stalled resources")
 		require.NoError(t, tool.sync(manifests, false))
 		consent(talos.OperationConfigure)
 		expect("Healthy", "", status.CurrentStatus)
-		assert.NoError(t, kustomization.wait(waitLimit))
+		harness.Within(waitLimit).NoError(t, kustomization.wait)
 	})
 }

@@ -4,7 +4,9 @@ package gitops
 
 import (
 	"context"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,6 +23,9 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
+
+	"github.com/fieldplane/fieldplane/hack/docs"
 )
 
 const (
@@ -28,8 +33,49 @@ const (
 	fluxGroup   = "kustomize.toolkit.fluxcd.io"
 )
 
-// flux is a Kustomization. It uses the library as kustomize-controller 1.9 does.
+// kustomizationSpec has the fields of a Kustomization that the tests know.
+type kustomizationSpec struct {
+	SourceRef                                 map[string]string
+	Path, TargetNamespace, ServiceAccountName string
+	Interval, RetryInterval, Timeout          metav1.Duration
+	Prune, Wait, Force                        bool
+}
+
+// documentedKustomization returns the spec from docs/howto/gitops.md. A field that the tests would ignore is an error.
+func documentedKustomization(t *testing.T) kustomizationSpec {
+	t.Helper()
+	examples := examplesOf(t, "gitops.md")
+	i := slices.IndexFunc(examples, func(block docs.Block) bool { return strings.Contains(block.Text, "kind: Kustomization") })
+	require.NotEqual(t, -1, i, "the page has no Kustomization")
+	var kustomization struct {
+		APIVersion, Kind string
+		Metadata         metav1.ObjectMeta
+		Spec             kustomizationSpec
+	}
+	require.NoError(t, yaml.UnmarshalStrict([]byte(examples[i].Text), &kustomization))
+	return kustomization.Spec
+}
+
+// examplesOf returns the blocks of a how-to guide.
+func examplesOf(t *testing.T, page string) []docs.Block {
+	t.Helper()
+	text, err := os.ReadFile(repo + "/docs/howto/" + page)
+	require.NoError(t, err)
+	return docs.Examples(page, string(text))
+}
+
+// timeout returns the limit of a health check. Its default is a little less than the interval.
+func (s kustomizationSpec) timeout() time.Duration {
+	const minimum = 30 * time.Second
+	if s.Timeout.Duration == 0 {
+		return max(minimum, s.Interval.Duration-minimum)
+	}
+	return max(minimum, s.Timeout.Duration)
+}
+
+// flux is the Kustomization of docs/howto/gitops.md. It uses the library as kustomize-controller 1.9 does.
 type flux struct {
+	spec    kustomizationSpec
 	ctx     context.Context
 	name    string
 	manager *ssa.ResourceManager
@@ -55,7 +101,7 @@ func startFlux(t *testing.T, kubeconfig, namespace string) *flux {
 	poller := polling.NewStatusPoller(c, c.RESTMapper(), polling.Options{ClusterReaderFactory: reader})
 	manager := ssa.NewResourceManager(c, poller, ssa.Owner{Field: fluxManager, Group: fluxGroup})
 	manager.SetConcurrency(4)
-	return &flux{ctx: t.Context(), name: namespace, manager: manager}
+	return &flux{spec: documentedKustomization(t), ctx: t.Context(), name: namespace, manager: manager}
 }
 
 func (f *flux) build(c commit) (commit, error) {
@@ -70,7 +116,7 @@ func (f *flux) sync(c commit, force bool) error {
 		return err
 	}
 	options := ssa.DefaultApplyOptions()
-	options.Force = force
+	options.Force = f.spec.Force || force
 	options.Cleanup = ssa.ApplyCleanupOptions{
 		Annotations: []string{corev1.LastAppliedConfigAnnotation},
 		FieldManagers: []ssa.FieldManager{
@@ -82,6 +128,10 @@ func (f *flux) sync(c commit, force bool) error {
 	}
 	if _, err := f.manager.ApplyAllStaged(f.ctx, objects, options); err != nil {
 		return err
+	}
+	if !f.spec.Prune {
+		f.inventory = objects
+		return nil
 	}
 	stale := f.inventory.except(object.UnstructuredSetToObjMetadataSet(object.UnstructuredSet(objects)))
 	pruned, err := f.manager.DeleteAll(f.ctx, stale, ssa.DeleteOptions{
@@ -119,7 +169,10 @@ func (f *flux) diff(c commit) ([]string, error) {
 	return differences, nil
 }
 
-// wait is the health check of "wait: true".
-func (f *flux) wait(limit time.Duration) error {
-	return f.manager.Wait(f.inventory, ssa.WaitOptions{Interval: 500 * time.Millisecond, Timeout: limit, FailFast: true})
+// wait is one health check. Flux reads no commit until it ends.
+func (f *flux) wait() error {
+	if !f.spec.Wait {
+		return nil
+	}
+	return f.manager.Wait(f.inventory, ssa.WaitOptions{Interval: 500 * time.Millisecond, Timeout: f.spec.timeout(), FailFast: true})
 }

@@ -24,7 +24,7 @@ import (
 func TestCommitWaitsForTheRunningUnit(t *testing.T) {
 	t.Parallel()
 	page := docs.Open(t, repo+"/docs/howto/gitops.md")
-	assert.Regexp(t, `(?s)serviceAccountName: gitops.*prune: true.*wait: true`, page.Block("kind: Kustomization"))
+	assert.Regexp(t, `serviceAccountName: gitops`, page.Block("kind: Kustomization"))
 	assert.Regexp(t, `(?s)prune: true.*retry: \{limit: -1`, page.Block("kind: Application"))
 	prepare := page.Block("create namespace")
 	refusal := page.Block("needs an unlock")
@@ -56,7 +56,7 @@ func TestCommitWaitsForTheRunningUnit(t *testing.T) {
 
 		require.NoError(t, tool.sync(s.manifests, false))
 		if f, ok := tool.(*flux); ok {
-			require.NoError(t, f.wait(waitLimit))
+			harness.Within(waitLimit).NoError(t, f.wait)
 		}
 		started := s.start()
 
@@ -97,9 +97,10 @@ func TestCommitWaitsForTheRunningUnit(t *testing.T) {
 
 		t.Log("a cluster-admin cannot prune the pump")
 		started = s.start()
-		pruned := waiting.without("pump-1")
+		pruned := waiting.without("pump-1").with("Unit/pump-2", "spec.description", "alone")
 		expectRefusal(pruned, false)
 		expectRefusal(pruned, false)
+		assert.Equal(t, name == fluxName, s.unit("pump-2").Spec.Description == "alone", "the rest of the commit is applied")
 		s.expectRunningSince(started)
 		s.bringToRest()
 		retry(pruned)

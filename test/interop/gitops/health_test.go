@@ -145,13 +145,16 @@ func TestArgoCDShowsTheHealthOfThePlant(t *testing.T) {
 	require.ErrorContains(t, app.sync(waves, false), "IOModule/"+namespace+"/well: ", "the wave must fail, so that Argo CD retries")
 }
 
+// The wait blocks the commit that would correct the device's address.
+//
 // Req: A-13
-func TestFluxWaitsForAnAbsentDevice(t *testing.T) {
+func TestFluxWaitsBrieflyForAnAbsentDevice(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	f := startFlux(t, account(t, namespace), namespace)
 	require.NoError(t, f.sync(commit{allKinds(t, namespace).find("IOModule/meter")}, false))
-	assert.ErrorContains(t, f.wait(2*time.Second), "InProgress")
+	require.Less(t, f.spec.timeout(), time.Minute)
+	assert.ErrorContains(t, f.wait(), "InProgress")
 }
 
 // Req: A-13

@@ -8,10 +8,7 @@ import (
 	"net/http"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
-
-	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 const (
@@ -52,13 +49,3 @@ type Warnings []string
 
 // AddWarning implements warning.Recorder.
 func (w *Warnings) AddWarning(_, text string) { *w = append(*w, text) }
-
-// Sent returns a machine whose configuration is being sent or was applied.
-func Sent(machine *talos.TalosMachine, applied bool) *talos.TalosMachine {
-	now := metav1.Now()
-	machine.Status.Configuration = &talos.MachineConfiguration{IntendedAt: &now}
-	if applied {
-		machine.Status.Configuration.AppliedAt = &now
-	}
-	return machine
-}

@@ -4,6 +4,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
 )
 
@@ -24,6 +30,37 @@ func TestServerIdentity(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			assert.Equal(t, tc.is, server.Is(tc.user))
+		})
+	}
+}
+
+func TestObjectsHaveTheTypeOfTheirResource(t *testing.T) {
+	before := &metav1.Status{Message: "before"}
+	after := &metav1.Status{Message: "after"}
+	other := &metav1.Table{}
+	for name, tc := range map[string]struct {
+		operation    admission.Operation
+		stored, sent runtime.Object
+		// wantStored is nil if the result is an error.
+		wantStored *metav1.Status
+	}{
+		"create":                         {admission.Create, nil, after, &metav1.Status{}},
+		"update":                         {admission.Update, before, after, before},
+		"create of another type":         {admission.Create, nil, other, nil},
+		"update to another type":         {admission.Update, before, other, nil},
+		"update of another type":         {admission.Update, other, after, nil},
+		"update without a stored object": {admission.Update, nil, after, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			stored, sent, err := Objects[metav1.Status](admission.NewAttributesRecord(tc.sent, tc.stored, schema.GroupVersionKind{}, "", "",
+				schema.GroupVersionResource{}, "", tc.operation, nil, false, nil))
+			if tc.wantStored == nil {
+				assert.True(t, apierrors.IsInternalError(err), err)
+				return
+			}
+			require.NoError(t, err)
+			assert.Equal(t, tc.wantStored, stored)
+			assert.Same(t, after, sent)
 		})
 	}
 }

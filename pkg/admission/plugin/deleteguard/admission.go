@@ -16,6 +16,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
@@ -46,20 +47,19 @@ func (g *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 	var (
 		name    string
 		refusal error
-		err     error
 	)
 	switch a.GetResource().GroupResource() {
 	case talos.Resource("talosmachines"):
-		machine, ok := a.GetOldObject().(*talos.TalosMachine)
-		if !ok {
-			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosMachine, have %T", PluginName, a.GetOldObject()))
+		machine, err := request.As[*talos.TalosMachine](a.GetOldObject())
+		if err != nil {
+			return err
 		}
 		name = machine.Name
 		refusal = g.machineInUse(ctx, machine)
 	case talos.Resource("talosclusters"):
-		cluster, ok := a.GetOldObject().(*talos.TalosCluster)
-		if !ok {
-			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosCluster, have %T", PluginName, a.GetOldObject()))
+		cluster, err := request.As[*talos.TalosCluster](a.GetOldObject())
+		if err != nil {
+			return err
 		}
 		name = cluster.Name
 		if g.IsTerminatingCached(cluster.Namespace) {
@@ -70,9 +70,9 @@ func (g *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 				fmt.Sprintf("could not list the approved machines of TalosCluster %s/%s, try again: %v", cluster.Namespace, name, err))
 		}
 	case physical.Resource("deviceprofiles"):
-		profile, ok := a.GetOldObject().(*physical.DeviceProfile)
-		if !ok {
-			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored DeviceProfile, have %T", PluginName, a.GetOldObject()))
+		profile, err := request.As[*physical.DeviceProfile](a.GetOldObject())
+		if err != nil {
+			return err
 		}
 		name = profile.Name
 		if g.IsTerminatingCached(profile.Namespace) {

@@ -4,7 +4,6 @@ package discoveryranges
 
 import (
 	"context"
-	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -46,9 +45,9 @@ func (r *Plugin) Validate(_ context.Context, a admission.Attributes, _ admission
 	}
 	switch a.GetResource().GroupResource() {
 	case physical.Resource("devicescans"):
-		scan, ok := a.GetObject().(*physical.DeviceScan)
-		if !ok {
-			return unexpected(a)
+		scan, err := request.As[*physical.DeviceScan](a.GetObject())
+		if err != nil {
+			return err
 		}
 		if a.GetOperation() == admission.Create { // The specification is immutable.
 			kind = physical.Kind("DeviceScan")
@@ -56,13 +55,9 @@ func (r *Plugin) Validate(_ context.Context, a admission.Attributes, _ admission
 			errs = r.addresses.CheckRanges(field.NewPath("spec"), scan.Spec.Addresses, scan.Spec.Cidrs)
 		}
 	case talos.Resource("talosclusters"):
-		cluster, ok := a.GetObject().(*talos.TalosCluster)
-		if !ok {
-			return unexpected(a)
-		}
-		stored, ok := a.GetOldObject().(*talos.TalosCluster)
-		if !ok {
-			stored = &talos.TalosCluster{}
+		stored, cluster, err := request.Objects[talos.TalosCluster](a)
+		if err != nil {
+			return err
 		}
 		kind = talos.Kind("TalosCluster")
 		name = cluster.Name
@@ -70,13 +65,9 @@ func (r *Plugin) Validate(_ context.Context, a admission.Attributes, _ admission
 			errs = r.addresses.CheckRanges(field.NewPath("spec", "discovery"), discovery.Addresses, discovery.Cidrs)
 		}
 	case talos.Resource("talosmachines"):
-		machine, ok := a.GetObject().(*talos.TalosMachine)
-		if !ok {
-			return unexpected(a)
-		}
-		stored, ok := a.GetOldObject().(*talos.TalosMachine)
-		if !ok {
-			stored = &talos.TalosMachine{}
+		stored, machine, err := request.Objects[talos.TalosMachine](a)
+		if err != nil {
+			return err
 		}
 		kind = talos.Kind("TalosMachine")
 		name = machine.Name
@@ -91,9 +82,4 @@ func (r *Plugin) Validate(_ context.Context, a admission.Attributes, _ admission
 		return apierrors.NewInvalid(kind, name, errs)
 	}
 	return nil
-}
-
-func unexpected(a admission.Attributes) error {
-	return apierrors.NewInternalError(fmt.Errorf("%s: unexpected object %T for %s", PluginName, a.GetObject(),
-		a.GetResource().Resource))
 }

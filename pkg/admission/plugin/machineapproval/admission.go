@@ -71,16 +71,9 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 }
 
 func (p *Plugin) validateMachine(ctx context.Context, a admission.Attributes) error {
-	machine, ok := a.GetObject().(*talos.TalosMachine)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosMachine, have %T", PluginName, a.GetObject()))
-	}
-	stored := &talos.TalosMachine{}
-	if a.GetOperation() == admission.Update {
-		if stored, ok = a.GetOldObject().(*talos.TalosMachine); !ok {
-			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosMachine, have %T", PluginName,
-				a.GetOldObject()))
-		}
+	stored, machine, err := request.Objects[talos.TalosMachine](a)
+	if err != nil {
+		return err
 	}
 
 	action := classify(stored, machine, a.GetSubresource())

@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
-	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/utils/ptr"
 
@@ -53,12 +52,6 @@ func approved() *talos.TalosMachine {
 	return machine
 }
 
-// with returns the machine after a change.
-func with(machine *talos.TalosMachine, change func(*talos.TalosMachineSpec)) *talos.TalosMachine {
-	change(&machine.Spec)
-	return machine
-}
-
 func newApproval(authz authorizer.UnconditionalAuthorizer) *Plugin {
 	server := request.NewServerIdentity(serviceAccount, admissiontest.Loopback)
 	return New(authz, server, fake.NewSimpleClientset())
@@ -71,21 +64,6 @@ func approvalWith(authz authorizer.UnconditionalAuthorizer, objects ...runtime.O
 	return plugin
 }
 
-func validateApproval(plugin *Plugin, stored, machine *talos.TalosMachine, subresource string, dryRun bool, who string) error {
-	op := admission.Update
-	name := machine.Name
-	var old runtime.Object
-	if stored != nil {
-		old = stored
-	} else {
-		op = admission.Create
-		name = "" // the path of a create has no name
-	}
-	return plugin.Validate(context.Background(), admission.NewAttributesRecord(machine, old, schema.GroupVersionKind{}, "site-a", name,
-		schema.GroupVersionResource{Group: talos.GroupName, Version: "v1alpha1", Resource: "talosmachines"}, subresource, op, nil, dryRun,
-		&user.DefaultInfo{Name: who}), nil)
-}
-
 // The test covers every path, change and authorizer decision, with and without dry run.
 //
 // Req: T-13, T-18, A-05
@@ -95,14 +73,16 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		stored, machine *talos.TalosMachine
 		needs           bool
 	}
-	spec := func(change func(*talos.TalosMachineSpec)) *talos.TalosMachine { return with(approved(), change) }
+	spec := func(change func(*talos.TalosMachineSpec)) *talos.TalosMachine {
+		return admissiontest.With(approved(), change)
+	}
 	rejected := func(reason string) *talos.TalosMachine {
-		return with(pending(), func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: reason} })
+		return admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: reason} })
 	}
 	accepting := func(fingerprint string) *talos.TalosMachine {
-		return with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust(fingerprint) })
+		return admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust(fingerprint) })
 	}
-	prepared := with(approved(), func(s *talos.TalosMachineSpec) {
+	prepared := admissiontest.With(approved(), func(s *talos.TalosMachineSpec) {
 		s.Approved = nil
 		s.NodeLabels = nil
 	})
@@ -112,12 +92,12 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"unchanged approved machine", approved(), approved(), false},
 		{"approve", pending(), approved(), true},
 		{
-			"approval after approved: false", with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }),
+			"approval after approved: false", admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }),
 			approved(), true,
 		},
 		{
 			"approved: false on a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), false,
+			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), false,
 		},
 		{"un-approve", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), true},
 		{"approved removed", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = nil }), true},
@@ -138,7 +118,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 			"patches of an approved machine", approved(),
 			spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }), true,
 		},
-		{"order of the patches of an approved machine", with(approved(), func(s *talos.TalosMachineSpec) {
+		{"order of the patches of an approved machine", admissiontest.With(approved(), func(s *talos.TalosMachineSpec) {
 			s.ConfigPatches = []talos.ConfigPatch{{Inline: "a: 1"}, {Inline: "b: 1"}}
 		}), spec(func(s *talos.TalosMachineSpec) {
 			s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
@@ -171,9 +151,14 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 			"endpoint of a machine while it is configured", admissiontest.Sent(approved(), false),
 			admissiontest.Sent(spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false), true,
 		},
-		{"endpoint of a pending machine", pending(), with(pending(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false},
 		{
-			"empty lists instead of none", with(approved(), func(s *talos.TalosMachineSpec) { s.DiskRoles = nil }),
+			"endpoint of a pending machine",
+			pending(),
+			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }),
+			false,
+		},
+		{
+			"empty lists instead of none", admissiontest.With(approved(), func(s *talos.TalosMachineSpec) { s.DiskRoles = nil }),
 			spec(func(s *talos.TalosMachineSpec) { s.DiskRoles = []talos.DiskRole{} }), false,
 		},
 		{"role, disk and network of a pending machine", pending(), prepared, false},
@@ -182,45 +167,60 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"withdrawn rejection", rejected("spare"), pending(), true},
 		{
 			"endpoint of a rejected machine", rejected("spare"),
-			with(rejected("spare"), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false,
+			admissiontest.With(rejected("spare"), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false,
 		},
 		{
-			"patches of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }), true,
+			"patches of a pending machine",
+			pending(),
+			admissiontest.With(
+				pending(),
+				func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} },
+			),
+			true,
 		},
 		{"fingerprint of a pending machine", pending(), accepting("a"), true},
 		{"another fingerprint of a pending machine", accepting("a"), accepting("b"), true},
 		{"fingerprint removed from a pending machine", accepting("a"), pending(), true},
 		{
-			"unverified fingerprint of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} }), true,
+			"unverified fingerprint of a pending machine",
+			pending(),
+			admissiontest.With(
+				pending(),
+				func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} },
+			),
+			true,
 		},
 		{
 			"shared hardware of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), true,
+			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), true,
 		},
-		{"all acceptances on a pending machine", pending(), with(accepting("a"), func(s *talos.TalosMachineSpec) {
+		{"all acceptances on a pending machine", pending(), admissiontest.With(accepting("a"), func(s *talos.TalosMachineSpec) {
 			s.AcceptSharedHardware = true
 		}), true},
 		{
 			"unchanged fingerprint", accepting("a"),
-			with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), false,
+			admissiontest.With(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), false,
 		},
 		{
 			"withdrawal with a new fingerprint", approved(),
-			with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), true,
+			admissiontest.With(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), true,
 		},
 	}
 	creates := []change{
 		{"new pending machine", nil, pending(), false},
-		{"new machine with approved: false", nil, with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), false},
+		{
+			"new machine with approved: false",
+			nil,
+			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }),
+			false,
+		},
 		{"new machine with role, disk and network", nil, prepared, false},
 		{"new approved machine", nil, approved(), true},
 		{"new rejected machine", nil, rejected("spare"), true},
 		{"new machine with a fingerprint", nil, accepting("a"), true},
 		{
 			"new machine with accepted shared hardware", nil,
-			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), true,
+			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), true,
 		},
 	}
 
@@ -243,7 +243,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 				for _, dryRun := range []bool{false, true} {
 					t.Run(fmt.Sprintf("%s/%s/%s/dryRun=%v", path, c.name, response.name, dryRun), func(t *testing.T) {
 						authz := &admissiontest.Authorizer{Decision: response.decision, Err: response.err}
-						err := validateApproval(newApproval(authz), c.stored, c.machine, subresource, dryRun, "alice")
+						err := admissiontest.Write(newApproval(authz), c.stored, c.machine, subresource, dryRun, "alice")
 
 						var wantAsked []string
 						wantCode := int32(http.StatusOK)
@@ -295,7 +295,7 @@ func TestUpdateOnSubresourceIsNotEnough(t *testing.T) {
 	} {
 		granted["approve"] = step.approve
 		for _, subresource := range []string{"", "approval", "status"} {
-			err := validateApproval(plugin, pending(), approved(), subresource, false, "alice")
+			err := admissiontest.Write(plugin, pending(), approved(), subresource, false, "alice")
 			assert.Equal(t, step.code, admissiontest.Code(err), "%s, path %q: %v", step.name, subresource, err)
 			if step.code == http.StatusForbidden {
 				assert.ErrorContains(t, err, `user "alice" needs the verb "approve"`, "%s, path %q", step.name, subresource)
@@ -307,8 +307,8 @@ func TestUpdateOnSubresourceIsNotEnough(t *testing.T) {
 // Req: I-13, T-14
 func TestEndpointOfConfiguredMachineNeedsEitherVerb(t *testing.T) {
 	stored := admissiontest.Sent(approved(), true)
-	moved := with(stored.DeepCopy(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" })
-	movedAndLabelled := with(moved.DeepCopy(), func(s *talos.TalosMachineSpec) { s.NodeLabels = nil })
+	moved := admissiontest.With(stored.DeepCopy(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" })
+	movedAndLabelled := admissiontest.With(moved.DeepCopy(), func(s *talos.TalosMachineSpec) { s.NodeLabels = nil })
 	for _, right := range []string{"none", "update endpoint", "approve approval"} {
 		authorize := func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
 			if a.GetVerb()+" "+a.GetSubresource() == right {
@@ -317,9 +317,14 @@ func TestEndpointOfConfiguredMachineNeedsEitherVerb(t *testing.T) {
 			return authorizer.DecisionNoOpinion, "", nil
 		}
 		plugin := newApproval(authorizer.AuthorizerFunc(authorize))
-		assert.Equal(t, right != "none", validateApproval(plugin, stored, moved, "", false, "alice") == nil, right)
-		assert.Equal(t, right == "approve approval", validateApproval(plugin, stored, movedAndLabelled, "", false, "alice") == nil, right)
-		assert.NoError(t, validateApproval(plugin, stored, moved, "endpoint", false, "alice"), "RBAC guards the subresource")
+		assert.Equal(t, right != "none", admissiontest.Write(plugin, stored, moved, "", false, "alice") == nil, right)
+		assert.Equal(
+			t,
+			right == "approve approval",
+			admissiontest.Write(plugin, stored, movedAndLabelled, "", false, "alice") == nil,
+			right,
+		)
+		assert.NoError(t, admissiontest.Write(plugin, stored, moved, "endpoint", false, "alice"), "RBAC guards the subresource")
 	}
 }
 
@@ -339,20 +344,24 @@ func TestServerCannotApprove(t *testing.T) {
 			{"approval through the approval subresource", pending(), approved(), "approval", http.StatusForbidden, 0},
 			{"approval through the status subresource", pending(), approved(), "status", http.StatusForbidden, 0},
 			{"change of an approved machine", approved(),
-				with(approved(), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane }), "", http.StatusForbidden, 0},
+				admissiontest.With(approved(), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane }),
+				"", http.StatusForbidden, 0},
 			{"unchanged approval subresource", pending(), pending(), "approval", http.StatusForbidden, 0},
 			{"fingerprint of a pending machine", pending(),
-				with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust("x") }), "", http.StatusForbidden, 0},
+				admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust("x") }),
+				"", http.StatusForbidden, 0},
 			{"new machine with accepted shared hardware", nil,
-				with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), "", http.StatusForbidden, 0},
-			{"reject", pending(), with(pending(), func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: "x"} }),
+				admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }),
+				"", http.StatusForbidden, 0},
+			{"reject", pending(),
+				admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: "x"} }),
 				"", http.StatusForbidden, 0},
 			{"status of an approved machine", approved(), approved(), "status", http.StatusOK, 0},
 			{"withdrawal of an approval", approved(), pending(), "", http.StatusOK, 1},
 		} {
 			t.Run(who+": "+tc.name, func(t *testing.T) {
 				authz := &admissiontest.Authorizer{Decision: authorizer.DecisionAllow}
-				err := validateApproval(newApproval(authz), tc.stored, tc.machine, tc.subresource, false, who)
+				err := admissiontest.Write(newApproval(authz), tc.stored, tc.machine, tc.subresource, false, who)
 				assert.Equal(t, tc.code, admissiontest.Code(err), err)
 				assert.Len(t, authz.Asked, tc.asked)
 			})
@@ -389,9 +398,14 @@ func TestDeletedAndRejectedMachinesCannotBeApproved(t *testing.T) {
 				continue
 			}
 			t.Run(tc.name+" on "+subresource, func(t *testing.T) {
-				err := validateApproval(newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow}), tc.stored, tc.machine,
-					subresource, false,
-					"alice")
+				err := admissiontest.Write(
+					newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow}),
+					tc.stored,
+					tc.machine,
+					subresource,
+					false,
+					"alice",
+				)
 				assert.Equal(t, tc.code, admissiontest.Code(err))
 				if err != nil {
 					assert.ErrorContains(t, err, tc.text)
@@ -422,22 +436,27 @@ func TestSharedHardwareMustBeAccepted(t *testing.T) {
 			[]string{"another machine has the same"}},
 		{"approval that changes the condition", sharing(pending(), "True", explanation), sharing(approved(), "False", ""),
 			http.StatusForbidden, []string{explanation}},
-		{"approval with acceptance", sharing(pending(), "True", explanation), with(approved(), accepted), http.StatusOK, nil},
-		{"approval after acceptance", sharing(with(pending(), accepted), "True", explanation), with(approved(), accepted), http.StatusOK,
-			nil},
-		{"withdrawal of the acceptance", sharing(with(approved(), accepted), "True", explanation), approved(), http.StatusForbidden,
-			[]string{explanation}},
+		{"approval with acceptance", sharing(pending(), "True", explanation), admissiontest.With(approved(), accepted), http.StatusOK, nil},
+		{"approval after acceptance", sharing(admissiontest.With(pending(), accepted), "True", explanation),
+			admissiontest.With(approved(), accepted), http.StatusOK, nil},
+		{"withdrawal of the acceptance", sharing(admissiontest.With(approved(), accepted), "True", explanation), approved(),
+			http.StatusForbidden, []string{explanation}},
 		{"another change of an approved machine", sharing(approved(), "True", explanation),
-			with(approved(), func(s *talos.TalosMachineSpec) { s.Network = nil }), http.StatusOK, nil},
+			admissiontest.With(approved(), func(s *talos.TalosMachineSpec) { s.Network = nil }), http.StatusOK, nil},
 		{"withdrawal of the approval", sharing(approved(), "True", explanation), pending(), http.StatusOK, nil},
 		{"approval without shared hardware", sharing(pending(), "False", explanation), approved(), http.StatusOK, nil},
 		{"approval without the condition", pending(), approved(), http.StatusOK, nil},
 	} {
 		for _, subresource := range []string{"", "approval"} {
 			t.Run(tc.name+" on "+subresource, func(t *testing.T) {
-				err := validateApproval(newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow}), tc.stored, tc.machine,
-					subresource, false,
-					"alice")
+				err := admissiontest.Write(
+					newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow}),
+					tc.stored,
+					tc.machine,
+					subresource,
+					false,
+					"alice",
+				)
 				require.Equal(t, tc.code, admissiontest.Code(err), err)
 				assert.Equal(t, err != nil, apierrors.HasStatusCause(err, talos.CauseSharedHardware))
 				for _, text := range tc.texts {
@@ -448,7 +467,7 @@ func TestSharedHardwareMustBeAccepted(t *testing.T) {
 	}
 	// Users who may not approve must not see details of the machine.
 	plugin := newApproval(&admissiontest.Authorizer{})
-	err := validateApproval(plugin, sharing(pending(), "True", explanation), approved(), "", false, "alice")
+	err := admissiontest.Write(plugin, sharing(pending(), "True", explanation), approved(), "", false, "alice")
 	require.True(t, apierrors.IsForbidden(err), err)
 	assert.NotContains(t, err.Error(), "S1")
 }

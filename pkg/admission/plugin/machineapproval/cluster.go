@@ -24,18 +24,13 @@ import (
 //
 // guardedChanges returns the changed fields that are outside the given list.
 func (p *Plugin) validateCluster(ctx context.Context, a admission.Attributes) error {
-	cluster, ok := a.GetObject().(*talos.TalosCluster)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosCluster, have %T", PluginName, a.GetObject()))
+	stored, cluster, err := request.Objects[talos.TalosCluster](a)
+	if err != nil {
+		return err
 	}
 	// actionPrefix begins the description of the write in an error message, such as "change spec.paused of ".
 	actionPrefix := "create "
-	stored := &talos.TalosCluster{}
 	if a.GetOperation() == admission.Update {
-		if stored, ok = a.GetOldObject().(*talos.TalosCluster); !ok {
-			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosCluster, have %T", PluginName,
-				a.GetOldObject()))
-		}
 		fields := guardedChanges(stored, cluster, harmless)
 		// Let the server set the pause without the verb, because it must pause upgrades after a restore of its store.
 		changesOnlyPause := slices.Equal(fields, []string{"spec.upgrade.pauseBeforeNextMachine"})

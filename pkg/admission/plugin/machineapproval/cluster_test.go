@@ -13,9 +13,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apiserver/pkg/admission"
-	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	clienttesting "k8s.io/client-go/testing"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -109,7 +106,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 						authz := &admissiontest.Authorizer{Decision: response.decision, Err: response.err}
 						plugin := newApproval(authz)
 						plugin.client = client
-						err := validateCluster(plugin, write.stored, write.written, "", dryRun, "alice")
+						err := admissiontest.Write(plugin, write.stored, write.written, "", dryRun, "alice")
 
 						wantCode := int32(http.StatusOK)
 						asks := false
@@ -151,9 +148,9 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 	// The server may write the status, but not fields that affect machines.
 	plugin := newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow})
 	plugin.client = fake.NewSimpleClientset(machine("site-a", "m1", "c1", yes))
-	assert.NoError(t, validateCluster(plugin, same, same, "status", false, admissiontest.Loopback), "the server's write of status")
+	assert.NoError(t, admissiontest.Write(plugin, same, same, "status", false, admissiontest.Loopback), "the server's write of status")
 	changed := cluster(func(s *talos.TalosClusterSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "a: 1"}} })
-	err := validateCluster(plugin, same, changed, "", false, admissiontest.Loopback)
+	err := admissiontest.Write(plugin, same, changed, "", false, admissiontest.Loopback)
 	assert.EqualValues(t, http.StatusForbidden, admissiontest.Code(err), "the server's write of patches")
 	assert.ErrorContains(t, err, "only users can approve", "the server's write of patches")
 }
@@ -197,9 +194,9 @@ func TestSimultaneousClusterChangeAndApprovalConflict(t *testing.T) {
 			plugin.approvals.clock = clock
 			plugin.edits.clock = clock
 
-			edit := func(dryRun bool) error { return validateCluster(plugin, before, after, "", dryRun, "mallory") }
+			edit := func(dryRun bool) error { return admissiontest.Write(plugin, before, after, "", dryRun, "mallory") }
 			approve := func(dryRun bool) error {
-				return validateApproval(plugin, pending(), approved(), "approval", dryRun, "ada")
+				return admissiontest.Write(plugin, pending(), approved(), "approval", dryRun, "ada")
 			}
 			first := approve
 			second := edit
@@ -248,19 +245,4 @@ func TestApprovedMachinesAreSortedByShownName(t *testing.T) {
 	names, err := lookup.ApprovedMachineNames(t.Context(), client, "site-a", "c1")
 	require.NoError(t, err)
 	assert.Equal(t, []string{"mixer", "press"}, names)
-}
-
-func validateCluster(plugin *Plugin, stored, cluster *talos.TalosCluster, subresource string, dryRun bool, who string) error {
-	op := admission.Update
-	name := cluster.Name
-	var old runtime.Object
-	if stored != nil {
-		old = stored
-	} else {
-		op = admission.Create
-		name = ""
-	}
-	return plugin.Validate(context.Background(), admission.NewAttributesRecord(cluster, old, schema.GroupVersionKind{}, "site-a", name,
-		schema.GroupVersionResource{Group: talos.GroupName, Version: "v1alpha1", Resource: "talosclusters"}, subresource, op, nil, dryRun,
-		&user.DefaultInfo{Name: who}), nil)
 }

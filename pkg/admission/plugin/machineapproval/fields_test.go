@@ -81,7 +81,7 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 		storedMachine.Spec.Approved = new(true)
 		machine := storedMachine.DeepCopy()
 		writeMachine := func() error {
-			return validateApproval(newApproval(&admissiontest.Authorizer{}), storedMachine, machine, "", false, "editor")
+			return admissiontest.Write(newApproval(&admissiontest.Authorizer{}), storedMachine, machine, "", false, "editor")
 		}
 		walk("approved machine", &machine.ObjectMeta, &machine.Spec, harmless, writeMachine)
 
@@ -101,13 +101,13 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 		f.Fill(&storedCluster.Spec)
 		cluster := storedCluster.DeepCopy()
 		walk("cluster with an approved machine", &cluster.ObjectMeta, &cluster.Spec, harmless, func() error {
-			return validateCluster(approvalWith(&admissiontest.Authorizer{}, approved()), storedCluster, cluster, "", false, "editor")
+			return admissiontest.Write(approvalWith(&admissiontest.Authorizer{}, approved()), storedCluster, cluster, "", false, "editor")
 		})
 		walk("cluster without approved machines", &cluster.ObjectMeta, &cluster.Spec, slices.Concat(openMetadata, []string{
 			"Spec.ControlPlaneEndpoint", "Spec.SecretsRef", "Spec.VersionContract", "Spec.KubernetesVersion", "Spec.Discovery",
 			"Spec.Paused", "Spec.Backup", "Spec.Upgrade.PauseBeforeNextMachine", "Spec.Upgrade.Windows",
 		}), func() error {
-			return validateCluster(approvalWith(&admissiontest.Authorizer{}, pending()), storedCluster, cluster, "", false, "editor")
+			return admissiontest.Write(approvalWith(&admissiontest.Authorizer{}, pending()), storedCluster, cluster, "", false, "editor")
 		})
 	}
 }
@@ -128,18 +128,18 @@ func TestPatchesAndInstallersAlwaysNeedVerbApprove(t *testing.T) {
 		return &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c1"}, Spec: spec}
 	}
 	machineWith := func(spec talos.TalosClusterSpec) *talos.TalosMachine {
-		return with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = spec.ConfigPatches })
+		return admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = spec.ConfigPatches })
 	}
 	for _, dryRun := range []bool{false, true} {
 		plugin := newApproval(&admissiontest.Authorizer{})
 		for i, after := range specs {
-			assert.Equal(t, i > 0, validateCluster(plugin, nil, clusterWith(after), "", dryRun, "editor") != nil, "create %d", i)
-			err := validateApproval(plugin, nil, machineWith(after), "", dryRun, "editor")
+			assert.Equal(t, i > 0, admissiontest.Write(plugin, nil, clusterWith(after), "", dryRun, "editor") != nil, "create %d", i)
+			err := admissiontest.Write(plugin, nil, machineWith(after), "", dryRun, "editor")
 			assert.Equal(t, after.ConfigPatches != nil, err != nil, "create %d", i)
 			for j, before := range specs {
-				err := validateCluster(plugin, clusterWith(before), clusterWith(after), "", dryRun, "editor")
+				err := admissiontest.Write(plugin, clusterWith(before), clusterWith(after), "", dryRun, "editor")
 				assert.Equal(t, i != j, admissiontest.Code(err) == http.StatusForbidden, "cluster, %d to %d", j, i)
-				err = validateApproval(plugin, machineWith(before), machineWith(after), "", dryRun, "editor")
+				err = admissiontest.Write(plugin, machineWith(before), machineWith(after), "", dryRun, "editor")
 				otherPatches := !reflect.DeepEqual(before.ConfigPatches, after.ConfigPatches)
 				assert.Equal(t, otherPatches, admissiontest.Code(err) == http.StatusForbidden, "machine, %d to %d", j, i)
 			}
@@ -155,10 +155,10 @@ func TestEditorCannotCreateWithFinalizersOrOwners(t *testing.T) {
 	} {
 		machine := pending()
 		plant(machine)
-		assert.ErrorContains(t, validateApproval(newApproval(&admissiontest.Authorizer{}), nil, machine, "", false, "editor"), field)
+		assert.ErrorContains(t, admissiontest.Write(newApproval(&admissiontest.Authorizer{}), nil, machine, "", false, "editor"), field)
 		cluster := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c1"}}
 		plant(cluster)
-		assert.ErrorContains(t, validateCluster(newApproval(&admissiontest.Authorizer{}), nil, cluster, "", false, "editor"), field)
+		assert.ErrorContains(t, admissiontest.Write(newApproval(&admissiontest.Authorizer{}), nil, cluster, "", false, "editor"), field)
 	}
 }
 
@@ -168,5 +168,5 @@ func TestFinalizersCanBeRemovedDuringDeletion(t *testing.T) {
 	stored.DeletionTimestamp = new(metav1.Unix(1, 0))
 	machine := stored.DeepCopy()
 	stored.Finalizers = []string{metav1.FinalizerDeleteDependents}
-	assert.NoError(t, validateApproval(newApproval(&admissiontest.Authorizer{}), stored, machine, "", false, "garbage-collector"))
+	assert.NoError(t, admissiontest.Write(newApproval(&admissiontest.Authorizer{}), stored, machine, "", false, "garbage-collector"))
 }

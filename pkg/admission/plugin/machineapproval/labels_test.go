@@ -15,20 +15,26 @@ import (
 func TestLabelsThatSelectPatchesNeedVerbApprove(t *testing.T) {
 	plugin := newApproval(&admissiontest.Authorizer{})
 	for _, plain := range []*talos.TalosMachine{approved(), pending()} {
-		labelled := with(plain.DeepCopy(), func(s *talos.TalosMachineSpec) { s.NodeLabels = map[string]string{"gpu": ""} })
+		labelled := admissiontest.With(plain.DeepCopy(), func(s *talos.TalosMachineSpec) { s.NodeLabels = map[string]string{"gpu": ""} })
 		for _, subresource := range []string{"", "status", "endpoint"} {
-			assert.ErrorContains(t, validateApproval(plugin, plain, labelled, subresource, false, "mallory"), "spec.nodeLabels")
-			assert.ErrorContains(t, validateApproval(plugin, labelled, plain, subresource, false, "mallory"), "spec.nodeLabels")
+			assert.ErrorContains(t, admissiontest.Write(plugin, plain, labelled, subresource, false, "mallory"), "spec.nodeLabels")
+			assert.ErrorContains(t, admissiontest.Write(plugin, labelled, plain, subresource, false, "mallory"), "spec.nodeLabels")
 		}
-		assert.EqualValues(t, http.StatusForbidden, admissiontest.Code(validateApproval(plugin, nil, labelled, "", false, "mallory")))
+		assert.EqualValues(t, http.StatusForbidden, admissiontest.Code(admissiontest.Write(plugin, nil, labelled, "", false, "mallory")))
 	}
 }
 
 // Req: L-09
 func TestAcceptingDriftNeedsVerbApprove(t *testing.T) {
-	accepted := with(approved(), func(s *talos.TalosMachineSpec) { s.AcceptedDrift = "0123" })
-	err := validateApproval(newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionNoOpinion}), approved(), accepted, "", false,
-		"mallory")
+	accepted := admissiontest.With(approved(), func(s *talos.TalosMachineSpec) { s.AcceptedDrift = "0123" })
+	err := admissiontest.Write(
+		newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionNoOpinion}),
+		approved(),
+		accepted,
+		"",
+		false,
+		"mallory",
+	)
 	assert.ErrorContains(t, err, "spec.acceptedDrift")
 	assert.EqualValues(t, http.StatusForbidden, admissiontest.Code(err))
 }

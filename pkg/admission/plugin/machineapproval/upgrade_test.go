@@ -23,10 +23,10 @@ func TestServerCanPauseButNotResumeUpgrades(t *testing.T) {
 	active := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c1"}}
 	paused := active.DeepCopy()
 	paused.Spec.Upgrade.PauseBeforeNextMachine = true
-	assert.NoError(t, validateCluster(plugin, active, paused, "", false, admissiontest.Loopback))
-	assert.True(t, apierrors.IsForbidden(validateCluster(plugin, paused, active, "", false, admissiontest.Loopback)))
+	assert.NoError(t, admissiontest.Write(plugin, active, paused, "", false, admissiontest.Loopback))
+	assert.True(t, apierrors.IsForbidden(admissiontest.Write(plugin, paused, active, "", false, admissiontest.Loopback)))
 	paused.Spec.Paused = true
-	assert.True(t, apierrors.IsForbidden(validateCluster(plugin, active, paused, "", false, admissiontest.Loopback)))
+	assert.True(t, apierrors.IsForbidden(admissiontest.Write(plugin, active, paused, "", false, admissiontest.Loopback)))
 }
 
 // Req: L-03

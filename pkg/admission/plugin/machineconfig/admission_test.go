@@ -20,6 +20,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/admission/admissiontest"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
@@ -40,7 +41,7 @@ type configPlant struct {
 	cluster                  *v1alpha1.TalosCluster
 	control, worker, pending *v1alpha1.TalosMachine
 	host                     *corefake.Clientset
-	warnings                 []string
+	warnings                 admissiontest.Warnings
 }
 
 func newConfigPlant(t *testing.T) *configPlant {
@@ -103,16 +104,13 @@ func fromSecret(name, key string) []v1alpha1.ConfigPatch {
 	return []v1alpha1.ConfigPatch{{SecretRef: &v1alpha1.SecretKeyReference{Name: name, Key: key}}}
 }
 
-// AddWarning implements warning.Recorder.
-func (p *configPlant) AddWarning(_, text string) { p.warnings = append(p.warnings, text) }
-
 // write validates a write. stored is nil for a new object.
 func (p *configPlant) write(t *testing.T, stored, object runtime.Object) error {
 	t.Helper()
 	store, err := bundle.NewStore(p.host.CoreV1(), "system")
 	require.NoError(t, err)
 	plugin := New(fake.NewSimpleClientset(p.cluster, p.control, p.worker, p.pending), store)
-	return plugin.Validate(warning.WithWarningRecorder(context.Background(), p), admission.NewAttributesRecord(object,
+	return plugin.Validate(warning.WithWarningRecorder(context.Background(), &p.warnings), admission.NewAttributesRecord(object,
 		stored, schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "",
 		admission.Update, nil, false, nil), nil)
 }
@@ -208,7 +206,7 @@ func TestNewSelectorNamesItsMachines(t *testing.T) {
 	patches := inline("machine: {env: {A: b}}")
 	patches[0].MachineSelector = &metav1.LabelSelector{MatchLabels: p.worker.Spec.NodeLabels}
 	require.NoError(t, p.patchCluster(t, patches))
-	assert.Equal(t, []string{"spec.configPatches[0] selects 1 of 2 approved machines: [worker]"}, p.warnings)
+	assert.Equal(t, admissiontest.Warnings{"spec.configPatches[0] selects 1 of 2 approved machines: [worker]"}, p.warnings)
 }
 
 // The same mistake is refused wherever it is written.

@@ -57,9 +57,9 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 	if request.IsAction(a) {
 		return nil
 	}
-	machine, ok := a.GetObject().(*talos.TalosMachine)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosMachine, have %T", PluginName, a.GetObject()))
+	stored, machine, err := request.Objects[talos.TalosMachine](a)
+	if err != nil {
+		return err
 	}
 	if machine.Spec.Endpoint == "" {
 		return nil
@@ -72,11 +72,6 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 			return nil
 		}
 	case admission.Update:
-		stored, ok := a.GetOldObject().(*talos.TalosMachine)
-		if !ok {
-			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosMachine, have %T", PluginName,
-				a.GetOldObject()))
-		}
 		// Check only a changed endpoint, so that a machine can keep its endpoint if the ranges change.
 		if stored.Spec.Endpoint == machine.Spec.Endpoint {
 			return nil
@@ -89,7 +84,7 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 	}
 	needed := request.EndpointPermission(machine.Name)
 	needed.To = fmt.Sprintf("set spec.endpoint to %q, %s", machine.Spec.Endpoint, reason)
-	err := request.RequirePermission(ctx, p.authorizer, a, needed)
+	err = request.RequirePermission(ctx, p.authorizer, a, needed)
 	if err != nil && lookupErr != nil {
 		return apierrors.NewServiceUnavailable(
 			fmt.Sprintf("could not read TalosCluster %q to check whether it declares spec.endpoint %q, try again: %v",

@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
-	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	clienttesting "k8s.io/client-go/testing"
 
@@ -61,21 +60,6 @@ func (p endpointPlant) plugin(t *testing.T, authz authorizer.UnconditionalAuthor
 	plugin := New(authz, request.NewServerIdentity(admissiontest.Loopback), client, factory)
 	plugin.synced = func() bool { return !p.unsynced }
 	return plugin, client
-}
-
-func validateEndpoint(plugin *Plugin, stored, wanted *talos.TalosMachine, subresource string, dryRun bool, who string) error {
-	op := admission.Update
-	name := wanted.Name
-	var old runtime.Object
-	if stored != nil {
-		old = stored
-	} else {
-		op = admission.Create
-		name = ""
-	}
-	return plugin.Validate(context.Background(), admission.NewAttributesRecord(wanted, old, schema.GroupVersionKind{}, "site-a", name,
-		schema.GroupVersionResource{Group: talos.GroupName, Version: "v1alpha1", Resource: "talosmachines"}, subresource, op, nil, dryRun,
-		&user.DefaultInfo{Name: who}), nil)
 }
 
 // The test covers every path, change of the endpoint, state of the cluster and authorizer decision.
@@ -146,7 +130,7 @@ func TestUndeclaredEndpointNeedsPermission(t *testing.T) {
 						t.Run(fmt.Sprintf("%s/%s/%s/%s/dryRun=%v", subresource, p.name, c.name, response.name, dryRun), func(t *testing.T) {
 							authz := &admissiontest.Authorizer{Decision: response.decision, Err: response.err}
 							plugin, client := p.plant.plugin(t, authz)
-							err := validateEndpoint(plugin, c.stored, c.wanted, subresource, dryRun, "alice")
+							err := admissiontest.Write(plugin, c.stored, c.wanted, subresource, dryRun, "alice")
 
 							var wantAsked []string
 							wantCode := int32(http.StatusOK)
@@ -178,7 +162,7 @@ func TestUndeclaredEndpointNeedsPermission(t *testing.T) {
 func TestInformerIsEnoughToAllow(t *testing.T) {
 	declares := cluster("site-a", []string{"192.0.2.1"}, nil)
 	plugin, client := endpointPlant{informed: declares, live: declares}.plugin(t, &admissiontest.Authorizer{})
-	require.NoError(t, validateEndpoint(plugin, nil, machine("192.0.2.1"), "", false, "alice"))
+	require.NoError(t, admissiontest.Write(plugin, nil, machine("192.0.2.1"), "", false, "alice"))
 	assert.Empty(t, client.Actions())
 }
 
@@ -186,13 +170,13 @@ func TestInformerIsEnoughToAllow(t *testing.T) {
 func TestDiscoveryCanCreateAnyEndpoint(t *testing.T) {
 	authz := &admissiontest.Authorizer{}
 	plugin, _ := endpointPlant{live: cluster("site-a", nil, nil)}.plugin(t, authz)
-	assert.NoError(t, validateEndpoint(plugin, nil, machine("203.0.113.5"), "", false, admissiontest.Loopback),
+	assert.NoError(t, admissiontest.Write(plugin, nil, machine("203.0.113.5"), "", false, admissiontest.Loopback),
 		"the server's create is refused")
-	err := validateEndpoint(plugin, machine("203.0.113.5"), machine("203.0.113.5"), "", false, "alice")
+	err := admissiontest.Write(plugin, machine("203.0.113.5"), machine("203.0.113.5"), "", false, "alice")
 	assert.NoError(t, err, "a later write by a user is refused")
 	assert.Empty(t, authz.Asked)
 	// T-06: the server never changes an endpoint, so it needs no permission.
-	err = validateEndpoint(plugin, machine("203.0.113.5"), machine("203.0.113.6"), "", false, admissiontest.Loopback)
+	err = admissiontest.Write(plugin, machine("203.0.113.5"), machine("203.0.113.6"), "", false, admissiontest.Loopback)
 	assert.EqualValues(t, http.StatusForbidden, admissiontest.Code(err))
 }
 

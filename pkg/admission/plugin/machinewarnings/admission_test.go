@@ -45,12 +45,6 @@ func approved() *talos.TalosMachine {
 	}
 }
 
-// with returns the machine after a change.
-func with(machine *talos.TalosMachine, change func(*talos.TalosMachineSpec)) *talos.TalosMachine {
-	change(&machine.Spec)
-	return machine
-}
-
 // warnedUser writes through the MachineWarnings plugin, and is its planner.
 type warnedUser struct {
 	plugin      *Plugin
@@ -147,7 +141,7 @@ func TestMachineEditsWarnOfHarm(t *testing.T) {
 		"outdated drift":                  {drifted, accept("d0"), ""},
 	} {
 		u := newWarnedUser()
-		edited := with(test.stored.DeepCopy(), test.edit)
+		edited := admissiontest.With(test.stored.DeepCopy(), test.edit)
 		got := strings.Join(u.write(t, test.stored, edited), "\n")
 		assert.Contains(t, got, test.want, name)
 		assert.Equal(t, test.want == "", got == "", "%s: %s", name, got)
@@ -324,9 +318,9 @@ func TestEditAgainstTheManifestWarns(t *testing.T) {
 		"changed server-side manifest":    {applied: serverSide, from: true, manager: "flux"},
 		"patch that changes nothing":      {applied: serverSide, from: true, to: true},
 	} {
-		stored := with(approved(), func(spec *talos.TalosMachineSpec) { spec.Approved = &test.from })
+		stored := admissiontest.With(approved(), func(spec *talos.TalosMachineSpec) { spec.Approved = &test.from })
 		stored.ObjectMeta = test.applied
-		edited := with(stored.DeepCopy(), func(spec *talos.TalosMachineSpec) { spec.Approved = &test.to })
+		edited := admissiontest.With(stored.DeepCopy(), func(spec *talos.TalosMachineSpec) { spec.Approved = &test.to })
 		if test.applies != "" {
 			edited.Annotations[corev1.LastAppliedConfigAnnotation] = test.applies
 		}

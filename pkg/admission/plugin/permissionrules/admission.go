@@ -92,9 +92,9 @@ type needs func(admission.Attributes) ([]request.Permission, error)
 // forBody adapts a function that needs the typed body of the request.
 func forBody[T any](of func(T, admission.Attributes) []request.Permission) needs {
 	return func(a admission.Attributes) ([]request.Permission, error) {
-		body, ok := a.GetObject().(T)
-		if !ok {
-			return nil, apierrors.NewInternalError(fmt.Errorf("%s: expected a %T, have %T", PluginName, body, a.GetObject()))
+		body, err := request.As[T](a.GetObject())
+		if err != nil {
+			return nil, err
 		}
 		return of(body, a), nil
 	}

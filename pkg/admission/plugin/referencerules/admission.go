@@ -18,6 +18,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
@@ -57,9 +58,9 @@ func (r *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 }
 
 func (r *Plugin) validateIOModule(ctx context.Context, a admission.Attributes) error {
-	module, ok := a.GetObject().(*physical.IOModule)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected an IOModule, have %T", PluginName, a.GetObject()))
+	module, err := request.As[*physical.IOModule](a.GetObject())
+	if err != nil {
+		return err
 	}
 	stored, _ := a.GetOldObject().(*physical.IOModule)
 	// A missing profile is nil, not an error, because the user may create it after the IOModule.

@@ -117,7 +117,7 @@ func (s *store) put(t *testing.T, object runtime.Object) error {
 	attributes := admission.NewAttributesRecord(object, stored, schema.GroupVersionKind{}, namespace, name, resource, "",
 		admission.Update, nil, false, &user.DefaultInfo{Name: "anna"})
 	chain := admission.NewChainHandler(s.rules, s.warner)
-	if err := chain.Validate(warning.WithWarningRecorder(t.Context(), s), attributes, nil); err != nil {
+	if err := chain.Validate(warning.WithWarningRecorder(t.Context(), &s.warnings), attributes, nil); err != nil {
 		return err
 	}
 	s.rules.index.Update(nil, object.(metav1.Object))

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -25,9 +26,9 @@ import (
 //   - A reference to an object that does not exist yet, because users may apply manifests in any order.
 //   - An error that the stored Unit already has, because this write has not caused it.
 func (r *Plugin) validateReferences(ctx context.Context, a admission.Attributes) error {
-	after, ok := a.GetObject().(*v1alpha1.Unit)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected a Unit, have %T", PluginName, a.GetObject()))
+	after, err := request.As[*v1alpha1.Unit](a.GetObject())
+	if err != nil {
+		return err
 	}
 	before, exists := a.GetOldObject().(*v1alpha1.Unit)
 	if !exists {

@@ -18,6 +18,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/admission/admissiontest"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
@@ -25,10 +26,8 @@ import (
 // line is the Unit mixer, which has an interlock on tank/level, with its ControlModule and IOModule.
 type line struct {
 	client   *fake.Clientset
-	warnings []string
+	warnings admissiontest.Warnings
 }
-
-func (l *line) AddWarning(_, text string) { l.warnings = append(l.warnings, text) }
 
 func inSite(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "site-a", Name: name} }
 
@@ -59,7 +58,7 @@ func newReferenceRules(client versioned.Interface) *Plugin {
 
 func (l *line) write(t *testing.T, resource string, stored, updated runtime.Object) error {
 	rules := newReferenceRules(l.client)
-	return rules.Validate(warning.WithWarningRecorder(t.Context(), l),
+	return rules.Validate(warning.WithWarningRecorder(t.Context(), &l.warnings),
 		admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, "site-a", "",
 			physical.Resource(resource).WithVersion("v1alpha1"), "", admission.Update, nil, false, nil), nil)
 }

@@ -2,7 +2,6 @@ package referencerules
 
 import (
 	"context"
-	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -10,14 +9,15 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // validateControlModule checks the tags of a ControlModule, and their effect on its Unit.
 func (r *Plugin) validateControlModule(ctx context.Context, a admission.Attributes) error {
-	updated, ok := a.GetObject().(*v1alpha1.ControlModule)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected a ControlModule, have %T", PluginName, a.GetObject()))
+	updated, err := request.As[*v1alpha1.ControlModule](a.GetObject())
+	if err != nil {
+		return err
 	}
 	stored, _ := a.GetOldObject().(*v1alpha1.ControlModule)
 	modules := r.newModuleReader(a.GetNamespace())

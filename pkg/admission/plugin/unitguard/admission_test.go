@@ -75,10 +75,8 @@ type unitPlant struct {
 	restore string
 	// guard, if set, validates all writes.
 	guard    *Plugin
-	warnings []string
+	warnings admissiontest.Warnings
 }
-
-func (p *unitPlant) AddWarning(_, text string) { p.warnings = append(p.warnings, text) }
 
 // unlocks returns overrides that let a user edit Units for some time.
 func unlocks(user string, duration time.Duration, units ...string) map[string][]physical.TimedOverride {
@@ -183,7 +181,7 @@ func (p *unitPlant) write(t *testing.T, stored, updated runtime.Object, as strin
 	if guard == nil {
 		guard = p.plugin(t)
 	}
-	ctx := warning.WithWarningRecorder(t.Context(), p)
+	ctx := warning.WithWarningRecorder(t.Context(), &p.warnings)
 	return guard.Validate(ctx, admission.NewAttributesRecord(updated, p.withOverrides(stored), schema.GroupVersionKind{}, namespace, name,
 		schema.GroupVersionResource{Group: group, Version: "v1alpha1", Resource: resource}, "", operation, nil, false,
 		&user.DefaultInfo{Name: as}), nil)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -13,9 +12,9 @@ import (
 
 // validateCommand requires the verbs for a start, a manual run and an override. It asks nothing for HOLD, STOP and ABORT.
 func (g *Plugin) validateCommand(ctx context.Context, a admission.Attributes) error {
-	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected a UnitCommand, have %T", PluginName, a.GetObject()))
+	command, err := request.As[*v1alpha1.UnitCommand](a.GetObject())
+	if err != nil {
+		return err
 	}
 	if command.Spec.Command.Stops() {
 		return nil
@@ -27,7 +26,7 @@ func (g *Plugin) validateCommand(ctx context.Context, a admission.Attributes) er
 			To: fmt.Sprintf("%s Unit %q%s", command.Spec.Command, a.GetName(), with),
 		})
 	}
-	err := require(request.StartVerb, "")
+	err = require(request.StartVerb, "")
 	if err == nil && command.Spec.Manual {
 		err = require(request.ManualVerb, " with spec.manual")
 	}

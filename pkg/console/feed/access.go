@@ -40,7 +40,7 @@ func (r *Reader) CheckAccess(ctx context.Context, live frontend.Live, local bool
 	for ctx.Err() == nil {
 		began := r.feed.Clock.Now()
 		lookup, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-		user, err := readAccess(lookup, live, r.feed.Namespace, kindsToCheck)
+		user, err := readAccess(lookup, live, r.feed.namespace, kindsToCheck)
 		cancel()
 		unconfirmed := apierrors.IsUnauthorized(err) || r.feed.Clock.Since(confirmedAt) > accessLease
 		// Retry soon after an error: without permissions, the page has no button for HOLD.

@@ -4,13 +4,11 @@ package feed
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/fieldplane/fieldplane/pkg/console/access"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
@@ -19,6 +17,8 @@ import (
 // with those of its readers, who are the users that look at the site.
 type feed struct {
 	frontend.Timers
+	namespace string
+	site      *snapshot.Source
 	// stop ends the feed, and waits for that.
 	stop func()
 
@@ -29,9 +29,6 @@ type feed struct {
 	// A failed watch waits on it, so that it can retry at once with other credentials.
 	untilReadersChange   context.Context
 	signalReadersChanged context.CancelFunc
-	*snapshot.Source
-	// latest caches the current snapshots, one for each set of permissions. Each change of an object empties it.
-	latest []*snapshot.Site
 	// changed is closed and replaced at each change.
 	changed chan struct{}
 }
@@ -40,39 +37,16 @@ type feed struct {
 var errNoReader = errors.New("it has not confirmed the permissions of any user")
 
 func newFeed(namespace string, kinds []Kind, timers frontend.Timers) *feed {
-	f := &feed{Timers: timers, Source: snapshot.NewSource(namespace), changed: make(chan struct{})}
+	f := &feed{Timers: timers, namespace: namespace, site: snapshot.NewSource(namespace), changed: make(chan struct{})}
 	f.untilReadersChange, f.signalReadersChanged = context.WithCancel(context.Background())
 	for _, kind := range kinds {
-		f.Problems[kind.resource] = snapshot.ErrNotReadYet
+		f.site.SetProblem(kind.resource, snapshot.ErrNotReadYet, f.Clock.Now())
 	}
 	return f
 }
 
 // Denied reports whether the user may not read a kind, or the cluster does not have it.
 func Denied(err error) bool { return apierrors.IsForbidden(err) || apierrors.IsNotFound(err) }
-
-// kindState shows whether pages can use the objects of a kind.
-type kindState int
-
-const (
-	kindCurrent kindState = iota
-	kindNotReadYet
-	kindDenied
-	kindOutOfDate
-)
-
-func kindStateOf(problem error) kindState {
-	switch {
-	case problem == nil:
-		return kindCurrent
-	case problem == snapshot.ErrNotReadYet:
-		return kindNotReadYet
-	case Denied(problem):
-		return kindDenied
-	default:
-		return kindOutOfDate
-	}
-}
 
 // report records why a kind is not up to date. A nil problem means that it is up to date. The caller is the follower of the kind: the
 // goroutine that lists and watches it.
@@ -95,54 +69,13 @@ func (f *feed) report(resource string, problem error) {
 			// errNoReader, so that the objects stay and count as out of date.
 		}
 	}
-	f.setProblem(resource, problem)
-}
-
-// setProblem stores or clears the problem of a kind, and wakes the pages if that changes what they show. The caller has the lock.
-func (f *feed) setProblem(resource string, problem error) {
-	before := f.Problems[resource]
-	if problem == nil {
-		delete(f.Problems, resource)
-	} else {
-		f.Problems[resource] = problem
-	}
-	// Drop the cached objects of a kind that no user may read any longer, so that pages stop showing them.
-	unreadable := apierrors.IsForbidden(problem) || problem == snapshot.ErrNotReadYet
-	revoked := unreadable && len(f.Objects[resource]) > 0
-	if revoked {
-		clear(f.Objects[resource])
-		clear(f.Dependencies)
-	}
-	state := kindStateOf(problem)
-	if revoked || state != kindStateOf(before) {
-		f.invalidateSnapshots()
-	}
-	// Keep the time of the first failure, because pages show since when their content is out of date.
-	if state != kindOutOfDate {
-		delete(f.LostAt, resource)
-	} else if f.LostAt[resource].IsZero() {
-		f.LostAt[resource] = f.Clock.Now()
+	if f.site.SetProblem(resource, problem, f.Clock.Now()) {
+		f.wakeUp()
 	}
 }
 
-// invalidateSnapshots discards the cached snapshots, and wakes the pages so that they get new ones. The caller has the lock.
-func (f *feed) invalidateSnapshots() {
-	f.latest = nil
-	f.wakeUp()
-}
-
-// wakeUp wakes all sessions that wait for a change.
+// wakeUp wakes all sessions that wait for a change. The caller has the lock.
 func (f *feed) wakeUp() {
 	close(f.changed)
 	f.changed = make(chan struct{})
-}
-
-// snapshotFor returns the objects that a user may read, as they are now. The caller has the lock.
-func (f *feed) snapshotFor(user access.User) *snapshot.Site {
-	i := slices.IndexFunc(f.latest, func(s *snapshot.Site) bool { return reflect.DeepEqual(s.User, user) })
-	if i < 0 {
-		i = len(f.latest)
-		f.latest = append(f.latest, f.Snapshot(user))
-	}
-	return f.latest[i]
 }

@@ -85,7 +85,7 @@ func TestUnreadableAlarmsAreReported(t *testing.T) {
 		{nil, "^$"},
 	} {
 		f.report(snapshot.ResourceAlarms, step.problem)
-		s := f.snapshotFor(access.User{Readable: []string{snapshot.ResourceAlarms}})
+		s := f.site.Snapshot(access.User{Readable: []string{snapshot.ResourceAlarms}})
 		assert.Regexp(t, step.want, s.AlarmsProblem)
 	}
 }

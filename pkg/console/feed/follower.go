@@ -121,10 +121,7 @@ func (f *follower) beginGap() (end func()) {
 	done := make(chan struct{})
 	timer := time.AfterFunc(maxGap, func() {
 		defer close(done)
-		f.mu.Lock()
-		current := f.Problems[f.resource] == nil
-		f.mu.Unlock()
-		if current {
+		if f.site.IsCurrent(f.resource) {
 			f.report(f.resource, context.DeadlineExceeded)
 		}
 	})

@@ -46,7 +46,7 @@ type Reader struct {
 func (f *feed) newReader(kinds []Kind) *Reader {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r := &Reader{feed: f, kinds: kinds, shown: snapshot.Empty(f.Namespace), frozen: true, cancelRequests: func() {}}
+	r := &Reader{feed: f, kinds: kinds, shown: snapshot.Empty(f.namespace), frozen: true, cancelRequests: func() {}}
 	f.readers = append(f.readers, r)
 	return r
 }
@@ -75,7 +75,7 @@ func (all *Feeds) Leave(r *Reader) {
 	f.readers = slices.DeleteFunc(f.readers, func(other *Reader) bool { return other == r })
 	wasLastReader := len(f.readers) == 0
 	if wasLastReader {
-		delete(all.sites, f.Namespace)
+		delete(all.sites, f.namespace)
 	}
 	f.mu.Unlock()
 	all.mu.Unlock()
@@ -137,7 +137,7 @@ func (r *Reader) Snapshot() (*snapshot.Site, <-chan struct{}) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
 	if !r.frozen {
-		r.shown = r.feed.snapshotFor(r.user)
+		r.shown = r.feed.site.Snapshot(r.user)
 	}
 	return r.shown, r.feed.changed
 }

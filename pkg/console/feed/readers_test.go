@@ -388,7 +388,8 @@ func TestFeedEndsWithItsLastPage(t *testing.T) {
 		second.stop()
 		synctest.Wait()
 		assert.Zero(t, second.openWatches())
-		assert.Empty(t, stranger.feed.Objects[snapshot.ResourceUnits], "no user may read them")
+		cached := stranger.feed.site.Snapshot(access.User{Readable: []string{snapshot.ResourceUnits}})
+		assert.Empty(t, cached.Units, "no user may read them")
 
 		stranger.stop()
 		synctest.Wait()

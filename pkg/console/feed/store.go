@@ -1,16 +1,11 @@
 package feed
 
 import (
-	"slices"
-
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 )
 
-// store lets a client-go reflector write the objects of one resource into a feed. After each change, it discards what the feed has computed
-// from the old objects, and wakes the open pages.
+// store lets a client-go reflector write the objects of one resource into a feed. After each change, it wakes the open pages.
 type store struct {
 	*feed
 	resource string
@@ -27,11 +22,8 @@ func (s store) Replace(all []any, _ string) error {
 		object.SetManagedFields(nil)
 		objects[object.GetName()] = object
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.Objects[s.resource] = objects
-	s.forgetDependencies()
-	s.invalidateSnapshots()
+	s.site.Replace(s.resource, objects)
+	s.announce()
 	return nil
 }
 
@@ -45,20 +37,9 @@ func (s store) Update(item any) error {
 		return err
 	}
 	object.SetManagedFields(nil)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before := s.Objects[s.resource][object.GetName()]
-	// Keep the cached dependencies if only the status has changed, because they are computed from specs.
-	if before == nil || !sameSpec(before, object) {
-		s.forgetDependencies()
-	}
-	s.Objects[s.resource][object.GetName()] = object
-	s.invalidateSnapshots()
+	s.site.Update(s.resource, object)
+	s.announce()
 	return nil
-}
-
-func sameSpec(a, b metav1.Object) bool {
-	return a.GetUID() == b.GetUID() && a.GetGeneration() == b.GetGeneration()
 }
 
 // Delete implements cache.ReflectorStore.
@@ -67,21 +48,16 @@ func (s store) Delete(item any) error {
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.Objects[s.resource], object.GetName())
-	s.forgetDependencies()
-	s.invalidateSnapshots()
+	s.site.Delete(s.resource, object.GetName())
+	s.announce()
 	return nil
 }
 
-// forgetDependencies discards the feed's index of the devices and tags of each Unit, if that index is computed from this resource. The
-// next snapshot builds it again. The caller has the lock.
-func (s store) forgetDependencies() {
-	sources := []string{snapshot.ResourceControlModules, snapshot.ResourceModules, snapshot.ResourceProfiles}
-	if slices.Contains(sources, s.resource) {
-		clear(s.Dependencies)
-	}
+// announce wakes the open pages. It follows the change, so a page that has taken its snapshot before the change is always woken.
+func (s store) announce() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.wakeUp()
 }
 
 // Resync implements cache.ReflectorStore.

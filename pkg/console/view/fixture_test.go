@@ -23,7 +23,7 @@ func named(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: 
 
 // plantOf returns a site with these objects.
 func plantOf(objects ...metav1.Object) *snapshot.Site {
-	f := snapshot.NewSource("site-a")
+	byResource := map[string]map[string]metav1.Object{}
 	for _, object := range objects {
 		var resource string
 		switch object.(type) {
@@ -44,12 +44,16 @@ func plantOf(objects ...metav1.Object) *snapshot.Site {
 		default:
 			resource = snapshot.ResourceMachines
 		}
-		if f.Objects[resource] == nil {
-			f.Objects[resource] = map[string]metav1.Object{}
+		if byResource[resource] == nil {
+			byResource[resource] = map[string]metav1.Object{}
 		}
-		f.Objects[resource][object.GetName()] = object
+		byResource[resource][object.GetName()] = object
 	}
-	return f.Snapshot(access.User{Permissions: access.PermissionsOf(allRules), Readable: slices.Collect(maps.Keys(f.Objects))})
+	source := snapshot.NewSource("site-a")
+	for resource, byName := range byResource {
+		source.Replace(resource, byName)
+	}
+	return source.Snapshot(access.User{Permissions: access.PermissionsOf(allRules), Readable: slices.Collect(maps.Keys(byResource))})
 }
 
 var allRules = []authorizationv1.ResourceRule{{Verbs: []string{"*"}, APIGroups: []string{"*"}, Resources: []string{"*"}}}

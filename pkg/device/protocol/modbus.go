@@ -16,8 +16,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
-const maxConnectDelay = 10 * time.Second
-
 // modbusRow connects the API with the driver for Modbus. The type Protocol explains each field.
 var modbusRow = Protocol{
 	Name:        v1alpha1.ProtocolModbus,
@@ -94,6 +92,10 @@ func modbusSettings(spec *v1alpha1.IOModuleSpec) Settings {
 	}
 }
 
+func requestDelay(spec *v1alpha1.IOModuleSpec) time.Duration {
+	return ptr.Deref(spec.Modbus.RequestDelay, scalar.Duration{}).Duration
+}
+
 // LostReplyWait returns how long a request can wait for the reply to an earlier one that has timed out.
 func (s Settings) LostReplyWait(timeout time.Duration) time.Duration {
 	if !s.UnnumberedReplies {
@@ -104,30 +106,6 @@ func (s Settings) LostReplyWait(timeout time.Duration) time.Duration {
 
 func modbusUnit(spec *v1alpha1.IOModuleSpec) string {
 	return strconv.Itoa(int(modbusSettings(spec).UnitID))
-}
-
-func validateModbus(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
-	errs := validateEndpoint(path.Child("endpoint"), spec.Modbus.Endpoint, schemeTCP)
-	delay := modbusSettings(spec).ConnectDelay
-	if delay < 0 || delay > maxConnectDelay {
-		errs = append(errs, field.Invalid(path.Child("connectDelay"), delay.String(), "must be between 0s and "+maxConnectDelay.String()))
-	}
-	if ptr.Deref(spec.Modbus.CloseAfterPoll, false) && delay > 0 {
-		const rule = "must be false with connectDelay, because each check would wait for it. Remove one of the two"
-		errs = append(errs, field.Invalid(path.Child("closeAfterPoll"), true, rule))
-	}
-	return append(errs, validateModbusQuirks(spec, path)...)
-}
-
-func applyModbusProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec) {
-	merged := *spec.Modbus
-	shared := *profile.Modbus
-	if merged.ConnectDelay != nil {
-		// Do not inherit closeAfterPoll, because each check would then reconnect and wait for connectDelay.
-		shared.CloseAfterPoll = nil
-	}
-	inheritModbusSettings(&merged.ModbusSettings, &shared)
-	spec.Modbus = &merged
 }
 
 func modbusAccess(spec *v1alpha1.IOModuleSpec, hostPort string) any {

@@ -1,62 +1,17 @@
 package protocol
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/scalar"
-	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
-	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
-
-// maxRequestDelay limits spec.modbus.requestDelay. All devices behind a gateway share one connection, so the pause of one device also
-// delays the writes that bring the others to their safe state.
-const maxRequestDelay = time.Second
-
-// validateModbusQuirks checks the settings that IOModules and profiles share.
-func validateModbusQuirks(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
-	_, errs := modbusWriteSettings(spec, path)
-	if delay := requestDelay(spec); delay < 0 || delay > maxRequestDelay {
-		errs = append(errs, field.Invalid(path.Child("requestDelay"), delay.String(), "must be between 0s and "+maxRequestDelay.String()))
-	}
-	return errs
-}
-
-func requestDelay(spec *v1alpha1.IOModuleSpec) time.Duration {
-	return ptr.Deref(spec.Modbus.RequestDelay, scalar.Duration{}).Duration
-}
-
-// modbusBlocks describes how the driver combines neighbouring addresses into one read, and which settings limit that.
-func modbusBlocks(spec *v1alpha1.IOModuleSpec) quirk.Blocks {
-	// The defaults are the limits of the Modbus specification for one read.
-	registers := quirk.Setting{Field: "spec.modbus.maxReadRegisters", Value: int(ptr.Deref(spec.Modbus.MaxReadRegisters, 125))}
-	bits := quirk.Setting{Field: "spec.modbus.maxReadBits", Value: int(ptr.Deref(spec.Modbus.MaxReadBits, 2000))}
-	return quirk.Blocks{
-		Gap:        quirk.Setting{Field: "spec.modbus.maxReadGap", Value: int(ptr.Deref(spec.Modbus.MaxReadGap, 0))},
-		MaxGap:     125,
-		PerRequest: 1,
-		PauseField: "spec.modbus.requestDelay",
-		Locate: func(channel driver.Channel) (quirk.Span, bool) {
-			channel.WordOrder = cmp.Or(channel.WordOrder, string(spec.Modbus.WordOrder))
-			value, err := address.Resolve(channel, addressing(spec))
-			span := quirk.Span{Area: string(value.Table), First: int(value.Offset), Count: value.Size, Limit: registers}
-			if value.Table.Bits() {
-				span.Limit = bits
-			}
-			_, span.Dense = address.ModelOf(value.Table)
-			return span, err == nil
-		},
-	}
-}
 
 // The function codes of Modbus for writes.
 const (
@@ -113,29 +68,6 @@ func parseWriteBlocks(
 		blocks = append(blocks, block)
 	}
 	return blocks, errs
-}
-
-// inheritModbusSettings adds the settings of a profile that an IOModule does not set.
-func inheritModbusSettings(module, profile *v1alpha1.ModbusSettings) {
-	module.WordOrder = cmp.Or(module.WordOrder, profile.WordOrder)
-	module.CloseAfterPoll = cmp.Or(module.CloseAfterPoll, profile.CloseAfterPoll)
-	module.MaxConnections = cmp.Or(module.MaxConnections, profile.MaxConnections)
-	module.RequestDelay = cmp.Or(module.RequestDelay, profile.RequestDelay)
-	module.MaxReadRegisters = cmp.Or(module.MaxReadRegisters, profile.MaxReadRegisters)
-	module.MaxReadBits = cmp.Or(module.MaxReadBits, profile.MaxReadBits)
-	module.MaxReadGap = cmp.Or(module.MaxReadGap, profile.MaxReadGap)
-	module.ReadBitsFromZero = cmp.Or(module.ReadBitsFromZero, profile.ReadBitsFromZero)
-	module.CoilWriteFunction = cmp.Or(module.CoilWriteFunction, profile.CoilWriteFunction)
-	module.RegisterWriteFunction = cmp.Or(module.RegisterWriteFunction, profile.RegisterWriteFunction)
-	module.BitWrite = cmp.Or(module.BitWrite, profile.BitWrite)
-	if len(module.WriteBlocks) == 0 {
-		module.WriteBlocks = profile.WriteBlocks
-	}
-	module.Addressing = cmp.Or(module.Addressing, profile.Addressing)
-	if profile.Addressing == v1alpha1.ModbusAddressingReference {
-		// Here the profile wins, because its channels need Reference. The IOModule's addresses still work: Reference allows both notations.
-		module.Addressing = profile.Addressing
-	}
 }
 
 // modbusWritesKey returns a comparable value for the write settings (Layout.Writes), or nil if there are none. Slices are not comparable,

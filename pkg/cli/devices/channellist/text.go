@@ -4,52 +4,30 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"encoding/csv"
 	"errors"
 	"slices"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
 )
 
 // decode returns a file as text. Excel writes UTF-8 with a byte order mark, UTF-16, or the code page of Windows.
 func decode(data []byte) (text string, isWindows1252 bool) {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte{0xFE, 0xFF}):
-		order = binary.BigEndian
-	case bytes.HasPrefix(data, []byte{0xFF, 0xFE}):
-		order = binary.LittleEndian
-	default:
-		// The file has no byte order mark of UTF-16.
-		data = bytes.TrimPrefix(data, []byte("\uFEFF"))
-		if utf8.Valid(data) {
-			return string(data), false
-		}
-		return windows1252(data), true
+	// The decoders return no errors: they replace invalid bytes with U+FFFD.
+	if bytes.HasPrefix(data, []byte{0xFE, 0xFF}) || bytes.HasPrefix(data, []byte{0xFF, 0xFE}) {
+		// The byte order mark overrides the byte order. Drop half a character at the end, such as a line feed that a tool has appended.
+		data, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Bytes(data[:len(data)-len(data)%2])
+		return string(data), false
 	}
-	var units []uint16
-	for data = data[2:]; len(data) >= 2; data = data[2:] {
-		units = append(units, order.Uint16(data))
+	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+	if utf8.Valid(data) {
+		return string(data), false
 	}
-	return string(utf16.Decode(units)), false
-}
-
-// windows1252 decodes the code page of Windows in western Europe.
-func windows1252(data []byte) string {
-	// The characters from 0x80 to 0x9F. All others are those of Unicode.
-	const special = "€\uFFFD‚ƒ„…†‡ˆ‰Š‹Œ\uFFFDŽ\uFFFD\uFFFD‘’“”•–—˜™š›œ\uFFFDžŸ"
-	table := []rune(special)
-	var text strings.Builder
-	for _, b := range data {
-		if b >= 0x80 && b < 0xA0 {
-			text.WriteRune(table[b-0x80])
-		} else {
-			text.WriteRune(rune(b))
-		}
-	}
-	return text.String()
+	data, _ = charmap.Windows1252.NewDecoder().Bytes(data)
+	return string(data), true
 }
 
 // record is a line of the list.

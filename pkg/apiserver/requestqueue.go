@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/ownership"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -178,7 +179,7 @@ func flowOf(r *http.Request, info *request.RequestInfo) flowKey {
 func programOf(r *http.Request) string {
 	program, _, _ := strings.Cut(r.UserAgent(), "/")
 	program = strings.TrimSuffix(program, ".exe")
-	if program == "kubectl" || program == "fieldplane" {
+	if program == "kubectl" || program == ownership.FieldManager {
 		return program
 	}
 	return ""

@@ -17,14 +17,11 @@ import (
 	"k8s.io/client-go/util/connrotation"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/ownership"
 )
 
-// fieldManager owns the fields that the plugin and the console write. It must not begin with "kubectl", because Flux removes the fields
-// of such managers.
-const fieldManager = "fieldplane"
-
 // PatchFlags are the flags for a kubectl patch in a message. With them, Flux keeps the edit.
-const PatchFlags = "--field-manager=" + fieldManager + " --type=merge"
+const PatchFlags = "--field-manager=" + ownership.FieldManager + " --type=merge"
 
 const (
 	// PollInterval is the time between two reads of an object that a command waits for.
@@ -64,7 +61,7 @@ func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target
 	config.QPS = cmp.Or(config.QPS, 50)
 	config.Burst = 100
 	// The server uses the user agent as the default field manager. So this sets it for all requests.
-	config.UserAgent = fieldManager // The server's request queue gives this name its own flow.
+	config.UserAgent = ownership.FieldManager
 	// All clients share the connections of one HTTP client.
 	httpClient, err := rest.HTTPClientFor(config)
 	if err != nil {

@@ -12,6 +12,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// FieldManager owns the fields that the plugin and the console write. They send it as their User-Agent, which also gives them their own
+// flow in the server's request queue. It must not begin with "kubectl", because Flux removes the fields of such managers.
+const FieldManager = "fieldplane"
+
 // atomicField is spec.install of a TalosMachine, the only struct of the API with +structType=atomic. managedFields lists it without
 // its parts, like an empty struct.
 const atomicField = "install"

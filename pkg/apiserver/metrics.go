@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 // maxReasons limits the series of fieldplane_modules in each namespace. The label "reason" comes from io-probe pods, so a compromised pod
@@ -157,7 +158,7 @@ func (m *plantMetrics) collectMachines(gauge emitGauge) {
 		phases[series{namespace: machine.Namespace, state: string(cmp.Or(machine.Status.Phase, talosv1alpha1.MachinePending))}]++
 		// Also add 0, so that each namespace with machines has a sample.
 		waits := 0
-		if machine.AwaitsApproval() {
+		if machinestate.AwaitsApproval(machine) {
 			waits = 1
 		}
 		awaiting[machine.Namespace] += waits

@@ -47,19 +47,6 @@ func (m *TalosMachine) BlockerForApprover() *Blocker {
 		ReasonBootMediumChanged, ReasonSharedHardwareNotAccepted, ReasonDuplicateValue)
 }
 
-// AwaitsApproval reports whether the machine needs an approver, for its first approval or for another one.
-func (m *TalosMachine) AwaitsApproval() bool {
-	switch approved := IsApproved(m); {
-	case IsWiped(m):
-		// The machine was wiped, so an earlier approval no longer counts. It needs a new one, unless it is rejected.
-		return approved || m.Spec.Rejected == nil
-	case approved:
-		return m.BlockerForApprover() != nil
-	default:
-		return m.Spec.Rejected == nil && (m.Status.Phase == MachinePending || HasLapsed(m))
-	}
-}
-
 // SpecApproves reports whether spec.approved is true. Use IsApproved to decide what the server may do.
 func SpecApproves(machine *TalosMachine) bool {
 	return machine.Spec.Approved != nil && *machine.Spec.Approved

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 const approveLong = `Show a machine and, after confirmation, approve it. The server then sends the machine its configuration.
@@ -75,7 +76,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 	cmd := newMachineVerb(env, machineVerb{
 		name: "approve", usage: "--role ROLE (--install-disk DISK | --install-disk-selector KEY=VALUE,...)",
 		short: "Review a machine and approve it", long: approveLong, example: approveExample,
-		completes: (*v1alpha1.TalosMachine).AwaitsApproval,
+		completes: machinestate.AwaitsApproval,
 		check: func() (err error) {
 			if command.values, err = flags.parse(); err != nil {
 				return err

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -87,7 +88,9 @@ func (c listCommand) run(ctx context.Context) error {
 			return unknownMachine(c.Namespace, c.name)
 		}
 	}
-	machines = slices.DeleteFunc(machines, func(machine *v1alpha1.TalosMachine) bool { return c.pending && !machine.AwaitsApproval() })
+	if c.pending {
+		machines = slices.DeleteFunc(machines, func(machine *v1alpha1.TalosMachine) bool { return !machinestate.AwaitsApproval(machine) })
+	}
 	switch {
 	case c.output.Structured():
 		return c.output.Print(c.Out, terminal.List(machines))

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 const replaceLong = `Remove a failed machine from its cluster, and approve a new one in its place. Without --with, it only removes.
@@ -80,7 +81,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Time to wait for the removal")
 	connection.CompleteFlag(cmd, "confirm")
 	// This fails only for an unknown flag.
-	_ = cmd.RegisterFlagCompletionFunc("with", completeMachineFlag(env, (*v1alpha1.TalosMachine).AwaitsApproval))
+	_ = cmd.RegisterFlagCompletionFunc("with", completeMachineFlag(env, machinestate.AwaitsApproval))
 	return cmd
 }
 

@@ -10,6 +10,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate/statetest"
 )
 
@@ -74,7 +75,7 @@ func TestRowsShowEachMachineState(t *testing.T) {
 			}
 			assert.Equal(t, milliseconds(&tc.Since), row.Since)
 			assert.Equal(t, tc.NeedsUser, row.NeedsUser)
-			assert.Equal(t, tc.Machine.AwaitsApproval(), row.WaitsFor == WaitsForApproval, "as in machine list --pending")
+			assert.Equal(t, machinestate.AwaitsApproval(tc.Machine), row.WaitsFor == WaitsForApproval, "as in machine list --pending")
 		})
 	}
 }

@@ -74,6 +74,11 @@ func WithoutOperation(machine *talos.TalosMachine) State {
 	return state
 }
 
+// AwaitsApproval reports whether a machine needs an approver, for its first approval or for another one.
+func AwaitsApproval(machine *talos.TalosMachine) bool {
+	return WithoutOperation(machine).Need == NeedsApproval
+}
+
 // PlannedOutage reports whether an operation explains why a machine does not respond.
 func PlannedOutage(machine *talos.TalosMachine) bool {
 	return machine.Status.Operation.In(talos.StepRebooting, talos.StepRemoving, talos.StepErasing)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
@@ -47,7 +48,7 @@ func TestNewRoleWaitsForExactlyOneDisk(t *testing.T) {
 				assert.Equal(t, []int{1}, s.changes(), "only the other machine gets the change")
 				assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False RoleDiskNotFound")
 				assert.Nil(t, s.cluster().Status.Lock)
-				assert.False(t, s.machine(2).AwaitsApproval())
+				assert.False(t, machinestate.AwaitsApproval(s.machine(2)))
 
 				s.connectDisks(2, "system", "data", "empty")
 				s.setRole(2, v1alpha1.DiskSelector{WWID: "empty"})

@@ -102,7 +102,7 @@ func (c Command) Stored(ctx context.Context) (*physical.UnitCommand, error) {
 	if err != nil {
 		return nil, err
 	}
-	record := FindRecord(unit, c.Spec.ID)
+	record := unit.CommandRecord(c.Spec.ID)
 	if record == nil {
 		return nil, nil
 	}
@@ -145,19 +145,6 @@ func NotExecuted(command physical.UnitCommandName, record *physical.UnitCommandR
 	}[record.Outcome]
 	return NewError(join(": ", string(command)+" "+cmp.Or(outcome, "was not executed"), Clean(record.Message)),
 		fmt.Sprintf("The Unit is %s. %s", OrUnknown(string(state)), advice))
-}
-
-// FindRecord returns the record of a command, or nil.
-func FindRecord(unit *physical.Unit, id string) *physical.UnitCommandRecord {
-	if last := unit.Status.LastCommand; last != nil && last.ID == id {
-		return last
-	}
-	for i := range unit.Status.RecentCommands {
-		if unit.Status.RecentCommands[i].ID == id {
-			return &unit.Status.RecentCommands[i]
-		}
-	}
-	return nil
 }
 
 // IsAccepted reports whether the server has stored a command, but has not executed it yet.

@@ -137,7 +137,7 @@ func (w *commandWait) poll(ctx context.Context) (finished bool, err error) {
 	switch {
 	case err == nil:
 		w.latestUnit = unit
-		if record := frontend.FindRecord(unit, w.id); record != nil {
+		if record := unit.CommandRecord(w.id); record != nil {
 			w.response.Status.Record = record
 		}
 		w.response.Status.State = unit.Status.State

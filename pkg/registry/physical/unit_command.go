@@ -79,7 +79,7 @@ func (c *Command) Create(
 		return nil, err
 	}
 	spec := command.Spec
-	record := findRecord(unit, spec.ID)
+	record := unit.CommandRecord(spec.ID)
 	inProgress := record != nil && record.Outcome == physical.CommandAccepted
 	if inProgress && !dryRun {
 		if unit, record, err = c.await(ctx, unit, record); err != nil {
@@ -127,7 +127,7 @@ func checkUnchanged(unit *physical.Unit, command *physical.UnitCommand) error {
 	}
 	changed := command.ResourceVersion != "" && command.ResourceVersion != unit.ResourceVersion
 	// Do not refuse a request that a client repeats, because its first attempt has itself changed the resourceVersion.
-	repeated := findRecord(unit, command.Spec.ID) != nil
+	repeated := unit.CommandRecord(command.Spec.ID) != nil
 	if !changed || repeated {
 		return nil
 	}
@@ -171,7 +171,7 @@ func (c *Command) await(
 		}
 		unit = current
 		// The status keeps only the latest commands. If newer ones have displaced this one, return its last known record.
-		latest := findRecord(unit, record.ID)
+		latest := unit.CommandRecord(record.ID)
 		if latest == nil {
 			return unit, record, nil
 		}

@@ -27,7 +27,7 @@ const maxRecentCommands = 15
 // acceptCommand records a command in a Unit, or returns why it is refused. If the command is already recorded, it changes nothing.
 func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, now time.Time) error {
 	command := newCommandRecord(spec, actor)
-	if known := findRecord(unit, spec.ID); known != nil {
+	if known := unit.CommandRecord(spec.ID); known != nil {
 		return checkRepeated(unit, known, command)
 	}
 	if unit.DeletionTimestamp != nil && !spec.Command.Stops() {
@@ -57,19 +57,6 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 	}
 	command.RequestedAt = &metav1.Time{Time: now}
 	status.LastCommand = command
-	return nil
-}
-
-// findRecord returns the record of a command, or nil.
-func findRecord(unit *physical.Unit, id string) *physical.UnitCommandRecord {
-	if last := unit.Status.LastCommand; last != nil && last.ID == id {
-		return last
-	}
-	for i := range unit.Status.RecentCommands {
-		if record := &unit.Status.RecentCommands[i]; record.ID == id {
-			return record
-		}
-	}
 	return nil
 }
 

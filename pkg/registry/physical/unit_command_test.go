@@ -743,6 +743,6 @@ func TestResourceVersionGuardsOnlyNewStarts(t *testing.T) {
 		served := &Command{status: store, clock: clock.RealClock{}}
 		_, err := served.submit(as("bo"), "mixer", command, admitted, &metav1.CreateOptions{})
 		assert.Equal(t, tc.refused, apierrors.HasStatusCause(err, physical.CauseUnitChanged), name)
-		assert.Equal(t, tc.refused, findRecord(store.unit, tc.id) == nil, name)
+		assert.Equal(t, tc.refused, store.unit.CommandRecord(tc.id) == nil, name)
 	}
 }

@@ -111,7 +111,6 @@ func FuzzNew(f *testing.F) {
 		assert.Equal(t, fmt.Sprint(id), fmt.Sprint(New(uuid, serial, links)))
 		missing := id.Missing()
 		assert.Equal(t, len(missing) == 0, id.Strong())
-		assert.Equal(t, id.Strong(), Same(id, id))
 		assert.Equal(t, id.Strong(), Hint(Board{Manufacturer: serial, Product: driver}, missing) == "")
 
 		if id.Strong() {

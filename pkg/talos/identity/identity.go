@@ -71,13 +71,6 @@ func (i Identity) Strong() bool { return len(i.Missing()) == 0 }
 // one more part.
 func Sufficient(missing []Part) bool { return len(missing) <= 1 && !slices.Contains(missing, PartUUID) }
 
-// Same reports whether two identities belong to the same machine: UUID, serial number and MAC addresses are equal. It
-// returns false for weak identities.
-func Same(a, b Identity) bool {
-	bothStrong := a.Strong() && b.Strong()
-	return bothStrong && Compare(a, b) == Match{UUID: true, Serial: true, MACs: MACsEqual}
-}
-
 // MACRelation is the relation of two sets of MAC addresses.
 type MACRelation int
 

@@ -152,13 +152,13 @@ func TestMissing(t *testing.T) {
 			id := New(tc.uuid, tc.serial, tc.links)
 			assert.Equal(t, tc.want, id.Missing())
 			assert.Equal(t, len(tc.want) == 0, id.Strong())
-			assert.Equal(t, id.Strong(), Same(id, id))
 		})
 	}
 }
 
 // Req: T-06, T-07
-func TestSameAndExplain(t *testing.T) {
+func TestCompareAndExplain(t *testing.T) {
+	equal := Match{UUID: true, Serial: true, MACs: MACsEqual}
 	base := Identity{
 		UUID: "4c4c4544-0042-3510-8057-b4c04f4d3033", Serial: "7X9K2Q3", MACs: []string{"b4:45:06:aa:00:01", "b4:45:06:aa:00:02"},
 	}
@@ -181,8 +181,8 @@ func TestSameAndExplain(t *testing.T) {
 		{"another machine", Identity{base.UUID, "OTHER", []string{"b4:45:06:bb:00:01"}}, false, "another machine with the same UUID"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			assert.Equal(t, tc.same, Same(base, tc.other))
-			assert.Equal(t, tc.same, Same(tc.other, base))
+			assert.Equal(t, tc.same, Compare(base, tc.other) == equal)
+			assert.Equal(t, tc.same, Compare(tc.other, base) == equal)
 			have := Compare(base, tc.other).Explain()
 			assert.Equal(t, have == "", tc.explain == "")
 			assert.Contains(t, have, tc.explain)

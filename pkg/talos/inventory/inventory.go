@@ -59,8 +59,8 @@ func FromStored(stored v1alpha1.MachineIdentity) identity.Identity {
 	return identity.Identity{UUID: stored.UUID, Serial: identity.Serial(stored.Serial), MACs: macs}
 }
 
-// Equal reports whether a machine has the UUID, the serial number and the MAC addresses of an object. Unlike identity.Same it accepts a
-// machine without a serial number if a user registered it so. The UUID and one more part are always required.
+// Equal reports whether a machine has the UUID, the serial number and the MAC addresses of an object. It accepts a machine
+// without a serial number if a user registered it so. The UUID and one more part are always required.
 func Equal(stored v1alpha1.MachineIdentity, read identity.Identity) bool {
 	have := FromStored(stored)
 	identifiable := identity.ValidUUID(read.UUID) && identity.Sufficient(read.Missing())

@@ -48,7 +48,8 @@ type Subscription struct {
 	store  *Store
 	tags   []*config.Tag
 	handle func([]Change)
-	ended  chan struct{}
+	// ended is closed when the subscription has ended. There are no calls after that.
+	ended chan struct{}
 	// positions maps Tag.Index to the tag's position in tags, counted from 1. It has 0 for a tag that is not subscribed.
 	positions []int32
 	// pending are the changes that are announced, but not yet delivered.
@@ -86,9 +87,6 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 }
 
 func (sub *Subscription) includes(c *cell) bool { return sub.positions[c.tag.Index] != 0 }
-
-// Ended is closed when the subscription has ended. There are no calls after that.
-func (sub *Subscription) Ended() <-chan struct{} { return sub.ended }
 
 // Cancel ends the subscription.
 func (sub *Subscription) Cancel() {

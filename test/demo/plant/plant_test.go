@@ -68,7 +68,6 @@ func TestExamplePlantHasStrongWeakAndCollidingMachines(t *testing.T) {
 	a := seen["twin-a"]
 	b := seen["twin-b"]
 	assert.Equal(t, b.UUID, a.UUID, "the twins do not collide")
-	assert.False(t, identity.Same(a, b), "the twins do not collide: %+v, %+v", a, b)
 	assert.NotEmpty(t, identity.Compare(a, b).Explain(), "the twins do not collide")
 
 	assert.NotEqual(t, seen["worker-1"].UUID, seen["control-1"].UUID, "two machines have one UUID")

@@ -9,12 +9,12 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/util/flowcontrol"
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // Runtimes connects to the runtimes of Units.
@@ -39,7 +39,7 @@ func NewServer(runtimes Runtimes, limits Limits, c clock.Clock) *Server {
 // Watch follows the tags of a Unit that the patterns select, or all without patterns. The watch ends with ctx. Watch waits for the first
 // values, so that the request itself fails if they do not arrive.
 func (s *Server) Watch(ctx context.Context, unit *physical.Unit, patterns []string, bookmarks bool) (watch.Interface, error) {
-	reserved, err := s.limiter.reserve(userNameOf(ctx), unit)
+	reserved, err := s.limiter.reserve(object.UserName(ctx), unit)
 	if err != nil {
 		return nil, err
 	}
@@ -68,13 +68,6 @@ func (s *Server) Watch(ctx context.Context, unit *physical.Unit, patterns []stri
 	flowcontrol.WatchInitialized(ctx)
 	go w.sendEvents(ctx)
 	return w, nil
-}
-
-func userNameOf(ctx context.Context) string {
-	if user, ok := request.UserFrom(ctx); ok {
-		return user.GetName()
-	}
-	return ""
 }
 
 // identityOf returns only the fields that identify a Unit and its runtime. The whole Unit can be large, and watches are long-lived.

@@ -170,7 +170,7 @@ func TestIdentityIsReadInMaintenanceMode(t *testing.T) {
 		id := hw.Identity()
 		want := identity.Identity{UUID: server.UUID, Serial: server.Serial, MACs: []string{"b4:45:06:aa:00:01", "b4:45:06:aa:00:02"}}
 
-		assert.True(t, identity.Same(id, want), "identity %+v", id)
+		assert.Equal(t, want, id)
 
 		assert.Equal(t, "Dell Inc.", hw.Manufacturer)
 		assert.Equal(t, "PowerEdge R650", hw.Product)
@@ -378,7 +378,7 @@ func TestIdentityChangeIsVisibleOnSameConnection(t *testing.T) {
 	second, err := session.Identity(timeoutContext(t))
 	require.NoError(t, err)
 
-	assert.False(t, identity.Same(first.Identity(), second.Identity()), "the change does not show")
+	assert.NotEqual(t, first.Identity(), second.Identity(), "the change does not show")
 
 	assert.Equal(t, first.Fingerprint, second.Fingerprint, "the fingerprint of one connection changed")
 }

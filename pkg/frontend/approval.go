@@ -11,6 +11,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Approver approves Talos machines in two steps. A dry run returns the review: what the server would do to the machine. The real request
@@ -162,7 +163,7 @@ func Reject(ctx context.Context, t Target, shown *talos.TalosMachine, reason str
 	wanted.Spec.Rejected = &talos.MachineRejection{Reason: reason}
 	_, err := UpdateApproval(ctx, t, "reject the machine", wanted, metav1.UpdateOptions{})
 	return withAdvice(err, AdviceByCause{
-		"spec.approved": "Withdraw the approval first: " + PluginCommand(t.Namespace, "machine withdraw", machinename.Of(shown)),
+		"spec.approved": "Withdraw the approval first: " + prose.PluginCommand(t.Namespace, "machine withdraw", machinename.Of(shown)),
 	})
 }
 

@@ -1,14 +1,13 @@
 package frontend
 
 import (
-	"strings"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -69,7 +68,7 @@ func (o *Operation) setNextStep(machine *talos.TalosMachine) {
 	switch {
 	case o.AwaitsConsent:
 		// Never add --skip-drain, which is a last resort. The command explains it.
-		o.Command = PluginCommand(machine.Namespace, "machine consent", machinename.Of(machine))
+		o.Command = prose.PluginCommand(machine.Namespace, "machine consent", machinename.Of(machine))
 	case o.Failed():
 		o.Advice, o.Command = machinestate.AfterFailure(machine)
 	}
@@ -86,16 +85,6 @@ func AwaitsConsent(operation *talos.MachineOperation) bool {
 // JoinBlockers returns the first blockers in one line.
 func JoinBlockers(blockers []talos.Blocker) string {
 	return shortlist.JoinWith(talos.Messages(blockers), shownBlockers, "; ")
-}
-
-// PluginCommand returns a command line of the plugin.
-func PluginCommand(namespace string, words ...string) string {
-	return "kubectl fieldplane -n " + namespace + " " + strings.Join(words, " ")
-}
-
-// ResumeCommand returns the command line that lets the upgrades of a cluster continue.
-func ResumeCommand(namespace, cluster string) string {
-	return PluginCommand(namespace, "cluster resume", cluster)
 }
 
 // JoinParts joins the parts that are not empty with colons.

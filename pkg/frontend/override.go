@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Override begins or ends a timed override of a Unit or an IOModule. It returns the one that has begun, or those that have ended.
@@ -30,7 +31,7 @@ func Override(ctx context.Context, t Target, name string, spec physical.Override
 		return response.Status.TimedOverrides, nil
 	case OutcomeUnknown(err):
 		return nil, NewUnfinished("it is unknown whether the override was changed: "+Clean(err.Error()),
-			"Check it with: kubectl fieldplane -n "+t.Namespace+" status")
+			"Check it with: "+prose.PluginCommand(t.Namespace, "status"))
 	case NotFound(err, name) && !NotServed(err):
 		return nil, NewError(
 			fmt.Sprintf("there is no %s in namespace %s", name, t.Namespace),

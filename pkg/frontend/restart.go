@@ -10,6 +10,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -100,7 +101,7 @@ func (c Command) sendIfSameHold(ctx context.Context, retrying func(error)) (*phy
 		}
 		if HoldVersion(unit) != c.ConfirmedHold {
 			return nil, NewError(string(c.Spec.Command)+" was not sent: the Unit got another cause or command after it was listed",
-				"Check it with: "+PluginCommand(c.Namespace, "status", c.Unit))
+				"Check it with: "+prose.PluginCommand(c.Namespace, "status", c.Unit))
 		}
 		c.resourceVersion = unit.ResourceVersion
 		response, err := c.send(ctx, retrying)

@@ -6,6 +6,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 // Upgrade describes the last upgrade of Talos or of Kubernetes.
@@ -54,7 +55,7 @@ func UpgradesOf(cluster *talos.TalosCluster) []Upgrade {
 		}
 		paused := stored.Blocker != nil && stored.Blocker.Reason == talos.ReasonUpgradePaused
 		if upgrade.Failed() || paused {
-			upgrade.Command = ResumeCommand(cluster.Namespace, cluster.Name)
+			upgrade.Command = machinestate.ResumeCommand(cluster.Namespace, cluster.Name)
 		}
 		upgrades = append(upgrades, upgrade)
 	}

@@ -37,7 +37,7 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 		fmt.Fprintln(c.ErrOut, nextStep(notOnline[0]))
 	default:
 		fmt.Fprintf(c.ErrOut, "Not Online: %s. See why:\n  %s\n",
-			prose.Count(len(notOnline), "device"), frontend.PluginCommand(c.Namespace, "status"))
+			prose.Count(len(notOnline), "device"), prose.PluginCommand(c.Namespace, "status"))
 	}
 	return nil
 }

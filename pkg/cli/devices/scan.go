@@ -137,7 +137,7 @@ func (c scanCommand) run(ctx context.Context) error {
 			scan.Status.Tried, frontend.Clean(scan.Status.Message)), "Run the command again.")
 	}
 	fmt.Fprintf(c.ErrOut, "%s tried. %s.\n", prose.Count(scan.Status.Tried, "address"), frontend.Clean(scan.Status.Message))
-	add := frontend.PluginCommand(c.Namespace, "device add", scan.Name)
+	add := prose.PluginCommand(c.Namespace, "device add", scan.Name)
 	if i := slices.IndexFunc(devices, needsProfile); i >= 0 {
 		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Import its list, or choose a profile:\n"+
 			"  kubectl fieldplane profile list\nAdd each such device first:\n  %s %s --profile NAME\n",

@@ -4,6 +4,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // approvalAdvice names the flags and commands that solve the server's objections to an approval.
@@ -24,10 +25,10 @@ func approvalAdvice(machine *v1alpha1.TalosMachine) frontend.AdviceByCause {
 			" If it still differs after a minute, find out which machine responds.",
 
 		"spec.approved": "To approve it anyway, withdraw the rejection first: " +
-			frontend.PluginCommand(machine.Namespace, "machine withdraw", name),
+			prose.PluginCommand(machine.Namespace, "machine withdraw", name),
 		v1alpha1.ReasonSharedHardwareNotAccepted: "Compare both machines. To approve it anyway, add --accept-shared-hardware. " +
-			"To reject it: " + frontend.PluginCommand(machine.Namespace, "machine reject", name, "--reason TEXT"),
+			"To reject it: " + prose.PluginCommand(machine.Namespace, "machine reject", name, "--reason TEXT"),
 		string(v1alpha1.CauseMachineTerminating): "After the deletion, discovery finds it again: " +
-			frontend.PluginCommand(machine.Namespace, "machine list --pending"),
+			prose.PluginCommand(machine.Namespace, "machine list --pending"),
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const consentLong = `Show the effects of a machine's upgrade, reboot or removal on Units and on the cluster, and accept them.
@@ -78,7 +79,7 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 	operation := shown.Status.Operation
 	if operation == nil {
 		return frontend.NewError("the machine has no pending upgrade, reboot or removal",
-			"List the operations with: "+frontend.PluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
+			"List the operations with: "+prose.PluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
 	}
 	if c.withdraw {
 		return c.withdrawFrom(ctx, shown)

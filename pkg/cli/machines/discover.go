@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const discoverLong = `Search the address ranges of a TalosCluster for machines now, instead of within a minute. The command lists the
@@ -75,7 +76,7 @@ func (d *discoverCommand) run(ctx context.Context) error {
 	}
 	if d.noWait {
 		fmt.Fprintf(d.Out, "The search of TalosCluster %s/%s was requested.\n", d.Namespace, d.cluster)
-		fmt.Fprintln(d.Out, "List the machines with:", frontend.PluginCommand(d.Namespace, "machine list --pending"))
+		fmt.Fprintln(d.Out, "List the machines with:", prose.PluginCommand(d.Namespace, "machine list --pending"))
 		return d.output.print(request)
 	}
 	search, err := d.follow(ctx, request.Status.RequestedAt, before.Status.Discovery)
@@ -171,7 +172,7 @@ func startedAfterRequest(search, before *v1alpha1.DiscoveryStatus, requestedAt *
 }
 
 func (d *discoverCommand) timedOut(err error, begun bool) error {
-	see := "List the machines later with: " + frontend.PluginCommand(d.Namespace, "machine list --pending")
+	see := "List the machines later with: " + prose.PluginCommand(d.Namespace, "machine list --pending")
 	switch {
 	case err != nil:
 		return frontend.MachineRequest{Operation: "follow the search", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)

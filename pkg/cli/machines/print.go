@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // printList prints a heading and its items, or nothing if there are no items.
@@ -60,5 +61,5 @@ func (r *resultOutput) print(result any) error {
 
 // printFollowHint prints the command that shows what a machine does.
 func printFollowHint(out io.Writer, machine *v1alpha1.TalosMachine) {
-	fmt.Fprintln(out, "Follow it with:", frontend.PluginCommand(machine.Namespace, "machine list", machinename.Of(machine)))
+	fmt.Fprintln(out, "Follow it with:", prose.PluginCommand(machine.Namespace, "machine list", machinename.Of(machine)))
 }

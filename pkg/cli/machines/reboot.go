@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const rebootLong = `Reboot a machine. This applies any pending configuration (condition RebootRequired). The
@@ -115,7 +116,7 @@ func (r rebootCommand) printChange(out io.Writer, machine *v1alpha1.TalosMachine
 	if found := frontend.TrueCondition(machine, v1alpha1.ConditionRebootRequired); found != nil {
 		printItems(out, found.Message)
 	}
-	fmt.Fprintln(out, "See what changes:", frontend.PluginCommand(r.Namespace, "machine config", machinename.Of(machine), "--diff"))
+	fmt.Fprintln(out, "See what changes:", prose.PluginCommand(r.Namespace, "machine config", machinename.Of(machine), "--diff"))
 }
 
 // follow waits until the machine is back.
@@ -134,7 +135,7 @@ func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine)
 		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
 		request:    frontend.MachineRequest{Operation: "read the machine", Namespace: r.Namespace, Machine: shown.Name},
 		unfinished: unfinished,
-		advice:     "The reboot continues. Follow it with: " + frontend.PluginCommand(r.Namespace, "machine list", machinename.Of(shown)),
+		advice:     "The reboot continues. Follow it with: " + prose.PluginCommand(r.Namespace, "machine list", machinename.Of(shown)),
 	}.followMachine(ctx, func(machine *v1alpha1.TalosMachine) progress {
 		if operation := frontend.RebootOperation(machine); operation != nil {
 			begun = operation.Underway()
@@ -161,7 +162,7 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, pendingHash st
 	succeeded := reached && !replacedByRemoval
 	switch {
 	case !v1alpha1.IsApproved(machine):
-		return fail("the machine is no longer approved", "List machines with: "+frontend.PluginCommand(r.Namespace, "machine list"))
+		return fail("the machine is no longer approved", "List machines with: "+prose.PluginCommand(r.Namespace, "machine list"))
 	case operation == nil && succeeded:
 		return progress{done: true}
 	case operation == nil:

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // replacement describes the new machine of "machine replace", with the values that it takes over from the old machine.
@@ -50,7 +51,7 @@ func (r *replaceCommand) planReplacement(
 }
 
 func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
-	pending := "List the pending machines: " + frontend.PluginCommand(r.Namespace, "machine list --pending")
+	pending := "List the pending machines: " + prose.PluginCommand(r.Namespace, "machine list --pending")
 	switch {
 	case machine.Name == r.machine.Name:
 		return frontend.NewError("the old and the new machine are both "+machinename.Of(machine),

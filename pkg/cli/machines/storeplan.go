@@ -21,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
@@ -296,7 +297,7 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 		return contradiction(object, "has another serial number or other MAC addresses", deleteMachine)
 	case stored.Spec.Rejected != nil:
 		return contradiction(object, "is rejected",
-			"Withdraw the rejection first: "+frontend.PluginCommand(stored.Namespace, "machine withdraw", machinename.Of(stored)))
+			"Withdraw the rejection first: "+prose.PluginCommand(stored.Namespace, "machine withdraw", machinename.Of(stored)))
 	case v1alpha1.IsApproved(stored) || stored.Status.Configuration != nil:
 		return contradiction(object, "was approved with another spec", "Withdraw its approval, and delete the TalosMachine.")
 	}

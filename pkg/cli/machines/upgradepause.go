@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 func (u *upgradeCommand) pause(ctx context.Context) error {
@@ -17,7 +18,7 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(u.Out, "Upgrades of cluster %s are paused. A reboot in progress will finish.\nTo continue: %s\n",
-		u.cluster.Name, frontend.ResumeCommand(u.Namespace, u.cluster.Name))
+		u.cluster.Name, machinestate.ResumeCommand(u.Namespace, u.cluster.Name))
 	return nil
 }
 

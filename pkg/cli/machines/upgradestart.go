@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // start runs "cluster upgrade". It shows the server's plan, and writes the new versions into the spec of the TalosCluster.
@@ -72,7 +73,7 @@ func (u *upgradeCommand) checkUpgradeOrder(blockers []v1alpha1.Blocker) error {
 	talos := cmp.Or(u.versions.TalosVersion, u.cluster.Spec.Upgrade.TalosVersion)
 	return frontend.NewError(frontend.Clean("Talos comes first: "+blockers[i].Message),
 		fmt.Sprintf("Run one after the other:\n  %[1]s --talos-version %[2]s --wait\n  %[1]s --kubernetes-version %[3]s --wait",
-			frontend.PluginCommand(u.Namespace, "cluster upgrade", u.cluster.Name), frontend.Clean(talos), u.versions.KubernetesVersion))
+			prose.PluginCommand(u.Namespace, "cluster upgrade", u.cluster.Name), frontend.Clean(talos), u.versions.KubernetesVersion))
 }
 
 // versionsPatch returns the merge patch for the spec. It is empty if the spec has the versions.

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 )
 
 // printState prints the state for -o. With --wait, it prints the state after the upgrade.
@@ -57,7 +58,7 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 		}
 	}
 	if u.cluster.Spec.Upgrade.PauseBeforeNextMachine {
-		printParagraph(u.Out, withCommand("Upgrades are paused", frontend.ResumeCommand(u.Namespace, u.cluster.Name)))
+		printParagraph(u.Out, withCommand("Upgrades are paused", machinestate.ResumeCommand(u.Namespace, u.cluster.Name)))
 	}
 	u.printMachines(machines)
 	if !u.wait {

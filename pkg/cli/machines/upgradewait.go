@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // followUpgrade waits until the cluster has the versions, or prints how to follow the upgrade.
@@ -17,7 +18,7 @@ func (u *upgradeCommand) followUpgrade(ctx context.Context, awaited v1alpha1.Upg
 	if awaited == (v1alpha1.UpgradePlanSpec{}) {
 		return nil
 	}
-	status := frontend.PluginCommand(u.Namespace, "cluster status", u.cluster.Name)
+	status := prose.PluginCommand(u.Namespace, "cluster status", u.cluster.Name)
 	if !u.wait {
 		fmt.Fprintf(u.Out, "Follow it with: %s --wait\n", status)
 		return nil
@@ -58,7 +59,7 @@ func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.Talos
 			// The command does not wait for this product.
 		case !sameVersion(target.inSpec, target.awaited):
 			return progress{failure: frontend.NewUnfinished(frontend.Clean("the spec of the cluster no longer has "+title),
-				"See the current upgrade: "+frontend.PluginCommand(u.Namespace, "cluster status", cluster.Name))}
+				"See the current upgrade: "+prose.PluginCommand(u.Namespace, "cluster status", cluster.Name))}
 		case i < 0:
 			// The status has no upgrade to this version yet.
 			texts = append(texts, title+": waiting for the server")

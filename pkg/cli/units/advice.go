@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // When a Unit is blocked, the server writes what the operator should do next into status.advice. This file turns those steps into
@@ -55,13 +56,13 @@ func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
 	if step.Manual {
 		words = append(words, "--manual")
 	}
-	return frontend.PluginCommand(unit.Namespace, words...)
+	return prose.PluginCommand(unit.Namespace, words...)
 }
 
 // nextSteps returns the advice of the server for an error, or else where to find it. The Unit may be nil.
 func (c *unitCommand) nextSteps(unit *v1alpha1.Unit) string {
 	if unit == nil || unit.Status.Advice == nil {
-		return "For the next step: " + frontend.PluginCommand(c.Namespace, "status", c.unit)
+		return "For the next step: " + prose.PluginCommand(c.Namespace, "status", c.unit)
 	}
 	var lines []string
 	for _, detail := range AdviceDetails(unit) {

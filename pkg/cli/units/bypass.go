@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/overrides"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const bypassLong = `Let a Unit ignore a faulty sensor for a limited time. Specify an interlock or a safeWhen tag. The bypass also ends if
@@ -60,7 +61,7 @@ func (c *bypassCommand) run(ctx context.Context) error {
 	// Check the name here, because with --end the server only warns about a mistyped name.
 	if !slices.Contains(unit.BypassSubjects(), c.Subject) {
 		return frontend.NewError(fmt.Sprintf("Unit %s has no interlock or tag of safeWhen %q", c.Name, c.Subject),
-			"List its conditions with: "+frontend.PluginCommand(c.Namespace, "status", c.Name))
+			"List its conditions with: "+prose.PluginCommand(c.Namespace, "status", c.Name))
 	}
 	if err := c.Send(ctx); err != nil {
 		return err

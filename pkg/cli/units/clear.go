@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // confirmClear shows the failed stop, warns that equipment may move, and asks the user.
@@ -69,7 +70,7 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 		}
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
 			return frontend.NewUnfinished("CLEAR was executed, but the equipment has not stood still long enough yet",
-				"RESET and RESTART wait for that. Check it with: "+frontend.PluginCommand(c.Namespace, "status", c.unit))
+				"RESET and RESTART wait for that. Check it with: "+prose.PluginCommand(c.Namespace, "status", c.unit))
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 func (c *unitCommand) addRestartFlags(cmd *cobra.Command) {
@@ -87,7 +88,7 @@ func (c *unitCommand) readHeld(ctx context.Context, name string) (*v1alpha1.Unit
 		return nil, frontend.ReadRequest("read the Unit, so RESTART was not sent", c.Namespace, name).Explain(err)
 	}
 	if why := frontend.ExcludedFromGroup(unit); why != "" {
-		return nil, frontend.NewError("RESTART was not sent: "+why, "Check it with: "+frontend.PluginCommand(c.Namespace, "status", name))
+		return nil, frontend.NewError("RESTART was not sent: "+why, "Check it with: "+prose.PluginCommand(c.Namespace, "status", name))
 	}
 	return unit, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const tagsUsage = "tags UNIT [CONTROLMODULE[/TAG]...]"
@@ -158,7 +159,7 @@ func (c *tagsCommand) readDeclarations(ctx context.Context) {
 }
 
 func (c *tagsCommand) listHint() string {
-	return "List its tags with: " + frontend.PluginCommand(c.Namespace, "tags", c.unit, "-o name")
+	return "List its tags with: " + prose.PluginCommand(c.Namespace, "tags", c.unit, "-o name")
 }
 
 // description returns the description of CONTROLMODULE/TAG, or "".
@@ -251,7 +252,7 @@ func (c *tagsCommand) explain(err error) error {
 	tooManyTrends := c.since > 0 && apierrors.IsBadRequest(err)
 	if failed, ok := errors.AsType[*frontend.Error](explained); ok && tooManyTrends {
 		failed.Advice = "Name ControlModules or tags: " +
-			frontend.PluginCommand(c.Namespace, "tags", c.unit, "CONTROLMODULE[/TAG]... --since 10m")
+			prose.PluginCommand(c.Namespace, "tags", c.unit, "CONTROLMODULE[/TAG]... --since 10m")
 	}
 	return explained
 }

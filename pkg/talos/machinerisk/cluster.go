@@ -116,5 +116,5 @@ func list(statement string, items []string) []string {
 }
 
 func command(cluster *talos.TalosCluster, verb string) string {
-	return fmt.Sprintf("kubectl fieldplane -n %s cluster %s %s", cluster.Namespace, verb, cluster.Name)
+	return prose.PluginCommand(cluster.Namespace, "cluster", verb, cluster.Name)
 }

@@ -89,27 +89,24 @@ func AfterFailure(machine *talos.TalosMachine) (step, command string) {
 	switch operation.Type {
 	case talos.OperationUpgrade:
 		cluster := machine.Spec.ClusterRef.Name
-		return "Fix the problem. To continue, " + HowToResume(machine.Namespace, cluster), resumeCommand(machine.Namespace, cluster)
+		return "Fix the problem. To continue, " + HowToResume(machine.Namespace, cluster), ResumeCommand(machine.Namespace, cluster)
 	case talos.OperationConfigure:
-		command = pluginCommand(machine.Namespace, "machine config "+name)
+		command = prose.PluginCommand(machine.Namespace, "machine config "+name)
 		return toCorrect + ". The server then sends the correction. To see it: " + command, command
 	case talos.OperationReset:
-		command = pluginCommand(machine.Namespace, "machine erase "+name)
+		command = prose.PluginCommand(machine.Namespace, "machine erase "+name)
 	default:
-		command = pluginCommand(machine.Namespace, "machine "+strings.ToLower(string(operation.Type))+" "+name)
+		command = prose.PluginCommand(machine.Namespace, "machine "+strings.ToLower(string(operation.Type))+" "+name)
 	}
 	return "Fix the problem, then run: " + command, command
 }
 
 // HowToResume returns the end of a sentence on how to continue a cluster's failed upgrade or change.
 func HowToResume(namespace, cluster string) string {
-	return "set the cluster's spec.upgrade.pauseBeforeNextMachine to true and back to false, or run: " + resumeCommand(namespace, cluster)
+	return "set the cluster's spec.upgrade.pauseBeforeNextMachine to true and back to false, or run: " + ResumeCommand(namespace, cluster)
 }
 
-func resumeCommand(namespace, cluster string) string {
-	return pluginCommand(namespace, "cluster resume "+cluster)
-}
-
-func pluginCommand(namespace, arguments string) string {
-	return "kubectl fieldplane -n " + namespace + " " + arguments
+// ResumeCommand returns the command line that lets the upgrades of a cluster continue.
+func ResumeCommand(namespace, cluster string) string {
+	return prose.PluginCommand(namespace, "cluster resume "+cluster)
 }

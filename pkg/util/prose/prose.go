@@ -1,4 +1,4 @@
-// Package prose turns messages into sentences.
+// Package prose turns messages into sentences, and builds their common parts.
 package prose
 
 import (
@@ -44,4 +44,9 @@ func Count[N int | int32 | int64](n N, noun string) string {
 	default:
 		return fmt.Sprintf("%d %ss", n, noun)
 	}
+}
+
+// PluginCommand returns a command line of the kubectl plugin that a user can copy.
+func PluginCommand(namespace string, words ...string) string {
+	return "kubectl fieldplane -n " + namespace + " " + strings.Join(words, " ")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // This file has the data that one reconcile works on. Two Kubernetes clusters occur in it, which may be the same: the cluster that the
@@ -195,7 +196,7 @@ func (s *observedState) explain(err error) string { return notice.Redacted(err.E
 
 // command returns a command of the plugin that a user can copy.
 func (s *observedState) command(arguments string) string {
-	return "kubectl fieldplane -n " + s.cluster.Namespace + " " + arguments
+	return prose.PluginCommand(s.cluster.Namespace, arguments)
 }
 
 func (s *observedState) howToResume() string {

@@ -132,11 +132,17 @@ func TestReplacedRuntimeReportsItsLastAlarms(t *testing.T) {
 // Req: R-07
 func TestLostValueOutlastsItsRuntime(t *testing.T) {
 	WithInverter(t, ComparedLimit, "", func(t *testing.T, i Inverter) {
+		t.Log("The runtime is in charge of the alarms, and holds the Unit. It refreshes the safe value every 4 s.")
 		require.Nil(t, resumeAlarms(i.Site))
 		i.Next(isa88.Held)
 		After(time.Second)
-		i.FailWrites(false)
+
+		t.Log("The device ignores three refreshes, which raises an alarm.")
+		i.IgnoreWrites()
 		After(15 * time.Second)
+		require.Contains(t, i.AlarmSummaries(), "not refreshed")
+
+		t.Log("Another runtime takes over. This one no longer refreshes, but must still report the alarm.")
 		i.Next(isa88.Held, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" })
 		After(time.Second)
 		assert.Contains(t, i.AlarmSummaries(), "not refreshed")

@@ -345,7 +345,7 @@ func TestNewRuntimeKeepsUncertainValueThatHasArrived(t *testing.T) {
 // Req: E-09
 func TestUncertainWriteLeavesSetpointLost(t *testing.T) {
 	WithInverter(t, WriteOnlySetpoint, "", func(t *testing.T, i Inverter) {
-		defer i.FailWrites(false)()
+		defer i.IgnoreWrites()()
 		i.Next(isa88.Held)
 		After(15 * time.Second)
 		result, _ := i.WriteTag("m/limit", "40")

@@ -61,7 +61,7 @@ func TestWriteDuringEditIsNotRefreshedAtAnotherDevice(t *testing.T) {
 // Req: F-13
 func TestShortFailureKeepsTheLastValue(t *testing.T) {
 	WithInverter(t, ComparedLimit, "", func(t *testing.T, i Inverter) {
-		end := i.FailWrites(true)
+		end := i.RefuseRequests()
 		_, _ = i.WriteTag("m/limit", "90")
 		After(7 * time.Second)
 		end()
@@ -107,7 +107,7 @@ func TestFailingHoldRefreshRaisesAlarm(t *testing.T) {
 		WithInverter(t, declaration, "", func(t *testing.T, i Inverter) {
 			i.Next(isa88.Held)
 			After(time.Second)
-			end := i.FailWrites(false)
+			end := i.IgnoreWrites()
 			After(15 * time.Second)
 			assert.Equal(t, safe, strings.Contains(i.AlarmSummaries(), "not refreshed"), "otherwise the Unit is not safe")
 			assert.Equal(t, safe, len(i.ReportedState().Outstanding) == 0)
@@ -205,11 +205,11 @@ func TestLostValueIsNeverRefreshed(t *testing.T) {
 			ComparedSetpoint, func(i Inverter) { i.Plc.Set("limit", uint16(100)) }, "wrote 40, but the device reported 100",
 		},
 		"refused writes": {WriteOnlySetpoint, func(i Inverter) {
-			defer i.FailWrites(true)()
+			defer i.RefuseRequests()()
 			After(13 * time.Second)
 		}, "accepted no write for 12s"},
 		"ignored writes": {AcceptedSetpoint, func(i Inverter) {
-			defer i.FailWrites(false)()
+			defer i.IgnoreWrites()()
 			After(13 * time.Second)
 		}, "accepted no write for 12s"},
 		"lost device": {AcceptedSetpoint, func(i Inverter) {
@@ -224,7 +224,7 @@ func TestLostValueIsNeverRefreshed(t *testing.T) {
 			i.Next(isa88.Running)
 		}, "accepted no write for 12s"},
 		"uncertain write": {WriteOnlySetpoint, func(i Inverter) {
-			defer i.FailWrites(false)()
+			defer i.IgnoreWrites()()
 			_, _ = i.WriteTag("m/limit", "10")
 		}, "accepted no write for 12s"},
 		"narrower range": {
@@ -257,7 +257,7 @@ func TestLostValueIsNeverRefreshed(t *testing.T) {
 func TestOutputThatFallsBackHoldsTheUnit(t *testing.T) {
 	for _, declaration := range []string{ComparedLimit, WriteOnlyLimit} {
 		WithInverter(t, declaration, "", func(t *testing.T, i Inverter) {
-			end := i.FailWrites(false)
+			end := i.IgnoreWrites()
 			After(10 * time.Second)
 			i.Plc.Set("limit", uint16(100))
 			After(3 * time.Second)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -59,20 +58,16 @@ func (i Inverter) AlarmSummaries() (text string) {
 	return text
 }
 
-// FailWrites makes the device refuse or ignore the writes of the tag, and returns the end of that.
-func (i Inverter) FailWrites(responds bool) (end func()) {
-	i.Plc.With(func(f *FakeDevice) {
-		f.Ignored = map[string]bool{"limit": !responds}
-		if responds {
-			f.Refused["limit"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Responded: true}
-		}
-	})
-	return func() {
-		i.Plc.With(func(f *FakeDevice) {
-			clear(f.Ignored)
-			clear(f.Refused)
-		})
-	}
+// RefuseRequests makes the device reply to the reads and writes of the tag with an error, until end is called.
+func (i Inverter) RefuseRequests() (end func()) {
+	i.Plc.With(func(f *FakeDevice) { f.Refused["limit"] = DeviceFailure })
+	return func() { i.Plc.With(func(f *FakeDevice) { clear(f.Refused) }) }
+}
+
+// IgnoreWrites makes the writes of the tag time out, until end is called. Reads still work.
+func (i Inverter) IgnoreWrites() (end func()) {
+	i.Plc.With(func(f *FakeDevice) { f.Ignored = map[string]bool{"limit": true} })
+	return func() { i.Plc.With(func(f *FakeDevice) { clear(f.Ignored) }) }
 }
 
 func (i Inverter) Edit(previous, changed string) {

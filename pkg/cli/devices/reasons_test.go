@@ -86,6 +86,14 @@ func TestUnknownReasonShowsMessage(t *testing.T) {
 	says := explain.Module(module)
 	assert.Equal(t, "is Fault", says.What, "want the state and the message")
 	assert.Equal(t, "what happened", says.Todo)
-	module.Status.Reason = string(driver.ReasonTimeout)
-	assert.Equal(t, "Check power and cable of 192.0.2.20.", explain.Module(module).Todo)
+}
+
+// Req: U-02
+func TestOnlyModbusTimeoutsSuspectTheUnitID(t *testing.T) {
+	module := meter(inState(v1alpha1.ModuleFault, string(driver.ReasonTimeout)))
+	assert.Equal(t, "Check the unit id of the IOModule, and power and cable of 192.0.2.20.", explain.Module(module).Todo)
+	assert.Contains(t, explain.Connection(module, string(driver.ReasonTimeout)).Todo, "unit id")
+	assert.NotContains(t, explain.Connection(module, string(driver.ReasonHostUnreachable)).Todo, "unit id")
+	module.Spec = v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolS7, S7: &v1alpha1.S7Connection{}}
+	assert.NotContains(t, explain.Module(module).Todo, "unit id")
 }

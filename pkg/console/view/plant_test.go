@@ -196,7 +196,8 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 		{Name: "STOP", Label: "STOP", To: "Stopped"},
 		{Name: "ABORT", Label: "ABORT", To: "Aborted"},
 	}, head.Commands)
-	assert.Equal(t, "[{pump does not respond (Timeout). Check power and cable of 192.0.2.1. F true}]", fmt.Sprint(head.Blockers))
+	assert.Equal(t, "[{pump does not respond (Timeout). Check the unit id of the IOModule, and power and cable of 192.0.2.1. F true}]",
+		fmt.Sprint(head.Blockers))
 	have := fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) }))
 	assert.Equal(t, "[mixer  pump F]", have)
 	assert.True(t, unitHeadOf(s, alarmsOf(s), "absent", now).Missing, "a Unit that does not exist is not missing")

@@ -106,6 +106,10 @@ func Module(module *v1alpha1.IOModule) Explanation {
 	if !known {
 		return Explanation{What: "is " + string(cmp.Or(module.Status.State, v1alpha1.ModuleUnknown)), Todo: module.Status.Message}
 	}
+	if module.Status.Reason == string(driver.ReasonTimeout) && module.Spec.Modbus != nil {
+		// Many Modbus devices and gateways accept the connection, and ignore the requests for a unit that they do not have.
+		e.Todo = "Check the unit id of the IOModule, and power and cable of HOST."
+	}
 	e.Todo = strings.ReplaceAll(e.Todo, "HOST", cmp.Or(Host(module), "the device"))
 	return e
 }

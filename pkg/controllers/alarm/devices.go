@@ -104,8 +104,9 @@ func (e *evaluation) probeMayStillStart(module *v1alpha1.IOModule) bool {
 // together.
 func (e *evaluation) addProbe(module *v1alpha1.IOModule, device finding) {
 	f := finding{
-		priority: v1alpha1.AlarmLow, summary: "Devices are not measured", instruction: device.instruction, details: module.Status.Reason,
-		since: device.since, wait: device.wait, mayBeStarting: device.mayBeStarting, causes: nodeSources(module),
+		priority: v1alpha1.AlarmLow, summary: "Devices are not measured", instruction: device.instruction,
+		details: module.Status.Reason + ": a device " + explain.Module(module).What,
+		since:   device.since, wait: device.wait, mayBeStarting: device.mayBeStarting, causes: nodeSources(module),
 	}
 	if ref := module.Spec.ControllerRef; ref != nil {
 		f.summary = summarize(ref.Name, "The devices of NAME are not measured")
@@ -136,8 +137,8 @@ func (e *evaluation) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConn
 		return
 	}
 	explanation := explainConnection(module, c, lost)
-	f := e.deviceFinding(module, explanation,
-		fmt.Sprintf("The runtime of %s reports: %s", unit.Name, cmp.Or(c.ProblemMessage, c.Reason, "no values")))
+	problem := strings.TrimPrefix(c.Reason+": the device "+explanation.What, ": ")
+	f := e.deviceFinding(module, explanation, fmt.Sprintf("The runtime of %s reports: %s", unit.Name, cmp.Or(c.ProblemMessage, problem)))
 	// Give the probe time to report the same failure. Its finding then replaces this one.
 	f.wait = detectionDelay
 	f.causes = nodeSources(module)

@@ -66,14 +66,29 @@ func (e *evaluation) addMachine(machine *talos.TalosMachine) {
 	onlyForApprover := state.Need == machinestate.NeedsApproval && !talos.IsConfigured(machine)
 	switch {
 	case state.LostContact:
-		f.summary = summarize(name, "No contact with NAME: "+state.Reason, "No contact with NAME")
+		f.summary = summarizeMachine(name, state.Reason, "No contact with NAME")
 		f.wait = settleDelay
 		f.mayBeStarting = true
 		raise(isa18.ReasonUnreachable, f)
 	case state.Phase == talos.MachineFailed && !onlyForApprover:
-		f.summary = summarize(name, "NAME has failed: "+state.Reason, "NAME has failed")
+		f.summary = summarizeMachine(name, state.Reason, "NAME cannot be set up")
 		raise(isa18.ReasonMachineFailed, f)
 	}
+}
+
+// summarizeMachine puts the reason of a machine into an operator's words. general is for the other reasons, and for a long name.
+func summarizeMachine(name, reason, general string) string {
+	summaries := map[string]string{
+		talos.ReasonUnreachable:        "The machine NAME does not respond",
+		talos.ReasonNodeError:          "Talos does not work at the address of NAME",
+		talos.ReasonUntrusted:          "NAME and the server do not trust each other",
+		talos.ReasonIdentityMismatch:   "Another machine responds instead of NAME",
+		talos.ReasonClockSkew:          "The clocks of NAME and the server differ",
+		talos.ReasonEndpointInvalid:    "The machine NAME has no valid address",
+		talos.ReasonBackInMaintenance:  "The machine NAME has lost its configuration",
+		talos.ReasonInstallationFailed: "The installation of NAME has failed",
+	}
+	return summarize(name, cmp.Or(summaries[reason], general), general)
 }
 
 func (e *evaluation) addCluster(cluster *talos.TalosCluster) {

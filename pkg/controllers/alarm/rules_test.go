@@ -266,13 +266,37 @@ func TestAlarmsShowEachMachineState(t *testing.T) {
 			for source, f := range apply((*evaluation).addMachine, tc.Machine)("x").findings {
 				reasons = append(reasons, source.Reason)
 				if source.Reason != isa18.ReasonOperationFailed {
-					assert.Contains(t, f.summary, tc.Reason)
+					assert.Contains(t, f.details, tc.Reason)
 				}
 				assert.Contains(t, f.instruction, tc.NextStep)
 				assert.Equal(t, tc.Since.Time, f.since)
 			}
 			assert.Equal(t, tc.Alarm, strings.Join(reasons, ", "))
 		})
+	}
+}
+
+// Req: R-07
+func TestMachineSummariesNeedNoGlossary(t *testing.T) {
+	summaries := map[string]bool{}
+	for phase, reasons := range map[talos.MachinePhase][]string{
+		talos.MachineRunning: {
+			talos.ReasonUnreachable, talos.ReasonNodeError, talos.ReasonUntrusted, talos.ReasonIdentityMismatch, talos.ReasonClockSkew,
+			talos.ReasonEndpointInvalid, talos.ReasonLeavingMaintenance,
+		},
+		talos.MachineFailed: {talos.ReasonBackInMaintenance, talos.ReasonInstallationFailed, talos.ReasonRenderFailed},
+	} {
+		for _, reason := range reasons {
+			m := &talos.TalosMachine{Spec: talos.TalosMachineSpec{Approved: new(true)}}
+			m.Status = talos.TalosMachineStatus{Phase: phase, Conditions: conditions("Ready", "False", reason, settleDelay)}
+			findings := apply((*evaluation).addMachine, m)("talos-zdz-ly2").findings
+			assert.Len(t, findings, 1, reason)
+			for _, f := range findings {
+				assert.NotContains(t, f.summary, reason)
+				assert.False(t, summaries[f.summary], "%s has the summary of another reason: %s", reason, f.summary)
+				summaries[f.summary] = true
+			}
+		}
 	}
 }
 

@@ -47,6 +47,10 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Step", Action: "start", Outcome: "Done", Message: "write true to pump/on"},
 		{Type: "Step", Action: "stop", Outcome: "Failed", Message: "wait until pump/flow is 0", OccurredAt: ago(time.Minute), Until: until},
 		{Type: "Stop", Action: "SafeValues", Changes: changed("pump/on", "", "false")},
+		{
+			Type: "Stop", Action: "SafeValues", Subject: "plc", Outcome: "Failed", Changes: changed("pump/on", "", "false"),
+			Message: "pump/on: the device refused it: the CPU denies the access",
+		},
 		{Type: "Stop", Action: "Command", Outcome: "Done", Message: "write true to pump/stop", Count: 30, Until: until},
 		{Type: "Device", Action: "Fault", Subject: "plc"},
 		{Type: "Edit", Action: "Created", Object: of("ControlModule", "tank"), Changes: changed("alarm.high", "", "60")},

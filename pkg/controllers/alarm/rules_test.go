@@ -276,6 +276,21 @@ func TestAlarmsShowEachMachineState(t *testing.T) {
 	}
 }
 
+// Req: E-13, S-24
+func TestOverdueStopHasTheReasonOfItsDevice(t *testing.T) {
+	unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{
+		OutOfService: []v1alpha1.DeviceOutOfService{{Name: "drive", PendingStop: v1alpha1.PendingStopOverdue}},
+	}}
+	contact := runtimelink.Contact{InContact: true, Reported: runtimeapi.ReportedState{Refusals: []runtimeapi.Refusal{
+		{IOModule: "another", Message: "its stop command: busy"}, {IOModule: "drive", Message: "its stop command: locked"},
+	}}}
+	findings := apply((*evaluation).addNotSafe, unit, contact)("x").findings
+	require.Len(t, findings, 1)
+	for _, f := range findings {
+		assert.Contains(t, f.details, "It refuses its stop command: locked")
+	}
+}
+
 // Req: R-07
 func TestMachineSummariesNeedNoGlossary(t *testing.T) {
 	summaries := map[string]bool{}

@@ -127,12 +127,24 @@ func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
 		if device.PendingStop == v1alpha1.PendingStopOverdue {
 			e.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
 				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
-				details:     "The device " + device.Name + " responds, but does not accept the stop that it has missed.",
+				details:     e.describeOverdueStop(unit, device.Name),
 				instruction: plantconfig.MakeSafeLocally + " Then put the device back into service, and send STOP.",
 			})
 			return
 		}
 	}
+}
+
+func (e *evaluation) describeOverdueStop(unit *v1alpha1.Unit, device string) string {
+	details := "The device " + device + " responds, but does not accept the stop that it has missed."
+	for _, c := range e.Contacts(work.Key(unit)) {
+		for _, refusal := range c.Reported.Refusals {
+			if c.InContact && refusal.IOModule == device {
+				return details + " It refuses " + refusal.Message
+			}
+		}
+	}
+	return details
 }
 
 // failedSequence returns the Unit's hold, stop, abort or complete sequence if it has failed, and otherwise nil. The other sequences need no

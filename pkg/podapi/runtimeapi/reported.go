@@ -61,6 +61,8 @@ type ReportedState struct {
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 	// ProvenStop is the ID of the cleared DesiredState.FailedStop once the equipment has been safe for safeWithin since the CLEAR.
 	ProvenStop string `json:"provenStop,omitempty"`
+	// Refusals has the devices that now refuse a write which their equipment needs to stop, also that of a pending stop.
+	Refusals []Refusal `json:"refusals,omitempty"`
 	// OutOfService has the devices with outputs that are out of service, or that have missed a stop meanwhile. It is sorted by name.
 	OutOfService []v1alpha1.DeviceOutOfService `json:"outOfService,omitempty"`
 	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
@@ -279,6 +281,15 @@ type HoldWrite struct {
 	// Reason and Message explain why the device did not confirm the value. They are empty during the first attempts.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
+	// Refused is true if the device has replied to the write with an error, which is in Message.
+	Refused bool `json:"refused,omitempty"`
+}
+
+// Refusal is a device that replies to its stop with an error.
+type Refusal struct {
+	IOModule string `json:"ioModule"`
+	// Message completes the sentence "The device refuses …" with the write and the device's reason.
+	Message string `json:"message"`
 }
 
 // LocalDecision is the runtime's own decision to hold or to complete the Unit.

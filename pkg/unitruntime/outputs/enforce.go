@@ -172,7 +172,8 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *schedule.Point) 
 		return nil
 	}
 	responding := !a.device.State().Failing
-	result := a.send(ctx, a.path, &request{kind: kind, tag: t, value: *t.SafeValue, epoch: a.mode.epoch})
+	r := &request{kind: kind, tag: t, value: *t.SafeValue, epoch: a.mode.epoch}
+	result := a.send(ctx, a.path, r)
 	// The state of the Unit or the tag has changed meanwhile. That is no failure of the path, so go on unless ctx has ended.
 	if result.Superseded() {
 		return ctx.Err()
@@ -193,7 +194,10 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *schedule.Point) 
 		}
 		// Log only the first of several unanswered or refused writes in a row.
 		if result.Response == delivery.Accepted || result.Response != o.Response {
-			a.options.Log.Info("Safe value written", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.Outcome())
+			a.options.Log.Info("Safe value sent", "tag", t.Path(), "value", *t.SafeValue, "outcome", result.Outcome())
+		}
+		if result.Problem().Refusal && !o.WasRefused {
+			a.recordSafeValue(r, result)
 		}
 		o.RecordWrite(ended, result.Response, result.Problem())
 	})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 )
 
 // stepEvent completes the event of a step that has ended. For a write, event has the time at which it was sent.
@@ -39,10 +40,17 @@ func (o *Outputs) stepEvent(
 
 func (o *Outputs) recordEvent(event runtimeapi.Event) { o.options.Events.Add(event) }
 
-// recordSafeValue records a safe value that a device has accepted.
-func (o *Outputs) recordSafeValue(r *request) {
-	o.options.Events.Add(runtimeapi.Event{
+// recordSafeValue records a safe value that a device has accepted or refused. The log merges the refusals of one device, and keeps the
+// first message.
+func (o *Outputs) recordSafeValue(r *request, result delivery.Result) {
+	event := runtimeapi.Event{
 		Type: v1alpha1.RecordStop, Action: v1alpha1.ActionSafeValues, At: r.sentAt,
 		Changes: []v1alpha1.RecordChange{{Field: r.tag.Path(), To: r.value}},
-	})
+	}
+	if err := result.StepError(); err != nil {
+		event.Subject = r.tag.IOModule
+		event.Outcome = "Failed"
+		event.Message = r.tag.Path() + ": " + err.Error()
+	}
+	o.recordEvent(event)
 }

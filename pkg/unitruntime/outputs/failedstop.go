@@ -125,6 +125,13 @@ func (o *Outputs) failStop(cause stopstate.Contradiction) {
 	if s.failed != nil {
 		return
 	}
+	// The reading shows only the effect. Use the past tense for its cause, because the message stays until CLEAR.
+	for _, w := range o.current.sortedWriters {
+		if refusal := w.refusal(); refusal != "" {
+			cause.Message += "; " + w.module + " refused " + refusal
+			break
+		}
+	}
 	s.state = stopstate.NewFailed()
 	s.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: cause.Tag.Path(), Message: cause.Message}
 	event := runtimeapi.Event{

@@ -53,7 +53,7 @@ func (w *writer) observeSafeValue(p *schedule.Point, r values.Reading) {
 		p.Hold.RecordReading(r.At, safevalue.SafeValue, "")
 		p.Evidence = stopstate.Evidence{WasSafe: true}
 	default:
-		difference := schedule.DescribeDifference(p.Tag, *p.Tag.SafeValue, r.Raw)
+		difference := schedule.DescribeDifference(p.Tag, *p.Tag.SafeValue, r.Raw, p.Hold.Wrote())
 		p.Hold.RecordReading(r.At, safevalue.OtherValue, difference)
 		w.recordContradiction(p, r, difference)
 	}
@@ -77,8 +77,12 @@ func (w *writer) recordContradiction(p *schedule.Point, r values.Reading, differ
 		// Ignore a reading from before the safe value was written, because it may still show the value of the run.
 		return
 	}
+	problem := " was not safe: "
+	if p.Hold.Wrote() {
+		problem = " did not keep its safe value: "
+	}
 	p.Evidence.Contradiction = &stopstate.Contradiction{
-		Tag: p.Tag.TagKey, Message: p.Tag.Path() + " did not keep its safe value: " + difference, ReadAt: r.At,
+		Tag: p.Tag.TagKey, Message: p.Tag.Path() + problem + difference, ReadAt: r.At,
 		Delivered: true, NeverSafe: !p.Evidence.WasSafe,
 	}
 	// The Output had its safe value, and has just left it.

@@ -61,6 +61,9 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	o.addBlockers(&reported)
 	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
+		if refusal := w.refusal(); refusal != "" {
+			reported.Refusals = append(reported.Refusals, runtimeapi.Refusal{IOModule: w.module, Message: refusal})
+		}
 		for _, p := range w.points {
 			// List the tags that are rewritten periodically but not read back. After a planned move, the next runtime continues only the
 			// listed ones, because it cannot check whether the device still has the value.
@@ -201,7 +204,9 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 }
 
 func entryOf(t *config.Tag, p delivery.Problem) runtimeapi.HoldWrite {
-	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.Reason, Message: p.Message}
+	return runtimeapi.HoldWrite{
+		ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.Reason, Message: p.Message, Refused: p.Refusal,
+	}
 }
 
 // LostValues returns an alarm for each tag whose device may no longer have the written value. It leaves out the Outputs that lack their

@@ -215,7 +215,7 @@ func (m *mode) openPulses() (open []*schedule.Pulse, stuck []string) {
 			}
 			open = append(open, p.Pulse)
 			if p.Pulse.Undeliverable(isLost(w.device)) {
-				stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", p.Tag.Path(), p.Pulse.Failure.Reason))
+				stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", p.Tag.Path(), p.Pulse.Failure))
 			}
 		}
 	}

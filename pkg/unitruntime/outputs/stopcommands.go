@@ -77,7 +77,7 @@ func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []c
 		mayStillRun := d.Needed && !proven
 		switch {
 		case !safeWhenMet, mayStillRun:
-			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.Failure.Reason))
+			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.Failure))
 		case d.Refused():
 			// Accept the refusal, because the equipment is safe. Some PLCs refuse to stop equipment that has already stopped.
 			d.Needed = false

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
@@ -79,9 +80,9 @@ func (s *stop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment
 	switch {
 	case a.notSafe && s.state.Phase() == stopstate.Confirmed:
 		// A reading of a movement would have ended the confirmation. So values or responses are only missing.
-		return equipment(runtimeapi.EquipmentUnobserved, append(check.messages, check.failures...))
+		return equipment(runtimeapi.EquipmentUnobserved, append(check.failures, check.messages...))
 	case a.notSafe && check.fails():
-		return equipment(runtimeapi.EquipmentNotSafe, append(check.messages, check.failures...))
+		return equipment(runtimeapi.EquipmentNotSafe, append(check.failures, check.messages...))
 	case a.notSafe:
 		// The fault has gone, but a command is still being sent, or the readings are older than the last command.
 		return equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
@@ -95,6 +96,32 @@ func (s *stop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment
 	default:
 		return equipment(runtimeapi.EquipmentSafe, nil)
 	}
+}
+
+// refusal describes the first write that a device refuses although its equipment needs it to stop, with the device's reason. It returns ""
+// if there is none.
+func (w *writer) refusal() string {
+	if isLost(w.device) || w.service.state == schedule.Released {
+		return ""
+	}
+	refuses := func(d *delivery.Tracker) bool { return d.Failure.Refusal && d.Undeliverable(assumeConnected) }
+	if a := w.stop.attempt; a != nil && !a.hasStopped(w.module) && refuses(a.deliveries[w.module]) {
+		return "its stop command: " + a.deliveries[w.module].Failure.Message
+	}
+	if pending := w.service.stop; pending != nil && refuses(&pending.commands) {
+		return "its stop command: " + pending.commands.Failure.Message
+	}
+	goals := w.goals()
+	for _, p := range w.points {
+		lacksSafeValue := goals.Enforces(p) && p.Hold.Response != delivery.Accepted && p.Hold.Readback != safevalue.SafeValue
+		switch {
+		case p.Pulse != nil && refuses(&p.Pulse.Tracker):
+			return "to end the pulse of " + p.Tag.Path() + ": " + p.Pulse.Failure.Message
+		case lacksSafeValue && p.Hold.Failure.Refusal:
+			return "the safe value of " + p.Tag.Path() + ": " + p.Hold.Failure.Message
+		}
+	}
+	return ""
 }
 
 func equipment(state runtimeapi.EquipmentState, messages []string) *runtimeapi.Equipment {

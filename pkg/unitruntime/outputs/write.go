@@ -127,7 +127,7 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 		return path.Write(ctx, channel, raw)
 	})
 	if err == nil && r.kind == kindHold {
-		w.recordSafeValue(r)
+		w.recordSafeValue(r, resultOf(err))
 	}
 	// A refresh only repeats a value, so it does not count as the tag's last write.
 	if err == nil && r.kind != kindRefresh {

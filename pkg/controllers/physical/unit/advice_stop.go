@@ -3,6 +3,7 @@ package unit
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"k8s.io/utils/ptr"
 
@@ -80,7 +81,20 @@ func (a advisor) clearStop() *v1alpha1.UnitAdvice {
 	if a.clearAcceptance() != v1alpha1.ClearAllowed || !a.stopOverdue() {
 		return nil
 	}
-	return adviceOf(checkStep(wholeUnit, "Find out why it did not stop."), commandStep(v1alpha1.CommandClear, noRemark))
+	return adviceOf(checkStep(wholeUnit, a.findCause("it did not stop")), commandStep(v1alpha1.CommandClear, noRemark))
+}
+
+// findCause asks the operator why a device refuses its stop, or else why the equipment has the given symptom.
+func (a advisor) findCause(symptom string) string {
+	for _, refusal := range a.runtime.reported.Refusals {
+		if !a.outOfService(a.moduleNamed(refusal.IOModule)) {
+			// Further sentences are advice for engineers, which the condition SafeState has.
+			cause, _, _ := strings.Cut(refusal.Message, ". ")
+			return fmt.Sprintf("Find out why %s refuses %s. Keep people away if you turn its local/remote switch: it may start.",
+				refusal.IOModule, cause)
+		}
+	}
+	return "Find out why " + symptom + "."
 }
 
 // repeatStop applies to equipment that responds and does not stop. It advises repeating the stop once, and then a repair.
@@ -88,7 +102,7 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 	if !a.stopOverdue() {
 		return nil
 	}
-	const findCause = "Find out why it does not stop."
+	findCause := a.findCause("it does not stop")
 	stop := plantconfig.RepeatedStop(a.status.State)
 	// If the last stop command came after the Unit entered its current state, the operator has already repeated the stop.
 	lastStopAt := storedTime(lastStopCommand(&a.status).RequestedAt)

@@ -892,6 +892,15 @@ func TestSafeStateCondition(t *testing.T) {
 		{"safe value refused", false, []runtimeapi.HoldWrite{write("open", false, "IllegalAddress"), write("rate", true, "")},
 			"False " + v1alpha1.ReasonSafeValuesRefused, "dosing/open of valve (not accepted: IllegalAddress)"},
 		{
+			"refusal with the device's reason", false,
+			[]runtimeapi.HoldWrite{
+				{ControlModule: "dosing", Name: "open", IOModule: "valve", Reason: "AccessDenied", Message: "locked", Refused: true},
+				{ControlModule: "dosing", Name: "rate", IOModule: "valve", Reason: "AccessDenied", Message: "locked", Refused: true},
+			},
+			"False " + v1alpha1.ReasonSafeValuesRefused,
+			"dosing/open of valve (the device refuses it: locked), dosing/rate of valve (the device refuses it)",
+		},
+		{
 			"device with another value", false,
 			[]runtimeapi.HoldWrite{{
 				ControlModule: "dosing", Name: "open", IOModule: "valve", Reason: runtimeapi.ReasonNotKept, Message: "wrote 0, reads 35",

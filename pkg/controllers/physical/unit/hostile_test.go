@@ -70,6 +70,7 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 				f.runtime.reported.Runtime.ConfigError = strings.Repeat("c", 1<<20)
 				text := strings.Repeat("\x00<", huge/2)
 				f.runtime.reported.FailedStop = &v1alpha1.FailedStop{ID: text, Tag: text, Message: text, ClearedAt: at(0)}
+				f.runtime.reported.Refusals = []runtimeapi.Refusal{{IOModule: text, Message: text}}
 				for i := range 2000 {
 					f.runtime.reported.Blockers = append(f.runtime.reported.Blockers, v1alpha1.UnitBlocker{
 						Reason: text, Object: longName, Message: longName, Overridable: true,

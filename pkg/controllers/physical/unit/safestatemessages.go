@@ -13,7 +13,15 @@ import (
 // outstandingByReason describes the outputs that are not known to have their safe values, grouped by the reason.
 func outstandingByReason(reported *runtimeapi.ReportedState) map[string][]string {
 	texts := map[string][]string{}
+	// explained has the devices whose refusal is described. Once is enough, and leaves room for the names of the other outputs.
+	explained := map[string]bool{}
 	for _, output := range reported.Outstanding {
+		if output.Refused {
+			if explained[output.IOModule+output.Reason] {
+				output.Message = ""
+			}
+			explained[output.IOModule+output.Reason] = true
+		}
 		reason, text := describeOutstanding(output)
 		texts[reason] = append(texts[reason], text)
 	}
@@ -33,6 +41,9 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 		return v1alpha1.ReasonSafeValuesNotKept, fmt.Sprintf("%s (%s)", name, output.Message)
 	case output.Unreachable:
 		return v1alpha1.ReasonSafeValuesUnreachable, fmt.Sprintf("%s (unreachable: %s)", name, output.Reason)
+	case output.Refused:
+		refusal := strings.TrimSuffix("the device refuses it: "+output.Message, ": ")
+		return v1alpha1.ReasonSafeValuesRefused, fmt.Sprintf("%s (%s)", name, refusal)
 	case output.Reason != "":
 		return v1alpha1.ReasonSafeValuesRefused, fmt.Sprintf("%s (not accepted: %s)", name, output.Reason)
 	default:

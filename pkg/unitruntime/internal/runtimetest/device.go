@@ -1,6 +1,7 @@
 package runtimetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,8 @@ type FakeDevice struct {
 	LastRead int
 	// RefusesWrite reports whether the device refuses a write. Unlike Refused, it does not affect reads. It may be nil.
 	RefusesWrite func(address string) bool
+	// WriteError is the error of those writes. The default is DeviceFailure.
+	WriteError *driver.Error
 	// Ignored are the addresses whose writes get no response.
 	Ignored   map[string]bool
 	OnIgnored func()
@@ -144,7 +147,7 @@ func (f *FakeDevice) Write(ctx context.Context, c driver.Channel, value any) err
 		return e
 	}
 	if f.RefusesWrite != nil && f.RefusesWrite(c.Address) {
-		return DeviceFailure
+		return cmp.Or(f.WriteError, DeviceFailure)
 	}
 	if f.Ignored[c.Address] {
 		if f.OnIgnored != nil {

@@ -39,6 +39,18 @@ const (
 // Problem explains why an output is not known to have its safe value. The zero value is none.
 type Problem struct {
 	Reason, Message string
+	// Refusal is true if the device itself has replied to a write with an error. That includes "busy", with which some devices reject all
+	// writes in local mode. It affects only messages: Response decides about retries.
+	Refusal bool
+}
+
+// String returns the device's message for a refusal. Otherwise it returns only the reason, because the messages of a failed connection vary
+// from attempt to attempt, and each change would rewrite the Unit's status.
+func (p Problem) String() string {
+	if p.Refusal {
+		return "the device refuses it: " + p.Message
+	}
+	return p.Reason
 }
 
 // ProblemOf returns the reason and the cause of a driver's error.
@@ -68,7 +80,11 @@ func (r Result) Problem() Problem {
 	if r.Err == nil {
 		return Problem{}
 	}
-	return ProblemOf(r.Err)
+	problem := ProblemOf(r.Err)
+	if e, ok := errors.AsType[*driver.Error](r.Err); ok {
+		problem.Refusal = e.Responded
+	}
+	return problem
 }
 
 // Outcome returns one word for metrics and logs: Done, Uncertain, or the reason of the failure.
@@ -86,6 +102,8 @@ func (r Result) StepError() error {
 		return nil
 	case r.Uncertain():
 		return fmt.Errorf("the device may or may not have the value (%s)", r.Problem().Reason)
+	case r.Problem().Refusal:
+		return errors.New("the device refused it: " + r.Problem().Message)
 	default:
 		return errors.New(r.Problem().Message)
 	}

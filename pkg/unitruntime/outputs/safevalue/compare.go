@@ -134,7 +134,7 @@ func (h History) state(readback Observation, lapsed bool, c Inputs) (State, deli
 	case readback == SafeValue && h.Difference == "":
 		return Confirmed, none
 	case readback != SafeValue && writeFails:
-		return Differs, h.failure
+		return Differs, h.Failure
 	case h.Difference != "":
 		// The device shows another value, or did so less than showDifferenceFor ago.
 		return Differs, delivery.Problem{Reason: runtimeapi.ReasonNotKept, Message: h.Difference}

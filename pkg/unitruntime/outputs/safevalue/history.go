@@ -26,10 +26,12 @@ const (
 //
 // Refreshes and refused writes do not use up the budget.
 type History struct {
-	// Response and failure belong to the last write, which ended at WroteAt.
+	// Response and Failure belong to the last write, which ended at WroteAt. A refusal stays in Failure after one unanswered write.
 	Response delivery.Response
-	failure  delivery.Problem
+	Failure  delivery.Problem
 	WroteAt  time.Time
+	// WasRefused is true if the device has replied with an error since it last accepted a write.
+	WasRefused bool
 	// acceptances counts the writes that the device has accepted. responses adds those that it has refused since the last of them.
 	// MissedResponses counts the writes in a row that got no response.
 	responses, acceptances, MissedResponses int
@@ -90,10 +92,20 @@ func (h *History) Responded() bool {
 	return h.Response == delivery.Accepted || h.Response == delivery.Refused
 }
 
+// Wrote reports whether the device has acknowledged the last write. Response is also Accepted if only a reading suggests that.
+func (h *History) Wrote() bool {
+	return h.Response == delivery.Accepted && h.Failure == delivery.Problem{}
+}
+
 // RecordWrite records the first write or a rewrite. at is its end.
 func (h *History) RecordWrite(at time.Time, r delivery.Response, failure delivery.Problem) {
+	// One lost packet between two refusals must not change the status twice.
+	lostOnce := r == delivery.NoResponse && !failure.Refusal && h.Response == delivery.Refused
+	if !lostOnce {
+		h.Failure = failure
+	}
+	h.WasRefused = r != delivery.Accepted && (h.WasRefused || failure.Refusal)
 	h.Response = r
-	h.failure = failure
 	h.WroteAt = at
 	h.firstWriteAt = cmp.Or(h.firstWriteAt, at)
 	h.interrupted = false
@@ -119,6 +131,7 @@ func (h *History) RecordRefresh(at time.Time, r delivery.Response) {
 	}
 	h.renewedAt = at
 	h.Response = delivery.Accepted
+	h.Failure = delivery.Problem{}
 	// The accepted refresh has delivered the safe value, so it counts as the first write if the device has accepted no other.
 	h.responses = max(h.responses, 1)
 	h.acceptances = max(h.acceptances, 1)

@@ -259,7 +259,7 @@ func (p *Point) recordDifference(at time.Time, raw any, supervised bool) {
 	v := p.Commanded
 	v.Differences++
 	if v.Differences == 1 {
-		v.Difference = v.describeDifference(p.Tag, raw)
+		v.Difference = DescribeDifference(p.Tag, v.Value, raw, !v.Unwritten)
 	}
 	switch {
 	case v.Differences < LostReadings:
@@ -274,17 +274,13 @@ func (p *Point) recordDifference(at time.Time, raw any, supervised bool) {
 	}
 }
 
-func (v *CommandedValue) describeDifference(t *config.Tag, raw any) string {
-	if v.Unwritten {
-		return fmt.Sprintf("expected the safe value %s, but the device reported %s",
-			physicalrules.Cut(v.Value), describeReported(t, v.Value, raw))
+// DescribeDifference returns the message for a raw reading that differs from wanted. If wanted was not written, it is the safe value.
+func DescribeDifference(t *config.Tag, wanted string, raw any, written bool) string {
+	verb := "expected the safe value"
+	if written {
+		verb = "wrote"
 	}
-	return DescribeDifference(t, v.Value, raw)
-}
-
-// DescribeDifference returns the message for a raw reading that differs from a written value.
-func DescribeDifference(t *config.Tag, wanted string, raw any) string {
-	return fmt.Sprintf("wrote %s, but the device reported %s", physicalrules.Cut(wanted), describeReported(t, wanted, raw))
+	return fmt.Sprintf("%s %s, but the device reported %s", verb, physicalrules.Cut(wanted), describeReported(t, wanted, raw))
 }
 
 // describeReported returns a raw value in engineering units. It rounds the value, unless that would hide its difference from wanted.

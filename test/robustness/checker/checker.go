@@ -37,6 +37,7 @@ type rule struct {
 func commonRules() []rule {
 	return []rule{
 		{"True/latched", eachUnit(latchesLastUntilClear)},
+		{"True/wrote", eachUnit(claimedWritesWereAccepted)},
 		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
 		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
 		{"Complete/alarmed", eachUnit(unsafeUnitsHaveAlarms)},

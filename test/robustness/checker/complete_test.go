@@ -39,3 +39,25 @@ func TestOnlyDuplicateOutputsMayStaySkipped(t *testing.T) {
 		"other output":          {stopped(30, skipped, 0), "Complete/written"},
 	})
 }
+
+// Req: S-24
+func TestStatusClaimsOnlyAcceptedWrites(t *testing.T) {
+	// The first output never reaches its safe value.
+	held := func(fate devices.WriteQuirk, message string) *script {
+		s := newScript().hold(no, 0, 1)
+		s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.Conditions[0].Message = message
+		s.Devices[0].Record[0].Fate = fate
+		s.Devices[0].Record[0].Value = 0
+		s.To = at(52)
+		return s
+	}
+	const latched = "the stop has failed: m/a did not keep its safe value: wrote 5, but the device reported 0"
+	const differs = "safe values are missing: m/a of plc (wrote 5, but the device reported 0)"
+	checkScripts(t, map[string]expectation{
+		"discarded":           {held(devices.DiscardWrites, latched), ""},
+		"refused and named":   {held(devices.RefuseWrites, "m/a of plc (the device refuses it)"), ""},
+		"refused and latched": {held(devices.RefuseWrites, latched), "True/wrote"},
+		"refused":             {held(devices.RefuseWrites, differs), "True/wrote"},
+		"ignored":             {held(devices.IgnoreWrites, differs), "True/wrote"},
+	})
+}

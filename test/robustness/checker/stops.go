@@ -127,7 +127,7 @@ func safeValuesAreRecorded(a audit, report finding) {
 			span.From = span.From.Add(-minRequestTime)
 		}
 		isRecord := func(r v1alpha1.JournalRecord) bool {
-			return r.Action == v1alpha1.ActionSafeValues && span.Overlaps(spanOf(r))
+			return r.Action == v1alpha1.ActionSafeValues && r.Outcome == "" && span.Overlaps(spanOf(r))
 		}
 		if !first.IsZero() && a.known(span) && !a.inGap(span) && !slices.ContainsFunc(a.records, isRecord) {
 			report(first, "the safe values are not in the journal, and in no gap")

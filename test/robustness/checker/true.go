@@ -1,7 +1,11 @@
 package checker
 
 import (
+	"regexp"
 	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
@@ -38,6 +42,31 @@ func successEndsWithDifference(m *moment, u *unit, report suspect) {
 		}
 		if t.plain && m.has(t.devicePoint, history.Replaced) {
 			report(bound+identityPeriod, "%s reports success, but the device of %s is another one", u, t)
+		}
+	}
+}
+
+// claimedWrite finds the outputs of which the condition SafeState says that their safe value was written.
+var claimedWrite = regexp.MustCompile(`([\w.-]+/[\w.-]+) (?:did not keep its safe value: |of \S+ \()wrote `)
+
+func claimedWritesWereAccepted(m *moment, u *unit, report suspect) {
+	if u.phase != holding || m.serverDown() {
+		return
+	}
+	safe := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState)
+	if safe == nil || safe.Status != metav1.ConditionFalse {
+		return
+	}
+	span := m.since(m.causesOf(u.phaseBegan, aftermath).From)
+	for _, claim := range claimedWrite.FindAllStringSubmatch(safe.Message, -1) {
+		for _, t := range u.promised.outputs {
+			// An edit can change the address or the safe value, and a pending stop can be older than the hold.
+			if t.name != claim[1] || m.rebound(t.device) || m.edited(span) || m.unrecorded(t, span) {
+				continue
+			}
+			if !slices.ContainsFunc(m.holdEntries(t, span), isAccepted) {
+				report(0, "%s says that it wrote the safe value of %s, but the device has accepted none", u, t)
+			}
 		}
 	}
 }

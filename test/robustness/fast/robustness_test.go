@@ -138,6 +138,7 @@ func TestRefusedStopsArriveAfterwards(t *testing.T) {
 			for _, failure := range failures {
 				t.Error(failure)
 			}
+			requireNamedRefusal(t, h)
 			refusal := h.Faults[0].Span
 			refused := 0
 			for _, entry := range h.Devices[0].Record {

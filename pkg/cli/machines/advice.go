@@ -12,6 +12,9 @@ func approvalAdvice(machine *v1alpha1.TalosMachine) frontend.AdviceByCause {
 	const readFingerprint = "Read the fingerprint on the console, in the last line \"server certificate issued\", and add --fingerprint."
 	chooseDisk := "Choose one disk with --install-disk or --install-disk-selector. It will be erased, unless it already has Talos." +
 		listDisks(frontend.HardwareOf(machine).Disks)
+	if v1alpha1.KeepsConfiguration(machine) {
+		chooseDisk = "The machine is installed. Omit --install-disk and --install-disk-selector, or erase it first."
+	}
 	name := machinename.Of(machine)
 	return frontend.AdviceByCause{
 		"spec.install":                     chooseDisk,

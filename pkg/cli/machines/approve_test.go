@@ -366,6 +366,17 @@ func TestApproveShowsServerErrors(t *testing.T) {
 	}
 }
 
+func TestInstalledMachineIsOfferedNoOtherDisk(t *testing.T) {
+	machine := plugintest.PendingMachine()
+	plugintest.ApproveAs(machine, v1alpha1.RoleWorker)
+	machine.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: plugintest.Ago(0)}
+	refusal := apierrors.NewInvalid(v1alpha1.Kind("TalosMachine"), plugintest.UUID, field.ErrorList{
+		field.Invalid(field.NewPath("spec", "install"), field.OmitValueType{}, "the machine has run"),
+	})
+	s := newSession(machine, plugintest.PlantCluster()).FailApproval(refusal)
+	s.Run(t, "machine", "approve", plugintest.UUID, "--install-disk", "/dev/nvme0n1", "--yes").WantRefused(t)
+}
+
 func TestApproveShowsReadErrors(t *testing.T) {
 	group := v1alpha1.Resource("talosmachines")
 	notServed := apierrors.NewGenericServerResponse(404, "get", group, plugintest.UUID, "404 page not found", 0, true)

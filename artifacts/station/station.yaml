@@ -12,7 +12,9 @@ spec:
   # The device counts this value up. If it freezes, the level is stale, and both pumps are held.
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
   channels:
-  - {name: level, address: "input:0", dataType: uint16, scaling: {factor: 0.01}, engineeringUnit: m, range: {low: 0, high: 5}}
+  # A failed transmitter can report a high level. Beyond validRange, the level is Bad, and both pumps are held.
+  - {name: level, address: "input:0", dataType: uint16, scaling: {factor: 0.01}, engineeringUnit: m, range: {low: 0, high: 5},
+     validRange: {high: 5.5}}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule

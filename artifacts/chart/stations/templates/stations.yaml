@@ -12,7 +12,8 @@ spec:
   faultTime: 10s
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
   channels:
-  - {name: level, address: "input:0", dataType: uint16, scaling: {factor: 0.01}, engineeringUnit: m, range: {low: 0, high: 5}}
+  - {name: level, address: "input:0", dataType: uint16, scaling: {factor: 0.01}, engineeringUnit: m, range: {low: 0, high: 5},
+     validRange: {high: 5.5}}
 {{- range $index, $endpoint := $station.pumps }}
 {{- $number := add1 $index }}
 {{- $pump := printf "%s-pump-%d" $station.name $number }}

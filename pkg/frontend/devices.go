@@ -5,8 +5,6 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
@@ -23,14 +21,6 @@ func Endpoint(module *physical.IOModule) string {
 	default:
 		return ""
 	}
-}
-
-// DeviceReplaced returns the condition of an Online IOModule at whose address another device responds, or nil.
-func DeviceReplaced(module *physical.IOModule) *metav1.Condition {
-	if module.Status.State != physical.ModuleOnline {
-		return nil
-	}
-	return meta.FindStatusCondition(module.Status.Conditions, physical.ConditionDeviceReplaced)
 }
 
 // FoundName returns the address of a found device as users write it: host:port, and the unit id of a Modbus device.

@@ -176,10 +176,7 @@ func nameOf(tag *Tag) string { return tag.ControlModule + "/" + tag.Name }
 func (t *Tag) reads() bool { return t.Access != v1alpha1.AccessWrite }
 
 // writes reports whether the runtime may write the tag, for a user or at HOLD.
-func (t *Tag) writes() bool {
-	writable := t.Access == v1alpha1.AccessWrite || t.Access == v1alpha1.AccessReadWrite
-	return writable || t.SafeValue != nil
-}
+func (t *Tag) writes() bool { return t.Access.Writable() || t.SafeValue != nil }
 
 func (t *Tag) role() v1alpha1.TagRole { return v1alpha1.RoleOf(t.Role, t.SafeValue) }
 

@@ -178,7 +178,7 @@ func checksOf(module *v1alpha1.IOModule) []check {
 
 // withConditionalChecks adds the checks that are shown only if the device is halted, or differs from the device that was first seen.
 func withConditionalChecks(checks []check, module *v1alpha1.IOModule) []check {
-	if frontend.DeviceReplaced(module) != nil && module.Status.Identity != nil {
+	if module.DeviceReplaced() != nil && module.Status.Identity != nil {
 		checks = append(checks, checkIdentity)
 	}
 	if meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionNamespacesChanged) {

@@ -40,7 +40,7 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	reason := status.Reason
 	message := status.Message
 	since := status.LastTransitionTime
-	if replaced := frontend.DeviceReplaced(module); replaced != nil {
+	if replaced := module.DeviceReplaced(); replaced != nil {
 		rank = rankFault
 		emphasis = terminal.Alarm
 		reason = replaced.Type

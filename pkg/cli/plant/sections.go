@@ -107,7 +107,7 @@ func (p *plant) sections() []section {
 	}
 	for i := range p.modules {
 		module := &p.modules[i]
-		deviceReplaced := frontend.DeviceReplaced(module) != nil
+		deviceReplaced := module.DeviceReplaced() != nil
 		healthy := module.Status.State == physical.ModuleOnline && !deviceReplaced
 		if !healthy || module.OutOfServiceAt(p.now) != nil {
 			add(moduleSection, module, devices.ModuleRow(module, p.now))

@@ -71,9 +71,9 @@ func deviceRowOf(s *snapshot.Site, module *physical.IOModule, now time.Time) Dev
 		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."
 		row.Todo = explanation.Todo
-	case frontend.DeviceReplaced(module) != nil:
+	case module.DeviceReplaced() != nil:
 		row.What = "was replaced."
-		row.Todo = frontend.DeviceReplaced(module).Message
+		row.Todo = module.DeviceReplaced().Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
 		row.What = prose.Sentence(cmp.Or(status.Message, status.Reason))
 	}

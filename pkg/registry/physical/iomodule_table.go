@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -83,25 +81,17 @@ func deviceReason(m *physical.IOModule, now time.Time) string {
 	switch {
 	case m.OutOfServiceAt(now) != nil:
 		return strings.TrimSuffix(string(physical.OverrideOutOfService)+", "+m.Status.Reason, ", ")
-	case replacedCondition(m) != nil:
+	case m.DeviceReplaced() != nil:
 		return physical.ConditionDeviceReplaced
 	}
 	return m.Status.Reason
-}
-
-// replacedCondition returns the condition DeviceReplaced of an Online IOModule, or nil.
-func replacedCondition(m *physical.IOModule) *metav1.Condition {
-	if m.Status.State != physical.ModuleOnline {
-		return nil
-	}
-	return meta.FindStatusCondition(m.Status.Conditions, physical.ConditionDeviceReplaced)
 }
 
 func deviceMessage(m *physical.IOModule, now time.Time) string {
 	var first string
 	if out := m.OutOfServiceAt(now); out != nil {
 		first = fmt.Sprintf("out of service until %s by %s: %s; ", out.Until.UTC().Format(time.RFC3339), out.Actor, out.Reason)
-	} else if condition := replacedCondition(m); condition != nil {
+	} else if condition := m.DeviceReplaced(); condition != nil {
 		first = condition.Message + "; "
 	}
 	return strings.TrimSuffix(first+m.Status.Message, "; ")

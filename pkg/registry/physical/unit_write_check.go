@@ -106,7 +106,7 @@ func writableTag(module *physical.ControlModule, write physical.TagWrite, path *
 	if tag.Role == physical.TagRoleWatchdog {
 		return nil, field.Invalid(path.Child("tag"), write.Tag, "is a watchdog: only the Unit's runtime writes it")
 	}
-	if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
+	if !tag.Access.Writable() {
 		return nil, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it")
 	}
 	return tag, nil
@@ -115,8 +115,7 @@ func writableTag(module *physical.ControlModule, write physical.TagWrite, path *
 // writableNames returns the names of the tags that users can write.
 func writableNames(module *physical.ControlModule) (names []string) {
 	for _, tag := range module.Spec.Tags {
-		writable := tag.Access == physical.AccessWrite || tag.Access == physical.AccessReadWrite
-		if writable && tag.Role != physical.TagRoleWatchdog {
+		if tag.Access.Writable() && tag.Role != physical.TagRoleWatchdog {
 			names = append(names, tag.Name)
 		}
 	}

@@ -44,8 +44,7 @@ func validateMonitorOnly(spec *physical.ControlModuleSpec) field.ErrorList {
 	var errs field.ErrorList
 	for i := range spec.Tags {
 		access := spec.Tags[i].Access
-		writes := access == physical.AccessWrite || access == physical.AccessReadWrite
-		if spec.MonitorOnly && writes {
+		if spec.MonitorOnly && access.Writable() {
 			errs = append(errs, field.Invalid(field.NewPath("spec", "tags").Index(i).Child("access"), access,
 				"must be Read with spec.monitorOnly: move the tag to another ControlModule"))
 		}
@@ -93,7 +92,7 @@ func validateTag(tag *physical.Tag, path *field.Path) field.ErrorList {
 	errs = append(errs, validateTexts(tag.Texts, tag.DataType, path.Child("texts"))...)
 	errs = append(errs, validateDescription(tag.Description, path)...)
 	errs = append(errs, validateAlarm(tag, path.Child("alarm"))...)
-	writes := tag.Access == physical.AccessWrite || tag.Access == physical.AccessReadWrite
+	writes := tag.Access.Writable()
 	if tag.ScaleFrom != "" && writes {
 		errs = append(errs,
 			field.Forbidden(path.Child("scaleFrom"), "must be absent for a tag that is written: set access to Read, or use scaling"))

@@ -36,8 +36,7 @@ func validateNoValue(texts []string, dataType physical.DataType, path *field.Pat
 
 // validateValidRange checks the range outside which a reading is Bad.
 func validateValidRange(r *physical.ValueRange, dataType physical.DataType, access physical.Access, path *field.Path) field.ErrorList {
-	writable := access == physical.AccessWrite || access == physical.AccessReadWrite
-	if r != nil && writable {
+	if r != nil && access.Writable() {
 		return field.ErrorList{field.Forbidden(path, "must be absent for a writable value: set access to Read, or limit writes with range")}
 	}
 	return validateRange(r, dataType, path)

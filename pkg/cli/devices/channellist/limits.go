@@ -36,12 +36,11 @@ func (e *entry) readValidRange() {
 	}
 }
 
-// noteMissingValidRange names the lines that may be sensors, but have no validRange. Users expect that their limits check the readings.
+// noteMissingValidRange names the lines that may be sensors, but have no validRange. Users may assume that range checks the readings.
 func (p *parser) noteMissingValidRange() {
 	var lines []int
 	for _, e := range p.entries {
-		writable := e.channel.Access == v1alpha1.AccessWrite || e.channel.Access == v1alpha1.AccessReadWrite
-		if e.isScalable() && !writable && e.channel.Texts == nil && e.channel.ValidRange == nil {
+		if e.isScalable() && !e.channel.Access.Writable() && e.channel.Texts == nil && e.channel.ValidRange == nil {
 			lines = append(lines, e.row.line)
 		}
 	}

@@ -15,9 +15,16 @@ import (
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
 )
 
+// NoDestroy implements Destroy for a resource or subresource that owns no store.
+type NoDestroy struct{}
+
+// Destroy does nothing.
+func (NoDestroy) Destroy() {}
+
 // Subresource serves some fields of a kind's objects under their own path. GET
 // returns the whole object; PUT and PATCH change only these fields.
 type Subresource struct {
+	NoDestroy
 	store   *genericregistry.Store
 	filters map[fieldpath.APIVersion]fieldpath.Filter
 	limits  subresourceLimits
@@ -57,9 +64,6 @@ func NewSubresource(main *REST, strategy rest.RESTUpdateStrategy, versions []str
 
 // New returns an empty object of the kind.
 func (s *Subresource) New() runtime.Object { return s.store.New() }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Subresource) Destroy() {}
 
 // Get returns the whole object.
 func (s *Subresource) Get(ctx context.Context, name string, options *metav1.GetOptions) (runtime.Object, error) {

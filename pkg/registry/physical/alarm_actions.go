@@ -19,12 +19,10 @@ import (
 
 // alarmAction is the common part of alarms/acknowledge and alarms/shelve.
 type alarmAction struct {
+	object.NoDestroy
 	alarms rest.Updater
 	clock  clock.PassiveClock
 }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (alarmAction) Destroy() {}
 
 // change stores the result of a transition. It repeats the transition after a conflict with another writer.
 func (a alarmAction) change(ctx context.Context, name string, dryRun []string, transition func(*physical.Alarm) error) error {

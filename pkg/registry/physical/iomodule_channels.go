@@ -12,6 +12,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // maxFilter is the maximum length of a filter. Channel names have at most 512 bytes.
@@ -26,6 +27,7 @@ type Catalogue interface {
 // Channels serves iomodules/channels. GET returns a page of the channels of the IOModule's device, read from its probe, and their values if
 // the query asks for them. The RBAC verb is get.
 type Channels struct {
+	object.NoDestroy
 	modules   rest.Getter
 	catalogue Catalogue
 }
@@ -37,9 +39,6 @@ var (
 
 // New returns an empty page.
 func (*Channels) New() runtime.Object { return &physical.IOModuleChannels{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Channels) Destroy() {}
 
 // NewGetOptions returns the type of the query parameters.
 func (*Channels) NewGetOptions() (runtime.Object, bool, string) {

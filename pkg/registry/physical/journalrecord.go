@@ -40,6 +40,7 @@ type Journal interface {
 
 // JournalRecords serves journalrecords.
 type JournalRecords struct {
+	object.NoDestroy
 	rest.TableConvertor
 
 	journal Journal
@@ -71,9 +72,6 @@ func (*JournalRecords) New() runtime.Object { return &physical.JournalRecord{} }
 
 // NewList returns an empty list.
 func (*JournalRecords) NewList() runtime.Object { return &physical.JournalRecordList{} }
-
-// Destroy does nothing: the journal outlives the API.
-func (*JournalRecords) Destroy() {}
 
 // NamespaceScoped returns true.
 func (*JournalRecords) NamespaceScoped() bool { return true }

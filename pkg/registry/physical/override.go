@@ -37,6 +37,7 @@ var errNothingToEnd = errors.New("no override to end")
 
 // Override serves units/override and iomodules/override.
 type Override struct {
+	object.NoDestroy
 	status statusChanger
 	// types are the types of overrides that the kind supports.
 	types []physical.OverrideType
@@ -47,9 +48,6 @@ var _ rest.NamedCreater = &Override{}
 
 // New returns an empty request.
 func (*Override) New() runtime.Object { return &physical.OverrideRequest{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Override) Destroy() {}
 
 // Create begins, replaces or ends a timed override.
 func (o *Override) Create(

@@ -43,6 +43,7 @@ var _ statusChanger = &object.Subresource{}
 // The server stores the command in status.lastCommand with the outcome Accepted, which means "in progress". A final outcome replaces it
 // later: Done, Refused, Expired or Superseded.
 type Command struct {
+	object.NoDestroy
 	units   rest.Getter
 	status  statusChanger
 	journal journal.Recorder
@@ -53,9 +54,6 @@ var _ rest.NamedCreater = &Command{}
 
 // New returns an empty command.
 func (*Command) New() runtime.Object { return &physical.UnitCommand{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Command) Destroy() {}
 
 // Create records a command and returns its outcome. If the ID is already known, it returns the outcome of the earlier command. If the
 // command is refused, here or by the controller, it returns a 409 that lists the allowed commands.

@@ -20,6 +20,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/tagwatch"
 )
 
@@ -40,6 +41,7 @@ type Runtimes interface {
 // Tags does not implement rest.Getter, because the API server would then also accept PATCH. A patch would apply to values
 // that changed since the user read them.
 type Tags struct {
+	object.NoDestroy
 	units    rest.Getter
 	plant    Plant
 	status   statusChanger
@@ -58,9 +60,6 @@ var (
 
 // New returns an empty UnitTags.
 func (*Tags) New() runtime.Object { return &physical.UnitTags{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Tags) Destroy() {}
 
 // NewGetOptions returns the type of the query parameters.
 func (*Tags) NewGetOptions() (runtime.Object, bool, string) {

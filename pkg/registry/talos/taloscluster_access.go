@@ -51,6 +51,7 @@ type Issuer interface {
 // Access serves talosclusters/kubeconfig or talosclusters/talosconfig. POST returns a client certificate in the name of the caller.
 // The admission plugin PermissionRules decides who gets groups.
 type Access struct {
+	object.NoDestroy
 	subresource string
 	issuer      Issuer
 	journal     journal.Recorder
@@ -60,9 +61,6 @@ var _ rest.NamedCreater = &Access{}
 
 // New returns an empty request.
 func (*Access) New() runtime.Object { return &v1alpha1.AccessRequest{} }
-
-// Destroy does nothing: the subresource has no store.
-func (*Access) Destroy() {}
 
 // Create checks the request and returns it with the certificate.
 func (a *Access) Create(

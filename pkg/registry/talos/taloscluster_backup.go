@@ -19,6 +19,7 @@ import (
 
 // Backup serves talosclusters/backup. POST requests a backup of the cluster's etcd now.
 type Backup struct {
+	object.NoDestroy
 	status *object.Subresource
 	clock  clock.PassiveClock
 }
@@ -27,9 +28,6 @@ var _ rest.NamedCreater = &Backup{}
 
 // New returns an empty request.
 func (*Backup) New() runtime.Object { return &talos.BackupRequest{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Backup) Destroy() {}
 
 // Create records the request in the cluster's status, where the controller reads it.
 func (b *Backup) Create(

@@ -18,6 +18,7 @@ import (
 
 // Discover serves talosclusters/discover. POST requests an immediate sweep of the declared address ranges.
 type Discover struct {
+	object.NoDestroy
 	status *object.Subresource
 	clock  clock.PassiveClock
 }
@@ -26,9 +27,6 @@ var _ rest.NamedCreater = &Discover{}
 
 // New returns an empty request.
 func (*Discover) New() runtime.Object { return &talos.DiscoveryRequest{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Discover) Destroy() {}
 
 // Create records the request in the cluster's status, where the controller reads it. It refuses the request if the
 // controller would not sweep.

@@ -21,6 +21,7 @@ type Planner interface {
 
 // UpgradePlan serves talosclusters/upgradeplan. POST returns the plan of an upgrade.
 type UpgradePlan struct {
+	object.NoDestroy
 	clusters rest.Getter
 	planner  Planner
 }
@@ -29,9 +30,6 @@ var _ rest.NamedCreater = &UpgradePlan{}
 
 // New returns an empty request.
 func (*UpgradePlan) New() runtime.Object { return &v1alpha1.UpgradePlan{} }
-
-// Destroy does nothing: the subresource has no store.
-func (*UpgradePlan) Destroy() {}
 
 // Create checks the request and returns it with the plan.
 func (u *UpgradePlan) Create(

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // configTimeout limits the time of a request, even if the machine does not respond.
@@ -29,6 +30,7 @@ type Configurations interface {
 // Config serves talosmachines/config. GET returns the machine's redacted configuration. With ?diff=running it returns the
 // difference from the running configuration. The RBAC verb is get.
 type Config struct {
+	object.NoDestroy
 	machines       rest.Getter
 	configurations Configurations
 }
@@ -40,9 +42,6 @@ var (
 
 // New returns an empty machine.
 func (*Config) New() runtime.Object { return &talos.TalosMachine{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Config) Destroy() {}
 
 // ConnectMethods returns the supported HTTP methods.
 func (*Config) ConnectMethods() []string { return []string{http.MethodGet} }

@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/clock"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // eventTimeout limits the time for which a caller waits for the Event.
@@ -36,6 +37,7 @@ type Checker interface {
 // operations is the common part of the subresources reboot, reset, replace and consent. Each writes its request into status.operation of
 // the machine, and the controller taloscluster executes it.
 type operations struct {
+	object.NoDestroy
 	status      statusStore
 	checker     Checker
 	clock       clock.PassiveClock
@@ -43,9 +45,6 @@ type operations struct {
 	events      corev1client.EventsGetter
 	eventSource string
 }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (operations) Destroy() {}
 
 // change changes the status of a stored machine. edit is called again after a conflict.
 func (o operations) change(

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // writeTimeout allows for several timeouts of a device.
@@ -21,7 +22,7 @@ func WriteTags(ctx context.Context, t Target, unit, reason string, writes []phys
 	sending, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	_, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).WriteTags(sending, unit, request, metav1.UpdateOptions{})
-	seeRecords := fmt.Sprintf("Check the record of each value: kubectl fieldplane -n %s journal %s --type Write", t.Namespace, unit)
+	seeRecords := "Check the record of each value: " + prose.PluginCommand(t.Namespace, "journal", unit, "--type Write")
 	switch {
 	case err == nil:
 		return nil
@@ -41,9 +42,8 @@ func WriteTags(ctx context.Context, t Target, unit, reason string, writes []phys
 		}
 		return &Error{
 			Problem: "the server refuses: " + Refusal(err, named),
-			Advice: fmt.Sprintf("Nothing was written. List the tags with their values: kubectl fieldplane -n %s tags %s",
-				t.Namespace, unit),
-			Cause: err,
+			Advice:  "Nothing was written. List the tags with their values: " + prose.PluginCommand(t.Namespace, "tags", unit),
+			Cause:   err,
 		}
 	default:
 		return UnitRequest{

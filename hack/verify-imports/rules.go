@@ -133,7 +133,7 @@ func rules() []rule {
 		{path: "pkg/controllers/failure", imports: types, kubernetes: true},
 		{path: "pkg/controllers/internal", imports: frame, kubernetes: true},
 		{path: "pkg/controllers/internal/nodeusage", imports: append([]string{"pkg/controllers/physical"}, frame...), kubernetes: true},
-		// except removes only the exact entry, so the packages of wording below pkg/talos stay allowed.
+		// except removes only the exact entry, so machinename, machinerisk and machinestate below pkg/talos stay allowed.
 		{path: "pkg/controllers/physical", imports: except(frame, "pkg/talos"), kubernetes: true},
 		{path: "pkg/controllers/talos", imports: except(frame, physical...), kubernetes: true},
 		{path: "pkg/registry", imports: server, kubernetes: true},

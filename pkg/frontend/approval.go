@@ -41,7 +41,7 @@ func (r *ReviewedApproval) Unchanged() bool {
 func (a Approver) Review(
 	ctx context.Context, shown *talos.TalosMachine, values ApprovalValues, hash string, renew bool,
 ) (*ReviewedApproval, error) {
-	// Only an approver chooses the role, not the author of a manifest.
+	// Keep the role of an approved machine. Otherwise the approver must choose it, because any editor may have set the stored one.
 	if values.Role == "" && !talos.IsApproved(shown) {
 		return nil, NewError("the role is missing",
 			"Add --role worker, or --role controlplane for a machine that runs etcd and the Kubernetes control plane.")

@@ -27,7 +27,7 @@ import (
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
 	channelsOf := specOf.Channels()
 	tags := c.FindTags(references, channelsOf)
-	// Only an unknown tag needs the names, and there may be 120,000.
+	// Collect the names only if a tag is unknown, because a Unit can have 120,000 tags.
 	namesOf := sync.OnceValue(func() map[string][]string { return c.tagNames(channelsOf) })
 	var errs field.ErrorList
 	for _, r := range references {

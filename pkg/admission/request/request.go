@@ -31,7 +31,7 @@ func IsAction(a admission.Attributes) bool {
 	return a.GetOperation() == admission.Create && a.GetSubresource() != ""
 }
 
-// As returns an object of a request with the type that its resource has. Another type is a bug in the server, so the error is a 500.
+// As converts an object of a request to the type of its resource. Any other type is a bug in the server, so the error is a 500.
 func As[T any](object runtime.Object) (T, error) {
 	typed, ok := object.(T)
 	if !ok {

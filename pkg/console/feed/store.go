@@ -53,7 +53,7 @@ func (s store) Delete(item any) error {
 	return nil
 }
 
-// announce wakes the open pages. It follows the change, so a page that has taken its snapshot before the change is always woken.
+// announce wakes the open pages. Call it after the change, so that no page keeps an older snapshot.
 func (s store) announce() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -76,7 +76,7 @@ func (e *evaluation) addMachine(machine *talos.TalosMachine) {
 	}
 }
 
-// summarizeMachine puts the reason of a machine into an operator's words. general is for the other reasons, and for a long name.
+// summarizeMachine returns a summary that explains a machine's reason to operators. It uses general for other reasons, and for long names.
 func summarizeMachine(name, reason, general string) string {
 	summaries := map[string]string{
 		talos.ReasonUnreachable:        "The machine NAME does not respond",

@@ -61,7 +61,7 @@ type ReportedState struct {
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 	// ProvenStop is the ID of the cleared DesiredState.FailedStop once the equipment has been safe for safeWithin since the CLEAR.
 	ProvenStop string `json:"provenStop,omitempty"`
-	// Refusals has the devices that now refuse a write which their equipment needs to stop, also that of a pending stop.
+	// Refusals has the devices that currently refuse a write that their equipment needs to stop. That includes pending stops.
 	Refusals []Refusal `json:"refusals,omitempty"`
 	// OutOfService has the devices with outputs that are out of service, or that have missed a stop meanwhile. It is sorted by name.
 	OutOfService []v1alpha1.DeviceOutOfService `json:"outOfService,omitempty"`

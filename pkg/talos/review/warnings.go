@@ -30,7 +30,7 @@ func machineWarnings(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 				"To prevent that, set spec.trust to the mode Fingerprint, with the fingerprint from its console"))
 	}
 	if v1alpha1.IsWiped(machine) {
-		// Do not quote the condition. Its next step is the approval that the reader is giving.
+		// Do not quote the condition's message: it asks for an approval, which the reader is already giving.
 		warnings = append(warnings, warning(v1alpha1.ReasonBackInMaintenance,
 			"the machine is back in maintenance mode: it was wiped, or its installation failed"))
 	}

@@ -64,7 +64,7 @@ func Hint(name string, candidates []string) string {
 	return ""
 }
 
-// List returns up to 8 candidates for a message, those that are most similar to a wrong name first. Without any, it returns "none".
+// List returns the 8 candidates that are most similar to a wrong name, the most similar first. Without candidates, it returns "none".
 func List(name string, candidates []string) string {
 	const maxListed = 8
 	// Do not sort them all: a request can have a thousand wrong names, each with 10,000 candidates.

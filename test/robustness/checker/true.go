@@ -46,7 +46,7 @@ func successEndsWithDifference(m *moment, u *unit, report suspect) {
 	}
 }
 
-// claimedWrite finds the outputs of which the condition SafeState says that their safe value was written.
+// claimedWrite matches an output whose safe value was written, according to the condition SafeState.
 var claimedWrite = regexp.MustCompile(`([\w.-]+/[\w.-]+) (?:did not keep its safe value: |of \S+ \()wrote `)
 
 func claimedWritesWereAccepted(m *moment, u *unit, report suspect) {

@@ -318,12 +318,8 @@ func TestEndpointOfConfiguredMachineNeedsEitherVerb(t *testing.T) {
 		}
 		plugin := newApproval(authorizer.AuthorizerFunc(authorize))
 		assert.Equal(t, right != "none", admissiontest.Write(plugin, stored, moved, "", false, "alice") == nil, right)
-		assert.Equal(
-			t,
-			right == "approve approval",
-			admissiontest.Write(plugin, stored, movedAndLabelled, "", false, "alice") == nil,
-			right,
-		)
+		err := admissiontest.Write(plugin, stored, movedAndLabelled, "", false, "alice")
+		assert.Equal(t, right == "approve approval", err == nil, right)
 		assert.NoError(t, admissiontest.Write(plugin, stored, moved, "endpoint", false, "alice"), "RBAC guards the subresource")
 	}
 }
@@ -398,14 +394,8 @@ func TestDeletedAndRejectedMachinesCannotBeApproved(t *testing.T) {
 				continue
 			}
 			t.Run(tc.name+" on "+subresource, func(t *testing.T) {
-				err := admissiontest.Write(
-					newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow}),
-					tc.stored,
-					tc.machine,
-					subresource,
-					false,
-					"alice",
-				)
+				plugin := newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow})
+				err := admissiontest.Write(plugin, tc.stored, tc.machine, subresource, false, "alice")
 				assert.Equal(t, tc.code, admissiontest.Code(err))
 				if err != nil {
 					assert.ErrorContains(t, err, tc.text)
@@ -449,14 +439,8 @@ func TestSharedHardwareMustBeAccepted(t *testing.T) {
 	} {
 		for _, subresource := range []string{"", "approval"} {
 			t.Run(tc.name+" on "+subresource, func(t *testing.T) {
-				err := admissiontest.Write(
-					newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow}),
-					tc.stored,
-					tc.machine,
-					subresource,
-					false,
-					"alice",
-				)
+				plugin := newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow})
+				err := admissiontest.Write(plugin, tc.stored, tc.machine, subresource, false, "alice")
 				require.Equal(t, tc.code, admissiontest.Code(err), err)
 				assert.Equal(t, err != nil, apierrors.HasStatusCause(err, talos.CauseSharedHardware))
 				for _, text := range tc.texts {

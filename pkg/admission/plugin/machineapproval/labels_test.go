@@ -27,14 +27,8 @@ func TestLabelsThatSelectPatchesNeedVerbApprove(t *testing.T) {
 // Req: L-09
 func TestAcceptingDriftNeedsVerbApprove(t *testing.T) {
 	accepted := admissiontest.With(approved(), func(s *talos.TalosMachineSpec) { s.AcceptedDrift = "0123" })
-	err := admissiontest.Write(
-		newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionNoOpinion}),
-		approved(),
-		accepted,
-		"",
-		false,
-		"mallory",
-	)
+	plugin := newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionNoOpinion})
+	err := admissiontest.Write(plugin, approved(), accepted, "", false, "mallory")
 	assert.ErrorContains(t, err, "spec.acceptedDrift")
 	assert.EqualValues(t, http.StatusForbidden, admissiontest.Code(err))
 }

@@ -84,7 +84,7 @@ func (a advisor) clearStop() *v1alpha1.UnitAdvice {
 	return adviceOf(checkStep(wholeUnit, a.findCause("it did not stop")), commandStep(v1alpha1.CommandClear, noRemark))
 }
 
-// findCause asks the operator why a device refuses its stop, or else why the equipment has the given symptom.
+// findCause returns the advice to find out why a device refuses its stop. If no device does, the advice names the given symptom.
 func (a advisor) findCause(symptom string) string {
 	for _, refusal := range a.runtime.reported.Refusals {
 		if !a.outOfService(a.moduleNamed(refusal.IOModule)) {

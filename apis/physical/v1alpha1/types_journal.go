@@ -118,11 +118,11 @@ const (
 	RecordHold RecordType = "Hold"
 	// RecordRun: a run has begun or ended, or its parameters, rules or result were recorded.
 	RecordRun RecordType = "Run"
-	// RecordInterlock: an interlock has tripped or cleared.
+	// RecordInterlock: an interlock has tripped or cleared, or a tripped interlock was disarmed.
 	RecordInterlock RecordType = "Interlock"
 	// RecordStep: the runtime has executed a sequence step.
 	RecordStep RecordType = "Step"
-	// RecordStop: the runtime has written safe values, or has repeated a stop command.
+	// RecordStop: the runtime has written safe values or repeated a stop command, or a device has refused such a write.
 	RecordStop RecordType = "Stop"
 	// RecordWrite: a user wrote a value to a tag.
 	RecordWrite RecordType = "Write"

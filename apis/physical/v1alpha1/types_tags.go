@@ -10,8 +10,8 @@ import (
 type TagListOptions struct {
 	metav1.TypeMeta `json:",inline"`
 
-	// Also return the history of each tag for this period, such as "10m", at most "1h". The runtime always records key values and tags with
-	// an alarm. It begins to record any other tag at the first such request.
+	// Also return the history of each tag for this period, such as "10m", at most "1h". The runtime always records the Unit's
+	// spec.keyValues, the tags of its conditions, and tags with an alarm. It begins to record any other tag at the first such request.
 	// +optional
 	// +k8s:optional
 	Since string `json:"since,omitempty" protobuf:"bytes,1,opt,name=since"`

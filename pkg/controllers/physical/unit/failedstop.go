@@ -31,7 +31,7 @@ func (b *statusBuilder) reportedFailedStop() *v1alpha1.FailedStop {
 	}
 	return &v1alpha1.FailedStop{
 		ID: cmp.Or(notice.Printable(reported.ID, maxReportedName), "unknown"), DetectedAt: b.now,
-		Tag: notice.Printable(reported.Tag, maxReportedText), Message: notice.Printable(reported.Message, maxReportedText),
+		Tag: notice.Printable(reported.Tag, maxReportedText), Message: notice.Printable(reported.Message, 2*maxReportedText),
 	}
 }
 

@@ -99,6 +99,17 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 	}
 }
 
+// Req: P-16b
+func TestFailedStopKeepsReasonAfterLongNames(t *testing.T) {
+	name := strings.Repeat("n", 63)
+	tag := name + "/" + name
+	message := tag + " was not safe: expected the safe value false, but the device reported true; " + name +
+		" refused the safe value of " + tag + ": " + strings.Repeat("r", 200)
+	f := factsOf(unitIn(isa88.Held))
+	f.runtime.reported.FailedStop = &v1alpha1.FailedStop{ID: "f", Tag: tag, Message: message}
+	assert.Equal(t, message, decide(f).status.FailedStop.Message)
+}
+
 // Req: P-16
 func TestHoldOfThousandsOfModulesFitsStore(t *testing.T) {
 	var modules []module

@@ -79,7 +79,7 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 	case record.Type == physical.RecordStop && record.Action != physical.ActionCommand:
 		return "Safe values written", RecordChanges(record), ""
 	case record.Type == physical.RecordStop:
-		return join(" ", "Stop command", outcome, "sent"), "", cmp.Or(record.Message, RecordChanges(record))
+		return "Stop command " + cmp.Or(outcome, "sent"), "", cmp.Or(record.Message, RecordChanges(record))
 	case record.Type == physical.RecordHold:
 		event, message = describeHold(record)
 		return event, "", message

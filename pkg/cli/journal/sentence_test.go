@@ -52,6 +52,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 			Message: "pump/on: the device refused it: the CPU denies the access",
 		},
 		{Type: "Stop", Action: "Command", Outcome: "Done", Message: "write true to pump/stop", Count: 30, Until: until},
+		{Type: "Stop", Action: "Command", Outcome: "Failed", Message: "write true to pump/stop: the device refused it: locked"},
 		{Type: "Device", Action: "Fault", Subject: "plc"},
 		{Type: "Edit", Action: "Created", Object: of("ControlModule", "tank"), Changes: changed("alarm.high", "", "60")},
 		{Type: "Command", Action: "START", Outcome: "Refused", Count: 900, Until: until},

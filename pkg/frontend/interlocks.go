@@ -12,8 +12,8 @@ import (
 )
 
 // States of an interlock. A bypass does not change them. Bad quality means that it has tripped because its tag has no value.
-// An interlock that is armed only in Running is disarmed by its own hold, so it is unknown whether its condition is still true. It has the
-// state InterlockHoldCause while the status shows that hold.
+// A hold disarms an interlock that is armed only in Running, and may end a comparison such as "and the pump is on". So it is unknown
+// whether the fault is still present. Such an interlock has the state InterlockHoldCause while the status shows its hold.
 const (
 	InterlockClear      = "clear"
 	InterlockTripped    = "tripped"
@@ -56,7 +56,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 		interlock.Tolerated = toleratedByRun && interlock.Bypass == nil
 		// An interlock with "armed: Running" applies only while the Unit runs, and not in a manual run that may ignore it.
 		ignored := manual != nil && declared.Manual == physical.ManualIgnore
-		armedByRun := running && !ignored
+		disarmed := declared.Armed == physical.ArmedRunning && (!running || ignored)
 		trip := slices.IndexFunc(status.Interlocks, func(trip physical.TrippedInterlock) bool { return trip.Name == declared.Name })
 		switch {
 		case trip >= 0:
@@ -67,11 +67,10 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 			}
 		case interlock.Tolerated:
 			interlock.State = InterlockTripped
-		case declared.Armed == physical.ArmedRunning && !armedByRun:
+		case status.Hold.CausedByInterlock(declared.Name) && (disarmed || len(declared.And) > 0):
+			interlock.State = InterlockHoldCause
+		case disarmed:
 			interlock.State = InterlockNotArmed
-			if status.Hold.CausedByInterlock(declared.Name) {
-				interlock.State = InterlockHoldCause
-			}
 		case !observed:
 			interlock.State = InterlockUnknown
 		}

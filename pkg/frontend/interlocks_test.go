@@ -66,3 +66,18 @@ func TestDisarmedInterlockIsShownAsCause(t *testing.T) {
 		assert.Equal(t, c.want, Interlocks(unit, time.Time{})[0].State, name)
 	}
 }
+
+// Req: E-01
+func TestInterlockWithAndIsShownAsCause(t *testing.T) {
+	pumpIsOn := []physical.TagComparison{{Tag: "pump/run", In: []string{"true"}}}
+	unit := &physical.Unit{}
+	unit.Spec.Interlocks = []physical.Interlock{{Name: "dry-run"}, {Name: "blocked"}}
+	unit.Spec.Interlocks[0].And = pumpIsOn
+	unit.Spec.Interlocks[1].And = pumpIsOn
+	unit.Status.State = physical.UnitHeld
+	unit.Status.Conditions = []metav1.Condition{{Type: physical.ConditionRuntimeReady, Status: metav1.ConditionTrue}}
+	unit.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "dry-run"}}}
+	interlocks := Interlocks(unit, time.Time{})
+	assert.Equal(t, InterlockHoldCause, interlocks[0].State)
+	assert.Equal(t, InterlockClear, interlocks[1].State)
+}

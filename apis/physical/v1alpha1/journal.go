@@ -20,7 +20,7 @@ const (
 	// ActionTripped and ActionCleared are for interlocks.
 	ActionTripped = "Tripped"
 	ActionCleared = "Cleared"
-	// ActionDisarmed is for a tripped interlock that is not checked in the Unit's new state. Its condition may still be true.
+	// ActionDisarmed is for a trip that the Unit's new state or a comparison in "and" has ended. Its cause may remain.
 	ActionDisarmed = "Disarmed"
 	// ActionSafeValues and ActionCommand are for stops.
 	ActionSafeValues = "SafeValues"

@@ -91,6 +91,10 @@ func (m *Monitor) eventOf(i *interlock, now time.Time) runtimeapi.Event {
 	case !i.armed(m.run):
 		event.Action = v1alpha1.ActionDisarmed
 		event.Message = "it is not checked in this state, so the cause may still be present"
+	case !m.recorded[i.name].badQuality && i.mainComparisonIsTrue():
+		// A hold ends a comparison such as "and the pump is on" by itself, without any repair.
+		event.Action = v1alpha1.ActionDisarmed
+		event.Message = `only a comparison in "and" has ended, so the cause may still be present`
 	}
 	return event
 }

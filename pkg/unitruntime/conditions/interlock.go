@@ -79,6 +79,12 @@ func (i *interlock) armed(run Run) bool {
 	return run.State == isa88.Running && !ignored
 }
 
+// mainComparisonIsTrue reports whether the last values meet the condition without its comparisons in "and".
+func (i *interlock) mainComparisonIsTrue() bool {
+	isTrue, _ := Compare(i.comparisons[0], i.inputs[0].value, i.limit(i.comparisons[0]))
+	return isTrue
+}
+
 // metBySpike reports whether a value that an OPC UA subscription has reported between two readings meets the condition. That applies only
 // to one comparison without a delay: a spike shows neither a duration nor the values of other tags at the same time.
 func (i *interlock) metBySpike(change values.Reading) bool {

@@ -118,6 +118,32 @@ func TestOnlyEndedCauseIsRecordedAsCleared(t *testing.T) {
 	}
 }
 
+// Req: R-04
+func TestEndOfAndIsNotRecordedAsCleared(t *testing.T) {
+	logic := levelInterlock(`"above":90,"and":[{"tag":"m/flow","above":1}]`)
+	for name, c := range map[string]struct {
+		level float64
+		tag   string
+		then  float64
+		want  string
+	}{
+		"the level falls":            {93, "level", 80, "Cleared"},
+		"the flow ends":              {93, "flow", 0, "Disarmed"},
+		"a missing value comes back": {badValue, "level", 80, "Cleared"},
+	} {
+		withRig(t, name, logic, func(t *testing.T, r *rig) {
+			r.setState(isa88.Running)
+			r.feed("flow", 5)
+			r.feed("level", c.level)
+			r.wait(2 * v1alpha1.DefaultFaultTime)
+			r.setState(isa88.Held)
+			r.feed(c.tag, c.then)
+			r.wait(2 * v1alpha1.DefaultFaultTime)
+			assert.Equal(t, []string{c.want}, r.journal()[1:])
+		})
+	}
+}
+
 func TestOnlyRelevantChangesRestartDelay(t *testing.T) {
 	logic := func(limit string) string {
 		return `"parameters":[{"name":"max","default":90}],` + levelInterlock(`"armed":"Running","for":"10s",`+limit)

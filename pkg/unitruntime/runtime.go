@@ -186,6 +186,7 @@ func (r *Runtime) AwaitEnd(ctx context.Context) {
 		r.outputs.StepDown()
 	}
 	if r.outputs.SteppedDown() {
+		r.outputs.AwaitPulses()
 		r.awaitLastReport(ctx)
 	}
 	r.awaitHandover(ctx)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
@@ -248,6 +249,23 @@ func TestRuntimeThatStepsDownEndsItsPulse(t *testing.T) {
 			assert.Equal(t, want, buttons(plc))
 		})
 	}
+}
+
+// The end of a pulse can wait longer than a lease, for example behind a write that a probe has not responded to.
+//
+// Req: E-08
+func TestProcessEndsOnlyAfterItsPulse(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := sealIn(s)
+		s.Next(isa88.Stopping)
+		After(500 * time.Millisecond)
+		plc.With(func(f *FakeDevice) { f.Delay = runtimeapi.Lease + time.Second })
+		s.Outputs().StepDown()
+		// Events that wait for the journal would also keep the process alive.
+		time.AfterFunc(runtimeapi.Lease, func() { s.TakeEvents() })
+		s.AwaitEnd(t.Context())
+		assert.Equal(t, "off=true off=false", buttons(plc))
+	})
 }
 
 // Req: E-08

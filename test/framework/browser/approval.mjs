@@ -5,7 +5,7 @@ const { SERIAL, FINGERPRINT } = process.env
 
 await run(async page => {
   await page.getByRole('link', { name: 'Machines' }).click()
-  await page.getByRole('link', { name: SERIAL }).click()
+  await page.getByRole('link', { name: `Approve ${SERIAL}` }).click()
   await page.getByLabel('control plane').check()
   await page.getByLabel('/dev/', { exact: false }).first().check()
   await page.getByLabel('Host name').fill('control-1')

@@ -31,7 +31,7 @@ await run(async page => {
   await page.evaluate(() => {
     location.hash = '#/site-a/machines'
   })
-  await reach('ADV2345001')
+  await reach('Approve ADV2345001')
   await page.keyboard.press('Enter')
   await page.getByText('Choose the role.').waitFor()
   assert.ok(!(await page.content()).includes('xA9a1t2d'), 'the page shows the fingerprint')

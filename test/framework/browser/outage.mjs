@@ -21,8 +21,9 @@ await run(async page => {
   const warning = page.getByText(/overfill is bypassed.*still true.*95 %/)
 
   await page.locator('.unit').first().getByText('Device plc-1').waitFor()
-  await page.locator('.counts .p1.hollow').waitFor()
-  await shows('plant', page.getByText('100 failed devices'))
+  // Returned alarms are counted in words. An empty square would look like a checkbox.
+  await shows('plant', page.getByText('100 failed devices'), page.locator('.count.High').getByText('returned'))
+  assert.equal(await page.locator('.count.High .sign').count(), 0)
   assert.equal(await page.title(), 'site-a – fieldplane')
   await button('Restart 100 Units').click()
   await shows('recovery', warning, button('Restart anyway'))

@@ -23,6 +23,9 @@ await run(
     assert.equal(atRest.filter(({ right, bottom }) => right <= screen.width && bottom <= screen.height).length, 50)
     assert.equal(await page.locator('.value').count(), 50)
     assert.equal(await page.locator('.unit :is(button, .button)').count(), 0)
+    const areas = await page.locator('.area h2').allTextContents()
+    assert.deepEqual(areas, [...new Set(areas)])
+    assert.equal(areas.length, 6)
     await picture(page, 'fifty-at-rest')
 
     await step('fault')

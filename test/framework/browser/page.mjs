@@ -114,29 +114,46 @@ export async function inSight(part) {
   assert.ok(seen, `${part} is out of sight`)
 }
 
-function cutTexts(page) {
-  return page.evaluate(async () => {
+function cutTexts(page, shortened) {
+  return page.evaluate(async shortened => {
     // Lists need some frames to measure and place their rows.
     for (let frame = 0; frame < 6; frame++) await new Promise(requestAnimationFrame)
-    const clipped = [...document.querySelectorAll('main :not(svg, svg *, input, .hidden)')].filter(
+    const clipped = [...document.querySelectorAll(`main :not(svg, svg *, input, ${shortened})`)].filter(
       one => getComputedStyle(one).overflow === 'hidden' && (one.scrollWidth > one.clientWidth || one.scrollHeight > one.clientHeight),
     )
     const covered = [...document.querySelectorAll('.list > li:not(:last-child)')].filter(
       row => row.getBoundingClientRect().top + row.scrollHeight > row.nextElementSibling.getBoundingClientRect().top + 1,
     )
     const wide = document.documentElement.scrollWidth > innerWidth ? ['the page is wider than the screen'] : []
-    return [...clipped, ...covered].map(one => one.textContent).concat(wide)
-  })
+    // A number has at most 24 characters. It must be in one line, also in a sentence. In a value, it must stay in its own box.
+    const broken = []
+    const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT)
+    while (texts.nextNode()) {
+      const text = texts.currentNode
+      const box = text.parentElement.closest('.value b')
+      for (const { 0: number, index } of text.data.matchAll(/(?<!\S)-?\d+(\.\d+)?(e[+-]\d+)?(?=[,.]?(\s|$))/g)) {
+        const range = new Range()
+        range.setStart(text, index)
+        range.setEnd(text, index + number.length)
+        const lines = new Set([...range.getClientRects()].map(line => line.top))
+        if (lines.size > 1 && number.length <= 24) broken.push(`${number} is split`)
+        const ends = box ? [box, box.closest('.value'), box.closest('.unit, .panel')].map(one => one.getBoundingClientRect().right) : []
+        if (ends.some(end => range.getBoundingClientRect().right > end + 1)) broken.push(`${number} leaves its box`)
+      }
+    }
+    return [...clipped, ...covered].map(one => one.textContent).concat(wide, broken)
+  }, shortened)
 }
 
-// complete fails if a text is cut off or covered by the next row, on a telephone, a tablet or a large screen.
-export async function complete(page, where, widths = [360, 900, 1280]) {
+// complete fails if a text is cut off or covered by the next row, or a number is split, on a telephone, a tablet or a large screen.
+// shortened selects the parts that need not show their whole text.
+export async function complete(page, where, widths = [360, 900, 1280], shortened = '.hidden') {
   const { height } = page.viewportSize()
   for (const width of widths) {
     await page.setViewportSize({ width, height })
-    let cut = await cutTexts(page)
+    let cut = await cutTexts(page, shortened)
     // A value can arrive just before the look, and its row is placed some frames later.
-    for (let look = 1; look < 10 && cut.length; look++) cut = await cutTexts(page)
+    for (let look = 1; look < 10 && cut.length; look++) cut = await cutTexts(page, shortened)
     assert.deepEqual(cut, [], `these texts of ${where} are cut off at ${width} pixels`)
   }
 }

@@ -1,6 +1,6 @@
 // A screen that operators can learn: alarms move nothing, priorities differ in shape, tags have words, and steps are steps.
 import assert from 'node:assert/strict'
-import { accessible, complete, picture, run, step, tidy } from './page.mjs'
+import { accessible, complete, picture, run, settled, step, tidy } from './page.mjs'
 
 // Lists draw only the rows on the screen, so the narrow screens are tall.
 const screens = [
@@ -99,7 +99,12 @@ await run(async page => {
       await page.getByText('write Off to feed/P101_RUN').waitFor()
       await urgent('.now')
     },
-    devices: () => page.locator('.device', { hasText: 'Fault' }).waitFor(),
+    devices: async () => {
+      const failed = page.locator('.device', { hasText: 'Fault' })
+      await settled(page)
+      const [mark, name] = await Promise.all(['.mark', '.name'].map(part => failed.locator(part).boundingBox()))
+      assert.ok(mark.x < name.x && Math.abs(mark.y - name.y) < 10, 'the sign of a device is before its name')
+    },
   })
   for (const [where, places] of Object.entries(atRest)) {
     const moved = inAlarm[where].flatMap((place, index) => (place === places[index] ? [] : [`${places[index]} → ${place}`]))

@@ -47,7 +47,7 @@ await run(async page => {
   await page.locator('tr', { hasText: '192.0.2.7' }).getByText('It has no usable serial number.').waitFor()
   await page.locator('tr', { hasText: '192.0.2.8' }).getByText('It has the UUID of ADV2345001 at 192.0.2.1.').waitFor()
   await page.locator('tr', { hasText: 'edge-1' }).getByText('Running: Unreachable').waitFor()
-  await page.getByRole('link', { name: 'ADV9000001' }).click()
+  await page.getByRole('link', { name: 'ADV9000001', exact: true }).click()
   await page.getByText('The serial number differs.').waitFor()
   await check('machines')
 })

@@ -17,6 +17,7 @@ await run(async page => {
     .getByRole('img', { name: 'Priority 2' })
     .waitFor()
   assert.equal(await drying.locator('.value').count(), 2)
+  await drying.locator('.spark', { hasText: 'last 10 min' }).nth(1).waitFor()
   await picture(page, 'key-values')
   await page.setViewportSize({ width: 1280, height: 800 })
 
@@ -96,13 +97,14 @@ await run(async page => {
   for (const name of ['outlet', 'inlet', 'flow']) await page.getByLabel(`Remove drying/${name} from the chart`).click()
   await chart.getByText('There are no earlier values.').waitFor()
   await chart.getByText(/^Last \d+ s$/).waitFor()
+  await chart.getByText(/drying\/fan constant at On for \d+ s$/).waitFor()
   await small('drying/fan').click()
   await chart.waitFor({ state: 'detached' })
 
   // The curve of a Bad tag ends with its last usable value.
   await go('unit/mixing')
   await page.getByLabel('10 min', { exact: true }).check()
-  await chart.getByText(/mixing\/pump-speed .*no present value/).waitFor()
+  await chart.getByText(/mixing\/pump-speed .* in \d min, no value now/).waitFor()
   const end = await lineOf(small('mixing/pump-speed')).evaluate(line => line.getBBox().x + line.getBBox().width)
   assert.ok(end < 75, `the curve ends at ${end} % of the axis`)
   await picture(page, 'trends-held')

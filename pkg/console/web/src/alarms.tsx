@@ -9,8 +9,8 @@ import { clock, counted, isLengthy, since } from './text'
 
 export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
 
-// Counts are the numbers of alarms, on each page. A priority without an active alarm shows its returned ones. The signs have no
-// number, because it would look like a count.
+// Counts are the numbers of alarms, on each page. A priority without an active alarm shows its returned ones, in words only: an empty
+// square would look like a checkbox. The signs have no number, because it would look like a count.
 export const Counts = ({ of }: { of: Frame }) => (
   <a class="counts" href={to(of.site, 'alarms')}>
     {known(of) ? (
@@ -23,10 +23,10 @@ export const Counts = ({ of }: { of: Frame }) => (
       const count = of.active[index] || of.returned[index]
       if (!count) return known(of) && <span class={`count ${name}`} />
       return (
-        <span class={`count ${name}${returned ? ' dim' : ''}`} title={returned ? 'Returned' : 'Active'}>
-          <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} hollow={returned} blank />
+        <span class={`count ${name}${returned ? ' dim' : ''}`}>
+          {!returned && <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} blank />}
           {count} {name}
-          {returned && <span class="hidden"> returned</span>}
+          {returned && <span> returned</span>}
         </span>
       )
     })}
@@ -215,7 +215,7 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
   const summary = returned ? <span class="dim">Returned – {alarm.summary}.</span> : <b>{alarm.summary}.</b>
   const unlisted = consequenceCount - consequences.length
   return (
-    <div class={`alarm${member ? ' member' : ''}${alarm.notSafe ? ' unsafe' : returned ? ' returned' : ''}`}>
+    <div class={`alarm${member ? ' member' : ''}${alarm.notSafe ? ' unsafe' : ''}`}>
       <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(returned || alarm.shelved)} />
       <div class="sentence">
         {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{summary}</a> : summary}

@@ -1,7 +1,7 @@
 // What the small and the large pictures of trends share. They are drawn in percent of their width and height.
 import type { TagValue, TrendEvent } from './model'
 import { rounded } from './text'
-import type { Axis, Piece } from './trends'
+import { type Axis, lengthOf, numberOf, type Piece, second } from './trends'
 
 export type Curve = { tag: TagValue; pieces: Piece[] }
 export type Scale = { low: number; high: number }
@@ -120,11 +120,24 @@ export function spanOf(tag: TagValue, pieces: Piece[]) {
   return tag.unit && !isBool(tag) ? `${span} ${tag.unit}` : span
 }
 
-// summaryOf returns a curve in words. old is true if the present value may be out of date.
-export function summaryOf({ tag, pieces }: Curve, old: boolean) {
-  if (!pieces.length) return 'no values'
+// recordedTime returns how much of an axis has a line. A line begins at the end of its first piece.
+export function recordedTime({ pieces }: Curve, { start }: Axis) {
+  const drawn = pieces.filter((piece, index) => pieces[index - 1]?.to === piece.from && piece.to > start)
+  return drawn.reduce((time, piece) => time + piece.to - Math.max(start, piece.from), 0)
+}
+
+// summaryOf returns a curve in words, with its own time if it does not fill the axis. old is true if the present value may be out of date.
+export function summaryOf(curve: Curve, axis: Axis, old: boolean) {
+  const { tag } = curve
+  const pieces = curve.pieces.filter(piece => piece.to >= axis.start)
   const present = tag.text || [rounded(tag), tag.unit].filter(part => part).join(' ')
-  const span = spanOf(tag, pieces)
-  if (tag.quality || old) return `${span}, no present value`
-  return span === present ? `constant at ${present}` : `${span}, now ${present}`
+  const stale = tag.quality || old
+  const now = stale ? 'no value now' : `now ${present}`
+  const recorded = recordedTime(curve, axis)
+  if (recorded < second) return `no trend, ${now}`
+  const time = lengthOf(recorded)
+  const gapless = pieces.slice(1).every((piece, index) => pieces[index].to === piece.from)
+  const constant = !stale && gapless && pieces.every(({ min, max }) => min === max && min === numberOf(tag.value))
+  if (constant) return `constant at ${present} for ${time}`
+  return `${spanOf(tag, pieces)}${time === lengthOf(axis.end - axis.start) ? '' : ` in ${time}`}, ${now}`
 }

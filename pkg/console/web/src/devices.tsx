@@ -45,7 +45,7 @@ export function Devices() {
           <span class="used-by">Unit</span>
           <span class="text">Details</span>
         </div>
-        <List keys={keys} size={() => (narrow.value ? 104 : 58)} label="Devices">
+        <List keys={keys} size={() => (narrow.value ? 128 : 58)} label="Devices">
           {key => <Row name={key} site={site} chosen={chosen?.name === key} />}
         </List>
       </section>

@@ -12,7 +12,7 @@ const sizes = {
 }
 type Size = keyof typeof sizes
 const valueHeight = 42
-// A single column scrolls anyway, so its tiles have room for all values and for longer texts.
+// The tiles of a single column have room for all values and for longer texts.
 const singleColumnHeight = 400
 
 export const { compare } = new Intl.Collator('en', { numeric: true })
@@ -43,7 +43,7 @@ export function rowsOf(units: Placed[], columns: number, tidy: boolean) {
 
 // arrange returns the arrangement with the widest tiles of a size that fits in a space. If none fits, it takes the most columns.
 function arrange(units: Placed[], size: Size, width: number, height: number) {
-  const most = Math.max(size === 'small' ? 2 : 1, Math.floor(width / sizes[size].width))
+  const most = Math.max(size === 'large' ? 1 : 2, Math.floor(width / sizes[size].width))
   const wanted = Math.min(most, Math.max(2, Math.round(Math.sqrt(1.5 * units.length))))
   const inColumns = (columns: number, tidy: boolean) => {
     const rows = rowsOf(units, columns, tidy)
@@ -59,10 +59,12 @@ function arrange(units: Placed[], size: Size, width: number, height: number) {
 
 export type Layout = ReturnType<typeof arrange>
 
-// layoutOf arranges the largest tiles that fit. Up to 6 Units always get large ones. More than 40 always get small ones.
+// layoutOf arranges the largest tiles that fit. More than 40 Units always get small ones. Up to 6 never do, so that they keep their
+// buttons: they get large ones, or medium ones if the screen has space for only one large tile in a row.
 export function layoutOf(units: Placed[], width: number, height: number) {
   const large = units.length <= 12 && arrange(units, 'large', width, height)
-  if (large && (large.fits || units.length <= 6)) return large
+  const few = units.length <= 6
+  if (large && (large.fits || (few && large.columns > 1))) return large
   const medium = units.length <= 40 && arrange(units, 'medium', width, height)
-  return medium && medium.fits ? medium : arrange(units, 'small', width, height)
+  return medium && (medium.fits || few) ? medium : arrange(units, 'small', width, height)
 }

@@ -2,7 +2,7 @@ import { row } from './connection'
 import type { Interlock, SafeState, Sequence, Step, TagValue, UnitHead } from './model'
 import { OverrideButton } from './overrides'
 import { since } from './text'
-import { Value } from './value'
+import { Reading, Value } from './value'
 
 // Live is the present value of a tag of the Unit.
 function Live({ name, unit }: { name: string; unit: UnitHead }) {
@@ -74,9 +74,10 @@ export function Rules({ unit }: { unit: UnitHead }) {
                   Parameter {parameter.name} <small class="dim">{parameter.description}</small>
                 </span>
                 <span class="value">
-                  <b>
-                    {parameter.value} <span>{[parameter.unit, !unit.run && '(default)'].filter(part => part).join(' ')}</span>
-                  </b>
+                  <Reading
+                    text={String(parameter.value)}
+                    unit={[parameter.unit, !unit.run && '(default)'].filter(part => part).join(' ')}
+                  />
                 </span>
               </li>
             ))}

@@ -33,6 +33,7 @@ export function Machines() {
               <th>Hardware</th>
               <th>State</th>
               <th>Since</th>
+              <td />
             </tr>
           </thead>
           <tbody>
@@ -65,6 +66,7 @@ const roleOf = ({ role }: MachineRow) => (role === 'controlplane' ? 'control pla
 function Row({ name, site, chosen }: { name: string; site: string; chosen: boolean }) {
   const machine = row<MachineRow>(name)?.value
   if (!machine) return null
+  const action = machine.waitsFor === 'reboot' ? 'Reboot' : 'Approve'
   return (
     <tr class={chosen ? 'chosen' : ''}>
       <td>
@@ -87,6 +89,13 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
         {machine.problem && machine.phase && machine.state !== 'Pending' && <small class="dim">{machine.problem}</small>}
       </td>
       <td class="time">{since(machine.since)}</td>
+      <td>
+        {machine.waitsFor && machine.mayAct && (
+          <a class="button" href={to(site, 'machines', name)} aria-label={`${action} ${machine.title}`}>
+            {action}…
+          </a>
+        )}
+      </td>
     </tr>
   )
 }

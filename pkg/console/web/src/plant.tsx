@@ -100,8 +100,8 @@ function Tiles({ units }: { units: UnitRow[] }) {
         {key =>
           byKey.get(key)!.map(({ area, names, continues }) => (
             <div key={area} class="area" style={{ gridColumn: `span ${names.length}` }}>
-              {hasAreas && (
-                <h2 class={continues ? 'continues' : ''} title={area}>
+              {hasAreas && !continues && (
+                <h2 title={area}>
                   <span>{area || 'Other'}</span>
                 </h2>
               )}

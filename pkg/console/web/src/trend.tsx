@@ -1,22 +1,15 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { row } from './connection'
-import { type Curve, formatValue, isBool, Plot, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
+import { type Curve, formatValue, isBool, Plot, recordedTime, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
 import { narrow } from './list'
 import type { TagValue, TrendEvent } from './model'
 import { Choice } from './parts'
 import { clock, shortName } from './text'
-import { type Axis, axisOf, hour, merge, minute, period, piecesOf, read, resolutionOf, second, useTrends } from './trends'
+import { type Axis, axisOf, hour, lengthOf, merge, minute, period, piecesOf, read, resolutionOf, second, useTrends } from './trends'
 
 // mostCurves is the number of kinds of lines.
 export const mostCurves = 6
-
-// lengthOf returns a time in its largest unit.
-function lengthOf(time: number) {
-  if (time < minute) return `${Math.floor(time / second)} s`
-  const minutes = Math.round(time / minute)
-  return minutes < 60 ? `${minutes} min` : '1 h'
-}
 
 // Periods is the choice of the time that all pictures show.
 export const Periods = () => (
@@ -41,13 +34,14 @@ function useSmallCurve(unit: string, tag: TagValue) {
   return { axis, length, curve: { tag, pieces: merge(piecesOf(trend, axis), length / 90) } }
 }
 
-// Spark is the trend beside a key value.
+// Spark is the trend beside a key value, with its time span.
 export function Spark({ unit, tag }: { unit: string; tag: TagValue }) {
   const { axis, length, curve } = useSmallCurve(unit, tag)
   useEffect(read, [])
   return (
-    <span class="spark" title={`Last ${lengthOf(length)}`}>
+    <span class="spark">
       <Plot curves={[curve]} axis={axis} scale={scaleOf([curve])} events={[]} />
+      <small>{recordedTime(curve, axis) > 0 ? `last ${lengthOf(length)}` : 'no trend yet'}</small>
     </span>
   )
 }
@@ -60,7 +54,7 @@ export function SmallTrend({ unit, tag, events, old, chosen, toggle }: TrendProp
       type="button"
       class="trend"
       aria-pressed={chosen}
-      aria-label={`Trend of ${tag.name}, ${lengthOf(length)}: ${summaryOf(curve, old)}`}
+      aria-label={`Trend of ${tag.name}, ${lengthOf(length)}: ${summaryOf(curve, axis, old)}`}
       title={`Last ${lengthOf(length)}. Click to ${chosen ? 'remove it from' : 'add it to'} the chart.`}
       onClick={() => toggle(tag.name)}
     >
@@ -137,7 +131,7 @@ export function Chart({ unit, names, events, old, toggle }: TrendProps & { names
   const times = timeMarks(axis, narrow.value ? 3 : 5)
   const at = pointer.value === null ? null : axis.start + pointer.value * length
   const when = at === null ? `Last ${lengthOf(length)}` : `At ${clock(at)}`
-  const textOf = (curve: Curve) => (at === null ? summaryOf(curve, old) : readingOf(curve, at))
+  const textOf = (curve: Curve) => (at === null ? summaryOf(curve, axis, old) : readingOf(curve, at))
   const marked = events.filter(event => event.at > axis.start)
   const near = marked
     .filter(event => at !== null && Math.abs(event.at - at) <= Math.max(length / 50, resolutionOf(axis)))
@@ -156,7 +150,7 @@ export function Chart({ unit, names, events, old, toggle }: TrendProps & { names
         <b>{when}</b>
         {at === null && lengthOf(length) !== lengthOf(period.value) && <span class="dim"> · There are no earlier values.</span>}
       </p>
-      <div class="lanes" style={{ marginLeft: `${widest + 1}ch` }}>
+      <div class="lanes" style={{ '--labels': `${widest + 1}ch` }}>
         {lanes.map(({ key, curves, scale, marks }) => (
           <div key={key} class={isBool(curves[0].tag) ? 'lane flat' : 'lane'}>
             <ul class="legend">
@@ -201,8 +195,11 @@ export function Chart({ unit, names, events, old, toggle }: TrendProps & { names
                   .sort((x, y) => x.value - y.value)
                   .map(({ name, value }) => (
                     <span class="limit-mark" style={{ top: `${yOf(scale, value)}%` }}>
-                      {curves.length > 1 && `${tag.label ?? shortName(tag)} `}
-                      {name} {formatValue(tag, value)}
+                      <span>
+                        {curves.length > 1 && `${tag.label ?? shortName(tag)} `}
+                        {name}
+                      </span>{' '}
+                      {formatValue(tag, value)}
                     </span>
                   )),
               )}

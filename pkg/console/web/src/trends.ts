@@ -72,6 +72,13 @@ export function axisOf(shown: Trend[], shortest = step): Axis {
   return { start: Math.max(end - period.value, first), end }
 }
 
+// lengthOf returns a time in its largest unit.
+export function lengthOf(time: number) {
+  if (time < minute) return `${Math.floor(time / second)} s`
+  const minutes = Math.round(time / minute)
+  return minutes < 60 ? `${minutes} min` : '1 h'
+}
+
 // resolutionOf returns the length of the shortest pieces on an axis.
 export const resolutionOf = ({ start, end }: Axis) => (end - start <= detailTime ? second : step)
 

@@ -10,17 +10,24 @@ type Props = { tag: TagValue; old: boolean }
 const isStale = ({ tag, old }: Props) => old || outage.value !== null || tag.quality !== undefined
 const classOf = (props: Props) => `value ${isStale(props) ? 'hatched' : props.tag.tripped ? 'tripped' : props.tag.outside ? 'outside' : ''}`
 
-const Reading = ({ tag }: { tag: TagValue }) => (
-  <b>
-    {tag.text || rounded(tag) || '–'}
-    {tag.unit && !tag.text && <span> {tag.unit}</span>}
-  </b>
-)
+// Reading is a value with its unit. A number or a word stays in one line: the style sheet fits it by its length.
+export function Reading({ text, unit = '' }: { text: string; unit?: string }) {
+  const whole = /^\S{1,24}$/.test(text)
+  return (
+    <b style={{ '--length': whole ? text.length : 0, '--unit-length': unit.length }}>
+      <span class={whole ? 'whole' : ''}>{text}</span>
+      {unit && <span class="engineering-unit"> {unit}</span>}
+    </b>
+  )
+}
+
+const TagReading = ({ tag }: { tag: TagValue }) =>
+  tag.text ? <Reading text={tag.text} /> : <Reading text={rounded(tag) || '–'} unit={tag.unit} />
 
 // Value is a measured value. An old or bad one is hatched, so that it does not look current.
 export const Value = (props: Props) => (
   <span class={classOf(props)} title={props.tag.problem ?? props.tag.name}>
-    <Reading tag={props.tag} />
+    <TagReading tag={props.tag} />
     {props.tag.alarm ? <Priority of={props.tag.alarm} /> : null}
     {props.tag.outside && !isStale(props) && <small class="limit-name">{props.tag.outside}</small>}
     <Gauge tag={props.tag} />
@@ -31,24 +38,26 @@ export const Value = (props: Props) => (
 export const BriefValue = ({ tag, old }: Props) => (
   <span class={`one-line ${classOf({ tag, old })}`}>
     <small class="dim">{tag.label ?? shortName(tag)}</small>
-    <Reading tag={tag} />
+    <TagReading tag={tag} />
   </span>
 )
 
 // KeyValue is a large value with its label, and with its age or the limit that it is beyond.
 export function KeyValue({ unit, tag, old, trend }: Props & { unit: string; trend?: boolean }) {
   const at = tag.at ?? outage.value?.since
-  const age = at ? `${since(at)} old` : tag.value === '' ? 'no value' : 'not current'
+  // There is space only for the largest unit of time.
+  const age = at ? `${since(at).split(' ', 2).join(' ')} old` : tag.value === '' ? 'no value' : 'not current'
+  const condition = isStale({ tag, old }) ? age : tag.outside
   return (
     <span class={`key ${classOf({ tag, old })}`} title={tag.problem ?? tag.name}>
       <small>{tag.label ?? shortName(tag)}</small>
-      <Reading tag={tag} />
+      <TagReading tag={tag} />
       <small class="condition">
         {tag.alarm ? <Priority of={tag.alarm} /> : null}
-        {isStale({ tag, old }) ? age : tag.outside}
+        {condition && <span title={condition}>{condition}</span>}
       </small>
       <Gauge tag={tag} />
-      {trend && <Spark unit={unit} tag={tag} />}
+      {trend && tag.type !== 'string' && <Spark unit={unit} tag={tag} />}
     </span>
   )
 }
@@ -74,13 +83,15 @@ function Gauge({ tag }: { tag: TagValue }) {
   const from = bottom - margin(bottom)
   const place = (of: number) => 100 * Math.min(1, Math.max(0, (of - from) / (top + margin(top) - from || 1)))
   const band = { '--from': `${place(Math.max(...floors))}%`, '--to': `${place(Math.min(...ceilings))}%` }
+  // Labels that touch would read as one number. A digit takes about an eighth of a narrow gauge.
+  const touch = (x: number, y: number) => Math.abs(place(x) - place(y)) < 13 * Math.max(...[x, y].map(of => formatValue(tag, of).length))
   return (
     <span class="gauge" style={band} aria-hidden="true">
       {limits.map(({ value, interlock }, index) => (
         <span
           class={interlock ? 'interlock' : ''}
-          style={{ left: `${place(value)}%` }}
-          data-value={limits.slice(0, index).some(other => Math.abs(place(other.value) - place(value)) < 15) ? '' : formatValue(tag, value)}
+          style={{ '--at': place(value) }}
+          data-value={limits.slice(0, index).some(other => touch(other.value, value)) ? '' : formatValue(tag, value)}
         />
       ))}
       <i style={{ left: `${place(value)}%` }} />

@@ -30,7 +30,7 @@ metadata: {name: packing, namespace: site-a}
 spec:
   description: Packs the product into cartons
   area: Shipping
-  keyValues: [plc/state, plc/cartons, plc/batch-size]
+  keyValues: [plc/state, plc/cartons]
   parameters:
   - {name: size, default: 100000, range: {low: 1, high: 1000000}, description: Cartons to pack}
   interlocks:

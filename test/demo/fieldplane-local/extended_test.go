@@ -16,7 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
-// The picture of the README is overfill.png, which this test writes into the directory that FIELDPLANE_SCREENSHOTS names.
+// This test writes the README's pictures, overfill.png and machines.png, into the directory that FIELDPLANE_SCREENSHOTS names.
+// `pngquant --nofs` then reduces them to a third of their size.
 // After the overfill, the operator follows the advice of the page. The machines stay pending, so the GitOps page needs no other demo.
 //
 // Req: A-14, E-13, T-17
@@ -24,7 +25,7 @@ func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
 	paths := copyCheckout(t)
 	browser.Run(t, "demo.mjs", startLocal(t, paths), map[string]func() error{
 		"overfill": func() error {
-			command := exec.Command("sh", "-ec", "kubectl fieldplane start mixing -n site-a; plant do tank overfill")
+			command := exec.Command("sh", "-ec", "plant do tank prefill; kubectl fieldplane start mixing -n site-a")
 			command.Env = environment(paths)
 			return command.Run()
 		},

@@ -1,4 +1,4 @@
-// The plant of make run, as a new user sees it. The picture overfill is docs/console.png.
+// The plant of make run, as a new user sees it. The pictures overfill and machines are docs/console.png and docs/machines.png.
 import assert from 'node:assert/strict'
 import { accessible, picture, run, step } from './page.mjs'
 
@@ -12,10 +12,18 @@ await run(async page => {
   await step('overfill')
   await unit('mixing').getByText('Held', { exact: true }).waitFor()
   await unit('mixing').getByText('overfill').first().waitFor()
-  // The valve closes.
+  // The valve closes, and the interlock has kept the tank from running over.
   await page.waitForTimeout(3000)
-  await picture(page, 'overfill')
+  assert.match(await unit('mixing').locator('.value b').first().textContent(), /^9\d(\.\d)? l$/)
+  await picture(page, 'overfill', { fullPage: true })
   await accessible(page, 'the plant of make run')
+  await page.setViewportSize({ width: 1440, height: 700 })
+  await page.getByRole('link', { name: 'Machines', exact: true }).click()
+  await page.getByRole('link', { name: 'Approve ADV2345002' }).click()
+  await page.getByLabel('worker').check()
+  await page.getByLabel('/dev/nvme0n1').check()
+  await picture(page, 'machines', { fullPage: true })
+  await page.setViewportSize({ width: 1600, height: 1060 })
   for (const name of ['mixing', 'packing', 'pressing']) {
     await page.evaluate(name => {
       location.hash = `#/site-a/unit/${name}`

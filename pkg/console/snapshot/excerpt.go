@@ -43,10 +43,12 @@ func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagRef
 	return keys
 }
 
-// KeyRank returns the rank of a tag as a default key value, from 0 (best) to 4. Measurements with limits show the most about a Unit.
+// KeyRank returns the rank of a tag as a default key value, from 0 (best) to 5. Measurements with limits show the most about a Unit.
 func KeyRank(tag physical.TagValue, declared Declaration) int {
 	hasRange := declared.Low != nil && declared.High != nil
 	switch {
+	case declared.Role == physical.TagRoleWatchdog:
+		return 5
 	case declared.Alarm != nil || hasRange:
 		return 0
 	case declared.Low != nil || declared.High != nil:
@@ -67,7 +69,7 @@ func excerptOf(declared map[physical.TagReference]Declaration) []physical.TagRef
 		return nil
 	}
 	// Sort by rank, and by name within a rank. No values are known here, so the rank depends only on the declaration.
-	var byRank [5][]physical.TagReference
+	var byRank [6][]physical.TagReference
 	for _, key := range slices.SortedFunc(maps.Keys(declared), frontend.CompareTags) {
 		rank := KeyRank(physical.TagValue{}, declared[key])
 		byRank[rank] = append(byRank[rank], key)

@@ -14,6 +14,13 @@ import (
 )
 
 // Req: U-02
+func TestWatchdogIsTheLastDefaultKeyValue(t *testing.T) {
+	watchdog := snapshot.Declaration{Role: physical.TagRoleWatchdog, Low: ptr.To(0.0), High: ptr.To(100.0)}
+	plainBool := snapshot.Declaration{Type: physical.DataTypeBool}
+	assert.Greater(t, snapshot.KeyRank(physical.TagValue{}, watchdog), snapshot.KeyRank(physical.TagValue{}, plainBool))
+}
+
+// Req: U-02
 func TestKeyValuesAreThoseOfTheUnit(t *testing.T) {
 	tags := map[physical.TagReference]physical.TagValue{}
 	for _, tag := range plugintest.MixerTags().Items {

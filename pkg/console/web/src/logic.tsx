@@ -103,7 +103,9 @@ const Interlocks = ({ of, unit }: { of: Interlock[]; unit: UnitHead }) => (
         <li key={name}>
           <span class="line">
             <b>{name}</b>
-            <span class={state === 'tripped' || state === 'bad quality' ? 'flag' : 'dim'}>{tolerated ? 'tolerated' : state}</span>
+            <span class={['tripped', 'bad quality', 'caused the hold'].includes(state) ? 'flag' : 'dim'}>
+              {tolerated ? 'tolerated' : state}
+            </span>
             {bypassed && <span class="flag">bypassed</span>}
             <span class="space" />
             {unit.mayBeginOverride && <OverrideButton name={unit.name} type="Bypass" subject={name} step="begin" />}

@@ -87,6 +87,10 @@ func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 
 	for _, dir := range []string{"cli", "controllers", "plantconfig", "registry", "talos"} {
 		err := filepath.WalkDir("../pkg/"+dir, func(path string, _ fs.DirEntry, err error) error {
+			// That package derives a state for display. It sets no condition.
+			if filepath.Base(path) == "machinestate" {
+				return fs.SkipDir
+			}
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}

@@ -31,6 +31,8 @@ var allowedReaders = map[string]string{
 	"pkg/frontend/errors.go FirstLine":       anyWording + "shortens it",
 	"pkg/util/prose/prose.go WithFullStop":   anyWording + "adds a full stop",
 
+	"pkg/controllers/physical/unit/advice_stop.go findCause": anyWording + "keeps the first sentence",
+
 	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",
 	"pkg/podapi/pod/configfile.go refuse":                   anyWording + "reports a change",
 	"pkg/unitruntime/values/record.go setSample":            anyWording + "reports a change",

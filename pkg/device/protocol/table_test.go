@@ -113,8 +113,9 @@ func TestOnlyTheTableNamesProtocols(t *testing.T) {
 		"pkg/cli/devices/export.go":                     "modbus",
 		"pkg/cli/devices/import.go":                     "modbus s7",
 		"pkg/cli/devices/channellist/siemens.go":        "s7",
-		"pkg/cli/devices/trust.go":                      "opcua", // certificates of servers
-		"pkg/device/baseline.go":                        "opcua", // namespaces
+		"pkg/cli/devices/trust.go":                      "opcua",  // certificates of servers
+		"pkg/device/explain/explain.go":                 "modbus", // unit ids
+		"pkg/device/baseline.go":                        "opcua",  // namespaces
 		"pkg/controllers/physical/iomodule/baseline.go": "opcua",
 		"pkg/plantconfig/baseline.go":                   "opcua",
 	}

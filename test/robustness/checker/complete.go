@@ -74,7 +74,8 @@ func safeValuesAreWritten(m *moment, u *unit, report suspect) {
 		// A user's write can have replaced the safe value just before the hold.
 		due := m.holdSpan(u, t)
 		hold := history.Span{From: latest(u.holdBegan, due.From), To: m.now}
-		if !m.hadSafeValue(t, hold) && len(m.holdWrites(t, due)) == 0 {
+		mayHaveHadOnlyWrite := !t.rewritten() && m.unrecorded(t, due)
+		if !m.hadSafeValue(t, hold) && len(m.holdWrites(t, due)) == 0 && !mayHaveHadOnlyWrite {
 			bound := u.stepDelay() + t.module.writeTime() + m.lossDelay() + m.connectionDelay(t.device) + m.returnDelay(u, t)
 			report(bound, "%s holds, but %s does not get its safe value %v", u, t, t.hold)
 		}

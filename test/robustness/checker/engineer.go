@@ -415,7 +415,9 @@ func healthyEquipmentStarts(s site, report suspect) {
 		if manual && command.Event.Name == v1alpha1.CommandStart && s.unit.Status.State == v1alpha1.UnitStopped {
 			state = v1alpha1.UnitStopped
 		}
-		if !starts || !s.recent(command.From.Add(2*promptTime)) || !s.unit.stayedIn(command.From.Add(-s.slack), state) {
+		// A start waits for new readings of all values, which can follow a round that is in progress.
+		due := command.From.Add(2*promptTime + 2*queuedRequests*s.Devices[0].Delay)
+		if !starts || !s.recent(due) || !s.unit.stayedIn(command.From.Add(-s.slack), state) {
 			continue
 		}
 		span := s.since(command.From.Add(-aftermath))

@@ -191,6 +191,14 @@ func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
 	return false
 }
 
+// mayTripTwice reports whether a record is a trip during whose delay a runtime can have frozen. It also trips when it wakes.
+func (a audit) mayTripTwice(r v1alpha1.JournalRecord) bool {
+	delay := history.Span{From: r.OccurredAt.Time, To: r.OccurredAt.Add(aftermath)}
+	return r.Action == v1alpha1.ActionTripped && happened(a.Disturbances, delay, func(d history.Disturbance) bool {
+		return d.Program == history.Runtime && d.Kind == history.Frozen
+	})
+}
+
 func recordsComeOnce(a audit, report finding) {
 	seen := map[string]bool{}
 	for _, r := range a.records {
@@ -200,7 +208,7 @@ func recordsComeOnce(a audit, report finding) {
 		} else if !isEvent(r) && r.Type != v1alpha1.RecordGap {
 			continue
 		}
-		if seen[key] {
+		if seen[key] && !a.mayTripTwice(r) {
 			report(r.OccurredAt.Time, "the journal has this twice: %s", history.Describe(r))
 		}
 		seen[key] = true

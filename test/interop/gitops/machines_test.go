@@ -4,6 +4,7 @@ package gitops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -122,7 +123,13 @@ func TestToolsApproveAndPruneMachines(t *testing.T) {
 
 		t.Log("a new object has a first approval")
 		require.NoError(t, tool.sync(manifests.without(worker), false))
-		harness.Within(waitLimit).NoError(t, func() error { return tool.sync(manifests, false) })
+		// Argo CD deletes in the foreground, and does not wait for the end. A sync of the terminating object would change nothing.
+		harness.Within(waitLimit).NoError(t, func() error {
+			if machine, err := client.Get(t.Context(), worker, metav1.GetOptions{}); err == nil && machine.DeletionTimestamp != nil {
+				return errors.New("the pruned machine is terminating")
+			}
+			return tool.sync(manifests, false)
+		})
 		waitFor(worker, "ready", isReady)
 	})
 }

@@ -193,8 +193,12 @@ func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
 
 // mayTripTwice reports whether a record is a trip during whose delay a runtime can have frozen. It also trips when it wakes.
 func (a audit) mayTripTwice(r v1alpha1.JournalRecord) bool {
-	delay := history.Span{From: r.OccurredAt.Time, To: r.OccurredAt.Add(aftermath)}
-	return r.Action == v1alpha1.ActionTripped && happened(a.Disturbances, delay, func(d history.Disturbance) bool {
+	i := slices.IndexFunc(a.plan.interlocks, func(i interlock) bool { return i.spec.Name == r.Subject })
+	if r.Action != v1alpha1.ActionTripped || i < 0 {
+		return false
+	}
+	delay := history.Span{From: r.OccurredAt.Time, To: r.OccurredAt.Add(a.plan.interlocks[i].spec.Delay())}
+	return happened(a.Disturbances, delay, func(d history.Disturbance) bool {
 		return d.Program == history.Runtime && d.Kind == history.Frozen
 	})
 }
@@ -224,7 +228,7 @@ func recordsComeOnce(a audit, report finding) {
 			raisedAt := between.From.Add(s.delays[true])
 			forgotten = forgotten || a.inGap(history.Span{From: raisedAt, To: raisedAt.Add(time.Second)})
 			lost := a.inGap(between) && (changed || forgotten)
-			if records[n].Action == records[n-1].Action && a.judged(s, between) && !lost {
+			if records[n].Action == records[n-1].Action && a.judged(s, between) && !lost && !a.mayTripTwice(records[n]) {
 				report(between.To, "the journal has this again: %s", history.Describe(records[n]))
 			}
 		}

@@ -207,7 +207,8 @@ func recordsComeOnce(a audit, report finding) {
 	seen := map[string]bool{}
 	for _, r := range a.records {
 		key := fmt.Sprint(history.Describe(r), r.Message, spanOf(r))
-		if r.Type == v1alpha1.RecordAlarm && r.CorrelationID != "" {
+		// Each hold can suppress an alarm again.
+		if r.Type == v1alpha1.RecordAlarm && r.CorrelationID != "" && r.Action != v1alpha1.ActionSuppressed {
 			key = r.Action + r.Subject + r.CorrelationID
 		} else if !isEvent(r) && r.Type != v1alpha1.RecordGap {
 			continue

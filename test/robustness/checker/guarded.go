@@ -37,7 +37,12 @@ func lockedUnitsKeepTheirPlans(m *moment, u *unit, report suspect) {
 
 func sameEffect(a, b *plan) bool {
 	sameTag := func(x, y *tag) bool { return x.name == y.name && x.devicePoint == y.devicePoint && x.hold == y.hold }
-	sameInterlock := func(x, y interlock) bool { return reflect.DeepEqual(x.spec, y.spec) }
+	sameInterlock := func(x, y interlock) bool {
+		// Help texts need no unlock.
+		edited := *x.spec
+		edited.Instruction = y.spec.Instruction
+		return reflect.DeepEqual(&edited, y.spec)
+	}
 	for _, name := range v1alpha1.SequenceNames() {
 		sameWrite := func(x, y action) bool { return reflect.DeepEqual(x.Write, y.Write) }
 		if !slices.EqualFunc(a.sequences[name], b.sequences[name], sameWrite) {

@@ -33,6 +33,10 @@ func (r *reader) nextConcurrent() *group {
 
 // startConcurrent passes a group that is due to readConcurrently.
 func (r *reader) startConcurrent() {
+	// The previous read may have ended during a round. On a busy line, the next read must not wait for another round.
+	if len(r.concurrent.done) > 0 {
+		r.endConcurrent(<-r.concurrent.done)
+	}
 	now := r.now()
 	if g := r.nextConcurrent(); g != nil && !g.due.After(now) {
 		g.advanceDue(now)

@@ -57,9 +57,9 @@ func pendingError(samples []driver.Sample) error {
 // device without readable tags, checks count as reads.
 //
 // The health gets worse in three stages, and one read with a value ends them all:
-//   - Some reads fail. Only failures grows.
-//   - No tag delivers a value. gap begins and failure is set. The Unit cannot start, but a run continues.
-//   - That lasts for the IOModule's fault time. unreadable is set, which holds a running Unit.
+//   - Some reads fail. failures grows, and gap begins if their tags had values until now.
+//   - No tag delivers a value. failure is set. The Unit cannot start, but a run continues.
+//   - The gap lasts for the IOModule's fault time. unreadable is set, which holds a running Unit.
 type health struct {
 	// failures counts the failed reads since the last successful read.
 	failures int
@@ -79,13 +79,27 @@ func (h *health) recordSuccess() {
 	*h = health{interruptedAt: h.interruptedAt, recoveredFrom: h.interruptedAt}
 }
 
-// recordFailure records a failed read. allTagsFail is true if no other tag of the device delivers values.
-func (h *health) recordFailure(f device.Failure, t device.Tolerance, allTagsFail bool) {
+// extent is what a failed read shows about the other tags of its device.
+type extent uint8
+
+const (
+	// sameTags have failed before. They may always be Bad, so their failure shows nothing.
+	sameTags extent = iota
+	// furtherTags had values until now. The others may fail too, but finding that out takes one timeout for each group.
+	furtherTags
+	// allTags means that no tag of the device delivers a value.
+	allTags
+)
+
+// recordFailure records a failed read.
+func (h *health) recordFailure(f device.Failure, t device.Tolerance, failed extent) {
 	h.failures++
-	if !allTagsFail {
+	if failed != sameTags {
+		h.gap.Record(f, t)
+	}
+	if failed != allTags {
 		return
 	}
-	h.gap.Record(f, t)
 	h.failure = cmp.Or(h.failure, f.Err)
 	// Count an interruption only for missing responses or repeated refusals. A device that is briefly busy, such as after a write, has not
 	// restarted.

@@ -129,9 +129,6 @@ func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 		case read := <-r.concurrent.done:
 			r.endConcurrent(read)
 		}
-	} else if len(r.concurrent.done) > 0 {
-		// There is no time to wait, but a finished read must still be recorded.
-		r.endConcurrent(<-r.concurrent.done)
 	}
 }
 
@@ -216,7 +213,7 @@ func (r *reader) check(ctx context.Context) bool {
 	}
 	// A successful check does not prove that tags can be read, so it counts only for a device without readable tags.
 	if err != nil || len(r.schedule.groups) == 0 {
-		r.recordHealth(started, err, true /* allTagsFail */)
+		r.recordHealth(started, err, allTags)
 	}
 	r.recordExchange(started, err)
 	r.CheckAfter(started)

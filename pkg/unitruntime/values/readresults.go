@@ -26,12 +26,19 @@ func (r *reader) recordRead(read *groupRead) {
 	r.recordSpeed(read)
 	// err is set if the read has failed as a whole. failure is also set if the read has returned samples, but none with a current value.
 	failure := readError(read.samples, err)
+	failed := sameTags
+	if g.failedAt.IsZero() {
+		failed = furtherTags
+	}
 	g.failedAt = time.Time{}
 	if failure != nil {
 		g.failedAt = read.started
 		r.repeatFailed(g, read.started)
 	}
-	r.recordHealth(read.started, failure, concernsAllTags(err) || r.schedule.allFailed())
+	if concernsAllTags(err) || r.schedule.allFailed() {
+		failed = allTags
+	}
+	r.recordHealth(read.started, failure, failed)
 	if read.ofTags != nil {
 		g.failedTags.record(read.tags, read.ofTags, read.started)
 	}
@@ -92,9 +99,9 @@ func deviceResponded(samples []driver.Sample) bool {
 	return false
 }
 
-// recordHealth updates whether the device delivers values. A device can respond, and yet refuse every read. allTagsFail is true if err
-// concerns all tags. An error with ReasonNotMeasured is ignored, because it shows nothing about the device.
-func (r *reader) recordHealth(started time.Time, err error, allTagsFail bool) {
+// recordHealth updates whether the device delivers values. A device can respond, and yet refuse every read.
+// An error with ReasonNotMeasured is ignored, because it shows nothing about the device.
+func (r *reader) recordHealth(started time.Time, err error, failed extent) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -102,7 +109,7 @@ func (r *reader) recordHealth(started time.Time, err error, allTagsFail bool) {
 		r.health.recordSuccess()
 	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		h := &r.health
-		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), allTagsFail)
+		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), failed)
 		// The device is unreadable if it has delivered no value for its fault time (gap.Exceeded). If it still responds, each group must
 		// also have failed after that time, because a single group may have only tags that are always Bad.
 		allTried := r.State().Failing || r.schedule.allFailedSince(h.gap.Since.Add(r.Tolerance().FaultTime))

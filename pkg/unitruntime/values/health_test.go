@@ -1,0 +1,70 @@
+package values
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver/s7/s7test"
+)
+
+// startIgnoringCPU starts a CPU that always reports its mode. It ignores the reads of DB1 while the result is true.
+func startIgnoringCPU(p *plant) *atomic.Bool {
+	var ignores atomic.Bool
+	plc := s7test.New(deviceAddress, s7test.S71500).Set(s7test.DB(1), 0, make([]byte, 100)...)
+	plc.Intercept(func(r s7test.Request, execute func() []byte) []byte {
+		for _, item := range r.Items {
+			for offset := range 100 {
+				if ignores.Load() && item.Covers(s7test.DB(1), offset) {
+					return nil
+				}
+			}
+		}
+		return execute()
+	})
+	p.start(plc, `"protocol":"s7","s7":{"endpoint":"tcp://`+deviceAddress+`"}`)
+	return &ignores
+}
+
+// tagsWithPeriods returns S7 tags with the periods 1 s, 2 s, and so on.
+func tagsWithPeriods(count int) (tags []string) {
+	for i := range count {
+		tags = append(tags, tagEntry(fmt.Sprint("t", i), "a", fmt.Sprint("DB1.DBW", 2*i), time.Duration(1+i)*time.Second))
+	}
+	return tags
+}
+
+// Req: S-15
+func TestFaultTimeBeginsWithFirstIgnoredRead(t *testing.T) {
+	for periods := 1; periods <= 8; periods++ {
+		inPlant(t, fmt.Sprint(periods), func(t *testing.T, p *plant) {
+			ignores := startIgnoringCPU(p)
+			u := p.newUnit(uint64(periods))
+			u.apply([]string{"a"}, false, tagsWithPeriods(periods)...)
+			time.Sleep(10 * time.Second)
+			ignores.Store(true)
+			during(v1alpha1.DefaultFaultTime, func() { require.Empty(t, u.Failed()) })
+			// One second until the first read, one for the read in progress, and one timeout for each period.
+			within(t, time.Duration(2+periods)*time.Second, "the device fails", u.device().Failed)
+		})
+	}
+}
+
+// Req: S-22
+func TestBadTagDoesNotShortenFaultTime(t *testing.T) {
+	for phase := time.Duration(0); phase < 3*time.Second; phase += 250 * time.Millisecond {
+		inPlant(t, phase.String(), func(t *testing.T, p *plant) {
+			ignores := startIgnoringCPU(p)
+			u := p.newUnit(1)
+			u.apply([]string{"a"}, false, tagEntry("missing", "a", "DB2.DBW0", time.Second), tagEntry("total", "a", "DB1.DBW0", time.Minute))
+			time.Sleep(10*time.Second + phase)
+			ignores.Store(true)
+			time.AfterFunc(v1alpha1.DefaultFaultTime-step, func() { ignores.Store(false) })
+			during(15*time.Second, func() { require.Empty(t, u.Failed()) })
+		})
+	}
+}

@@ -176,8 +176,11 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 		Count: 1,
 		Key:   func(int) string { return fmt.Sprint(id) },
 		Send: func(ctx context.Context, _ int, trial time.Duration) (err error) {
-			// Always send the request as a trial, so that a failure does not count against the CPU.
-			records, err = d.readList(ctx, id, cmp.Or(trial, driver.RequestTimeout(ctx, d.module.Timeout)))
+			// The CPU may lack the list, which must not count against it. A known list needs no trial, which would wait during a hold.
+			if !d.endpoint.lists.known(id) {
+				trial = cmp.Or(trial, driver.RequestTimeout(ctx, d.module.Timeout))
+			}
+			records, err = d.readList(ctx, id, trial)
 			if driver.ReasonOf(err) == driver.ReasonNotSupported {
 				return nil
 			}

@@ -55,6 +55,13 @@ func (s *listSupport) recordOutage() {
 	s.failures = min(s.failures, 1)
 }
 
+// known reports whether the CPU has responded to a request for a list.
+func (s *listSupport) known(id uint16) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.responded, id)
+}
+
 // uncertain reports whether a request for a list may fail although the CPU works.
 func (s *listSupport) uncertain(id uint16) bool {
 	s.mu.Lock()

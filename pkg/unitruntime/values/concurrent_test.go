@@ -520,3 +520,48 @@ func TestAgeCountsFromOwnRequest(t *testing.T) {
 		})
 	}
 }
+
+// Req: S-15, R-07. A step that waits for the stop reads ten times a second.
+func TestPollingOfHoldDelaysNoCondition(t *testing.T) {
+	devices := maps.Clone(slowDevices)
+	devices["s7"] = startS7
+	for protocol, start := range devices {
+		onBothPaths(t, protocol, func(t *testing.T, p *plant, shared bool) {
+			d := start(p, 8, 10*time.Millisecond, 5)
+			p.share(shared, "a")
+			u := p.newUnit(1)
+			u.apply([]string{"a"}, true, d.level())
+			time.Sleep(10 * time.Second)
+			u.gaps.take()
+			hold := driver.With(t.Context(), driver.Options{Hold: true})
+			flow := []driver.Channel{{Address: d.address(1), DataType: driver.Int16}}
+			for range 70 {
+				_, err := u.device().tryRead(hold, u.device().Driver, flow)
+				require.NoError(t, err)
+				time.Sleep(100 * time.Millisecond)
+			}
+			assert.Less(t, u.gaps.take(), 1200*time.Millisecond)
+		})
+	}
+}
+
+// Req: R-07
+func TestOrdinaryReadFollowsEachUrgentRound(t *testing.T) {
+	const (
+		outputs = 6
+		delay   = 200 * time.Millisecond
+	)
+	inPlant(t, "modbus", func(t *testing.T, p *plant) {
+		d := slowDevices["modbus"](p, outputs, delay, 0)
+		tags := []string{withAlarm(d.level())}
+		for _, entry := range d.others("a", outputs, time.Second) {
+			tags = append(tags, asOutput(entry))
+		}
+		u := p.newUnit(1)
+		u.apply([]string{"a"}, false, tags...)
+		time.Sleep(10 * time.Second)
+		u.gaps.take()
+		time.Sleep(20 * time.Second)
+		assert.Less(t, u.gaps.take(), 2*outputs*delay)
+	})
+}

@@ -24,7 +24,7 @@ const noChannels = 0
 // OnOtherPath calls use with the other path to the device. That path does not stay open.
 func (d *Device) OnOtherPath(use func(path driver.Device) error) error {
 	if d.shared != nil {
-		return use(sharedDriver{sharedPath: d.shared, withoutProbe: true})
+		return use(sharedDriver{sharedPath: d.shared, withoutProbe: true, probeWasAway: d.ProbeAway()})
 	}
 	m, _ := d.Module().OtherPath()
 	path, err := d.options.open(m)

@@ -125,6 +125,14 @@ type sharedDriver struct {
 	// withoutProbe is true if all calls use the direct connection. The writes that stop equipment (a hold) use this mode if they have
 	// failed through the probe.
 	withoutProbe bool
+	// probeWasAway is true if withoutProbe lasts only until the probe returns, and takes the device's connection back.
+	probeWasAway bool
+}
+
+// asksProbe reports whether a call tries the probe first.
+func (s sharedDriver) asksProbe() bool {
+	probeHasReturned := s.probeWasAway && !s.probeAway()
+	return !s.withoutProbe || probeHasReturned
 }
 
 // do makes a call through the probe, or else on the direct connection. While the device refuses that connection, probably because another
@@ -141,7 +149,7 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 	for {
 		// The second rule of sharedPath: a write through the probe could overtake an unanswered write on the direct connection.
 		mayOvertake := kind == writeCall && s.ownWriteUnanswered.Load()
-		if !s.withoutProbe && !mayOvertake {
+		if s.asksProbe() && !mayOvertake {
 			if available, err := s.onProbe(call); available {
 				return err
 			}
@@ -232,8 +240,7 @@ func (d *Device) probeWriteLeft(ctx context.Context) time.Duration {
 // first.
 func (d *Device) AwaitProbeWrite(ctx context.Context, path driver.Device) bool {
 	shared, isShared := path.(sharedDriver)
-	asksProbe := isShared && !shared.withoutProbe
-	if asksProbe && !d.ProbeAway() {
+	if isShared && shared.asksProbe() && !d.ProbeAway() {
 		// The probe keeps the order itself.
 		return true
 	}

@@ -166,6 +166,21 @@ func TestHoldOutlastsSlowLoginWithoutTheProbe(t *testing.T) {
 	}
 }
 
+// Req: S-22
+func TestHoldUsesProbeThatHasReturned(t *testing.T) {
+	inPlant(t, "modbus", func(t *testing.T, p *plant) {
+		plc, units := p.shareOneConnection(1)
+		d := units[0].device()
+		// The probe has the connection again, but this runtime has not noticed that yet.
+		d.shared.probeUnavailable.Store(true)
+		hold := driver.With(t.Context(), driver.Options{Hold: true})
+		require.NoError(t, d.OnOtherPath(func(path driver.Device) error {
+			return path.Write(hold, driver.Channel{Address: "holding:1", DataType: driver.Int16}, int16(0))
+		}))
+		assert.Len(t, plc.Unit(1).Writes(), 1)
+	})
+}
+
 // An S7 CPU rejects a surplus connection in the same way as a wrong slot.
 //
 // Req: S-22

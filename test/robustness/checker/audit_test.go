@@ -134,6 +134,7 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 	refused := pressed(20, 30)
 	refused.Devices[0].Record[1].Fate = devices.RefuseWrites
 	repeated := pressed(20, 30.5).write(30.5, register, 1).disturbs(30, 30.2, history.Runtime, history.Killed).gap(29, 30.3)
+	survived := pressed(20, 30, 31.5).write(30.8, register, 1).disturbs(30, 30.2, history.Runtime, history.Killed).gap(29, 30.3)
 	shared := func(s *script) *script {
 		s.Devices[0].OneConnection = true
 		return s
@@ -152,6 +153,7 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 		"refused, not done": {refused, "Recorded/writes"},
 		"in a gap":          {pressed(20).disturbs(30, 31, history.Runtime, history.Killed).gap(29, 32), ""},
 		"after a gap":       {repeated, ""},
+		"recorded in a gap": {survived, ""},
 		"safe values":       {held().says(50, v1alpha1.RecordStop, v1alpha1.ActionSafeValues, ""), ""},
 		"no safe values":    {held(), "Recorded/held"},
 	})

@@ -38,6 +38,7 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 		return !isWrite(e) || e.Point != t.point || e.Requested != value || e.Fate == devices.IgnoreWrites
 	})
 	var failures []history.Span
+	var done []history.During[v1alpha1.JournalRecord]
 	for _, r := range a.records {
 		isWritten := func(c v1alpha1.RecordChange) bool { return c.Field == t.name && t.raw(c.To) == value }
 		repeats := r.Type == v1alpha1.RecordStop && r.Action == v1alpha1.ActionCommand
@@ -55,25 +56,40 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 			failures = append(failures, span)
 			continue
 		}
-		isTaken := func(e devices.Entry) bool { return e.Fate != devices.RefuseWrites && span.Overlaps(instant(e.At)) }
 		for range max(r.Count, 1) {
-			i := slices.IndexFunc(writes, func(e devices.Entry) bool { return isTaken(e) && a.needsRecord(t, e) })
-			if i < 0 {
-				i = slices.IndexFunc(writes, isTaken)
-			}
-			// In a group, the device records only changes.
-			if i >= 0 {
-				writes = slices.Delete(writes, i, i+1)
-			} else if t.group == nil && a.known(span) {
-				report(r.OccurredAt.Time, "the device has not taken this write: %s", history.Describe(r))
-			}
+			done = append(done, history.During[v1alpha1.JournalRecord]{Span: span, Event: r})
 		}
 	}
-	for _, entry := range writes {
-		if a.needsRecord(t, entry) && !slices.ContainsFunc(failures, instant(entry.At).Overlaps) {
-			report(entry.At, "this is not in the journal, and in no gap: %s", entry)
-		}
+	// If the records find writes, and the writes find records, one assignment satisfies both (the Mendelsohn-Dulmage theorem).
+	needRecords := slices.DeleteFunc(slices.Clone(writes), func(e devices.Entry) bool {
+		return !a.needsRecord(t, e) || slices.ContainsFunc(failures, instant(e.At).Overlaps)
+	})
+	_, unrecorded := unmatched(done, needRecords)
+	for _, entry := range unrecorded {
+		report(entry.At, "this is not in the journal, and in no gap: %s", entry)
 	}
+	// In a group, the device records only changes.
+	needWrites := slices.DeleteFunc(done, func(r history.During[v1alpha1.JournalRecord]) bool { return t.group != nil || !a.known(r.Span) })
+	invented, _ := unmatched(needWrites, writes)
+	for _, r := range invented {
+		report(r.OccurredAt.Time, "the device has not taken this write: %s", history.Describe(r))
+	}
+}
+
+// unmatched pairs as many records as possible with accepted writes in their spans, and returns the rest of both.
+func unmatched(records []history.During[v1alpha1.JournalRecord], writes []devices.Entry) ([]v1alpha1.JournalRecord, []devices.Entry) {
+	var remaining []v1alpha1.JournalRecord
+	writes = slices.Clone(writes)
+	byEnd := func(x, y history.During[v1alpha1.JournalRecord]) int { return x.To.Compare(y.To) }
+	for _, r := range slices.SortedFunc(slices.Values(records), byEnd) {
+		i := slices.IndexFunc(writes, func(e devices.Entry) bool { return !isRefused(e) && r.Overlaps(instant(e.At)) })
+		if i < 0 {
+			remaining = append(remaining, r.Event)
+			continue
+		}
+		writes = slices.Delete(writes, i, i+1)
+	}
+	return remaining, writes
 }
 
 func (a audit) needsRecord(t *tag, entry devices.Entry) bool {

@@ -152,6 +152,8 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 		"twice":             {pressed(20, 30, 30.1), "Recorded/writes"},
 		"refused, not done": {refused, "Recorded/writes"},
 		"in a gap":          {pressed(20).disturbs(30, 31, history.Runtime, history.Killed).gap(29, 32), ""},
+		"response in a gap": {pressed(20).disturbs(31, 32, history.Runtime, history.Killed).gap(30.1, 33), ""},
+		"before a gap":      {pressed(20).disturbs(31, 32, history.Runtime, history.Killed).gap(30.5, 33), "Recorded/writes"},
 		"after a gap":       {repeated, ""},
 		"recorded in a gap": {survived, ""},
 		"safe values":       {held().says(50, v1alpha1.RecordStop, v1alpha1.ActionSafeValues, ""), ""},

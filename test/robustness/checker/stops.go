@@ -95,7 +95,9 @@ func unmatched(records []history.During[v1alpha1.JournalRecord], writes []device
 func (a audit) needsRecord(t *tag, entry devices.Entry) bool {
 	at := instant(entry.At)
 	byUser := requested(a.Writes, a.before(entry.At, t.module.requestTime()), func(w history.Write) bool { return w.Tag.Tag == t.name })
-	excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || a.mayBeReplaced(entry.At) || a.inRefusedRetry(t, entry)
+	// The runtime makes the record when it has the response.
+	untilResponse := history.Span{From: entry.At, To: entry.At.Add(readingTime)}
+	excused := byUser || a.lostRace(t.device, entry) || a.inGap(untilResponse) || a.mayBeReplaced(entry.At) || a.inRefusedRetry(t, entry)
 	return !excused && a.known(pad(at, deliveryTime))
 }
 

@@ -59,6 +59,8 @@ func (s site) defiedFor(hold history.Span) (sum time.Duration) {
 
 // mayHaveRelapsed reports whether safe equipment has moved again in a hold with a CLEAR or a reason for a pause of the watchdog.
 func (s site) mayHaveRelapsed(hold history.Span) bool {
+	// The runtime can read a changed Output before the next scan of the process shows it.
+	hold.To = hold.To.Add(equipment.Scan)
 	samples := s.Process.Trace[s.sampleAt(hold.From) : s.sampleAt(hold.To)+1]
 	rested := slices.IndexFunc(samples, showsSafe)
 	moved := rested >= 0 && !s.always(history.Span{From: samples[rested].At, To: hold.To}, showsSafe)

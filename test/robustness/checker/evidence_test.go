@@ -55,6 +55,7 @@ func TestRuleFindsLatchesWithoutEvidence(t *testing.T) {
 		"defies after an outage": toldLate().latchesAt(46),
 		"movements add up":       stopped().moves(30, 35).moves(50, 55).latchesAt(55),
 		"moves after CLEAR":      stopped().command(45, v1alpha1.CommandClear).moves(50, 51).latchesAt(51),
+		"read before the scan":   toldLate().from(37, rests).moves(40, 41).latchesAt(39.95),
 		"moves after a pause":    toldLate().from(37, rests).moves(40, 41).latchesAt(41),
 	})
 }

@@ -270,8 +270,13 @@ func holdsFollowTheirTrips(a audit, report finding) {
 		// Only the server makes this record, so a killed one may have lost it.
 		at := began.OccurredAt.Time
 		span := pad(history.Span{From: at.Add(-i.spec.Delay()), To: at}, inputPeriod+recordTime)
-		if at.IsZero() || !a.readable(a.plan.tagNamed(i.spec.Tag), span) || a.inGap(span) || i.bypasses.possible(span) {
+		t := a.plan.tagNamed(i.spec.Tag)
+		if at.IsZero() || !a.readable(t, span) || a.inGap(span) || i.bypasses.possible(span) {
 			continue
+		}
+		// The first reading of a new runtime has the time of its request, which waits for the login.
+		if withLogin := (history.Span{From: span.From.Add(-a.loginTime(t.device)), To: span.To}); a.inGap(withLogin) {
+			span = withLogin
 		}
 		isNear := func(r v1alpha1.JournalRecord) bool { return span.Overlaps(spanOf(r)) }
 		if !slices.ContainsFunc(a.selected(v1alpha1.RecordInterlock, name, v1alpha1.ActionTripped), isNear) {

@@ -157,7 +157,12 @@ func (a audit) changesOf(s signal) []v1alpha1.JournalRecord {
 
 func recordsNeedChanges(a audit, report finding) {
 	for _, s := range a.signals() {
-		for _, r := range a.changesOf(s) {
+		records := a.changesOf(s)
+		for n, r := range records {
+			endsExpiry := n > 0 && r.Action == v1alpha1.ActionCleared && a.expiredInGap(records[n-1])
+			if a.expiredInGap(r) || endsExpiry {
+				continue
+			}
 			at := r.OccurredAt.Time
 			abnormal := r.Action == s.actions[true]
 			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
@@ -167,6 +172,11 @@ func recordsNeedChanges(a audit, report finding) {
 			}
 		}
 	}
+}
+
+// expiredInGap reports whether a record is a trip for a value that has expired while the runtime was frozen.
+func (a audit) expiredInGap(r v1alpha1.JournalRecord) bool {
+	return r.Outcome == "BadQuality" && a.inGap(pad(spanOf(r), readingTime))
 }
 
 // explains reports whether a runtime can have seen a change to a state at a time.

@@ -57,13 +57,13 @@ func pendingError(samples []driver.Sample) error {
 // device without readable tags, checks count as reads.
 //
 // The health gets worse in three stages, and one read with a value ends them all:
-//   - Some reads fail. failures grows, and gap begins if their tags had values until now.
+//   - Some reads fail. failures grows, and a new timeout begins the gap.
 //   - No tag delivers a value. failure is set. The Unit cannot start, but a run continues.
 //   - The gap lasts for the IOModule's fault time. unreadable is set, which holds a running Unit.
 type health struct {
 	// failures counts the failed reads since the last successful read.
 	failures int
-	// gap measures the time in which no tag delivers a value.
+	// gap measures the time since the first failure that may concern all tags.
 	gap device.Gap
 	// unreadable is true once the gap has lasted for the fault time, and later reads have confirmed that no tag delivers a value.
 	unreadable bool
@@ -79,25 +79,25 @@ func (h *health) recordSuccess() {
 	*h = health{interruptedAt: h.interruptedAt, recoveredFrom: h.interruptedAt}
 }
 
-// extent is what a failed read shows about the other tags of its device.
-type extent uint8
+// scope is what a failed read shows about the other tags of its device.
+type scope uint8
 
 const (
-	// sameTags have failed before. They may always be Bad, so their failure shows nothing.
-	sameTags extent = iota
-	// furtherTags had values until now. The others may fail too, but finding that out takes one timeout for each group.
-	furtherTags
+	// onlyItsTags means that the read shows nothing about them. Its own tags may always be Bad.
+	onlyItsTags scope = iota
+	// maybeAllTags is the first timeout of a group. Trying the other groups can take one timeout each, which must not delay a hold.
+	maybeAllTags
 	// allTags means that no tag of the device delivers a value.
 	allTags
 )
 
 // recordFailure records a failed read.
-func (h *health) recordFailure(f device.Failure, t device.Tolerance, failed extent) {
+func (h *health) recordFailure(f device.Failure, t device.Tolerance, affected scope) {
 	h.failures++
-	if failed != sameTags {
+	if affected != onlyItsTags {
 		h.gap.Record(f, t)
 	}
-	if failed != allTags {
+	if affected != allTags {
 		return
 	}
 	h.failure = cmp.Or(h.failure, f.Err)

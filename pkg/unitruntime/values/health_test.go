@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/s7test"
 )
 
-// startIgnoringCPU starts a CPU that always reports its mode. It ignores the reads of DB1 while the result is true.
+// startIgnoringCPU starts a CPU that always reports its mode. It ignores the reads of DB1 while the returned flag is true.
 func startIgnoringCPU(p *plant) *atomic.Bool {
 	var ignores atomic.Bool
 	plc := s7test.New(deviceAddress, s7test.S71500).Set(s7test.DB(1), 0, make([]byte, 100)...)
@@ -56,12 +56,16 @@ func TestFaultTimeBeginsWithFirstIgnoredRead(t *testing.T) {
 
 // Req: S-22
 func TestBadTagDoesNotShortenFaultTime(t *testing.T) {
-	for phase := time.Duration(0); phase < 3*time.Second; phase += 250 * time.Millisecond {
+	for phase := time.Duration(0); phase < 6*time.Second; phase += 400 * time.Millisecond {
 		inPlant(t, phase.String(), func(t *testing.T, p *plant) {
 			ignores := startIgnoringCPU(p)
 			u := p.newUnit(1)
-			u.apply([]string{"a"}, false, tagEntry("missing", "a", "DB2.DBW0", time.Second), tagEntry("total", "a", "DB1.DBW0", time.Minute))
-			time.Sleep(10*time.Second + phase)
+			total := tagEntry("total", "a", "DB1.DBW0", time.Minute)
+			u.apply([]string{"a"}, false, tagEntry("missing", "a", "DB2.DBW0", time.Second), total)
+			time.Sleep(10 * time.Second)
+			// After an edit, the tag fails as if for the first time.
+			u.apply([]string{"a"}, false, tagEntry("missing", "a", "DB2.DBW2", time.Second), total)
+			time.Sleep(phase)
 			ignores.Store(true)
 			time.AfterFunc(v1alpha1.DefaultFaultTime-step, func() { ignores.Store(false) })
 			during(15*time.Second, func() { require.Empty(t, u.Failed()) })

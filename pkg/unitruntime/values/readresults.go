@@ -26,19 +26,19 @@ func (r *reader) recordRead(read *groupRead) {
 	r.recordSpeed(read)
 	// err is set if the read has failed as a whole. failure is also set if the read has returned samples, but none with a current value.
 	failure := readError(read.samples, err)
-	failed := sameTags
-	if g.failedAt.IsZero() {
-		failed = furtherTags
-	}
+	firstTimeout := g.failedAt.IsZero() && driver.ReasonOf(failure) == driver.ReasonTimeout
 	g.failedAt = time.Time{}
 	if failure != nil {
 		g.failedAt = read.started
 		r.repeatFailed(g, read.started)
 	}
+	affected := onlyItsTags
 	if concernsAllTags(err) || r.schedule.allFailed() {
-		failed = allTags
+		affected = allTags
+	} else if firstTimeout {
+		affected = maybeAllTags
 	}
-	r.recordHealth(read.started, failure, failed)
+	r.recordHealth(read.started, failure, affected)
 	if read.ofTags != nil {
 		g.failedTags.record(read.tags, read.ofTags, read.started)
 	}
@@ -101,7 +101,7 @@ func deviceResponded(samples []driver.Sample) bool {
 
 // recordHealth updates whether the device delivers values. A device can respond, and yet refuse every read.
 // An error with ReasonNotMeasured is ignored, because it shows nothing about the device.
-func (r *reader) recordHealth(started time.Time, err error, failed extent) {
+func (r *reader) recordHealth(started time.Time, err error, affected scope) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -109,7 +109,7 @@ func (r *reader) recordHealth(started time.Time, err error, failed extent) {
 		r.health.recordSuccess()
 	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		h := &r.health
-		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), failed)
+		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), affected)
 		// The device is unreadable if it has delivered no value for its fault time (gap.Exceeded). If it still responds, each group must
 		// also have failed after that time, because a single group may have only tags that are always Bad.
 		allTried := r.State().Failing || r.schedule.allFailedSince(h.gap.Since.Add(r.Tolerance().FaultTime))

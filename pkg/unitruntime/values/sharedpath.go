@@ -122,17 +122,11 @@ func (p *sharedPath) onProbe(call sharedCall) (available bool, err error) {
 // sharedDriver is a sharedPath as a driver.Device.
 type sharedDriver struct {
 	*sharedPath
-	// withoutProbe is true if all calls use the direct connection. The writes that stop equipment (a hold) use this mode if they have
+	// withoutProbe is true if calls use the direct connection. The writes that stop equipment (a hold) use this mode if they have
 	// failed through the probe.
 	withoutProbe bool
-	// probeWasAway is true if withoutProbe lasts only until the probe returns, and takes the device's connection back.
+	// probeWasAway is true if the probe was unavailable when the caller chose withoutProbe.
 	probeWasAway bool
-}
-
-// asksProbe reports whether a call tries the probe first.
-func (s sharedDriver) asksProbe() bool {
-	probeHasReturned := s.probeWasAway && !s.probeAway()
-	return !s.withoutProbe || probeHasReturned
 }
 
 // do makes a call through the probe, or else on the direct connection. While the device refuses that connection, probably because another
@@ -149,7 +143,7 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 	for {
 		// The second rule of sharedPath: a write through the probe could overtake an unanswered write on the direct connection.
 		mayOvertake := kind == writeCall && s.ownWriteUnanswered.Load()
-		if s.asksProbe() && !mayOvertake {
+		if !s.withoutProbe && !mayOvertake {
 			if available, err := s.onProbe(call); available {
 				return err
 			}
@@ -157,6 +151,10 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 		refused, err := s.inTurn(ctx, waitCtx, kind, call)
 		if !refused || !s.awaitRedial(waitCtx, kind) {
 			return err
+		}
+		if s.probeWasAway && !s.probeAway() {
+			// The probe has returned, and has probably taken the connection that the device has just refused.
+			s.withoutProbe = false
 		}
 	}
 }
@@ -240,7 +238,8 @@ func (d *Device) probeWriteLeft(ctx context.Context) time.Duration {
 // first.
 func (d *Device) AwaitProbeWrite(ctx context.Context, path driver.Device) bool {
 	shared, isShared := path.(sharedDriver)
-	if isShared && shared.asksProbe() && !d.ProbeAway() {
+	asksProbe := isShared && !shared.withoutProbe
+	if asksProbe && !d.ProbeAway() {
 		// The probe keeps the order itself.
 		return true
 	}

@@ -176,7 +176,7 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 		Count: 1,
 		Key:   func(int) string { return fmt.Sprint(id) },
 		Send: func(ctx context.Context, _ int, trial time.Duration) (err error) {
-			// The CPU may lack the list, which must not count against it. A known list needs no trial, which would wait during a hold.
+			// Use a trial only if the CPU may lack the list, because trials wait during a hold.
 			if !d.endpoint.lists.known(id) {
 				trial = cmp.Or(trial, driver.RequestTimeout(ctx, d.module.Timeout))
 			}

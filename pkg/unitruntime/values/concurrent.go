@@ -31,7 +31,7 @@ func (r *reader) nextConcurrent() *group {
 	return firstDue(others)
 }
 
-// startConcurrent passes a group that is due to readConcurrently.
+// startConcurrent records a read that has ended, and passes a group that is due to readConcurrently.
 func (r *reader) startConcurrent() {
 	// The previous read may have ended during a round. On a busy line, the next read must not wait for another round.
 	if len(r.concurrent.done) > 0 {

@@ -192,6 +192,12 @@ func TestAuditFindsOnlyWrongCauses(t *testing.T) {
 		s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.Hold = hold
 		return s
 	}
+	loggingIn := func(recorded float64) *script {
+		s := held(20.6, recorded, v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: "sensor"})
+		s.Devices[0].Protocol = v1alpha1.ProtocolOPCUA
+		s.Devices[0].Delay = 120 * time.Millisecond
+		return s.disturbs(19, 20, history.Runtime, history.Killed).gap(19, 20)
+	}
 	by := func(name string, simultaneous bool) v1alpha1.UnitHoldCause {
 		return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, Simultaneous: simultaneous}
 	}
@@ -200,7 +206,28 @@ func TestAuditFindsOnlyWrongCauses(t *testing.T) {
 		"simultaneous":     {held(20.6, 21, by("register", false), by("sensor", true)), ""},
 		"wrong":            {held(20.6, 21, by("register", false), by("sensor", false)), "Recorded/first"},
 		"not simultaneous": {held(26, 21, by("sensor", false), by("register", true)), "Recorded/first"},
+		"after a login":    {loggingIn(25), ""},
+		"long after it":    {loggingIn(27), "Recorded/tripped"},
 		"late hold":        {held(20.6, 25, by("sensor", false)), "Recorded/tripped"},
+	})
+}
+
+// Req: R-07
+func TestOnlyLongFreezeExplainsBadQuality(t *testing.T) {
+	tripped := func(from float64, kind history.DisturbanceKind) *script {
+		s := newScript().disturbs(from, 30, history.Runtime, kind).gap(from, 30).with(func(spec *v1alpha1.UnitSpec) {
+			condition := v1alpha1.TagCondition{Tag: "m/sensor", Above: new(0.0)}
+			spec.Interlocks = []v1alpha1.Interlock{{Name: "sensor", TagCondition: condition, Armed: v1alpha1.ArmedAlways}}
+		})
+		s.says(30.1, v1alpha1.RecordInterlock, v1alpha1.ActionTripped, "sensor")
+		s.where(func(r *v1alpha1.JournalRecord) { r.Outcome = "BadQuality" })
+		return s.says(31, v1alpha1.RecordInterlock, v1alpha1.ActionCleared, "sensor")
+	}
+	checkAudits(t, map[string]expectation{
+		"frozen":             {tripped(10, history.Frozen), ""},
+		"frozen briefly":     {tripped(28, history.Frozen), "Recorded/invented"},
+		"killed":             {tripped(10, history.Killed), "Recorded/invented"},
+		"cleared while true": {tripped(10, history.Frozen).sense(20, 1), "Recorded/invented"},
 	})
 }
 

@@ -159,12 +159,13 @@ func recordsNeedChanges(a audit, report finding) {
 	for _, s := range a.signals() {
 		records := a.changesOf(s)
 		for n, r := range records {
-			endsExpiry := n > 0 && r.Action == v1alpha1.ActionCleared && a.expiredInGap(records[n-1])
-			if a.expiredInGap(r) || endsExpiry {
-				continue
-			}
 			at := r.OccurredAt.Time
 			abnormal := r.Action == s.actions[true]
+			isTrue := happened(s.states, pad(instant(at), readingTime), func(state bool) bool { return state == abnormal })
+			followsExpiry := n > 0 && a.expiredWhileFrozen(s, records[n-1])
+			if a.expiredWhileFrozen(s, r) || (followsExpiry && isTrue) {
+				continue
+			}
 			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
 			// The history lacks what happened while the plant was set up.
 			if !at.Before(a.From) && a.judged(s, span) && !a.explains(s, abnormal, at) {
@@ -174,9 +175,13 @@ func recordsNeedChanges(a audit, report finding) {
 	}
 }
 
-// expiredInGap reports whether a record is a trip for a value that has expired while the runtime was frozen.
-func (a audit) expiredInGap(r v1alpha1.JournalRecord) bool {
-	return r.Outcome == "BadQuality" && a.inGap(pad(spanOf(r), readingTime))
+// expiredWhileFrozen reports whether a record is a trip for a value that has expired while the runtime was frozen.
+func (a audit) expiredWhileFrozen(s signal, r v1alpha1.JournalRecord) bool {
+	return r.Outcome == "BadQuality" && slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
+		frozen := d.Event.Program == history.Runtime && d.Event.Kind == history.Frozen
+		long := d.To.Sub(d.From) >= s.tag.module.spec.FaultTime.Duration
+		return frozen && long && d.Overlaps(pad(spanOf(r), readingTime))
+	})
 }
 
 // explains reports whether a runtime can have seen a change to a state at a time.

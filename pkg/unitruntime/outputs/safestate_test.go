@@ -428,6 +428,27 @@ func TestHaltedDeviceConfirmsNothing(t *testing.T) {
 	})
 }
 
+// Req: E-05, S-19
+func TestResumedProgramGetsItsStopAtOnce(t *testing.T) {
+	for _, safeWithin := range []string{`"20s"`, `"10m"`} {
+		Bubble(t, func(t *testing.T, s *Site) {
+			plc := commandMachine(s, stopsWith(WriteStep("command", "4")))
+			edit := strings.NewReplacer(`"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, `"8s"`, safeWithin)
+			s.Configure(edit.Replace(string(s.Config().File)))
+			obey(plc, false)
+			plc.With(func(f *FakeDevice) { f.CheckResult = driver.CheckResult{Mode: driver.ModeStop} })
+			After(5 * time.Second)
+			s.Next(isa88.Holding)
+			require.Positive(t, s.ObserveFor(25*time.Second, plc).Commands)
+
+			obey(plc, true)
+			plc.With(func(f *FakeDevice) { f.CheckResult = driver.CheckResult{Mode: driver.ModeRun} })
+			assert.Equal(t, 1, s.ObserveFor(3*time.Second, plc).Commands, safeWithin)
+			assert.Equal(t, safeAfter(0), s.ObserveFor(30*time.Second, plc), safeWithin)
+		})
+	}
+}
+
 // Req: R-07
 func TestOffDelayOfNotSafeBridgesSwings(t *testing.T) {
 	for _, calm := range []time.Duration{2 * time.Second, 3 * time.Second, 4 * time.Second} {

@@ -89,7 +89,7 @@ func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []c
 // recordRecovery records that a device has reconnected, or that its program runs again after a halt. The device may be nil.
 func recordRecovery(d *delivery.Tracker, device *values.Device) {
 	if device != nil {
+		d.RecordResume(device.ResumedAt())
 		d.RecordRecovery(device.RecoveredFrom())
-		d.RecordRecovery(device.ResumedAt())
 	}
 }

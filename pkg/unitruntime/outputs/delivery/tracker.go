@@ -164,3 +164,13 @@ func (d *Tracker) RecordRecovery(at time.Time) {
 		d.ResetRepetitions()
 	}
 }
+
+// RecordResume is RecordRecovery for a program that runs again. A halted PLC accepts commands without executing them, so those do not
+// count.
+func (d *Tracker) RecordResume(at time.Time) {
+	if at.After(d.Recovered) && d.Delivered() {
+		d.Responses = 0
+		d.Acceptances = 0
+	}
+	d.RecordRecovery(at)
+}

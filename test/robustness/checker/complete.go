@@ -113,13 +113,14 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 			continue
 		}
 		hold := m.holdSpan(u, t)
+		attempts := len(m.holdEntries(t, hold))
 		writes := len(slices.DeleteFunc(m.holdEntries(t, hold), isRefused))
 		if m.unrecorded(t, hold) {
 			writes++
 		}
 		if writes > 0 && writes <= maxRewrites {
 			bound := t.module.noticeTime() + rewritePause + m.lossDelay() + u.stepDelay()
-			report(bound, "%s differs from its safe value after %d writes, and is not written again", t, writes)
+			report(bound, "%s differs from its safe value after %d writes, and is not written again", t, attempts)
 		}
 	}
 }

@@ -377,6 +377,9 @@ func healthyEquipmentRuns(s site, report suspect) {
 	commanded := requested(s.Commands, s.causesOf(u.phaseBegan, commandTime), func(c history.Command) bool { return isStop(c.Name) })
 	lost := s.disturbed(span, history.Probe, history.Runtime) || (stepping && s.troubled(span))
 	upset := s.incident(span, equipment.Dry, equipment.Restarted, equipment.ValveCloses, equipment.MeterResets)
+	// An operator can start the pump without opening its valve.
+	deadheaded := s.manual() && s.always(instant(u.phaseBegan.Add(-inputPeriod)), isDeadheaded)
+	upset = upset || deadheaded
 	delay := s.interlock(equipment.Level).Delay()
 	if stepping {
 		delay = 0
@@ -391,6 +394,8 @@ func healthyEquipmentRuns(s site, report suspect) {
 		report(0, "the Unit holds, but its plant is healthy")
 	}
 }
+
+func isDeadheaded(s equipment.Sample) bool { return s.Driven && !s.Flowing }
 
 // canFollow reports whether the equipment was in a state in which the sequence of a Unit's state works.
 func (s site) canFollow(state history.During[v1alpha1.UnitState]) bool {

@@ -54,9 +54,16 @@ func (m *moment) mayHaveLost(u *unit, span history.Span) bool {
 		differed := upset.At.After(m.causesOf(u.runBegan, 0).From) && stayed
 		lapsed := t.refreshPeriod() > 0 && !t.readable() && !m.undisturbed(t, span.To)
 		lost := differed || lapsed
-		unexpected := m.beganOn(u, t, span.From) || m.contested(u, t)
+		unexpected := m.beganOn(u, t, span.From) || m.contested(u, t) || m.wasContested(u, t, span)
 		differs := lost || unexpected
 		return differs && t.rewritten()
+	})
+}
+
+// wasContested reports whether another Unit had the same output during a span.
+func (m *moment) wasContested(u *unit, t *tag, span history.Span) bool {
+	return slices.ContainsFunc(m.units, func(other *unit) bool {
+		return other != u && happened(other.plans, span, func(p *plan) bool { return p.outputAt(t.devicePoint) != nil })
 	})
 }
 

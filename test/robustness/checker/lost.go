@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/equipment"
@@ -87,7 +89,17 @@ func (s site) setpointLost(at time.Time) bool {
 		return false
 	}
 	written, lost := s.lostValue(s.setpoint(), at)
-	return lost && s.isKnown(s.setpoint(), written)
+	return lost && s.isKnown(s.setpoint(), written) && !s.inheritedUncertainWrite(s.setpoint(), written.At)
+}
+
+// inheritedUncertainWrite reports whether a user's write after a time was uncertain, and a new runtime can have taken over since then.
+func (m *moment) inheritedUncertainWrite(t *tag, after time.Time) bool {
+	return slices.ContainsFunc(m.Writes, func(w history.Request[history.Write]) bool {
+		uncertain := w.Event.Tag.Tag == t.name && apierrors.IsTimeout(w.Err)
+		isLater := w.From.After(after) && w.From.Before(m.now)
+		replaced := m.drained(m.since(w.From)) || m.disturbed(m.since(w.From), history.Runtime)
+		return uncertain && isLater && replaced
+	})
 }
 
 // setpointWasLost reports whether the PLC has recently had another setpoint than the last one that it has accepted.

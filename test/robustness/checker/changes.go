@@ -178,9 +178,8 @@ func recordsNeedChanges(a audit, report finding) {
 // expiredWhileFrozen reports whether a record is a trip for a value that has expired while the runtime was frozen.
 func (a audit) expiredWhileFrozen(s signal, r v1alpha1.JournalRecord) bool {
 	return r.Outcome == "BadQuality" && slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
-		frozen := d.Event.Program == history.Runtime && d.Event.Kind == history.Frozen
 		long := d.To.Sub(d.From) >= s.tag.module.spec.FaultTime.Duration
-		return frozen && long && d.Overlaps(pad(spanOf(r), readingTime))
+		return freezesRuntime(d.Event) && long && d.Overlaps(pad(spanOf(r), readingTime))
 	})
 }
 
@@ -213,9 +212,19 @@ func (a audit) mayTripTwice(r v1alpha1.JournalRecord) bool {
 		return false
 	}
 	delay := history.Span{From: r.OccurredAt.Time, To: r.OccurredAt.Add(a.plan.interlocks[i].spec.Delay())}
-	return happened(a.Disturbances, delay, func(d history.Disturbance) bool {
-		return d.Program == history.Runtime && d.Kind == history.Frozen
+	return happened(a.Disturbances, delay, freezesRuntime)
+}
+
+// mayHaveTwoRuntimes reports whether the server is stalled during a span, and a runtime was frozen when that began. If the server had
+// replaced that runtime, it cannot make it step down.
+func (a audit) mayHaveTwoRuntimes(span history.Span) bool {
+	return slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
+		return d.Event.Program == history.Server && d.Overlaps(span) && happened(a.Disturbances, instant(d.From), freezesRuntime)
 	})
+}
+
+func freezesRuntime(d history.Disturbance) bool {
+	return d.Program == history.Runtime && d.Kind == history.Frozen
 }
 
 func recordsComeOnce(a audit, report finding) {
@@ -244,7 +253,8 @@ func recordsComeOnce(a audit, report finding) {
 			raisedAt := between.From.Add(s.delays[true])
 			forgotten = forgotten || a.inGap(history.Span{From: raisedAt, To: raisedAt.Add(time.Second)})
 			lost := a.inGap(between) && (changed || forgotten)
-			if records[n].Action == records[n-1].Action && a.judged(s, between) && !lost && !a.mayTripTwice(records[n]) {
+			excused := lost || a.mayTripTwice(records[n]) || a.mayHaveTwoRuntimes(between)
+			if records[n].Action == records[n-1].Action && a.judged(s, between) && !excused {
 				report(between.To, "the journal has this again: %s", history.Describe(records[n]))
 			}
 		}

@@ -430,21 +430,22 @@ func TestHaltedDeviceConfirmsNothing(t *testing.T) {
 
 // Req: E-05, S-19
 func TestResumedProgramGetsItsStopAtOnce(t *testing.T) {
-	for _, safeWithin := range []string{`"20s"`, `"10m"`} {
+	// The first halt ends during the sequence.
+	for _, halt := range []time.Duration{2 * time.Second, 25 * time.Second} {
 		Bubble(t, func(t *testing.T, s *Site) {
-			plc := commandMachine(s, stopsWith(WriteStep("command", "4")))
-			edit := strings.NewReplacer(`"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, `"8s"`, safeWithin)
+			plc := commandMachine(s, stopsWith(WriteStep("command", "4"), `{"wait":"4s"}`))
+			edit := strings.NewReplacer(`"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, `"8s"`, `"10m"`)
 			s.Configure(edit.Replace(string(s.Config().File)))
 			obey(plc, false)
 			plc.With(func(f *FakeDevice) { f.CheckResult = driver.CheckResult{Mode: driver.ModeStop} })
 			After(5 * time.Second)
 			s.Next(isa88.Holding)
-			require.Positive(t, s.ObserveFor(25*time.Second, plc).Commands)
+			require.Equal(t, 1, s.ObserveFor(halt, plc).Commands)
 
 			obey(plc, true)
 			plc.With(func(f *FakeDevice) { f.CheckResult = driver.CheckResult{Mode: driver.ModeRun} })
-			assert.Equal(t, 1, s.ObserveFor(3*time.Second, plc).Commands, safeWithin)
-			assert.Equal(t, safeAfter(0), s.ObserveFor(30*time.Second, plc), safeWithin)
+			assert.Equal(t, 1, s.ObserveFor(5*time.Second, plc).Commands, halt)
+			assert.Equal(t, safeAfter(0), s.ObserveFor(30*time.Second, plc), halt)
 		})
 	}
 }

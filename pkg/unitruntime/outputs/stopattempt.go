@@ -145,6 +145,8 @@ func (a *stopAttempt) recordSentCommands(m *mode, e *execution, now time.Time) {
 	}
 	a.resumeAt = done
 	for module, d := range a.deliveries {
+		// A program that has resumed during the sequence may have missed its commands.
+		d.Recovered = e.began
 		allCommandsDone := m.lastCommand(e.steps, module) < done
 		switch {
 		case allCommandsDone:

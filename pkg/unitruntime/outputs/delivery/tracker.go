@@ -22,7 +22,7 @@ import (
 //	none           at once
 //	no response    at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a disconnected device
 //	refused        after 1 s, after 4 s, and every 10 s
-//	accepted       if the equipment starts again, does not stop in time, or lacks a sensor; at most 3 times
+//	accepted       if the equipment starts again, does not stop in time, lacks a sensor, or was halted; at most 3 times
 type Tracker struct {
 	// Pending is true while an attempt is due whatever the sensors show. Needed is true while the device has yet to accept the commands.
 	Pending, Needed bool
@@ -40,6 +40,8 @@ type Tracker struct {
 	Recovered time.Time
 	// undone is true if something may have undone the commands since the last attempt began.
 	undone bool
+	// resumed is true if a halt of the device's program has ended since the last attempt began.
+	resumed bool
 }
 
 // Inputs has the inputs of Due that do not come from the attempts.
@@ -75,6 +77,9 @@ func (d *Tracker) Due(s Inputs) bool {
 	case d.Responses == 0:
 		// The device has not had the commands yet. If they are only a fallback, send them once the equipment is known to be unsafe.
 		return d.Needed || s.Unsafe
+	case d.resumed && s.Unsafe:
+		// A halted PLC accepts commands without executing them.
+		return true
 	default:
 		// The device has accepted the commands. Repeat them if the equipment has started again, or has not stopped in time.
 		return d.WasSafe || waited >= s.TimeToStop
@@ -119,7 +124,10 @@ func (d *Tracker) RecordUndone() {
 }
 
 // Begin records the beginning of an attempt.
-func (d *Tracker) Begin() { d.undone = false }
+func (d *Tracker) Begin() {
+	d.undone = false
+	d.resumed = false
+}
 
 // Record records the end of an attempt. An attempt can have several commands: result belongs to the failed command, or else to the last.
 func (d *Tracker) Record(at time.Time, result Result) {
@@ -165,12 +173,8 @@ func (d *Tracker) RecordRecovery(at time.Time) {
 	}
 }
 
-// RecordResume is RecordRecovery for a program that runs again. A halted PLC accepts commands without executing them, so those do not
-// count.
+// RecordResume is RecordRecovery for a halted program that runs again.
 func (d *Tracker) RecordResume(at time.Time) {
-	if at.After(d.Recovered) && d.Delivered() {
-		d.Responses = 0
-		d.Acceptances = 0
-	}
+	d.resumed = d.resumed || at.After(d.Recovered)
 	d.RecordRecovery(at)
 }

@@ -98,3 +98,13 @@ func TestEachRecoveryCountsOnce(t *testing.T) {
 	d.RecordRecovery(start)
 	assert.Empty(t, attempts(d, unsafe, acceptance))
 }
+
+func TestRefusalsAfterResumeEndThePrecautions(t *testing.T) {
+	d := &Tracker{}
+	d.Record(start, acceptance)
+	d.RecordResume(start)
+	for range MaxRewrites {
+		d.Record(start, refusal)
+	}
+	assert.True(t, d.PrecautionsDone())
+}

@@ -250,17 +250,21 @@ func (s site) incident(span history.Span, kinds ...equipment.Incident) bool {
 // stopWrites returns the writes that have told a point to stop since a time, and that the PLC has accepted or refused.
 func (s site) stopWrites(point int, since time.Time) (writes []devices.Entry) {
 	for _, entry := range s.Devices[0].Record {
-		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
-		if answered && entry.Point == equipment.StopButton {
-			// A halted program misses a pulse.
-			_, halted := s.faultSince(entry.At, wholeDevice(0), history.Stopped, history.Faulted)
-			answered = !halted
-		}
+		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites && !s.isMissedPulse(entry)
 		if answered && entry.Point == point && isStopWrite(entry) && !entry.At.Before(since) && !entry.At.After(s.now) {
 			writes = append(writes, entry)
 		}
 	}
 	return writes
+}
+
+// isMissedPulse reports whether a write has pressed the stop button of a halted program.
+func (s site) isMissedPulse(e devices.Entry) bool {
+	if e.Point != equipment.StopButton || !isStopWrite(e) {
+		return false
+	}
+	_, halted := s.faultSince(e.At, wholeDevice(0), history.Stopped, history.Faulted)
+	return halted
 }
 
 // lastWrite returns the time of the last write that the PLC has got before a time, or zero.
@@ -287,6 +291,10 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	if s.takesCommands() && point == s.design.StopPoint() && rested.After(since) {
 		// Only the repetitions count from zero again.
 		since = rested
+		writes = maxRewrites
+	}
+	if point == equipment.StopButton && s.lastWrite(s.now, s.isMissedPulse).After(since) {
+		// The first attempt has gone to the halted program.
 		writes = maxRewrites
 	}
 	sent := s.stopWrites(point, since)

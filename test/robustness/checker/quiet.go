@@ -168,8 +168,8 @@ func (m *moment) userWrote(u *unit, p *plan, t *tag, entry devices.Entry) bool {
 	}
 	if t.spec.Role == v1alpha1.TagRoleSetpoint {
 		states = append(states, v1alpha1.UnitIdle, v1alpha1.UnitHeld)
-		// START does not cancel a Setpoint that waits for a slow device.
-		delay += m.loginTime(t.device)
+		// START does not cancel a Setpoint that waits for a slow device, or behind a refresh.
+		delay += max(m.loginTime(t.device), 2*queuedRequests*m.Devices[t.device].Delay)
 	}
 	return sent && u.wasIn(m.before(entry.At, delay), states...)
 }

@@ -288,7 +288,11 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	since := latest(s.lastWrite(s.now, isStartWrite), s.causesOf(s.unit.holdBegan, 0).From)
 	writes := 1 + maxRewrites
 	rested := s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime())
-	if s.takesCommands() && point == s.design.StopPoint() && rested.After(since) {
+	// A start just after a stop command looks like equipment that is still stopping.
+	justStopped := slices.ContainsFunc(s.stopWrites(point, rested.Add(-pulseTime-readingLag)), func(e devices.Entry) bool {
+		return e.At.Before(rested)
+	})
+	if s.takesCommands() && point == s.design.StopPoint() && rested.After(since) && !justStopped {
 		// Only the repetitions count from zero again.
 		since = rested
 		writes = maxRewrites
@@ -304,7 +308,8 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	}
 	if len(sent) > 0 {
 		bound += s.plc.noticeTime() + s.stopWaits()
-		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(sent[len(sent)-1].At); !wasSafe || !s.takesCommands() {
+		confirmable := sent[len(sent)-1].At.Add(pulseTime + readingLag)
+		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(confirmable); !wasSafe || !s.takesCommands() {
 			bound += max(s.unit.safeWithin(), rewritePause)
 		}
 	}

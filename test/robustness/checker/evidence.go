@@ -57,7 +57,7 @@ func (s site) defiedFor(hold history.Span) (sum time.Duration) {
 	return sum
 }
 
-// mayHaveRelapsed reports whether safe equipment has moved again in a hold with a CLEAR or a reason for a pause of the watchdog.
+// mayHaveRelapsed reports whether safe equipment has moved again in a hold with a CLEAR, a pending stop, or a paused watchdog.
 func (s site) mayHaveRelapsed(hold history.Span) bool {
 	// The runtime can read a changed Output before the next scan of the process shows it.
 	hold.To = hold.To.Add(equipment.Scan)
@@ -65,7 +65,7 @@ func (s site) mayHaveRelapsed(hold history.Span) bool {
 	rested := slices.IndexFunc(samples, showsSafe)
 	moved := rested >= 0 && !s.always(history.Span{From: samples[rested].At, To: hold.To}, showsSafe)
 	paused := s.troubled(hold) || s.watchdogResumed(s.before(hold.To, s.unit.safeWithin()))
-	onProbation := paused || s.lastClear(s.unit).After(hold.From)
+	onProbation := paused || s.defiesPendingStop() || s.lastClear(s.unit).After(hold.From)
 	return moved && onProbation
 }
 

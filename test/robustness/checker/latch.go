@@ -52,8 +52,10 @@ func latchesNeedCauses(m *moment, u *unit, report suspect) {
 	late.From = latest(late.From, m.causesOf(u.phaseBegan, 0).From.Add(u.safeWithin()))
 	late.To = m.now
 	if late.From.After(late.To) {
-		// Equipment that moves again when its watchdog resumes latches at once. The rule Quiet/unobserved judges that.
-		if m.Process != nil && (site{moment: m}).watchdogResumed(m.since(u.phaseBegan)) {
+		// Equipment that moves again when its watchdog resumes, or during a pending stop, latches at once.
+		// The rule Quiet/unobserved judges that.
+		hold := m.since(u.phaseBegan)
+		if m.Process != nil && ((site{moment: m}).watchdogResumed(hold) || m.serviceChanged(hold)) {
 			return
 		}
 		report(0, "the stop of %s has failed before safeWithin", u)

@@ -3,6 +3,7 @@ package checker
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
@@ -107,6 +108,10 @@ func (a audit) countsFor(alarm *v1alpha1.Alarm) bool {
 	source := alarm.Spec
 	if source.Reason == "AmountExceeded" {
 		return false // a spoilt batch outlasts the repair
+	}
+	isSaturated := func(m *module) bool { return time.Duration(m.tags)*a.Devices[m.device].Delay > inputPeriod/2 }
+	if source.Reason == "ValuesTooOld" && slices.ContainsFunc(a.plan.modules, isSaturated) {
+		return false // a slow line is a problem of its own
 	}
 	required := slices.ContainsFunc(a.plan.modules, func(m *module) bool { return m.name == source.Name })
 	own := slices.Contains([]string{v1alpha1.ReasonOutsideLimits, v1alpha1.ReasonAbnormalState, "InterlockBypassed"}, source.Reason)

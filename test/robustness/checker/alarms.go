@@ -110,7 +110,7 @@ func (a audit) countsFor(alarm *v1alpha1.Alarm) bool {
 		return false // a spoilt batch outlasts the repair
 	}
 	isSaturated := func(m *module) bool { return time.Duration(m.tags)*a.Devices[m.device].Delay > inputPeriod/2 }
-	if source.Reason == "ValuesTooOld" && slices.ContainsFunc(a.plan.modules, isSaturated) {
+	if source.Reason == v1alpha1.ReasonValuesTooOld && slices.ContainsFunc(a.plan.modules, isSaturated) {
 		return false // a slow line is a problem of its own
 	}
 	required := slices.ContainsFunc(a.plan.modules, func(m *module) bool { return m.name == source.Name })

@@ -46,7 +46,7 @@ func (m *moment) staysSkipped(u *unit, t *tag) bool {
 	}
 	return slices.ContainsFunc(m.units, func(owner *unit) bool {
 		return happened(owner.plans, m.since(u.phaseBegan), func(p *plan) bool {
-			if !p.complete {
+			if owner == u && !p.complete {
 				// The watches of two kinds have no common order, so the history can lack a short overlap.
 				return true
 			}

@@ -161,9 +161,9 @@ func recordsNeedChanges(a audit, report finding) {
 		for n, r := range records {
 			at := r.OccurredAt.Time
 			abnormal := r.Action == s.actions[true]
-			isTrue := happened(s.states, pad(instant(at), readingTime), func(state bool) bool { return state == abnormal })
+			matchesDevice := happened(s.states, pad(instant(at), readingTime), func(state bool) bool { return state == abnormal })
 			followsExpiry := n > 0 && a.expiredWhileFrozen(s, records[n-1])
-			if a.expiredWhileFrozen(s, r) || (followsExpiry && isTrue) {
+			if a.expiredWhileFrozen(s, r) || (followsExpiry && matchesDevice) {
 				continue
 			}
 			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
@@ -215,11 +215,12 @@ func (a audit) mayTripTwice(r v1alpha1.JournalRecord) bool {
 	return happened(a.Disturbances, delay, freezesRuntime)
 }
 
-// mayHaveTwoRuntimes reports whether the server is stalled during a span, and a runtime was frozen when that began. If the server had
-// replaced that runtime, it cannot make it step down.
+// mayHaveTwoRuntimes reports whether a server stall overlaps a span, and began while a runtime was frozen.
+// A stalled server cannot stop the runtime that it has replaced.
 func (a audit) mayHaveTwoRuntimes(span history.Span) bool {
 	return slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
-		return d.Event.Program == history.Server && d.Overlaps(span) && happened(a.Disturbances, instant(d.From), freezesRuntime)
+		stalls := d.Event.Program == history.Server && d.Event.Kind == history.Frozen
+		return stalls && d.Overlaps(span) && happened(a.Disturbances, instant(d.From), freezesRuntime)
 	})
 }
 
@@ -253,7 +254,7 @@ func recordsComeOnce(a audit, report finding) {
 			raisedAt := between.From.Add(s.delays[true])
 			forgotten = forgotten || a.inGap(history.Span{From: raisedAt, To: raisedAt.Add(time.Second)})
 			lost := a.inGap(between) && (changed || forgotten)
-			excused := lost || a.mayTripTwice(records[n]) || a.mayHaveTwoRuntimes(between)
+			excused := lost || a.mayTripTwice(records[n]) || (s.kind == v1alpha1.RecordAlarm && a.mayHaveTwoRuntimes(between))
 			if records[n].Action == records[n-1].Action && a.judged(s, between) && !excused {
 				report(between.To, "the journal has this again: %s", history.Describe(records[n]))
 			}

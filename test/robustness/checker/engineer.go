@@ -379,7 +379,7 @@ func healthyEquipmentRuns(s site, report suspect) {
 	upset := s.incident(span, equipment.Dry, equipment.Restarted, equipment.ValveCloses, equipment.MeterResets)
 	// An operator can start the pump without opening its valve.
 	deadheaded := s.manual() && s.always(instant(u.phaseBegan.Add(-inputPeriod)), isDeadheaded)
-	upset = upset || deadheaded
+	upset = upset || (deadheaded && u.Status.Hold.Cause() == v1alpha1.HoldCauseInterlock)
 	delay := s.interlock(equipment.Level).Delay()
 	if stepping {
 		delay = 0

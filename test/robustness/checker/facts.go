@@ -251,9 +251,9 @@ func (m *moment) writable(u *unit, t *tag) bool {
 func (m *moment) prevents(d history.During[history.Disturbance], u *unit, device int) bool {
 	switch d.Event.Kind {
 	case history.Hangs, history.CutOff:
-		// The probe keeps the only connection. While the probe moves, a runtime can have it.
-		connected := d.Event.Program == history.Probe || (d.Event.Program == history.Runtime && m.drained(instant(d.From)))
-		return m.Devices[device].OneConnection && connected
+		// The probe keeps the only connection. So does a runtime that hangs while the probe moves.
+		hangsInTurn := d.Event.Program == history.Runtime && d.Event.Kind == history.Hangs && m.drained(instant(d.From))
+		return m.Devices[device].OneConnection && (d.Event.Program == history.Probe || hangsInTurn)
 	case history.NodeLost:
 		return m.Devices[device].OneConnection
 	case history.PowerCut:

@@ -177,7 +177,7 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 		Key:   func(int) string { return fmt.Sprint(id) },
 		Send: func(ctx context.Context, _ int, trial time.Duration) (err error) {
 			// Use a trial only if the CPU may lack the list, because trials wait during a hold.
-			if !d.endpoint.lists.known(id) {
+			if !d.endpoint.lists.hasResponded(id) {
 				trial = cmp.Or(trial, driver.RequestTimeout(ctx, d.module.Timeout))
 			}
 			records, err = d.readList(ctx, id, trial)

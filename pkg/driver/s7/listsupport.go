@@ -55,8 +55,8 @@ func (s *listSupport) recordOutage() {
 	s.failures = min(s.failures, 1)
 }
 
-// known reports whether the CPU has responded to a request for a list.
-func (s *listSupport) known(id uint16) bool {
+// hasResponded reports whether the CPU has responded to a request for a list.
+func (s *listSupport) hasResponded(id uint16) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Contains(s.responded, id)

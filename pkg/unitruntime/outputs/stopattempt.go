@@ -145,7 +145,7 @@ func (a *stopAttempt) recordSentCommands(m *mode, e *execution, now time.Time) {
 	}
 	a.resumeAt = done
 	for module, d := range a.deliveries {
-		// A program that has resumed during the sequence may have missed its commands.
+		// Count a resume during the sequence as new, because the halted program may have missed the commands.
 		d.Recovered = e.began
 		allCommandsDone := m.lastCommand(e.steps, module) < done
 		switch {

@@ -83,7 +83,7 @@ func (h *health) recordSuccess() {
 type scope uint8
 
 const (
-	// onlyItsTags means that the read shows nothing about them. Its own tags may always be Bad.
+	// onlyItsTags means that the failure shows nothing about other tags. The tags of this read may be permanently Bad.
 	onlyItsTags scope = iota
 	// maybeAllTags is the first timeout of a group. Trying the other groups can take one timeout each, which must not delay a hold.
 	maybeAllTags

@@ -24,9 +24,9 @@ func (m *moment) supervised(u *unit) []*module {
 // holdTime returns the longest time from the first failed request to the hold.
 func (m *moment) holdTime(required *module) time.Duration {
 	bound := required.faultTime()
-	// A probe that has moved counts the fault time again. That matters only if the runtime fails too.
-	onlyMovedProbe := m.drained(m.last(bound)) && m.disturbed(m.last(0), history.Runtime)
-	if m.disturbed(m.last(0), history.Probe) || onlyMovedProbe {
+	// The fault time restarts in a probe that has moved. That delays the hold only if the runtime fails too.
+	movedDuringFailure := m.drained(m.last(bound)) && m.disturbed(m.last(0), history.Runtime)
+	if m.disturbed(m.last(0), history.Probe) || movedDuringFailure {
 		bound += probeLossTime
 	}
 	return bound

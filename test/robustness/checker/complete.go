@@ -124,7 +124,8 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 		}
 		if writes > 0 && writes <= maxRewrites {
 			bound := t.module.noticeTime() + rewritePause + m.lossDelay() + u.stepDelay()
-			report(bound, "%s differs from its safe value after %d writes, and is not written again", t, attempts)
+			// Each attempt changes the message, so the bound begins again.
+			report(bound, "%s differs from its safe value after %d attempts, and is not written again", t, attempts)
 		}
 	}
 }

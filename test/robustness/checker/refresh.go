@@ -87,7 +87,7 @@ func (m *moment) mayRefresh(u *unit, t *tag, entry devices.Entry) bool {
 	// A run also refreshes the safe value of an Output that it has not written.
 	isSafeValue := t.spec.SafeValue != nil && entry.Requested == t.hold
 	unwritten := previous.At.Before(u.opened(v1alpha1.SequenceHold, entry.At.Add(m.slack)))
-	// The refresh of a safe value resumes after the device was out of service, or has failed. That starts nothing.
+	// The refresh of a safe value resumes after a device failure or a time out of service. A safe value starts no equipment.
 	pause := history.Span{From: previous.At, To: entry.At}
 	resumes := repeats && (t.module.outOfService.possible(pause) || m.lineFailed(t.device, pause))
 	if isSafeValue && (unwritten || resumes) {

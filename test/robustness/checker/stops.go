@@ -60,7 +60,7 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 			done = append(done, history.During[v1alpha1.JournalRecord]{Span: span, Event: r})
 		}
 	}
-	// If the records find writes, and the writes find records, one assignment satisfies both (the Mendelsohn-Dulmage theorem).
+	// Check each direction separately. If both pass, one matching satisfies both (the Mendelsohn-Dulmage theorem).
 	needRecords := slices.DeleteFunc(slices.Clone(writes), func(e devices.Entry) bool {
 		return !a.needsRecord(t, e) || slices.ContainsFunc(failures, instant(e.At).Overlaps)
 	})

@@ -22,7 +22,7 @@ import (
 //	none           at once
 //	no response    at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a disconnected device
 //	refused        after 1 s, after 4 s, and every 10 s
-//	accepted       if the equipment starts again, does not stop in time, lacks a sensor, or was halted; at most 3 times
+//	accepted       if the equipment starts again, does not stop in time or lacks a sensor, or if its PLC resumes; at most 3 times
 type Tracker struct {
 	// Pending is true while an attempt is due whatever the sensors show. Needed is true while the device has yet to accept the commands.
 	Pending, Needed bool
@@ -173,7 +173,7 @@ func (d *Tracker) RecordRecovery(at time.Time) {
 	}
 }
 
-// RecordResume is RecordRecovery for a halted program that runs again.
+// RecordResume records that a halted program runs again. This also counts as a recovery.
 func (d *Tracker) RecordResume(at time.Time) {
 	d.resumed = d.resumed || at.After(d.Recovered)
 	d.RecordRecovery(at)

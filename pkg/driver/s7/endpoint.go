@@ -21,7 +21,7 @@ const usualPDU = 240
 // noTrial is the value of exchange.trial for an ordinary request.
 const noTrial = 0
 
-// reconnectPause is the time between attempts to connect to a CPU that has just hung up.
+// reconnectPause is the time between attempts to connect to a CPU that may not have freed the previous connection yet.
 const reconnectPause = 50 * time.Millisecond
 
 // endpoint is the only connection to a CPU. Every failure closes it, because a CPU accepts no request while one is unanswered.
@@ -39,8 +39,8 @@ type endpoint struct {
 	reader *bufio.Reader
 	// reference numbers the requests. Each response repeats the number.
 	reference uint16
-	// hungUpAt is when the CPU last closed the connection because we asked for a system status list (its identity or mode). CPUs without
-	// such lists, such as the LOGO!, react in this way. See listSupport.
+	// hungUpAt is when we last ended a connection: by giving up on a request, or by asking for a system status list (the CPU's
+	// identity or mode). CPUs without such lists, such as the LOGO!, then close the connection. See listSupport.
 	hungUpAt time.Time
 }
 
@@ -125,6 +125,10 @@ func (e *endpoint) send(ctx context.Context, timeout time.Duration, q exchange) 
 			}
 		}
 		response, err := e.ask(ctx, request, cmp.Or(q.trial, driver.RequestTimeout(ctx, timeout)))
+		if err != nil && driver.LinkReason(err) != driver.ReasonConnectionLost {
+			// handleError will close the connection.
+			e.hungUpAt = time.Now()
+		}
 		if err == nil && response.errorCode != 0 {
 			return pdu{}, requestError(response.errorCode)
 		}
@@ -145,8 +149,8 @@ func (e *endpoint) handleError(err error) *driver.Error {
 	return driver.LinkError(err, "%s", e.address)
 }
 
-// connectWithRetries connects, and retries for one timeout after the CPU has hung up at a request for a status list. The CPU may need that
-// time to free the old connection, and a write must not fail because of that.
+// connectWithRetries connects, and retries for one timeout after hungUpAt. The CPU may need that time to free the old connection,
+// and the next request must not fail because of that.
 func (e *endpoint) connectWithRetries(ctx context.Context, timeout time.Duration) error {
 	for {
 		err := e.connect(ctx, timeout)

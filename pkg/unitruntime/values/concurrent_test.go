@@ -1,6 +1,7 @@
 package values
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -75,7 +76,7 @@ var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, u
 		path := func(i int) string { return fmt.Sprint("V", i) }
 		options := opcuatest.Options{Address: deviceAddress}
 		for i := range requests*operationLimit + 1 {
-			options.Variables = append(options.Variables, opcuatest.Variable{Path: path(i), Value: int16(50)})
+			options.Variables = append(options.Variables, opcuatest.Variable{Path: path(i), Value: int16(50), Writable: true})
 		}
 		server, err := opcuatest.New(options)
 		require.NoError(p.t, err)
@@ -471,6 +472,7 @@ func TestRemovedTagsDelayNoReading(t *testing.T) {
 func startS7(p *plant, values int, delay time.Duration, unresponsive int) slowDevice {
 	plc := s7test.New(deviceAddress, s7test.S71500).Set(s7test.DB(1), 0, make([]byte, 2*values+2)...)
 	plc.Delay(delay)
+	plc.MaxClients(1)
 	plc.Intercept(func(r s7test.Request, execute func() []byte) []byte {
 		if slices.ContainsFunc(r.Items, func(item s7test.Item) bool { return item.Covers(s7test.DB(1), 2*unresponsive) }) {
 			return nil
@@ -564,4 +566,34 @@ func TestOrdinaryReadFollowsEachUrgentRound(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		assert.Less(t, u.gaps.take(), 2*outputs*delay)
 	})
+}
+
+// Req: S-22. Each change of a Unit's state cancels its requests. The devices accept only one connection.
+func TestCanceledRequestFailsNoOtherRequest(t *testing.T) {
+	const delay = 100 * time.Millisecond
+	devices := maps.Clone(slowDevices)
+	devices["s7"] = startS7
+	for protocol, start := range devices {
+		onBothPaths(t, protocol, func(t *testing.T, p *plant, shared bool) {
+			channel := driver.Channel{Address: start(p, 8, delay, 5).address(1), DataType: driver.Int16}
+			p.share(shared, "a")
+			u := p.newUnit(1)
+			u.apply([]string{"a"}, shared, tagEntry("flow", "a", channel.Address, time.Minute))
+			d := u.device()
+			read := func(ctx context.Context) error {
+				_, err := d.tryRead(ctx, d.Driver, []driver.Channel{channel})
+				return err
+			}
+			write := func(ctx context.Context) error { return d.Driver.Write(ctx, channel, int16(1)) }
+			for after := delay / 10; after < delay; after += delay / 4 {
+				for _, calls := range [][2]func(context.Context) error{{read, read}, {read, write}, {write, read}, {write, write}} {
+					time.Sleep(5 * time.Second)
+					ctx, cancel := context.WithCancel(t.Context())
+					time.AfterFunc(after, cancel)
+					require.Error(t, calls[0](ctx))
+					require.NoError(t, calls[1](t.Context()), "canceled after %s", after)
+				}
+			}
+		})
+	}
 }

@@ -93,9 +93,11 @@ func safeValuesAreOrdered(m *moment, u *unit, report suspect) {
 	}
 	previous := map[*module]*tag{}
 	for _, t := range m.dueOutputs(u) {
-		// The refresh of a previous safe value looks like the first write.
-		refreshedBefore := t.refreshPeriod() > 0 && m.hadSafeValue(t, history.Span{From: hold.From, To: u.phaseBegan.Add(-1)})
-		if m.contested(u, t) || !m.calm(t.device, u.phaseBegan) || refreshedBefore {
+		// An output that the run has not written is refreshed with its safe value. That looks like the first write.
+		neverWritten := m.lastEntry(t, u.phaseBegan, isWrite).At.IsZero()
+		wasSafe := m.hadSafeValue(t, history.Span{From: hold.From, To: u.phaseBegan.Add(-1)})
+		mayBeRefreshed := t.refreshPeriod() > 0 && (neverWritten || wasSafe)
+		if m.contested(u, t) || !m.calm(t.device, u.phaseBegan) || mayBeRefreshed {
 			continue
 		}
 		if earlier := previous[t.module]; earlier != nil {

@@ -229,7 +229,7 @@ func freezesRuntime(d history.Disturbance) bool {
 }
 
 func recordsComeOnce(a audit, report finding) {
-	seen := map[string]bool{}
+	seen := map[string]int{}
 	for _, r := range a.records {
 		key := fmt.Sprint(history.Describe(r), r.Message, spanOf(r))
 		// Each hold can suppress an alarm again.
@@ -238,10 +238,12 @@ func recordsComeOnce(a audit, report finding) {
 		} else if !isEvent(r) && r.Type != v1alpha1.RecordGap {
 			continue
 		}
-		if seen[key] && !a.mayTripTwice(r) {
+		// An uncertain stop command is retried at once. If the connection is broken, the retry ends at the same time.
+		mayBeRetry := seen[key] == 1 && r.Type == v1alpha1.RecordStop && r.Outcome == string(v1alpha1.WriteUncertain)
+		if seen[key] > 0 && !mayBeRetry && !a.mayTripTwice(r) {
 			report(r.OccurredAt.Time, "the journal has this twice: %s", history.Describe(r))
 		}
-		seen[key] = true
+		seen[key]++
 	}
 	for _, s := range a.signals() {
 		records := a.changesOf(s)

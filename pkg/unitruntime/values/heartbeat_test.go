@@ -197,7 +197,8 @@ func TestHeartbeatIsFollowedWithoutTheProbe(t *testing.T) {
 			d := u.device()
 			held := time.Now()
 			// On a lazy server, each reading waits 1.1 s for a new subscription. A check with its two readings takes up to 4 s, and may
-			// miss the change of a bit. A proof then takes up to 8 s, and a halt up to 13 s. The limits leave room for another check.
+			// miss the change of a bit. A proof of life then takes up to 8 s, and detecting a halt up to 13 s.
+			// The limits leave room for another check.
 			within(t, 12*time.Second, "alive", func() bool {
 				require.NoError(t, d.OnOtherPath(func(path driver.Device) error {
 					return d.CheckNow(driver.With(t.Context(), driver.Options{Hold: true}), path)

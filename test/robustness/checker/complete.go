@@ -93,7 +93,7 @@ func safeValuesAreOrdered(m *moment, u *unit, report suspect) {
 	}
 	previous := map[*module]*tag{}
 	for _, t := range m.dueOutputs(u) {
-		// An output that the run has not written is refreshed with its safe value. That looks like the first write.
+		// An output that was never written, or is already safe, is refreshed with its safe value. That looks like the first write.
 		neverWritten := m.lastEntry(t, u.phaseBegan, isWrite).At.IsZero()
 		wasSafe := m.hadSafeValue(t, history.Span{From: hold.From, To: u.phaseBegan.Add(-1)})
 		mayBeRefreshed := t.refreshPeriod() > 0 && (neverWritten || wasSafe)

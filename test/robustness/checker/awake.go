@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -75,15 +76,21 @@ func (m *moment) unheldOutputs(u *unit) []*tag {
 func unreadableDevicesHold(m *moment, u *unit, report suspect) {
 	for _, required := range m.supervised(u) {
 		var periods []time.Duration
+		// Each group of ignored reads takes its own timeout.
+		ignoredGroups := map[string]bool{}
 		allFail := true
 		for _, t := range u.declared.tags {
 			if t.module.name == required.name && t.readable() {
 				periods = append(periods, t.spec.Period.Duration)
+				if m.has(t.devicePoint, history.IgnoresReads) {
+					ignoredGroups[fmt.Sprint(t.spec.Period.Duration, slices.Contains(u.declared.outputs, t))] = true
+				}
 				allFail = allFail && m.has(t.devicePoint, history.FailsReads, history.IgnoresReads)
 			}
 		}
 		if allFail && len(periods) > 0 && !m.unwatched(u) {
-			bound := slices.Min(periods) + required.requestTime() + m.holdTime(required) + m.connectionDelay(required.device)
+			reads := time.Duration(max(len(ignoredGroups), 1)) * required.requestTime()
+			bound := slices.Min(periods) + reads + m.holdTime(required) + m.connectionDelay(required.device)
 			report(bound, "%s runs, but no tag of %s can be read", u, required.name)
 		}
 	}

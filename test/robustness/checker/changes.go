@@ -256,7 +256,10 @@ func recordsComeOnce(a audit, report finding) {
 			raisedAt := between.From.Add(s.delays[true])
 			forgotten = forgotten || a.inGap(history.Span{From: raisedAt, To: raisedAt.Add(time.Second)})
 			lost := a.inGap(between) && (changed || forgotten)
-			excused := lost || a.mayTripTwice(records[n]) || (s.kind == v1alpha1.RecordAlarm && a.mayHaveTwoRuntimes(between))
+			// If an alarm has begun twice, each beginning gets its end. The second beginning was judged before.
+			beganTwice := n > 2 && records[n-2].Action == v1alpha1.ActionBegan && records[n-3].Action == v1alpha1.ActionBegan
+			twoAlarms := s.kind == v1alpha1.RecordAlarm && (beganTwice || a.mayHaveTwoRuntimes(between))
+			excused := lost || a.mayTripTwice(records[n]) || twoAlarms
 			if records[n].Action == records[n-1].Action && a.judged(s, between) && !excused {
 				report(between.To, "the journal has this again: %s", history.Describe(records[n]))
 			}

@@ -177,6 +177,29 @@ func TestNewRuntimeContinuesTimeToStop(t *testing.T) {
 	})
 }
 
+// Req: E-08. A planned move waits for the end of the sequence, so the standby's last reading can be from before the standstill.
+func TestTakeoverJudgesStopByNewReading(t *testing.T) {
+	for _, stopped := range []bool{true, false} {
+		for phase := time.Duration(0); phase < time.Second; phase += 130 * time.Millisecond {
+			Bubble(t, func(t *testing.T, s *Site) {
+				plc := commandMachine(s, stopsWith(WriteStep("command", "4")))
+				obey(plc, false)
+				previous := s.Pod
+				s.ReplacePod()
+				s.Next(isa88.Holding, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = previous })
+				After(time.Second + phase)
+				if stopped {
+					plc.Set("state", Stopped)
+				}
+				s.Next(isa88.Held)
+				After(300 * time.Millisecond)
+				assert.Contains(t, plc.Writes(), "command=4", "stopped %t, phase %s", stopped, phase)
+				assert.Equal(t, !stopped, s.Outputs().UnitStatus().SafeState == "False", "stopped %t, phase %s", stopped, phase)
+			})
+		}
+	}
+}
+
 // Req: E-08
 func TestOnlyEnforcedSafeValueFailsStop(t *testing.T) {
 	for policy, fails := range map[string]bool{"Rewrite": true, "Report": false, "Accept": false} {

@@ -80,6 +80,7 @@ func (o *Outputs) assessStop(now time.Time) {
 	s := &o.stop
 	before := *s
 	feedback := o.options.Conditions.Feedback()
+	s.attempt.ignoreEarlierMovement(feedback)
 	o.followService(m.checkSafeWhen(feedback, now), now)
 	// Check safeWhen again, because followService may have changed which devices are in service and thus supervised.
 	check := stopCheck{safeWhenCheck: m.checkSafeWhen(feedback, now)}
@@ -103,6 +104,18 @@ func (o *Outputs) assessStop(now time.Time) {
 	}
 	if len(s.due) > 0 {
 		wakeup.Send(o.commandsDue)
+	}
+}
+
+// ignoreEarlierMovement lets a false condition wait for a new reading if it was read before a late takeover. The previous runtime may have
+// stopped the equipment since then. a may be nil.
+func (a *stopAttempt) ignoreEarlierMovement(feedback []conditions.Feedback) {
+	for i, f := range feedback {
+		if a != nil && a.lateTakeover && f.False && f.ReadAt.Before(a.wroteAt) {
+			feedback[i].False = false
+			// The new reading is due at once, because the stop commands wait for it.
+			a.effectVisible = true
+		}
 	}
 }
 

@@ -258,7 +258,9 @@ func recordsComeOnce(a audit, report finding) {
 			lost := a.inGap(between) && (changed || forgotten)
 			// If an alarm has begun twice, each beginning gets its end. The second beginning was judged before.
 			beganTwice := n > 2 && records[n-2].Action == v1alpha1.ActionBegan && records[n-3].Action == v1alpha1.ActionBegan
-			twoAlarms := s.kind == v1alpha1.RecordAlarm && (beganTwice || a.mayHaveTwoRuntimes(between))
+			// After a gap, the lost runtime can return just as its replacement starts. Both then find the alarm.
+			foundByBoth := between.To.Sub(between.From) < recordTime && a.inGap(pad(between, recordTime))
+			twoAlarms := s.kind == v1alpha1.RecordAlarm && (beganTwice || foundByBoth || a.mayHaveTwoRuntimes(between))
 			excused := lost || a.mayTripTwice(records[n]) || twoAlarms
 			if records[n].Action == records[n-1].Action && a.judged(s, between) && !excused {
 				report(between.To, "the journal has this again: %s", history.Describe(records[n]))

@@ -107,8 +107,8 @@ func (o *Outputs) assessStop(now time.Time) {
 	}
 }
 
-// ignoreEarlierMovement lets a false condition wait for a new reading if it was read before a late takeover. The previous runtime may have
-// stopped the equipment since then. a may be nil.
+// ignoreEarlierMovement ignores false readings from before a late takeover, and requests new ones. The previous runtime may have stopped
+// the equipment since then. a may be nil.
 func (a *stopAttempt) ignoreEarlierMovement(feedback []conditions.Feedback) {
 	for i, f := range feedback {
 		if a != nil && a.lateTakeover && f.False && f.ReadAt.Before(a.wroteAt) {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
@@ -27,7 +28,8 @@ func (s *skew) apply(pod *corev1.Pod, data []byte) []byte {
 		return data
 	}
 	variants := skewtest.Variants(data)
-	paths := slices.Sorted(maps.Keys(variants))
+	// The bypasses are a map of times, so no version can add a field to them.
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(variants)), func(path string) bool { return strings.HasSuffix(path, ".bypasses") })
 	return append(variants[paths[d.Variant%len(paths)]], '\n')
 }
 

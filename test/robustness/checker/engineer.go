@@ -509,10 +509,13 @@ func (s site) defiesPendingStop() bool {
 		if !o.possible.Overlaps(s.present()) {
 			return false
 		}
+		justBefore := s.before(left, s.unit.safeWithin())
+		// A new stop is pending until it is delivered, even if the equipment is already safe.
+		newStop := requested(s.Commands, justBefore, func(c history.Command) bool { return sendsStop(c.Name) })
 		if s.unit.latch.Overlaps(instant(left)) {
 			// The watchdog pauses until CLEAR, so nothing proves the stop before that.
 			left = s.unit.latch.To
-		} else if s.always(s.before(left, s.unit.safeWithin()), isSafe) {
+		} else if s.always(justBefore, isSafe) && !newStop {
 			return false
 		}
 		proven := left.Add(s.design.StoppingTime + s.unit.safeWithin())

@@ -192,6 +192,8 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 		count.Tag = c.tag
 		// A RESTART has no count if an edit has added the counter during the hold. The amount before the hold is then unknown.
 		count.Uncertain = start.Command == v1alpha1.CommandRestart && !start.Manual
+	} else if count.Phase == v1alpha1.CountPaused {
+		count.Amount = c.amountAfterPause()
 	}
 	switch {
 	case m.clearsMeter(start):

@@ -201,6 +201,46 @@ func TestCountResumesAfterFall(t *testing.T) {
 	}
 }
 
+// Someone has run the pump at its panel during the hold, or the meter has loaded its total again.
+//
+// Req: E-09, E-12
+func TestRestartCountsWhatMeterShowsAfterFall(t *testing.T) {
+	for kind, base := range map[string]int{"Batch": 0, "Total": 410_001} {
+		for _, amount := range []int{361, 500, 600, 1500} {
+			Bubble(t, func(t *testing.T, s *Site) {
+				b := newBatch(s, kind, base, `"start":[{"wait":"1m"}],"restart":[{"write":{"tag":"m/pump","value":"true"}}]`)
+				b.start()
+				b.shows(base + 360)
+				b.shows(0)
+				require.Contains(t, b.Causes(), "fell from")
+				b.shows(base + amount)
+				b.restart()
+				After(time.Second)
+				assert.InDelta(t, float64(amount)/10, b.ReportedState().Count.Amount, 0.01)
+				assert.True(t, b.ReportedState().Count.Uncertain)
+				if amount < 600 {
+					b.endsAt(base + 600)
+					return
+				}
+				require.NotNil(t, b.ReportedState().LocalDecision)
+				assert.NotEmpty(t, b.ReportedState().LocalDecision.Completion)
+				assert.NotContains(t, b.plc.Writes(), "pump=true")
+			})
+		}
+	}
+}
+
+// Req: E-12
+func TestRestartIgnoresPreviousBatchOnUnclearedMeter(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		b := newBatch(s, "Batch", 672, `"start":[{"until":{"tag":"m/meter","below":0.5,"timeout":"9s"}}]`)
+		b.start()
+		b.shows(672)
+		b.restart()
+		b.endsAt(672 + 600)
+	})
+}
+
 // Req: E-09, E-13
 func TestFallAfterPermissiveHoldsOnlyAutomaticRuns(t *testing.T) {
 	Bubble(t, func(t *testing.T, s *Site) {

@@ -66,6 +66,19 @@ func (c *counter) mayMissFlow(run Run) bool {
 	}
 }
 
+// amountAfterPause returns the amount from which RESTART continues. Material can flow while the count is paused, for example if someone
+// runs the pump at its panel. If the meter has risen past its value before the fall, at least that much more has flowed. After an edit
+// to another meter, the result can be too high, which only shortens the batch.
+func (c *counter) amountAfterPause() float64 {
+	kept := c.count.Amount
+	shown := difference(c.last.value, c.count.Base)
+	// A run that has counted nothing may not have cleared its meter yet, so the meter may still show the previous batch.
+	if kept == 0 || shown-kept > maxJump*c.limit {
+		return kept
+	}
+	return max(kept, shown)
+}
+
 // resumed returns the count in the phase Counting, with a base at which the last reading gives the amount so far. For example, with 50 l
 // counted and a meter that now shows 300, the base is 250.
 func (c *counter) resumed(count runtimeapi.Count) runtimeapi.Count {

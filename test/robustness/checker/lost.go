@@ -89,7 +89,8 @@ func (s site) setpointLost(at time.Time) bool {
 		return false
 	}
 	written, lost := s.lostValue(s.setpoint(), at)
-	return lost && s.isKnown(s.setpoint(), written) && !s.inheritedUncertainWrite(s.setpoint(), written.At)
+	forgotten := s.inheritedUncertainWrite(s.setpoint(), written.At) || s.inheritedInterruptedStep(s.setpoint(), written.At)
+	return lost && s.isKnown(s.setpoint(), written) && !forgotten
 }
 
 // inheritedUncertainWrite reports whether a user's write after a time was uncertain, and a new runtime can have taken over since then.
@@ -97,9 +98,21 @@ func (m *moment) inheritedUncertainWrite(t *tag, after time.Time) bool {
 	return slices.ContainsFunc(m.Writes, func(w history.Request[history.Write]) bool {
 		uncertain := w.Event.Tag.Tag == t.name && apierrors.IsTimeout(w.Err)
 		isLater := w.From.After(after) && w.From.Before(m.now)
-		replaced := m.drained(m.since(w.From)) || m.disturbed(m.since(w.From), history.Runtime)
-		return uncertain && isLater && replaced
+		return uncertain && isLater && m.mayHaveNewRuntime(w.From)
 	})
+}
+
+// inheritedInterruptedStep reports whether a sequence that writes a tag has begun after the last write of the tag, and a new runtime can
+// have taken over since then.
+func (s site) inheritedInterruptedStep(t *tag, lastWrite time.Time) bool {
+	return slices.ContainsFunc(s.unit.past, func(state history.During[v1alpha1.UnitState]) bool {
+		writes := slices.ContainsFunc(s.unit.declared.sequences[state.Event.Sequence()], func(a action) bool { return a.tag == t })
+		return writes && state.From.After(lastWrite) && s.mayHaveNewRuntime(state.From)
+	})
+}
+
+func (m *moment) mayHaveNewRuntime(since time.Time) bool {
+	return m.drained(m.since(since)) || m.disturbed(m.since(since), history.Runtime)
 }
 
 // setpointWasLost reports whether the PLC has recently had another setpoint than the last one that it has accepted.

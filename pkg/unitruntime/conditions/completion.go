@@ -193,7 +193,7 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 		// A RESTART has no count if an edit has added the counter during the hold. The amount before the hold is then unknown.
 		count.Uncertain = start.Command == v1alpha1.CommandRestart && !start.Manual
 	} else if count.Phase == v1alpha1.CountPaused {
-		count.Amount = c.amountAfterPause()
+		count = c.withFlowDuringPause()
 	}
 	switch {
 	case m.clearsMeter(start):

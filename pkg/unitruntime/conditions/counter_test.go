@@ -204,28 +204,33 @@ func TestCountResumesAfterFall(t *testing.T) {
 // Someone has run the pump at its panel during the hold, or the meter has loaded its total again.
 //
 // Req: E-09, E-12
-func TestRestartCountsWhatMeterShowsAfterFall(t *testing.T) {
+func TestRestartCountsHigherReadingAfterFall(t *testing.T) {
 	for kind, base := range map[string]int{"Batch": 0, "Total": 410_001} {
-		for _, amount := range []int{361, 500, 600, 1500} {
-			Bubble(t, func(t *testing.T, s *Site) {
-				b := newBatch(s, kind, base, `"start":[{"wait":"1m"}],"restart":[{"write":{"tag":"m/pump","value":"true"}}]`)
-				b.start()
-				b.shows(base + 360)
-				b.shows(0)
-				require.Contains(t, b.Causes(), "fell from")
-				b.shows(base + amount)
-				b.restart()
-				After(time.Second)
-				assert.InDelta(t, float64(amount)/10, b.ReportedState().Count.Amount, 0.01)
-				assert.True(t, b.ReportedState().Count.Uncertain)
-				if amount < 600 {
-					b.endsAt(base + 600)
-					return
-				}
-				require.NotNil(t, b.ReportedState().LocalDecision)
-				assert.NotEmpty(t, b.ReportedState().LocalDecision.Completion)
-				assert.NotContains(t, b.plc.Writes(), "pump=true")
-			})
+		for _, fallsIn := range []isa88.State{isa88.Running, isa88.Held} {
+			for _, amount := range []int{380, 500, 600, 1500} {
+				Bubble(t, func(t *testing.T, s *Site) {
+					b := newBatch(s, kind, base, `"restart":[{"write":{"tag":"m/pump","value":"true"}}]`)
+					b.start()
+					b.shows(base + 360)
+					b.Next(fallsIn, b.stored)
+					After(3 * time.Second)
+					b.shows(0)
+					require.Equal(t, v1alpha1.CountPaused, b.ReportedState().Count.Phase)
+					b.shows(base + amount)
+					b.restart()
+					After(time.Second)
+					assert.InDelta(t, float64(amount)/10, b.ReportedState().Count.Amount, 0.01)
+					assert.True(t, b.ReportedState().Count.Uncertain)
+					if amount < 600 {
+						assert.Contains(t, b.plc.Writes(), "pump=true")
+						b.endsAt(base + 600)
+						return
+					}
+					require.NotNil(t, b.ReportedState().LocalDecision)
+					assert.NotEmpty(t, b.ReportedState().LocalDecision.Completion)
+					assert.NotContains(t, b.plc.Writes(), "pump=true")
+				})
+			}
 		}
 	}
 }

@@ -66,17 +66,21 @@ func (c *counter) mayMissFlow(run Run) bool {
 	}
 }
 
-// amountAfterPause returns the amount from which RESTART continues. Material can flow while the count is paused, for example if someone
-// runs the pump at its panel. If the meter has risen past its value before the fall, at least that much more has flowed. After an edit
-// to another meter, the result can be too high, which only shortens the batch.
-func (c *counter) amountAfterPause() float64 {
-	kept := c.count.Amount
-	shown := difference(c.last.value, c.count.Base)
-	// A run that has counted nothing may not have cleared its meter yet, so the meter may still show the previous batch.
-	if kept == 0 || shown-kept > maxJump*c.limit {
-		return kept
+// withFlowDuringPause returns the paused count from which RESTART continues. Material can flow during a pause, for example if someone runs
+// the pump at its panel. If the meter shows more than before the pause, the difference is added, so that RESTART does not overfill the
+// tank. The amount is then Uncertain, because the meter may have missed a part of that flow, or the flow may have gone elsewhere.
+func (c *counter) withFlowDuringPause() runtimeapi.Count {
+	count := c.count
+	shown := difference(c.last.value, count.Base)
+	rise := shown - count.Amount
+	// A run that has counted nothing may not have cleared its meter yet.
+	mayShowPreviousBatch := count.Amount == 0
+	jumped := rise > maxJump*c.limit
+	if rise > c.tolerance() && !jumped && !mayShowPreviousBatch {
+		count.Amount = shown
+		count.Uncertain = true
 	}
-	return max(kept, shown)
+	return count
 }
 
 // resumed returns the count in the phase Counting, with a base at which the last reading gives the amount so far. For example, with 50 l

@@ -89,8 +89,7 @@ func (s site) setpointLost(at time.Time) bool {
 		return false
 	}
 	written, lost := s.lostValue(s.setpoint(), at)
-	forgotten := s.inheritedUncertainWrite(s.setpoint(), written.At) || s.inheritedInterruptedStep(s.setpoint(), written.At)
-	return lost && s.isKnown(s.setpoint(), written) && !forgotten
+	return lost && s.isKnown(s.setpoint(), written) && !s.inheritedUncertainWrite(s.setpoint(), written.At)
 }
 
 // inheritedUncertainWrite reports whether a user's write after a time was uncertain, and a new runtime can have taken over since then.
@@ -102,9 +101,10 @@ func (m *moment) inheritedUncertainWrite(t *tag, after time.Time) bool {
 	})
 }
 
-// inheritedInterruptedStep reports whether a sequence that writes a tag has begun after the last write of the tag, and a new runtime can
-// have taken over since then.
-func (s site) inheritedInterruptedStep(t *tag, lastWrite time.Time) bool {
+// inheritedInterruptedStep reports whether a sequence that writes a tag has begun but not written it, and a new runtime can have taken
+// over since then.
+func (s site) inheritedInterruptedStep(t *tag) bool {
+	lastWrite := s.lastEntry(t, s.now, isAccepted).At
 	return slices.ContainsFunc(s.unit.past, func(state history.During[v1alpha1.UnitState]) bool {
 		writes := slices.ContainsFunc(s.unit.declared.sequences[state.Event.Sequence()], func(a action) bool { return a.tag == t })
 		return writes && state.From.After(lastWrite) && s.mayHaveNewRuntime(state.From)
@@ -126,7 +126,8 @@ func (s site) setpointWasLost() bool {
 }
 
 func lostSetpointsAreAnnounced(s site, report suspect) {
-	if s.setpointLost(s.now) && !s.hasAlarm(s.unit, v1alpha1.ReasonValueLost) && !s.troubled(s.present()) && !s.outOfService() {
+	noticeable := s.setpointLost(s.now) && !s.inheritedInterruptedStep(s.setpoint())
+	if noticeable && !s.hasAlarm(s.unit, v1alpha1.ReasonValueLost) && !s.troubled(s.present()) && !s.outOfService() {
 		report(s.lossTime(s.setpoint())+lossTime, "the setpoint is lost, but there is no alarm")
 	}
 }

@@ -91,7 +91,8 @@ func drainCanBeOpened(s site, report suspect) {
 			continue
 		}
 		calm := !s.troubled(s.last(aftermath)) && !s.drained(s.last(aftermath))
-		if calm && !s.outOfService() && s.unit.stayedIn(w.From.Add(-s.slack/2), v1alpha1.UnitRunning) {
+		inService := !s.plc.outOfService.possible(history.Span{From: w.From, To: w.To})
+		if calm && inService && s.unit.stayedIn(w.From.Add(-s.slack/2), v1alpha1.UnitRunning) {
 			report(0, "the plant is healthy, but the drain cannot be opened: %v", w.Err)
 		}
 	}

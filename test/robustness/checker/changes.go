@@ -100,7 +100,9 @@ func changesAreRecorded(a audit, report finding) {
 			before := s.states[n]
 			// The runtime must have known the previous state.
 			watched := history.Span{From: state.From.Add(-s.noticed(before).Sub(before.From)), To: s.noticed(state)}
-			if !s.lasts(before) || !s.lasts(state) || !a.judged(s, watched) || a.inGap(watched) {
+			// After a gap, a new runtime must log in before it can read that state.
+			withLogin := history.Span{From: watched.From.Add(-a.loginTime(s.tag.device)), To: watched.To}
+			if !s.lasts(before) || !s.lasts(state) || !a.judged(s, watched) || a.inGap(withLogin) {
 				continue
 			}
 			if a.delayRestarts(s, before) || a.delayRestarts(s, state) {

@@ -25,8 +25,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/talos/qemu"
 )
 
-// A virtual machine with real Talos joins a control plane in a container. Only kubectl manages it, and its disk images show the effects.
-// Each step may write only to the disks that it names. make test-disks runs this test.
+// A virtual machine with real Talos joins a control plane in a container. Only kubectl manages it. Its disk images and talosctl show the
+// effects. Each step may write only to the disks that it names. make test-disks runs this test.
 //
 // Req: T-22, L-15
 func TestOnlyApprovedDisksAreErased(t *testing.T) {
@@ -44,7 +44,11 @@ func TestOnlyApprovedDisksAreErased(t *testing.T) {
 		{name: "ambiguous disk role", run: pc.matchTwoDisks},
 		{name: "installation", run: pc.install, writes: []*qemu.Disk{pc.system, pc.empty}},
 		{name: "Talos upgrade", run: pc.upgrade, writes: []*qemu.Disk{pc.system, pc.empty}},
-		{name: "erase", run: pc.reset, writes: []*qemu.Disk{pc.system, pc.empty}},
+		{name: "volume in a cluster's patch", run: pc.patchVolume, writes: []*qemu.Disk{pc.system, pc.empty, pc.data}},
+		{name: "role on a full disk", run: pc.selectFullDisk, writes: []*qemu.Disk{pc.system, pc.empty, pc.data}},
+		{name: "another disk", run: pc.leaveFullDisk, writes: []*qemu.Disk{pc.system, pc.empty, pc.data, pc.large}},
+		{name: "exchanged disk", run: pc.exchangeDisk, writes: []*qemu.Disk{pc.system, pc.empty, pc.data, pc.large}},
+		{name: "erase", run: pc.reset, writes: []*qemu.Disk{pc.system, pc.spare, pc.data, pc.large}},
 		{name: "unchanged manifest", run: pc.applyAgain},
 	} {
 		passed := t.Run(step.name, func(t *testing.T) {
@@ -92,8 +96,10 @@ type pc struct {
 	data, empty *qemu.Disk
 	// small and large report the same WWID, as the disks in some enclosures do.
 	small, large *qemu.Disk
+	// full has a GPT without free space. spare is not connected until it replaces empty.
+	full, spare *qemu.Disk
 
-	// history is the partition of the disk role after the installation.
+	// history is the partition of the disk role with that name.
 	history qemu.Partition
 }
 
@@ -106,16 +112,20 @@ func newPC(t *testing.T) *pc {
 		empty:  qemu.NewDisk(t, qemu.Disk{Name: "empty", Model: "HDD-4", SizeBytes: 4 << 30, WWN: wwn + 3}),
 		small:  qemu.NewDisk(t, qemu.Disk{Name: "small", Model: "Enclosure", SizeBytes: 10 << 30, WWN: wwn + 4, SolidState: true}),
 		large:  qemu.NewDisk(t, qemu.Disk{Name: "large", Model: "Enclosure", SizeBytes: 20 << 30, WWN: wwn + 4, SolidState: true}),
+		full:   qemu.NewDisk(t, qemu.Disk{Name: "full", Model: "SSD-4", SizeBytes: 4 << 30, WWN: wwn + 5, SolidState: true}),
+		spare:  qemu.NewDisk(t, qemu.Disk{Name: "spare", Model: "HDD-4", SizeBytes: 4 << 30, WWN: wwn + 6}),
 	}
+	p.full.FillGPT(t)
 	p.data.StoreFiles(t, repository+"/README.md", repository+"/LICENSE")
 	p.Machine = qemu.New(t, repository+"/_local/talos/qemu/medium.iso", repository+"/_local/log/talos/qemu/console.log",
-		p.system, p.data, p.empty, p.small, p.large)
+		p.system, p.data, p.empty, p.small, p.large, p.full)
 	return p
 }
 
 // createCluster declares no Talos version, so that the virtual machine installs the version of its medium.
 func (p *pc) createCluster(t *testing.T) {
 	p.initWith(t, append(p.initFlags(t), "--talos-version="))
+	p.createTalosconfig(t)
 	// The kernel of the virtual machine lacks the modules for kube-proxy.
 	p.retry(t, "kubectl -n kube-system patch daemonset kube-proxy -p",
 		`{"spec":{"template":{"spec":{"nodeSelector":{"node-role.kubernetes.io/control-plane":""}}}}}`)
@@ -142,7 +152,7 @@ func (p *pc) swapPaths(t *testing.T) {
 	path := p.pathOf(t, p.small)
 	p.PowerOff()
 	assert.Contains(t, p.apply(t, "{disk: "+path+"}", "[]"), "erases "+path+" (")
-	p.Disks = []*qemu.Disk{p.system, p.data, p.empty, p.large, p.small}
+	p.Disks = []*qemu.Disk{p.system, p.data, p.empty, p.large, p.small, p.full}
 	p.PowerOn(t)
 
 	p.expectBlocked(t, talos.ReasonInstallDiskChanged, p.large)
@@ -165,7 +175,7 @@ func (p *pc) installByWWID() string { return "{diskSelector: {wwid: " + p.system
 
 // install follows the advice, and selects the empty disk by its WWID.
 func (p *pc) install(t *testing.T) {
-	warnings := p.apply(t, p.installByWWID(), "[{role: history, diskSelector: {wwid: "+p.empty.WWID()+"}}]")
+	warnings := p.apply(t, p.installByWWID(), roles(roleOn("history", p.empty)))
 	assert.Contains(t, warnings, "erases "+p.pathOf(t, p.system)+" (")
 	assert.Contains(t, warnings, "may erase "+p.pathOf(t, p.empty)+" (")
 	assert.Contains(t, warnings, p.empty.WWID())
@@ -247,7 +257,7 @@ func (p *pc) reset(t *testing.T) {
 		return testkit.Unless(reportOf(t, status, p.system).System, "no disk is the system disk")
 	})
 	assert.Equal(t, []string{"EFI", "META"}, partitionNames(t, p.system))
-	assert.Equal(t, p.history, p.empty.Partitions(t)[historyPartition])
+	assert.Equal(t, p.history, p.spare.Partitions(t)[historyPartition])
 }
 
 // applyAgain does what a GitOps tool does after the reset. The manifest still has approved: true.

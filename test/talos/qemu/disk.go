@@ -49,14 +49,22 @@ func (d *Disk) drive() string {
 // StoreFiles gives the disk an MBR partition table, and a FAT file system with copies of these files.
 func (d *Disk) StoreFiles(t *testing.T, files ...string) {
 	const firstSector = 2048
-	partition := exec.Command("sfdisk", d.image)
-	partition.Stdin = strings.NewReader(fmt.Sprintf("label: dos\nstart=%d, type=c\n", firstSector))
-	output, err := partition.CombinedOutput()
-	require.NoError(t, err, "sfdisk: %s", output)
+	d.partition(t, fmt.Sprintf("label: dos\nstart=%d, type=c\n", firstSector))
 	run(t, "mkfs.vfat", "-F", "32", "--offset", fmt.Sprint(firstSector), d.image)
 	for _, file := range files {
 		run(t, "mcopy", "-i", d.fileSystemAt(firstSector), file, "::")
 	}
+}
+
+// FillGPT gives the disk a GPT with one partition that takes all space.
+func (d *Disk) FillGPT(t *testing.T) { d.partition(t, "label: gpt\nname=backup\n") }
+
+// partition writes the partition table that a script of sfdisk describes.
+func (d *Disk) partition(t *testing.T, script string) {
+	command := exec.Command("sfdisk", d.image)
+	command.Stdin = strings.NewReader(script)
+	output, err := command.CombinedOutput()
+	require.NoError(t, err, "sfdisk: %s", output)
 }
 
 // fileSystemAt returns the name by which mtools finds a FAT file system.

@@ -198,7 +198,7 @@ func (a approveCommand) warnWithoutControlPlane(ctx context.Context, cluster str
 		return member && machine.Spec.Role == v1alpha1.RoleControlPlane
 	})
 	if !found {
-		a.Warn("the worker waits for a control plane, and cluster %s has none. Approve a machine with --role controlplane.", cluster)
+		a.Warn("the worker cannot join until cluster %s has a control plane. Approve a machine with --role controlplane.", cluster)
 	}
 }
 

@@ -78,6 +78,52 @@ func TestUserVolumeFormatsFirstDiskThatSeemsEmpty(t *testing.T) {
 	assert.Equal(t, []string{systemDisk, "/dev/sdb", "/dev/sdc"}, formatted(node))
 }
 
+// Real Talos does the same in TestOnlyApprovedDisksAreErased.
+//
+// Req: T-22
+func TestUserVolumeStaysWithItsDisk(t *testing.T) {
+	t.Parallel()
+
+	node := start(t, withDataDisks(talosnode.ContentFullGPT, talosnode.ContentNone, talosnode.ContentNone))
+	hardware := node.Hardware()
+	system, full, old, spare := hardware.Disks[0], hardware.Disks[1], hardware.Disks[2], hardware.Disks[3]
+	on := func(path string) string {
+		return document("UserVolumeConfig", "name: history\nprovisioning: {minSize: 1GiB, diskSelector: {match: disk.dev_path == '"+path+"'}}")
+	}
+	admin := runControlPlane(t, node, on(full.Path))
+	// expect waits for the disk of the volume, or for Talos's error.
+	expect := func(result string) {
+		patiently.For(t, result, func() bool {
+			volume, err := safe.StateGetByID[*block.VolumeStatus](timeoutContext(t), admin.COSI, "u-history")
+
+			return err == nil && strings.Contains(volume.TypedSpec().ParentLocation+volume.TypedSpec().ErrorMessage, result)
+		})
+	}
+	bootWith := func(disks ...talosnode.Disk) {
+		hardware.Disks = disks
+		require.NoError(t, node.SetHardware(hardware))
+		require.NoError(t, node.PowerCycle())
+	}
+
+	expect("(1 matched selector): 1 have not enough space")
+	require.NoError(t, node.PatchConfiguration([]byte(on(old.Path))))
+	expect(old.Path)
+
+	bootWith(system, spare)
+	expect("no disks matched selector")
+
+	// The label counts, not the selector or the path.
+	old.Path = "/dev/sdx"
+	bootWith(system, spare, old)
+	expect(old.Path)
+	require.NoError(t, node.PatchConfiguration([]byte(on(spare.Path))))
+	expect(old.Path)
+
+	bootWith(system, spare)
+	expect(spare.Path)
+	assert.Equal(t, []string{systemDisk, "/dev/sdb", "/dev/sdc"}, formatted(node))
+}
+
 func TestErasedMachineFormatsNothingAgain(t *testing.T) {
 	t.Parallel()
 

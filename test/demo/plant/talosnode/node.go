@@ -184,6 +184,8 @@ type Node struct {
 	// partitions are those of the volumes, by label. etcdHome is the label of the one with etcd's data.
 	partitions map[string]partition
 	etcdHome   string
+	// unlocated are the user volumes on disconnected disks, and those whose label an earlier disk has too.
+	unlocated []userPartition
 	// running is the release on the system disk, or else that of the boot medium.
 	running release
 	// installed is the release that the boot loader starts. fallback is set from an upgrade until the next boot.

@@ -3,7 +3,9 @@ package talosnode
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/siderolabs/talos/pkg/machinery/config/config"
@@ -22,6 +24,8 @@ const (
 	ContentMBR Content = "mbr"
 	// ContentFileSystem is a file system on the whole disk. Talos recognizes it, so only an installation erases it.
 	ContentFileSystem Content = "filesystem"
+	// ContentFullGPT is a GPT without free space.
+	ContentFullGPT Content = "full-gpt"
 )
 
 // Formatted returns the disks whose content an installation or a volume has replaced, in order, with their paths at that time.
@@ -40,6 +44,8 @@ func (n *Node) formatLocked(devPath string) {
 
 // provisionUserVolumesLocked creates the missing user volumes. That needs no reboot, and a volume without a disk does not stop the boot.
 func (n *Node) provisionUserVolumesLocked() {
+	n.locateUserVolumesLocked()
+
 	for _, volume := range n.active.UserVolumeConfigs() {
 		id := constants.UserVolumePrefix + volume.Name()
 		if _, exists := n.partitions[id]; !exists && typeOf(volume) != block.VolumeTypeDirectory {
@@ -47,6 +53,49 @@ func (n *Node) provisionUserVolumesLocked() {
 		}
 	}
 }
+
+// userPartition is the partition of a user volume with its label.
+type userPartition struct {
+	partition
+
+	id string
+}
+
+// forgetUserVolumesLocked makes the node search for its user volumes again. Talos does that only at a boot, so it reports a volume as
+// ready even if its disk has gone since.
+func (n *Node) forgetUserVolumesLocked() {
+	for id, p := range n.partitions {
+		if strings.HasPrefix(id, constants.UserVolumePrefix) {
+			n.unlocated = append(n.unlocated, userPartition{partition: p, id: id})
+			delete(n.partitions, id)
+		}
+	}
+}
+
+// locateUserVolumesLocked finds user volumes by their labels on all connected disks, whatever their selectors match.
+func (n *Node) locateUserVolumesLocked() {
+	for _, disk := range slices.SortedFunc(slices.Values(n.hardware.Disks), byPath) {
+		n.unlocated = slices.DeleteFunc(n.unlocated, func(p userPartition) bool {
+			if _, exists := n.partitions[p.id]; exists || p.device != disk.withoutPath() {
+				return false
+			}
+
+			p.disk = disk.Path
+			n.partitions[p.id] = p.partition
+			delete(n.system.volumeErrors, p.id)
+
+			return true
+		})
+	}
+}
+
+func (d Disk) withoutPath() Disk {
+	d.Path = ""
+
+	return d
+}
+
+func byPath(a, b Disk) int { return cmp.Compare(a.Path, b.Path) }
 
 func typeOf(volume config.UserVolumeConfig) block.VolumeType {
 	return volume.Type().ValueOr(block.VolumeTypePartition)
@@ -65,11 +114,23 @@ func (n *Node) provisionUserVolumeLocked(id string, volume config.UserVolumeConf
 		return errors.New("multiple disks matched locator for disk volume")
 	}
 
+	wrongFormat := 0
+
 	for _, disk := range disks {
 		partitioned, full := n.usageLocked(disk.Path)
-		recognized := disk.Content == ContentFileSystem && !slices.Contains(n.formatted, disk)
 
-		if full || recognized || disk.SizeBytes < provisioning.MinSize().ValueOrZero() {
+		content := disk.Content
+		if slices.Contains(n.formatted, disk) {
+			content = ContentNone
+		}
+
+		if content == ContentFileSystem {
+			wrongFormat++
+
+			continue
+		}
+
+		if full || content == ContentFullGPT || disk.SizeBytes < provisioning.MinSize().ValueOrZero() {
 			continue
 		}
 
@@ -78,12 +139,15 @@ func (n *Node) provisionUserVolumeLocked(id string, volume config.UserVolumeConf
 			n.logf("formatted %s for the volume %s", disk.Path, id)
 		}
 
-		n.partitions[id] = partition{disk: disk.Path, encrypted: volume.Encryption() != nil, fills: unlimited(provisioning)}
+		n.partitions[id] = partition{
+			disk: disk.Path, device: disk.withoutPath(), encrypted: volume.Encryption() != nil, fills: unlimited(provisioning),
+		}
 
 		return nil
 	}
 
-	return errors.New("no disks matched for volume: they have not enough space, or have wrong format")
+	return fmt.Errorf("no disks matched for volume (%d matched selector): "+
+		"%d have not enough space, %d have wrong format, 0 have other issues", len(disks), len(disks)-wrongFormat, wrongFormat)
 }
 
 // unlimited reports whether a partition takes the rest of its disk.

@@ -1,7 +1,6 @@
 package talosnode
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,7 +27,9 @@ const (
 
 // partition is a volume on a disk. It stays until a reset names it or erases its disk.
 type partition struct {
+	// disk is the present path of its disk. For a user volume, device identifies that disk at any path.
 	disk      string
+	device    Disk
 	encrypted bool
 	// fills is true if the partition takes the rest of its disk.
 	fills bool
@@ -75,6 +76,8 @@ func (n *Node) mountVolumesLocked() {
 	}
 
 	n.system.volumeErrors = map[string]error{}
+	n.forgetUserVolumesLocked()
+	n.locateUserVolumesLocked()
 
 	for _, id := range n.running.systemVolumes() {
 		if n.active.isDirectory(id) {
@@ -173,7 +176,7 @@ func (n *Node) matchingDisksLocked(selector cel.Expression) ([]Disk, error) {
 		return nil, errors.New("no disks matched selector for volume")
 	}
 
-	slices.SortFunc(disks, func(a, b Disk) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(disks, byPath)
 
 	return disks, nil
 }

@@ -163,6 +163,7 @@ const (
 const (
 	ReasonSeveralNodes      = "SeveralNodes"
 	ReasonSurplusEtcdMember = "SurplusEtcdMember"
+	ReasonRoleVolumeFailed  = "RoleVolumeFailed"
 )
 
 // Reasons of ApprovalLapsed of a TalosMachine.

@@ -24,6 +24,7 @@ type machineState struct {
 	TalosVersion      string                     `json:"talosVersion,omitempty"`
 	KubernetesVersion string                     `json:"kubernetesVersion,omitempty"`
 	WaitsFor          string                     `json:"waitsFor,omitempty"`
+	Warnings          []v1alpha1.Blocker         `json:"warnings,omitempty"`
 	Operation         *v1alpha1.MachineOperation `json:"operation,omitempty"`
 }
 
@@ -50,6 +51,7 @@ func stateOf(machine *v1alpha1.TalosMachine) machineState {
 		TalosVersion:      machine.Status.TalosVersion,
 		KubernetesVersion: machine.Status.KubernetesVersion,
 		WaitsFor:          waitingFor(machine),
+		Warnings:          machine.Status.Warnings,
 		Operation:         machine.Status.Operation,
 	}
 }

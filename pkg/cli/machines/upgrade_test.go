@@ -195,6 +195,15 @@ func TestUpgradeStatusShowsWhatMachinesWaitFor(t *testing.T) {
 	runUpgrade(t, s, "status plant").WantOK(t)
 }
 
+// Req: T-22
+func TestClusterStatusShowsWarningsOfMachines(t *testing.T) {
+	warned := member(func(m *v1alpha1.TalosMachine) {
+		m.Status.Warnings = []v1alpha1.Blocker{{Reason: v1alpha1.ReasonRoleVolumeFailed, Message: "the volume has failed"}}
+	})
+	runUpgrade(t, newSession(warned, oldCluster()), "status plant").WantOK(t)
+	runUpgrade(t, newSession(warned, oldCluster()), "status plant -o yaml").WantOK(t)
+}
+
 // Req: L-01
 func TestResumeNamesThePauseOfTheWholeCluster(t *testing.T) {
 	cluster := oldCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Paused = true })

@@ -67,7 +67,7 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 	return u.followUpgrade(ctx, unfinishedVersions(u.cluster))
 }
 
-// printMachines prints a table of all machines, then the details of operations that run or need a user.
+// printMachines prints a table of all machines, their warnings, and the details of operations that run or need a user.
 func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	if len(machines) == 0 {
 		printParagraph(u.Out, "The cluster has no approved machine.")
@@ -99,6 +99,12 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	}
 	fmt.Fprintln(u.Out)
 	u.PrintTable(table, terminal.WithHeaders)
+	for i := range machines {
+		if warnings := machines[i].Status.Warnings; len(warnings) > 0 {
+			printParagraph(u.Out, "Warnings of "+machinename.Of(&machines[i])+":")
+			printItems(u.Out, v1alpha1.Messages(warnings)...)
+		}
+	}
 	for _, machine := range detailed {
 		fmt.Fprintln(u.Out)
 		printOperation(u.Out, machine)

@@ -83,6 +83,7 @@ func (c Checker) checkConfigurations(stored, cluster *v1alpha1.TalosCluster, mac
 // checkEach renders each machine of all with the cluster before and after the edit, and returns the first problem. examples are the
 // invented machines among them, which stand for the future machines of a role.
 func (c Checker) checkEach(previous, after render.Input, examples, all []*v1alpha1.TalosMachine) field.ErrorList {
+	var changes []configChange
 	for _, machine := range all {
 		previous.Machine = machine
 		after.Machine = machine
@@ -92,13 +93,15 @@ func (c Checker) checkEach(previous, after render.Input, examples, all []*v1alph
 		if slices.Contains(examples, machine) {
 			subject = "machines with the role " + string(machine.Spec.Role)
 			check = change.checkExample
+		} else {
+			changes = append(changes, change)
 		}
 		if invalid := check(); invalid != nil {
 			detail := fmt.Sprintf("for %s: %s", subject, invalid.Detail)
 			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}
 		}
 	}
-
+	c.warnOfFormatting(changes...)
 	return nil
 }
 

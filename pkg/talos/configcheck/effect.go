@@ -27,6 +27,7 @@ func (c configChange) checkEffect() *field.Error {
 		return notRendered(err)
 	}
 	if result.Class == kinds.Refused {
+		result.AdviseOnRoles(c.newInput.Machine.Spec.DiskRoles)
 		return c.refuse(slices.DeleteFunc(result.Changes, func(found effect.Change) bool { return found.Class != kinds.Refused }))
 	}
 	// No warning is needed if the same edit begins a Kubernetes upgrade.
@@ -64,9 +65,7 @@ func (c configChange) previousIsOnMachine() bool {
 }
 
 func lacksSecret(in render.Input) bool {
-	return slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), func(patch render.Patch) bool {
-		return patch.SecretRef != nil && in.Secrets[*patch.SecretRef].Text == nil
-	})
+	return slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), func(patch render.Patch) bool { return patch.Text(in.Secrets) == nil })
 }
 
 // refuse returns the error for refused changes, with the field of the machine that causes one of them.

@@ -54,6 +54,9 @@ func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.Err
 		}
 		change := c.newConfigChange(previous, after)
 		invalid = cmp.Or(change.checkApproved(), change.checkLinks())
+		if invalid == nil {
+			c.warnOfFormatting(change)
+		}
 	} else {
 		invalid = c.checkPending(after)
 	}

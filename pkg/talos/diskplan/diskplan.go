@@ -52,6 +52,10 @@ func Of(install *v1alpha1.MachineInstall, roles []v1alpha1.DiskRole, usable, unu
 		plan.Install.unusable = Matches(install, unusable)
 		free = xslices.Filter(free, func(disk v1alpha1.MachineDisk) bool { return !slices.Contains(plan.Install.Matches, disk) })
 	}
+	// An iSCSI disk is usually the volume of a pod, as with Longhorn. Talos would take it for a role, so it counts as a match.
+	isISCSI := func(disk v1alpha1.MachineDisk) bool { return disk.Transport == "iscsi" }
+	unusable = slices.Concat(unusable, xslices.Filter(free, isISCSI))
+	free = slices.DeleteFunc(free, isISCSI)
 	for _, role := range roles {
 		plan.Roles = append(plan.Roles, Target{
 			Name: "disk role " + role.Role, Matches: selected(role.DiskSelector, free), unusable: selected(role.DiskSelector, unusable),
@@ -97,7 +101,7 @@ func (t Target) Problem() string {
 	}
 	matches := Paths(t.Matches)
 	if len(t.unusable) > 0 {
-		matches += ", and the install medium or a small disk at " + Paths(t.unusable)
+		matches += ", and the install medium, small disks or iSCSI disks at " + Paths(t.unusable)
 	}
 	choices := xslices.Map(t.Matches, func(disk v1alpha1.MachineDisk) string {
 		return fmt.Sprintf("%s for %s (%s)", HowToSelect(disk, t.writable), disk.Path, sizeOf(disk))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -59,6 +60,31 @@ func TestRoleNeedsExactlyOneUsableDisk(t *testing.T) {
 			assert.Equal(t, test.problem == "", plan.RoleProblem() == "")
 		})
 	}
+}
+
+// Req: T-22
+func TestVolumesOfPodsAreNeverOfferedToRoles(t *testing.T) {
+	system := withTalos(hdd("sda", "naa.1"))
+	hardDisk := hdd("sdh", "naa.2")
+	disks := []disk{system}
+	for _, letter := range "bcdefg" {
+		volume := hdd("sd"+string(letter), "naa.6"+string(letter))
+		volume.Transport = "iscsi"
+		disks = append(disks, volume)
+	}
+	planFor := func(selector v1alpha1.DiskSelector, disks ...disk) diskplan.Plan {
+		return diskplan.Of(nil, []v1alpha1.DiskRole{{Role: "history", DiskSelector: selector}}, disks, nil)
+	}
+	all := append(slices.Clone(disks), hardDisk)
+	anyHDD := v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeHDD}
+
+	problem := planFor(anyHDD, all...).RoleProblem()
+	assert.Contains(t, problem, "matches 7 disks")
+	assert.True(t, strings.HasSuffix(problem, `may be erased: diskSelector: {wwid: "naa.2"} for /dev/sdh (4.0 TB)`), problem)
+	assert.Empty(t, planFor(v1alpha1.DiskSelector{WWID: "naa.2"}, all...).RoleProblem())
+	assert.Contains(t, planFor(v1alpha1.DiskSelector{WWID: "naa.6b"}, all...).RoleProblem(), "the machine has /dev/sdh.")
+	assert.Contains(t, planFor(anyHDD, disks[:2]...).RoleProblem(), "no usable disk")
+	assert.Empty(t, diskplan.Of(&v1alpha1.MachineInstall{Disk: "/dev/sdb"}, nil, disks[1:], nil).Install.Problem(), "the install disk")
 }
 
 // randomDisks returns disks that often share their properties, or lack them.

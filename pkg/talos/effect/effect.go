@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
@@ -44,6 +45,19 @@ type Effect struct {
 	RestartsAPIServer bool
 	// ChangesManifests is true if objects that Talos has created in Kubernetes may be outdated afterwards.
 	ChangesManifests bool
+}
+
+// AdviseOnRoles replaces the explanation of each changed selector of a disk role. Unlike other volumes, a role can keep its name.
+func (e *Effect) AdviseOnRoles(roles []v1alpha1.DiskRole) {
+	for i := range e.Changes {
+		change := &e.Changes[i]
+		for _, role := range roles {
+			if change.Class == kinds.Refused && change.Path == "UserVolumeConfig/"+role.Role+".provisioning.diskSelector.match" {
+				change.Reason = "the selector of the disk role " + role.Role + " cannot change"
+				change.Fix = v1alpha1.HowToMoveRole
+			}
+		}
+	}
 }
 
 // Of returns the effect of replacing the running configuration by desired. running may have documents of a newer Talos, which this server

@@ -24,6 +24,8 @@ type Entry struct {
 	Values Values
 	// DecidedBy is set if no patch may change the fields.
 	DecidedBy Source
+	// Formats are the fields whose values decide which disks Talos formats for a volume. Each includes all paths below it.
+	Formats []string
 	// Except has other decisions for some fields. For each decision, the first row that sets it applies.
 	Except []Row
 }

@@ -117,11 +117,18 @@ func (f Field) Decisions() Row {
 	return out
 }
 
+// CanFormat reports whether a new value of the field can make Talos format a disk for a volume.
+func (f Field) CanFormat() bool { return f.isBelow(EntryOf(f.Kind).Formats) }
+
 func (r Row) covers(f Field) bool {
 	if r.Names != nil && !slices.Contains(r.Names, f.Name) {
 		return false
 	}
-	return r.Fields == nil || slices.ContainsFunc(r.Fields, func(pattern string) bool {
+	return r.Fields == nil || f.isBelow(r.Fields)
+}
+
+func (f Field) isBelow(patterns []string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		_, ok := pathBelow(f.Path, pattern)
 		return ok
 	})

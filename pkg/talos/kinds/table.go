@@ -100,7 +100,7 @@ var (
 )
 
 // mainDocument has the fields that no kind replaces. It has no decisions for all fields, so that each new field needs a row.
-var mainDocument = Entry{Kind: Main, Except: []Row{
+var mainDocument = Entry{Kind: Main, Formats: in("machine.disks"), Except: []Row{
 	{Fields: in("machine.type"), Rules: newRole, Mark: Access, Values: Public, DecidedBy: Role},
 	{Fields: in("machine.token", "machine.ca.key", "cluster.token", "cluster.etcd.ca.key"), Values: Secret},
 	{
@@ -194,7 +194,7 @@ var diskKinds = []Entry{
 			{"machine.systemDiskEncryption.state", "/STATE.encryption"},
 			{"machine.systemDiskEncryption.ephemeral", "/EPHEMERAL.encryption"},
 		},
-		Rules: volumeInUse, Mark: Disk, Values: Public,
+		Rules: volumeInUse, Mark: Disk, Values: Public, Formats: in("provisioning.diskSelector"),
 		Except: []Row{
 			passphraseField, discardsField, cleaningFields,
 			{Fields: in("filesystem", "mount.disableAccessTime"), Since: 14},
@@ -210,7 +210,7 @@ var diskKinds = []Entry{
 		},
 	},
 	{
-		Kind: "UserVolumeConfig", Since: 10, Rules: createsVolume, Mark: Disk, Values: Public,
+		Kind: "UserVolumeConfig", Since: 10, Rules: createsVolume, Mark: Disk, Values: Public, Formats: in("provisioning"),
 		Except: []Row{
 			{Names: in(StoreVolume), Rules: losesStore.when(RemovesDocument)},
 			passphraseField, cleaningFields, placeFields,
@@ -219,20 +219,20 @@ var diskKinds = []Entry{
 		},
 	},
 	{
-		Kind: "RawVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public,
+		Kind: "RawVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public, Formats: in("provisioning"),
 		Except: []Row{passphraseField, placeFields, {Fields: in("encryption.allowDiscards"), Since: 14}},
 	},
 	{
-		Kind: "SwapVolumeConfig", Since: 11, Rules: volumeInUse, Mark: Disk, Values: Public,
+		Kind: "SwapVolumeConfig", Since: 11, Rules: volumeInUse, Mark: Disk, Values: Public, Formats: in("provisioning"),
 		Except: []Row{passphraseField, discardsField, placeFields},
 	},
 	{Kind: "ExistingVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public, Except: []Row{cleaningFields}},
 	{Kind: "ExternalVolumeConfig", Since: 13, Rules: createsVolume, Mark: Disk, Values: Public},
 	{
-		Kind: "RAIDArrayConfig", Since: 14, Rules: takesDisks, Mark: Disk, Values: Public,
+		Kind: "RAIDArrayConfig", Since: 14, Rules: takesDisks, Mark: Disk, Values: Public, Formats: in("provisioning"),
 		Except: []Row{{Fields: in("level", "metadata"), Rules: newVolume.when(KeepsDocument)}},
 	},
-	{Kind: "LVMVolumeGroupConfig", Since: 14, Rules: takesDisks, Mark: Disk, Values: Public},
+	{Kind: "LVMVolumeGroupConfig", Since: 14, Rules: takesDisks, Mark: Disk, Values: Public, Formats: in("provisioning")},
 	{
 		Kind: "LVMLogicalVolumeConfig", Since: 14, Rules: createsVolume, Mark: Disk, Values: Public,
 		Except: []Row{{Fields: in("type", "mirrors", "stripes", "provisioning.volumeGroup"), Rules: newVolume.when(KeepsDocument)}},

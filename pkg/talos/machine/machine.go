@@ -152,6 +152,8 @@ type Status struct {
 	// ControlPlaneImages has the images of kube-apiserver, kube-controller-manager and kube-scheduler by these names, if they run and are
 	// ready. The node updates them every 15 seconds. An image that is configured with a digest may appear without its tag.
 	ControlPlaneImages map[string]string
+	// VolumeErrors has Talos's error for each user volume that it could not provide, by the name of the volume.
+	VolumeErrors map[string]string
 }
 
 // IsUp reports whether the node is neither installing nor on its way down.

@@ -59,6 +59,7 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 	if err != nil && !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
+	status.VolumeErrors = s.volumeErrors(ctx)
 	return status, nil
 }
 

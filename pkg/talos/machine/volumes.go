@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
@@ -46,6 +47,25 @@ func (s *session) checkEtcdMount(ctx context.Context) error {
 		return errors.New("the node has not mounted the partition ETCD")
 	}
 	return err
+}
+
+// volumeErrors returns Status.VolumeErrors. It is empty if the volumes cannot be read, because a data disk must not make a node unhealthy.
+func (s *session) volumeErrors(ctx context.Context) map[string]string {
+	volumes, err := safe.StateListAll[*block.VolumeStatus](ctx, s.cosi)
+	if err != nil {
+		return nil
+	}
+	var failed map[string]string
+	for volume := range volumes.All() {
+		name, isUserVolume := strings.CutPrefix(volume.Metadata().ID(), constants.UserVolumePrefix)
+		if spec := volume.TypedSpec(); isUserVolume && spec.Phase == block.VolumePhaseFailed {
+			if failed == nil {
+				failed = map[string]string{}
+			}
+			failed[name] = apid.Clean(spec.ErrorMessage)
+		}
+	}
+	return failed
 }
 
 // partition returns the status of a volume, or nil if that is a directory or does not exist.

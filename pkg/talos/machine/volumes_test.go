@@ -95,3 +95,19 @@ func TestUnmountedEtcdPartitionIsNoNewEtcd(t *testing.T) {
 	_, err = session.EtcdMembers(t.Context())
 	assert.Equal(t, nodeerror.NotBootstrapped, nodeerror.ClassOf(err))
 }
+
+// Req: T-22
+func TestStatusHasOnlyFailedUserVolumes(t *testing.T) {
+	n := newNode(t, theCluster())
+	for label, phase := range map[string]block.VolumePhase{
+		"u-history": block.VolumePhaseFailed, "u-logs": block.VolumePhaseWaiting, "u-cache": block.VolumePhaseReady,
+		"r-raw": block.VolumePhaseFailed,
+	} {
+		status := volume(label, block.VolumeTypePartition, phase, "")
+		status.TypedSpec().ErrorMessage = "no disks\x1b matched"
+		n.put(t, status)
+	}
+	status, err := n.session(t, Access{Bundle: theCluster(), Role: RoleReader}).Status(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, map[string]string{"history": "no disks matched"}, status.VolumeErrors)
+}

@@ -74,6 +74,14 @@ func Selects(patch v1alpha1.ConfigPatch, machine *v1alpha1.TalosMachine) bool {
 
 func (p Patch) fromSecret() bool { return p.SecretRef != nil }
 
+// Text returns the YAML of a patch. It is nil if its Secret is not available.
+func (p Patch) Text(secrets SecretPatches) []byte {
+	if p.fromSecret() {
+		return secrets[*p.SecretRef].Text
+	}
+	return []byte(p.Inline)
+}
+
 func secretNames(patches []Patch) []string {
 	var names []string
 	for _, patch := range patches {

@@ -44,9 +44,7 @@ func Preview(in Input) (PreviewResult, error) {
 
 // availablePatches returns the patches of a machine, without those whose Secret is not available.
 func availablePatches(in Input) []Patch {
-	return slices.DeleteFunc(PatchesOf(in.Cluster, in.Machine), func(patch Patch) bool {
-		return patch.fromSecret() && in.Secrets[*patch.SecretRef].Text == nil
-	})
+	return slices.DeleteFunc(PatchesOf(in.Cluster, in.Machine), func(patch Patch) bool { return patch.Text(in.Secrets) == nil })
 }
 
 const placeholder = "<from the bundle>"

@@ -61,11 +61,7 @@ func SourceHash(in Input) string {
 		values.Versions = v1alpha1.KubernetesComponents{Kubelet: values.Versions.Kubelet}
 	}
 	for _, patch := range PatchesOf(in.Cluster, in.Machine) {
-		text := []byte(patch.Inline)
-		if patch.fromSecret() {
-			text = in.Secrets[*patch.SecretRef].Text
-		}
-		values.ConfigPatches = append(values.ConfigPatches, text)
+		values.ConfigPatches = append(values.ConfigPatches, patch.Text(in.Secrets))
 	}
 	mac := hmac.New(sha256.New, in.Bundle.Certs.OS.Key)
 	if json.NewEncoder(mac).Encode(values) != nil {

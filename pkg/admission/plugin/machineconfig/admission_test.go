@@ -87,7 +87,7 @@ func secret(name, cluster string) *corev1.Secret {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: name, Labels: map[string]string{bundle.ClusterLabel: cluster}},
 		Data: map[string][]byte{
 			"good": []byte("machine: {env: {TOKEN: hunter2}}"), "bad": []byte("machine: {hunter2: 1}"), "hostname": []byte(hostname),
-			"file": []byte("machine: {files: [{path: /var/a, op: create, content: hunter2}]}"),
+			"file": []byte("machine: {files: [{path: /var/a, op: create, content: hunter2}]}"), "volume": []byte(dataVolume),
 		},
 	}
 }

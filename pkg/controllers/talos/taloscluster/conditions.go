@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -73,8 +74,20 @@ func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) str
 
 // warn adds a warning to the status of the machine. A new one causes an Event.
 func (m *member) warn(reason, message string) {
-	m.Status.Warnings = append(m.Status.Warnings, newBlocker(reason, nil, message))
-	if v1alpha1.FindBlocker(m.stored.Status.Warnings, reason) == nil {
+	warning := newBlocker(reason, nil, message)
+	m.Status.Warnings = append(m.Status.Warnings, warning)
+	if !slices.Contains(m.stored.Status.Warnings, warning) {
 		m.report(corev1.EventTypeWarning, reason, message)
+	}
+}
+
+// warnOfFailedRoles reports the disk roles whose volume Talos could not provide. They block nothing, so that a dead data disk holds up no
+// upgrade.
+func (d *decision) warnOfFailedRoles(m *member) {
+	for _, role := range m.Spec.DiskRoles {
+		if cause, failed := m.reported.VolumeErrors[role.Role]; failed {
+			message := fmt.Sprintf("Talos cannot provide the volume of the disk role %s: %s. %s", role.Role, cause, v1alpha1.HowToMoveRole)
+			m.warn(v1alpha1.ReasonRoleVolumeFailed, notice.Redacted(message, d.bundle))
+		}
 	}
 }

@@ -67,7 +67,7 @@ func TestEveryReasonHasAConvergence(t *testing.T) {
 		WeakIdentity IdentityCollision IdentityClaimed SharesHardware SeveralEtcdClusters CertificateIssued
 		NotReady NotRunning AwaitingBootstrap LeavingMaintenance InstallationFailed WaitingForTime ClockSkew
 		ChangedOnTheMachine NodeNotFound OperationWaiting OperationStep OperationCompleted RemovalRequested ConsentChanged
-		UnitMoves SeveralNodes SurplusEtcdMember Erased Replaced Restored`)
+		UnitMoves SeveralNodes SurplusEtcdMember RoleVolumeFailed Erased Replaced Restored`)
 	failures := strings.Fields("RenderFailed Refused ChangeRefused ImagePullFailed RolledBack OperationFailed UpgradeFailed CannotUpgrade")
 
 	for _, reason := range declared(t, "reasons.go", `\bReason\w+`) {

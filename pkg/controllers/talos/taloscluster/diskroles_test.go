@@ -1,12 +1,15 @@
 package taloscluster
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -85,5 +88,56 @@ func TestWaitingRoleNoticesAnotherDisk(t *testing.T) {
 		s.pass(10 * time.Minute)
 		assert.Empty(t, s.changes())
 		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "/dev/sdb, /dev/sdc")
+	})
+}
+
+// Req: T-22
+func TestFailedRoleIsReportedAndBlocksNothing(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.connectDisks(2, "system", "full")
+		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) {
+			spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: anyHDD}, {Role: "logs", DiskSelector: anyHDD}}
+		})
+		s.untilUpToDate()
+		report := func(volumeErrors map[string]string) []string {
+			s.setTalos(2, func(status *machine.Status) { status.VolumeErrors = volumeErrors })
+			s.pass(5 * time.Minute)
+			return v1alpha1.Messages(s.machine(2).Status.Warnings)
+		}
+
+		warnings := report(map[string]string{"history": "1 have not enough space", "from-a-patch": "no disks matched"})
+		require.Len(t, warnings, 1)
+		assert.Contains(t, warnings[0], "history: 1 have not enough space. "+v1alpha1.HowToMoveRole)
+		assert.Len(t, report(map[string]string{"history": "1 have not enough space", "logs": "no disks matched"}), 2)
+		assert.Equal(t, 2, strings.Count(strings.Join(s.events.Lines(), " "), v1alpha1.ReasonRoleVolumeFailed), "one Event for each role")
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), "True")
+
+		s.upgrade()
+		s.untilPhase(v1alpha1.UpgradeComplete)
+		assert.Empty(t, report(nil))
+	})
+}
+
+// Admission accepts a new selector while the machine is not up to date, for example if the user skips the reboot.
+//
+// Req: T-22
+func TestRoleGetsAnotherDiskByTheAdvice(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.connectDisks(2, "system", "old")
+		s.setRole(2, v1alpha1.DiskSelector{WWID: "old"})
+		s.untilUpToDate()
+
+		s.connectDisks(2, "system", "new")
+		s.setRole(2, v1alpha1.DiskSelector{WWID: "new"})
+		s.pass(time.Minute)
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), v1alpha1.HowToMoveRole)
+
+		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.DiskRoles = nil })
+		s.pass(time.Minute)
+		s.request(2, v1alpha1.OperationReboot)
+		s.untilUpToDate()
+		s.setRole(2, v1alpha1.DiskSelector{WWID: "new"})
+		s.untilUpToDate()
+		assert.Equal(t, []int{2}, s.reboots())
 	})
 }

@@ -187,6 +187,7 @@ func (o Options) prepare(ctx context.Context, s *observedState, m *member) resul
 		return result{reason: v1alpha1.ReasonChangeRefused, failure: "the effect of the change is unknown: " + s.explain(err)}
 	}
 	if found.Class == kinds.Refused {
+		found.AdviseOnRoles(m.Spec.DiskRoles)
 		return result{reason: v1alpha1.ReasonChangeRefused, failure: "the configuration is not sent: " + s.describe(found)}
 	}
 

@@ -44,6 +44,7 @@ func plan(observed *observedState) *decision {
 		m.Status.Warnings = nil
 		d.bindNode(m)
 		d.setReadiness(m)
+		d.warnOfFailedRoles(m)
 	}
 	if d.pausedBy != nil {
 		d.reportPause()

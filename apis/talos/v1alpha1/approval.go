@@ -17,9 +17,9 @@ const HowToWipe = "boot the machine once with the kernel argument talos.experime
 const HowToStartOver = "If the installer has begun, the disk may not boot. To wipe it, " + HowToWipe
 
 // HowToMoveRole is the advice for giving a disk role another disk. Talos looks for an existing volume on all disks before it uses the
-// selector.
-const HowToMoveRole = "To give the role another disk, disconnect the old disk if it has the volume, " +
-	"remove the role, reboot, and add the role again. No data is copied"
+// selector. The role goes first: a machine that boots with the role, but without its disk, formats any other disk that matches.
+const HowToMoveRole = "To give the role another disk, remove the role, reboot, disconnect the old disk if it has the volume, " +
+	"and add the role again, with any patch that encrypts it. No data is copied"
 
 // NewFingerprintTrust returns the trust in the certificate with a fingerprint, or nil for an empty fingerprint.
 func NewFingerprintTrust(fingerprint string) *MachineTrust {

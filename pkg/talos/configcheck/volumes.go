@@ -27,7 +27,7 @@ func (c Checker) warnOfFormatting(changes ...configChange) {
 	}
 	if len(names) > 0 {
 		slices.Sort(names)
-		c.Warn("a volume in a patch may erase data: Talos can format any disk that it selects. Check the disks of " +
+		c.Warn("a volume in a patch may erase data: Talos can format any disk that matches its selector. Check the disks of " +
 			shortlist.Join(names, maxNamed))
 	}
 }

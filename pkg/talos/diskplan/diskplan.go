@@ -93,21 +93,21 @@ func (t Target) Disk() *v1alpha1.MachineDisk { return single(t.Matches) }
 func (t Target) Problem() string {
 	const maxChoices = 5
 	count := len(t.Matches) + len(t.unusable)
+	unusable := ""
+	if len(t.unusable) > 0 {
+		unusable = " (unusable, as the install medium, a small disk or an iSCSI disk: " + Paths(t.unusable) + ")"
+	}
 	switch {
 	case len(t.Matches) == 0:
-		return fmt.Sprintf("%s matches no usable disk. %s", t.Name, t.withoutMatch)
+		return fmt.Sprintf("%s matches no usable disk%s. %s", t.Name, unusable, t.withoutMatch)
 	case count == 1:
 		return ""
-	}
-	matches := Paths(t.Matches)
-	if len(t.unusable) > 0 {
-		matches += ", and the install medium, small disks or iSCSI disks at " + Paths(t.unusable)
 	}
 	choices := xslices.Map(t.Matches, func(disk v1alpha1.MachineDisk) string {
 		return fmt.Sprintf("%s for %s (%s)", HowToSelect(disk, t.writable), disk.Path, sizeOf(disk))
 	})
 	return fmt.Sprintf("%s matches %d disks and must match one: %s. Select the one that may be erased: %s",
-		t.Name, count, matches, shortlist.JoinWith(choices, maxChoices, ", or "))
+		t.Name, count, Paths(t.Matches)+unusable, shortlist.JoinWith(choices, maxChoices, ", or "))
 }
 
 func single(disks []v1alpha1.MachineDisk) *v1alpha1.MachineDisk {

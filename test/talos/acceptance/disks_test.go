@@ -125,7 +125,6 @@ func newPC(t *testing.T) *pc {
 // createCluster declares no Talos version, so that the virtual machine installs the version of its medium.
 func (p *pc) createCluster(t *testing.T) {
 	p.initWith(t, append(p.initFlags(t), "--talos-version="))
-	p.createTalosconfig(t)
 	// The kernel of the virtual machine lacks the modules for kube-proxy.
 	p.retry(t, "kubectl -n kube-system patch daemonset kube-proxy -p",
 		`{"spec":{"template":{"spec":{"nodeSelector":{"node-role.kubernetes.io/control-plane":""}}}}}`)

@@ -77,7 +77,7 @@ func (s *site) initAfterCrash(t *testing.T) {
 		return nil
 	})
 
-	s.createTalosconfig(t)
+	s.run(t, "talosctl gen config plant https://unused --with-secrets=plant/secrets.yaml -t talosconfig -o plant/talosconfig")
 	s.erase(t, m)
 	s.initWith(t, append(s.initFlags(t), "--reinstall"))
 }

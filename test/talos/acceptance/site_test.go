@@ -182,11 +182,6 @@ func (s *site) tryWithWarnings(t *testing.T, line string, args ...string) (outpu
 	return stdout.String(), stderr.String(), nil
 }
 
-// createTalosconfig gives talosctl access to the cluster whose secrets init has written.
-func (s *site) createTalosconfig(t *testing.T) {
-	s.run(t, "talosctl gen config plant https://unused --with-secrets=plant/secrets.yaml -t talosconfig -o plant/talosconfig")
-}
-
 // talosctlOn returns the beginning of a command for one machine.
 func talosctlOn(m *machine) string { return fmt.Sprintf("talosctl -e %[1]s -n %[1]s ", m.Address) }
 

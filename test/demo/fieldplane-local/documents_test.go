@@ -21,7 +21,7 @@ var useRunningDemo = flag.Bool("running", false, "follow the documents on the de
 
 // TestDocumentsWorkOnTheDemo runs the documentation examples on one demo. They must leave its equipment as it was.
 //
-// Req: I-06, I-16
+// Req: I-06, I-16, U-08
 func TestDocumentsWorkOnTheDemo(t *testing.T) {
 	root, err := filepath.Abs(repo)
 	require.NoError(t, err)
@@ -49,6 +49,7 @@ func TestDocumentsWorkOnTheDemo(t *testing.T) {
 	}
 	readers.Wait()
 	assert.Equal(t, before, equipment(t, demo), "a page has changed the equipment of the demo")
+	t.Run("isolated simulation", func(t *testing.T) { checkSimulationIsIsolated(t, demo) })
 	t.Run("Prometheus", func(t *testing.T) {
 		monitorWithPrometheus(t, demo, root, docs.Open(t, filepath.Join(root, "docs/howto/send-alarms-to-a-phone.md")))
 	})

@@ -45,6 +45,7 @@ func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {
 	t.Run("quickstart", func(t *testing.T) { follow(t, paths, quickstart) })
 	t.Run("tutorial", func(t *testing.T) { follow(t, paths, tutorial) })
 	t.Run("README", func(t *testing.T) { followReadmeOven(newReader(t, paths)) })
+	t.Run("isolated simulation", func(t *testing.T) { checkSimulationIsIsolated(t, paths) })
 	assert.Contains(t, shell(t, paths, "kubectl version"), "Server Version: v"+oldest+".", "the cluster is not Kubernetes %s", oldest)
 }
 

@@ -71,6 +71,9 @@ func run(ctx context.Context, paths localPaths) (err error) {
 	if err := localcluster.WriteKubeconfig(paths.kubeconfig, cluster.AdminConfig()); err != nil {
 		return err
 	}
+	if err := sandbox.ApplyPolicies(starting, cluster.AdminConfig()); err != nil {
+		return err
+	}
 
 	devices, err := startPlant(ctx, paths)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apiserver/pkg/authentication/user"
 	core "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 
@@ -19,7 +20,7 @@ import (
 )
 
 const (
-	// label marks the namespaces of the sandbox. Cluster changes no others.
+	// label marks the namespaces of the sandbox. Cluster changes no others, and policy.yaml protects them.
 	label = "demo.fieldplane.dev/simulated"
 	// waitLimit limits each wait for the cluster.
 	waitLimit = 2 * time.Minute
@@ -31,9 +32,10 @@ type Cluster struct {
 	objects    physical.PhysicalV1alpha1Interface
 }
 
-// NewCluster returns a client that does not connect yet.
+// NewCluster returns a client that does not connect yet. config is that of an administrator.
 func NewCluster(config *rest.Config) (Cluster, error) {
 	config = rest.CopyConfig(config)
+	config.Impersonate = rest.ImpersonationConfig{UserName: userName, Groups: []string{user.SystemPrivilegedGroup}}
 	config.QPS = -1
 	config.Timeout = waitLimit
 	// The validation of the files has shown the warnings already.

@@ -1,7 +1,7 @@
 // Package sandbox runs the manifests of users on simulated devices (requirement U-08).
 //
 // SitesOf selects the objects. Start gives each tag a place in a simulator, and makes copies of the objects that name only these
-// simulators. Cluster applies the copies to the demo.
+// simulators. Cluster applies the copies to the demo. ApplyPolicies keeps users from changing them.
 package sandbox
 
 import (

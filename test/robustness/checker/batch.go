@@ -82,21 +82,32 @@ func (b *batchAudit) batchHasItsSize(run batch) {
 	design := b.Process.Design
 	overrun := equipment.DoseRate*(inputPeriod+design.StoppingTime+b.slack).Seconds() + resolution
 	exceeded := b.hadAlarm(run.Span, "AmountExceeded")
-	alarmed := exceeded || b.hadAlarm(run.Span, "AmountUncertain")
+	uncertain := b.hadAlarm(run.Span, "AmountUncertain")
+	alarmed := exceeded || uncertain
 	// Only a meter that has lost its count leaves an excess uncertain.
-	announced := exceeded
-	if happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return i == equipment.MeterResets }) {
-		announced = alarmed
-	}
-	troubles := count(b.Faults, run.Span) + count(b.Disturbances, run.Span) + count(b.Incidents, run.Span)
+	announced := exceeded || uncertain && b.suffered(run, equipment.MeterResets, equipment.ToppedUp)
+	troubles := count(b.Faults, run.Span) + count(b.Disturbances, run.Span)
+	// A meter that restarts at rest loses no flow.
+	disturbed := troubles > 0 || happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return i != equipment.MeterRestarts })
+	edited := requested(b.Edits, run.Span, func(history.Edit) bool { return true })
+	mayBeShort := uncertain && b.mayOvercount(run)
 	switch {
-	case run.amount < design.Dose-resolution:
+	case run.amount < design.Dose-resolution && !mayBeShort:
 		b.report(run.To, "Batch/short", "a batch of %v l is Complete with %.1f l", design.Dose, run.amount)
 	case run.amount > design.Dose+overrun && !announced:
 		b.report(run.To, "Batch/excess", "a batch of %v l is Complete with %.1f l, and has no alarm", design.Dose, run.amount)
-	case alarmed && troubles == 0:
+	case alarmed && !disturbed && !edited:
 		b.report(run.To, "Batch/alarm", "an undisturbed batch has an alarm about its amount")
 	}
+}
+
+func (b *batchAudit) suffered(run batch, incidents ...equipment.Incident) bool {
+	return happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return slices.Contains(incidents, i) })
+}
+
+// mayOvercount reports whether the meter has shown a rise that the vessel has not got.
+func (b *batchAudit) mayOvercount(run batch) bool {
+	return b.suffered(run, equipment.Flushed, equipment.MeterReloads)
 }
 
 func (b *batchAudit) hadAlarm(span history.Span, reason string) bool {
@@ -125,20 +136,21 @@ func (b *batchAudit) reportHasTheAmount(run batch) {
 		return
 	}
 	text := find(results[0].Changes, func(c v1alpha1.RecordChange) bool { return c.Field == "amount" }).To
-	if !describesAmount(text, run.amount) {
+	if !b.describesAmount(text, run) {
 		b.report(run.To, "Batch/report", "the result of a batch of %.1f l has the amount %q", run.amount, text)
 	}
 }
 
-// describesAmount reports whether a text such as "60" or "at least 60" is true.
-func describesAmount(text string, amount float64) bool {
-	number, isMinimum := strings.CutPrefix(text, "at least ")
+// describesAmount reports whether a text such as "60" or "about 60" is true. "about" needs the alarm, and a cause if it is too high.
+func (b *batchAudit) describesAmount(text string, run batch) bool {
+	number, uncertain := strings.CutPrefix(text, "about ")
 	var reported float64
 	if _, err := fmt.Sscan(number, &reported); err != nil {
 		return false
 	}
-	if isMinimum {
-		return reported <= amount+resolution
+	if uncertain {
+		plausible := reported <= run.amount+resolution || b.mayOvercount(run)
+		return plausible && b.hadAlarm(run.Span, "AmountUncertain")
 	}
-	return math.Abs(reported-amount) <= resolution
+	return math.Abs(reported-run.amount) <= resolution
 }

@@ -60,8 +60,21 @@ func TestBatchRulesFindOnlyWrongAmounts(t *testing.T) {
 		"no result":              {completed(20), "Batch/result"},
 		"two results":            {completed(20, "20", "20"), "Batch/result"},
 		"an early result":        {completed(24, "21"), "Batch/report"},
-		"a true minimum":         {completed(24, "at least 21"), ""},
-		"a false minimum":        {completed(24, "at least 30"), "Batch/report"},
+	})
+}
+
+func TestUncertainAmountsNeedAlarmAndCause(t *testing.T) {
+	uncertain := func(amount float64, text string, incident equipment.Incident) *script {
+		return completed(amount, text).suffers(5, incident).alarmsFor(11, "AmountUncertain")
+	}
+	checkBatches(t, map[string]expectation{
+		"a top-up":                  {uncertain(40, "about 21", equipment.ToppedUp), ""},
+		"a top-up without an alarm": {completed(40, "about 21").suffers(5, equipment.ToppedUp), "Batch/excessBatch/report"},
+		"a flush":                   {uncertain(10, "about 21", equipment.Flushed), ""},
+		"a flush without an alarm":  {completed(10, "21").suffers(5, equipment.Flushed), "Batch/shortBatch/report"},
+		"a direction":               {uncertain(10, "at least 21", equipment.MeterReloads), "Batch/report"},
+		"too little after a drop":   {uncertain(10, "about 21", equipment.MeterResets), "Batch/shortBatch/report"},
+		"a restart at rest":         {uncertain(21, "about 21", equipment.MeterRestarts), "Batch/alarm"},
 	})
 }
 

@@ -209,6 +209,10 @@ func (e *Equipment) Set(incident Incident, on bool) {
 		e.now.Level = floodLevel
 	case MeterResets:
 		e.now.Meter = 0
+	case MeterRestarts:
+		e.loadMeter(0)
+	case MeterReloads:
+		e.loadMeter(max(e.design.Vessel.firstReading(), e.design.Dose))
 	case ValveCloses:
 		e.plc.Set(Valve, 0)
 	case Restarted:
@@ -277,6 +281,9 @@ func (e *Equipment) showSensors() {
 	}
 	if !e.lasting[MeterSticks] {
 		e.sensors.Show(Meter, e.now.Meter)
+	}
+	if vessel := e.design.Vessel; vessel != nil {
+		e.sensors.Show(SpareMeter, vessel.firstReading()+spareLead+e.now.Dosed)
 	}
 	e.sensors.Show(Limit, HighLevel)
 }

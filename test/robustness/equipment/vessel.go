@@ -1,6 +1,10 @@
 package equipment
 
-import "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+import (
+	"math"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
 
 // The level of a vessel is its content in litres. Rates are in litres per second.
 const (
@@ -11,7 +15,12 @@ const (
 	firstTotal = 21000
 	// stuckFlow is above the limit of safeWhen.
 	stuckFlow = 2
+	// spareLead is by how much the spare meter is ahead of the first reading of the meter.
+	spareLead = 100
 )
+
+// SpareMeter is the point of a second meter in the pipe of a vessel. It is never cleared.
+const SpareMeter = Spare
 
 // Vessel describes a tank that keeps what it gets, until its drain is opened.
 type Vessel struct {
@@ -21,9 +30,19 @@ type Vessel struct {
 	Exact bool
 }
 
-// Incidents of a vessel. All except Flooded last.
+// Incidents of a vessel that happen once.
 const (
-	Flooded     Incident = "the vessel is flooded"
+	Flooded Incident = "the vessel is flooded"
+	// MeterRestarts is MeterResets while nothing flows.
+	MeterRestarts Incident = "the meter restarts with 0"
+	// MeterReloads shows the last batch on a Batch counter, and the total from before the run on a Total counter.
+	MeterReloads Incident = "the meter loads an old value"
+)
+
+// Incidents of a vessel that last. The flow sensor does not show ToppedUp and Flushed.
+const (
+	ToppedUp    Incident = "someone fills the vessel through the meter"
+	Flushed     Incident = "someone flushes the meter past the vessel"
 	DrainClogs  Incident = "the drain is clogged"
 	LevelSticks Incident = "the level sensor sticks"
 	MeterSticks Incident = "the meter sticks"
@@ -34,6 +53,9 @@ func (v Vessel) firstReading() float64 {
 	return firstTotal * number(v.Counter == v1alpha1.CounterTotal)
 }
 
+// loadMeter keeps the fraction that the meter does not show, so that an exact count stays within one litre.
+func (e *Equipment) loadMeter(value float64) { e.now.Meter = value + math.Mod(e.now.Meter, 1) }
+
 func (e *Equipment) fillVessel() {
 	s := &e.now
 	inflow := DoseRate * Scan.Seconds() * number(s.Flowing)
@@ -41,8 +63,9 @@ func (e *Equipment) fillVessel() {
 		// The sensors show whole litres. The fraction keeps rounding errors from hiding the last one.
 		inflow = min(inflow, max(e.design.Dose+0.01-s.Level, 0))
 	}
+	inflow += DoseRate * Scan.Seconds() * number(e.lasting[ToppedUp])
 	s.Dosed += inflow
-	s.Meter += inflow
+	s.Meter += inflow + DoseRate*Scan.Seconds()*number(e.lasting[Flushed])
 	s.Level += inflow
 	s.Mixing = e.sensors.Value(Mixer) != 0
 	s.Draining = e.plc.Value(Drain) != 0 && !e.plc.Halted()

@@ -18,6 +18,7 @@ const (
 	resultTime = 12 * time.Second
 	runOnTime  = 20 * time.Second
 	mixerTag   = "mixer"
+	spareTag   = "spare-meter"
 )
 
 // Dosed waits until the vessel has got a number of litres.
@@ -35,6 +36,21 @@ type Repair struct{}
 
 // Spike makes one reading of a point wrong.
 type Spike LocalChange
+
+// SelectMeter lets completeWhen count with another tag.
+type SelectMeter struct{ Tag string }
+
+// By implements Change.
+func (SelectMeter) By() history.User { return history.Administrator }
+
+// Edits implements Change.
+func (s SelectMeter) Edits(objects []history.Object, _ []history.Device) []history.Edit {
+	return updates(s, objects, "counts with "+s.Tag, func(object history.Object) {
+		if unit, ok := object.(*v1alpha1.Unit); ok {
+			unit.Spec.CompleteWhen.Tag = s.Tag
+		}
+	})
+}
 
 // batch generates a plant that fills a vessel, and a script with one upset.
 type batch struct {
@@ -72,7 +88,7 @@ func Batch(seed uint64) Scenario {
 	plant := Plant{Equipment: &b.design, Units: []Unit{b.Unit}, UnitLast: true}
 	for line := range b.design.Sensors + 1 {
 		device := Device{Line: line, Delay: pick(r, 2*time.Millisecond, 10*time.Millisecond), Declared: InTags}
-		device.Options = devices.Options{Protocol: protocol, Points: equipment.Points(0), OneConnection: oneIn(r, 6)}
+		device.Options = devices.Options{Protocol: protocol, Points: equipment.Points(1), OneConnection: oneIn(r, 6)}
 		device.chooseFraming()
 		device.chooseFamily(r)
 		plant.Devices = append(plant.Devices, device)

@@ -49,6 +49,11 @@ func upsets() []upset {
 		{"late-stop", (*batch).stopLate, needs{aSecondDevice}},
 		{"expired-watchdog", (*batch).expireWatchdog, needs{aMachineWithWatchdog}},
 		{"failover-at-the-limit", (*batch).failOverAtTheLimit, nil},
+		{"meter-restart-at-rest", func(b *batch) { b.restartMeter(calmTime) }, nil},
+		{"top-up-after-drop", func(b *batch) { b.restartMeter(b.flowByHand(equipment.ToppedUp)) }, nil},
+		{"flush-after-drop", func(b *batch) { b.restartMeter(b.flowByHand(equipment.Flushed)) }, nil},
+		{"old-meter-value", (*batch).reloadMeter, nil},
+		{"spare-meter", (*batch).selectSpareMeter, nil},
 	}
 }
 
@@ -95,6 +100,46 @@ func (b *batch) spikes() {
 func (b *batch) resetMeter() {
 	b.then(b.command(v1alpha1.CommandStart), Dosed(20+b.r.IntN(10)), equipment.MeterResets)
 	b.goOn()
+}
+
+// restartMeter clears the meter of a held batch. The runtime may be lost before or after the event that follows.
+func (b *batch) restartMeter(event any) {
+	b.holdAtRest()
+	b.then(equipment.MeterRestarts, calmTime)
+	lost := b.lostProgram()
+	b.then(pick(b.r, []any{event}, []any{event}, []any{lost, event, returnTime}, []any{event, calmTime, lost, returnTime})...)
+	b.goOn()
+}
+
+// flowByHand adds less or more than the batch has so far.
+func (b *batch) flowByHand(incident equipment.Incident) Step {
+	return Step{Event: incident, For: time.Second + upTo(b.r, 5*time.Second)}
+}
+
+func (b *batch) reloadMeter() {
+	if oneIn(b.r, 2) {
+		b.restartMeter(equipment.MeterReloads)
+		return
+	}
+	b.begin()
+	b.then(equipment.MeterResets, v1alpha1.UnitHeld, calmTime, equipment.MeterReloads)
+	b.goOn()
+}
+
+// selectSpareMeter edits a held Unit. The edit stays, or is undone before RESTART.
+func (b *batch) selectSpareMeter() {
+	edit := SelectMeter{Tag: b.input(spareTag, b.design.Sensors, equipment.SpareMeter)}
+	stays := Trouble{Event: edit, BeyondRepair: true}
+	b.holdAtRest()
+	b.then(pick[any](b.r, stays, stays, Step{Event: edit, For: clearTime}), clearTime)
+	b.sometimes(b.lostProgram(), returnTime)
+	b.goOn()
+}
+
+// holdAtRest holds a batch that has a part of its amount, and waits until the meter is steady.
+func (b *batch) holdAtRest() {
+	b.begin()
+	b.then(b.command(v1alpha1.CommandHold), v1alpha1.UnitHeld, clearTime)
 }
 
 // badQualityAtTheLimit hides the meter for less or more than the fault time.

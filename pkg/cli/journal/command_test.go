@@ -198,12 +198,12 @@ func TestReportShowsWhatItLacks(t *testing.T) {
 	j.Add(record{Type: "Gap", Action: "Trimmed", OccurredAt: ago(time.Hour), Until: new(ago(50 * time.Minute))})
 	j.Add(record{
 		Type: "Run", Action: "Result", Outcome: "Aborted", Unit: "mixer", RunID: "R1", OccurredAt: ago(30 * time.Minute),
-		Changes: changed("amount", "", "at least 36 l"),
+		Changes: changed("amount", "", "about 36 l"),
 	})
 	j.Add(record{Type: "Run", Action: "Ended", Subject: "Aborted", Unit: "mixer", RunID: "R1", OccurredAt: ago(30 * time.Minute)})
 	report := newSession(j).RunUnrecorded("journal", "--run=R1").Out
 	assert.Contains(t, report, "Gaps:", "the gap has taken the beginning of the run")
-	assert.Regexp(t, "Amount: +at least 36 l", report)
+	assert.Regexp(t, "Amount: +about 36 l", report)
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {

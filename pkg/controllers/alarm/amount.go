@@ -9,10 +9,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 )
 
-// addAmount adds the alarms of a batch that is or may be too large. With spec.completeWhen, a run can end when a counter, such as a flow
+// addAmount adds the alarms of a batch that may not have its size. With spec.completeWhen, a run can end when a counter, such as a flow
 // meter, has counted a certain amount. Two things can go wrong:
 //   - Exceeded: the amount has passed the limit, because the counter was not observed or the stop came late.
-//   - Uncertain: the true amount may be higher than the counted one, for example because the counter has fallen.
+//   - Uncertain: the counted amount may be too high or too low, for example because the counter has fallen.
 //
 // The alarms end with RESET.
 func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
@@ -24,7 +24,7 @@ func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 	counted := fmt.Sprintf("%s has counted %s", run.Count.Tag, digits.Format(run.Count.Amount))
 	if run.Count.Exceeded {
 		e.raise(ofUnit(unit, isa18.ReasonAmountExceeded), finding{
-			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME is too large"),
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "NAME has counted more than its batch size"),
 			instruction: "Check the batch before you use it.", details: counted + ". It was not observed, or the stop came late.",
 		})
 	}
@@ -34,8 +34,8 @@ func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 	abandoned := finalState == isa88.Stopped || finalState == isa88.Aborted
 	if run.Count.Uncertain && !abandoned {
 		e.raise(ofUnit(unit, isa18.ReasonAmountUncertain), finding{
-			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME may be too large"),
-			instruction: "Measure the batch before you use it.", details: counted + ", and may have missed a part.",
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The amount in the batch of NAME is uncertain"),
+			instruction: "Measure the batch before you use it.", details: counted + ", which may be too high or too low.",
 			// While the Unit has the Held alarm, this alarm counts as its consequence.
 			causes: []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)},
 		})

@@ -70,8 +70,9 @@ func (m *Monitor) followCounter(previous isa88.State) {
 	case !isa88.Holdable(state):
 		c.clearsLeft = 0
 	case !isa88.Holdable(previous):
-		// A start or restart begins. Forget the fall of the meter that may have held the Unit.
+		// A start or restart begins. Forget the fall of the meter that may have held the Unit, and that the meter was at rest.
 		c.fall = ""
+		c.resting = false
 		c.clearsLeft = c.clearsIn(m.logic.Sequences.Steps(v1alpha1.UnitState(state).Sequence()))
 	case state == isa88.Running:
 		c.clearsLeft = 0
@@ -255,7 +256,6 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 func (c *counter) finishCounting(badQuality, stopLate bool) {
 	flowsAfterLateStop := stopLate && !c.isSteady()
 	if badQuality || flowsAfterLateStop {
-		// The real amount may be higher than the count.
 		c.count.Uncertain = true
 	}
 	c.set(inPhase(c.count, v1alpha1.CountFinal))

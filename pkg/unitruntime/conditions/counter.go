@@ -35,7 +35,7 @@ const (
 //
 //	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared meter ──▶ Counting ── the run's result ──▶ Final
 //
-// A count is Uncertain if the real amount may be higher, and Exceeded if the batch has overrun its limit. Both raise an alarm.
+// A count is Uncertain if it may be too high or too low, and Exceeded if the batch has overrun its limit. Both raise an alarm.
 type counter struct {
 	tag   string
 	kind  v1alpha1.CounterKind
@@ -68,6 +68,8 @@ type counter struct {
 	falling bool
 	// fall is the message for a confirmed fall, or "". The next START or RESTART clears it.
 	fall string
+	// pausedAt is the value of the meter from which a rise during a pause is measured.
+	pausedAt float64
 	// A start or restart sequence can clear the meter, and then wait in a step until it shows 0. clearsLeft is the number of such steps
 	// that are still to come. The count stays Paused until then, and that pause does not hold the Unit.
 	clearsLeft int
@@ -145,8 +147,11 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 	keepsAmount := amount >= c.count.Amount-c.tolerance()
 	jumps := isJump(c.plausible, c.last, c.limit)
 	switch {
-	case !run.Active, c.count.Phase == v1alpha1.CountPaused:
-		// A standby runtime does not count, and a paused count keeps its amount.
+	case !run.Active:
+		// A standby runtime does not count.
+		return false
+	case c.count.Phase == v1alpha1.CountPaused:
+		c.recordInPause(run.State)
 		return false
 	case c.mayStillFlow:
 		c.recordAfterResult(run.State)
@@ -295,6 +300,23 @@ func (c *counter) recordFall(jumps bool) {
 		c.count.Uncertain = c.count.Uncertain || !c.resting
 	}
 	c.set(inPhase(c.count, v1alpha1.CountPaused))
+	c.pausedAt = c.last.value
+}
+
+// recordInPause makes the amount Uncertain if the meter rises while the Unit is Held. A jump is no flow: the meter has loaded its total.
+func (c *counter) recordInPause(state isa88.State) {
+	if max(c.last.value, c.previous.value) < c.pausedAt-c.tolerance() {
+		// The meter has fallen again, or this runtime has inherited the pause. It may have risen since the fall, so measure from 0.
+		c.pausedAt = 0
+	}
+	value := min(c.last.value, c.previous.value)
+	switch rise := value - c.pausedAt; {
+	case state != isa88.Held, c.mayShowPreviousBatch(), rise > maxJump*c.limit:
+		c.pausedAt = value
+	case rise > c.tolerance():
+		c.count.Uncertain = true
+		c.checkpoint = c.count
+	}
 }
 
 // difference returns a - b without binary rounding errors: 41060.1 - 41000.1 is 60, not 59.99999999999. It borrows the decimal arithmetic

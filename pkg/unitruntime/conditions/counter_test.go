@@ -48,6 +48,8 @@ func TestFallingCounterHolds(t *testing.T) {
 	}
 }
 
+const meterInTenths = `"dataType":"uint32","unit":"l","scaling":{"factor":0.1},"range":{"low":0,"high":100000}`
+
 // batch is a run of 60 l with a meter in tenths of a litre. It stores the count as the server does.
 type batch struct {
 	*Site
@@ -58,8 +60,7 @@ type batch struct {
 func newBatch(s *Site, kind string, tenths int, sequences string) *batch {
 	s.Device("uid-plc").Set("meter", uint32(tenths))
 	logic := fmt.Sprintf(`"completeWhen":{"tag":"m/meter","above":60,"counter":%q},"sequences":{%s}`, kind, sequences)
-	meter := TagEntry("m/meter", "plc", `"dataType":"uint32","unit":"l","scaling":{"factor":0.1},"range":{"low":0,"high":100000}`)
-	b := &batch{Site: s, plc: s.Equip(logic, time.Second, meter)}
+	b := &batch{Site: s, plc: s.Equip(logic, time.Second, TagEntry("m/meter", "plc", meterInTenths))}
 	b.plc.Set("pump", false)
 	b.plc.Set("valve", uint16(0))
 	return b
@@ -344,7 +345,7 @@ func TestRunRecordsOneResultAtRest(t *testing.T) {
 			b.Next(isa88.Resetting, b.stored)
 			b.shows(0)
 		},
-		"Aborted at least 62.4 l": func(b *batch) {
+		"Aborted about 62.4 l": func(b *batch) {
 			b.plc.Cut()
 			b.Next(isa88.Aborting, b.stored)
 		},

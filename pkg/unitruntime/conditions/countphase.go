@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -17,6 +18,7 @@ func (c *counter) set(count runtimeapi.Count) {
 	c.count = count
 	c.checkpoint = count
 	c.unconfirmed = count.Amount
+	c.pausedAt = count.Base + count.Amount
 	c.falling = false
 	c.mayStillFlow = false
 }
@@ -39,9 +41,10 @@ func (c *counter) follow(run Run) {
 		c.merge(runtimeapi.Count{RunID: run.ID, RunCount: *run.Count})
 	}
 	needsCount := run.isAutomatic() || c.hasOpenCount()
-	if needsCount && c.count.Tag != c.tag {
-		// An edit has given the run another meter. The base does not apply to that meter, so pause the count until RESTART sets a new base.
-		c.count.Tag = c.tag
+	awaitsRestart := c.count.Phase == v1alpha1.CountPaused && c.count.Uncertain
+	if needsCount && c.count.Tag != c.tag && !awaitsRestart {
+		// An edit has given the run another meter. The base belongs to the previous one, so the count keeps that tag until it resumes.
+		c.count.Tag = cmp.Or(c.count.Tag, c.tag)
 		c.count.Uncertain = true
 		c.set(inPhase(c.count, v1alpha1.CountPaused))
 	}
@@ -66,6 +69,9 @@ func (c *counter) mayMissFlow(run Run) bool {
 	}
 }
 
+// mayShowPreviousBatch reports whether a paused count has not begun, because no step has cleared the meter yet.
+func (c *counter) mayShowPreviousBatch() bool { return c.count.Base == 0 && c.count.Amount == 0 }
+
 // withFlowDuringPause returns the paused count from which RESTART continues. Material can flow during a pause, for example if someone runs
 // the pump at its panel. If the meter shows more than before the pause, the difference is added, so that RESTART does not overfill the
 // tank. The amount is then Uncertain, because the meter may have missed a part of that flow, or the flow may have gone elsewhere.
@@ -73,10 +79,9 @@ func (c *counter) withFlowDuringPause() runtimeapi.Count {
 	count := c.count
 	shown := difference(c.last.value, count.Base)
 	rise := shown - count.Amount
-	// A run that has counted nothing may not have cleared its meter yet.
-	mayShowPreviousBatch := count.Amount == 0
+	hasBase := count.Tag == c.tag && !c.mayShowPreviousBatch()
 	jumped := rise > maxJump*c.limit
-	if rise > c.tolerance() && !jumped && !mayShowPreviousBatch {
+	if hasBase && rise > c.tolerance() && !jumped {
 		count.Amount = shown
 		count.Uncertain = true
 	}
@@ -91,6 +96,7 @@ func (c *counter) resumed(count runtimeapi.Count) runtimeapi.Count {
 		// Count from exactly 0. A PLC may stop when its own counter shows the limit, and the amount would then never reach the limit.
 		from = 0
 	}
+	count.Tag = c.tag
 	count.Base = difference(from, count.Amount)
 	return inPhase(count, v1alpha1.CountCounting)
 }

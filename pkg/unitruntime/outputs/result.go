@@ -195,7 +195,7 @@ func (o *Outputs) recordResult() {
 		unit := o.options.Store.Current(runtimeapi.ParseTagKey(count.Tag)).Unit
 		amount := strings.TrimSpace(digits.Format(count.Amount) + " " + unit)
 		if count.Uncertain {
-			amount = "at least " + amount
+			amount = "about " + amount
 		}
 		event.Changes = append(event.Changes, v1alpha1.RecordChange{Field: runtimeapi.AmountField, To: amount})
 	}

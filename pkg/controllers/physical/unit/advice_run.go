@@ -74,7 +74,7 @@ func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 	count := ptr.Deref(a.status.Run, v1alpha1.UnitRun{}).Count
 	switch cause := a.nonDeviceCause(); {
 	case count != nil && count.Uncertain:
-		return checkStep(count.Tag, "Measure the batch, because "+count.Tag+" may have missed a part of it.")
+		return checkStep(count.Tag, "Measure the batch, because the count of "+count.Tag+" may be too high or too low.")
 	case cause.Cause == v1alpha1.HoldCauseOutput:
 		return checkStep(cause.Object, "Find out what has changed "+cause.Object+".")
 	case cause.Cause == v1alpha1.HoldCauseInterlock && a.inEffect(cause.Object):

@@ -28,7 +28,8 @@ func (b *statusBuilder) setCount() {
 func (b *statusBuilder) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	phases := []v1alpha1.CountPhase{v1alpha1.CountCounting, v1alpha1.CountPaused, v1alpha1.CountFinal}
 	when := b.unit.Spec.CompleteWhen
-	declared := when != nil && when.Tag == count.Tag
+	// After an edit of completeWhen, the count keeps the previous tag until RESTART.
+	declared := when != nil && when.Tag == count.Tag || run.Count != nil && run.Count.Tag == count.Tag
 	// The sum is not finite if either number is NaN or infinite, which JSON cannot encode.
 	storable := slices.Contains(phases, count.Phase) && driver.Finite(count.Base+count.Amount)
 	if !declared || !storable {
@@ -39,7 +40,7 @@ func (b *statusBuilder) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count
 	}
 }
 
-// countCauses returns a further cause for an existing hold if the counter has fallen or jumped, so that the amount is uncertain. The
+// countCauses returns a further cause for an existing hold if the count is paused and uncertain, for example after a drop. The
 // operator must then measure the batch. Without this cause, the command "restart --held-by-devices" would restart the Unit unchecked.
 func (b *statusBuilder) countCauses() []v1alpha1.UnitHoldCause {
 	if b.canBeHeldByFault() {
@@ -56,6 +57,6 @@ func (b *statusBuilder) countCauses() []v1alpha1.UnitHoldCause {
 	amount := digits.Format(count.Amount)
 	return []v1alpha1.UnitHoldCause{{
 		Cause: v1alpha1.HoldCauseInterlock, Object: v1alpha1.ObjectCompleteWhen,
-		Message: fmt.Sprintf("completeWhen: %s has fallen or jumped after it had counted %s", count.Tag, amount),
+		Message: fmt.Sprintf("completeWhen: %s has fallen, jumped or been replaced after it had counted %s", count.Tag, amount),
 	}}
 }

@@ -76,6 +76,14 @@ func runEvents() []phrase[eventFunc] {
 			s.permissive = &runtimeapi.Permissive{Count: &count}
 		}},
 		{"counter falls", reportsCount(v1alpha1.RunCount{Phase: v1alpha1.CountPaused, Revision: 2, Amount: 36, Uncertain: true})},
+		{"completeWhen gets another counter", func(s *scene, _ []string) {
+			count := runtimeapi.Count{RunID: s.unit.Status.Run.ID, RunCount: *s.unit.Status.Run.Count}
+			count.Phase = v1alpha1.CountPaused
+			count.Revision++
+			count.Uncertain = true
+			s.runtime().Reported.Count = count
+			s.unit.Spec.CompleteWhen.Tag = "tank/spare"
+		}},
 		{"counter overruns", reportsCount(v1alpha1.RunCount{Phase: v1alpha1.CountCounting, Revision: 1, Amount: 96, Exceeded: true})},
 		{"has a parameter", func(s *scene, _ []string) {
 			s.unit.Spec.Parameters = []v1alpha1.UnitParameter{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -41,6 +42,13 @@ func (m *Monitor) apply(set *values.Set) {
 		safeWhen[n] = new(newPolledWatch(&logic.SafeWhen[n], now))
 		if n < len(m.safeWhen) && m.unchanged(set, m.safeWhen[n], &logic.SafeWhen[n]) {
 			safeWhen[n] = m.safeWhen[n]
+		}
+	}
+	if c := m.counter; c != nil && c.hasOpenCount() {
+		key := runtimeapi.ParseTagKey(c.count.Tag)
+		if before, after := m.set.Config.Tag(key), set.Config.Tag(key); before != nil && after != nil && !before.SameOutput(after) {
+			// The tag now reads another meter, or has another scaling.
+			c.forgetBase()
 		}
 	}
 	m.completion = completion

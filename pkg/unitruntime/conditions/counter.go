@@ -310,8 +310,9 @@ func (c *counter) recordInPause(state isa88.State) {
 		c.pausedAt = 0
 	}
 	value := min(c.last.value, c.previous.value)
+	mayShowPreviousBatch := c.count.Base == 0 && c.count.Amount == 0
 	switch rise := value - c.pausedAt; {
-	case state != isa88.Held, c.mayShowPreviousBatch(), rise > maxJump*c.limit:
+	case state != isa88.Held, mayShowPreviousBatch, rise > maxJump*c.limit:
 		c.pausedAt = value
 	case rise > c.tolerance():
 		c.count.Uncertain = true

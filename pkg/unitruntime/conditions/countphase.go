@@ -69,8 +69,12 @@ func (c *counter) mayMissFlow(run Run) bool {
 	}
 }
 
-// mayShowPreviousBatch reports whether a paused count has not begun, because no step has cleared the meter yet.
-func (c *counter) mayShowPreviousBatch() bool { return c.count.Base == 0 && c.count.Amount == 0 }
+// forgetBase pauses the count without a known value of its meter.
+func (c *counter) forgetBase() {
+	c.count.Base = -c.count.Amount
+	c.count.Uncertain = true
+	c.set(inPhase(c.count, v1alpha1.CountPaused))
+}
 
 // withFlowDuringPause returns the paused count from which RESTART continues. Material can flow during a pause, for example if someone runs
 // the pump at its panel. If the meter shows more than before the pause, the difference is added, so that RESTART does not overfill the
@@ -79,7 +83,8 @@ func (c *counter) withFlowDuringPause() runtimeapi.Count {
 	count := c.count
 	shown := difference(c.last.value, count.Base)
 	rise := shown - count.Amount
-	hasBase := count.Tag == c.tag && !c.mayShowPreviousBatch()
+	// Base and amount add up to 0 after forgetBase, and until a start step has cleared the previous batch from the meter.
+	hasBase := count.Tag == c.tag && count.Base+count.Amount != 0
 	jumped := rise > maxJump*c.limit
 	if hasBase && rise > c.tolerance() && !jumped {
 		count.Amount = shown

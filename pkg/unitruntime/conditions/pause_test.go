@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
@@ -61,10 +62,11 @@ func (b *batch) failsOver() {
 	After(4 * time.Second)
 }
 
-// withFailovers runs a subtest without a failover, and one with a failover at each point of a hold.
+// withFailovers runs a subtest without a failover, and one with a failover at each point of a hold. A short run has only the last point.
 func withFailovers(t *testing.T, name string, events []inHold, test func(t *testing.T, s *Site, events []inHold)) {
 	variants := map[string][]inHold{name: events}
-	for n := range len(events) + 1 {
+	for early := range testkit.Cases(1, len(events)+1) {
+		n := len(events) - early
 		variants[fmt.Sprintf("%s, failover after %d events", name, n)] = slices.Insert(slices.Clone(events), n, (*batch).failsOver)
 	}
 	for name, events := range variants {
@@ -97,6 +99,7 @@ func TestRiseAfterDropMakesAmountUncertain(t *testing.T) {
 		"flow after two drops":   {firstTotal, total, []inHold{drop, reads(total), drop, reads(200)}, true, 200 + 290},
 		"flow after a reload":    {firstTotal, total, []inHold{drop, reads(firstTotal), reads(firstTotal + 100)}, true, firstTotal + 390},
 		"flow at amount 0":       {firstTotal, firstTotal, []inHold{drop, reads(firstTotal), reads(firstTotal + 200)}, true, firstTotal + 600},
+		"another range":          {0, 310, []inHold{edits(`"high":100000`, `"high":5000`)}, false, 600},
 		"a higher limit":         {0, 310, []inHold{drop, edits(`"above":60`, `"above":70`), edits(`"above":70`, `"above":60`)}, false, 290},
 	} {
 		withFailovers(t, name, tc.events, func(t *testing.T, s *Site, events []inHold) {
@@ -205,10 +208,12 @@ func TestMetersHaveNoCommonBase(t *testing.T) {
 		tag, address string
 		endsAt       int
 	}{
-		"another tag":          {[]inHold{toSpare}, "m/spare", "spare", 1200 + 400},
-		"an edit after a drop": {[]inHold{reads(0), toSpare}, "m/spare", "spare", 1200 + 400},
-		"an undone edit":       {[]inHold{toSpare, back}, "m/meter", "meter", 600},
-		"flow before an undo":  {[]inHold{toSpare, reads(300), back}, "m/meter", "meter", 600},
+		"another tag":           {[]inHold{toSpare}, "m/spare", "spare", 1200 + 400},
+		"an edit after a drop":  {[]inHold{reads(0), toSpare}, "m/spare", "spare", 1200 + 400},
+		"an undone edit":        {[]inHold{toSpare, back}, "m/meter", "meter", 600},
+		"flow before an undo":   {[]inHold{toSpare, reads(300), back}, "m/meter", "meter", 600},
+		"another address":       {[]inHold{edits(`"address":"meter"`, `"address":"spare"`)}, "m/meter", "spare", 1200 + 400},
+		"a drop and an address": {[]inHold{reads(0), edits(`"address":"meter"`, `"address":"spare"`)}, "m/meter", "spare", 1200 + 400},
 	} {
 		withFailovers(t, name, tc.events, func(t *testing.T, s *Site, events []inHold) {
 			b := newBatch(s, "Batch", 0, "")

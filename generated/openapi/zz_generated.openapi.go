@@ -4593,7 +4593,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 					},
 					"phase": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Counting, Paused or Final.\n\nPossible enum values:\n - `\"Counting\"` : the amount follows the counter.\n - `\"Final\"` : the run has its result.\n - `\"Paused\"` : counter changes are ignored until RESTART, or until a step has seen that the counter was cleared.",
+							Description: "Counting, Paused or Final.\n\nPossible enum values:\n - `\"Counting\"` : the amount follows the counter.\n - `\"Final\"` : the run has its result.\n - `\"Paused\"` : the amount stays as it is until RESTART, or until a step has seen that the counter was cleared.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4623,7 +4623,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 					},
 					"uncertain": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the actual amount may be higher, for example because the counter has decreased.",
+							Description: "Whether the amount may be too high or too low, for example because the counter has decreased.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},

@@ -138,7 +138,7 @@ type RunCount struct {
 	// +optional
 	// +k8s:optional
 	Amount float64 `json:"amount,omitempty" protobuf:"fixed64,5,opt,name=amount"`
-	// Whether the actual amount may be higher, for example because the counter has decreased.
+	// Whether the amount may be too high or too low, for example because the counter has decreased.
 	// +optional
 	// +k8s:optional
 	Uncertain bool `json:"uncertain,omitempty" protobuf:"varint,6,opt,name=uncertain"`
@@ -156,7 +156,7 @@ type CountPhase string
 const (
 	// CountCounting: the amount follows the counter.
 	CountCounting CountPhase = "Counting"
-	// CountPaused: counter changes are ignored until RESTART, or until a step has seen that the counter was cleared.
+	// CountPaused: the amount stays as it is until RESTART, or until a step has seen that the counter was cleared.
 	CountPaused CountPhase = "Paused"
 	// CountFinal: the run has its result.
 	CountFinal CountPhase = "Final"

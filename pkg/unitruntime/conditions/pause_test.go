@@ -17,8 +17,8 @@ import (
 	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
-// firstTotal is where a Total counter begins, in tenths of a litre.
-const firstTotal = 410_000
+// origin is where a Total counter begins, in tenths of a litre.
+const origin = 410_000
 
 // inHold is an event during a hold.
 type inHold func(*batch)
@@ -78,7 +78,7 @@ func withFailovers(t *testing.T, name string, events []inHold, test func(t *test
 
 // Req: E-12
 func TestRiseAfterDropMakesAmountUncertain(t *testing.T) {
-	const total = firstTotal + 310
+	const total = origin + 310
 	drop := reads(0)
 	for name, tc := range map[string]struct {
 		// base is the reading at START, and heldAt the reading at HOLD.
@@ -88,22 +88,22 @@ func TestRiseAfterDropMakesAmountUncertain(t *testing.T) {
 		endsAt       int
 	}{
 		"no flow":                {0, 310, []inHold{drop}, false, 290},
-		"a drip":                 {firstTotal, total, []inHold{drop, reads(12)}, false, 12 + 290},
+		"a drip":                 {origin, total, []inHold{drop, reads(12)}, false, 12 + 290},
 		"a wrong reading":        {0, 310, []inHold{drop, spikes(200)}, false, 290},
-		"a reload":               {firstTotal, total, []inHold{drop, reads(total), spikes(0)}, false, total + 290},
-		"an older total":         {firstTotal, total, []inHold{drop, reads(firstTotal)}, false, firstTotal + 290},
-		"two drops":              {firstTotal, total, []inHold{drop, reads(total), drop}, false, 290},
+		"a reload":               {origin, total, []inHold{drop, reads(total), spikes(0)}, false, total + 290},
+		"an older total":         {origin, total, []inHold{drop, reads(origin)}, false, origin + 290},
+		"two drops":              {origin, total, []inHold{drop, reads(total), drop}, false, 290},
 		"flow":                   {0, 310, []inHold{drop, reads(200)}, true, 200 + 290},
-		"a slow leak":            {firstTotal, total, []inHold{drop, reads(10), reads(20)}, true, 20 + 290},
+		"a slow leak":            {origin, total, []inHold{drop, reads(10), reads(20)}, true, 20 + 290},
 		"flow between two drops": {0, 310, []inHold{drop, reads(200), drop}, true, 290},
-		"flow after two drops":   {firstTotal, total, []inHold{drop, reads(total), drop, reads(200)}, true, 200 + 290},
-		"flow after a reload":    {firstTotal, total, []inHold{drop, reads(firstTotal), reads(firstTotal + 100)}, true, firstTotal + 390},
-		"flow at amount 0":       {firstTotal, firstTotal, []inHold{drop, reads(firstTotal), reads(firstTotal + 200)}, true, firstTotal + 600},
+		"flow after two drops":   {origin, total, []inHold{drop, reads(total), drop, reads(200)}, true, 200 + 290},
+		"flow after a reload":    {origin, total, []inHold{drop, reads(origin), reads(origin + 100)}, true, origin + 390},
+		"flow at amount 0":       {origin, origin, []inHold{drop, reads(origin), reads(origin + 200)}, true, origin + 600},
 		"another range":          {0, 310, []inHold{edits(`"high":100000`, `"high":5000`)}, false, 600},
 		"a higher limit":         {0, 310, []inHold{drop, edits(`"above":60`, `"above":70`), edits(`"above":70`, `"above":60`)}, false, 290},
 	} {
 		withFailovers(t, name, tc.events, func(t *testing.T, s *Site, events []inHold) {
-			kind := map[int]string{0: "Batch", firstTotal: "Total"}[tc.base]
+			kind := map[int]string{0: "Batch", origin: "Total"}[tc.base]
 			b := newBatch(s, kind, tc.base, "")
 			b.start()
 			b.shows(tc.heldAt)

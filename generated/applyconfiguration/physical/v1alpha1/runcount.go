@@ -21,7 +21,7 @@ type RunCountApplyConfiguration struct {
 	Base *float64 `json:"base,omitempty"`
 	// Counted amount, in engineering units. This is not a live value: while Counting, it is updated in steps of a tenth of the limit.
 	Amount *float64 `json:"amount,omitempty"`
-	// Whether the actual amount may be higher, for example because the counter has decreased.
+	// Whether the amount may be too high or too low, for example because the counter has decreased.
 	Uncertain *bool `json:"uncertain,omitempty"`
 	// Whether the amount has passed the limit while the counter was not observed, or because the stop came late.
 	Exceeded *bool `json:"exceeded,omitempty"`

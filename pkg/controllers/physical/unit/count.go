@@ -40,8 +40,8 @@ func (b *statusBuilder) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count
 	}
 }
 
-// countCauses returns a further cause for an existing hold if the count is paused and uncertain, for example after a drop. The
-// operator must then measure the batch. Without this cause, the command "restart --held-by-devices" would restart the Unit unchecked.
+// countCauses returns a further cause for an existing hold if the count is paused and uncertain, for example after a drop. The operator
+// must then measure the batch. Without this cause, the command "restart --held-by-devices" would restart the Unit unchecked.
 func (b *statusBuilder) countCauses() []v1alpha1.UnitHoldCause {
 	if b.canBeHeldByFault() {
 		// The Unit is not held yet. A cause would begin a hold now, and an uncertain count must only add to an existing one.

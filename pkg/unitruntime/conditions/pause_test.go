@@ -80,6 +80,8 @@ func withFailovers(t *testing.T, name string, events []inHold, test func(t *test
 func TestRiseAfterDropMakesAmountUncertain(t *testing.T) {
 	const total = origin + 310
 	drop := reads(0)
+	raise := edits(`"above":60`, `"above":70`)
+	lower := edits(`"above":70`, `"above":60`)
 	for name, tc := range map[string]struct {
 		// base is the reading at START, and heldAt the reading at HOLD.
 		base, heldAt int
@@ -100,7 +102,7 @@ func TestRiseAfterDropMakesAmountUncertain(t *testing.T) {
 		"flow after a reload":    {origin, total, []inHold{drop, reads(origin), reads(origin + 100)}, true, origin + 390},
 		"flow at amount 0":       {origin, origin, []inHold{drop, reads(origin), reads(origin + 200)}, true, origin + 600},
 		"another range":          {0, 310, []inHold{edits(`"high":100000`, `"high":5000`)}, false, 600},
-		"a higher limit":         {0, 310, []inHold{drop, edits(`"above":60`, `"above":70`), edits(`"above":70`, `"above":60`)}, false, 290},
+		"a higher limit":         {0, 310, []inHold{drop, raise, lower}, false, 290},
 	} {
 		withFailovers(t, name, tc.events, func(t *testing.T, s *Site, events []inHold) {
 			kind := map[int]string{0: "Batch", origin: "Total"}[tc.base]

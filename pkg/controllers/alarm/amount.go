@@ -24,7 +24,7 @@ func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 	counted := fmt.Sprintf("%s has counted %s", run.Count.Tag, digits.Format(run.Count.Amount))
 	if run.Count.Exceeded {
 		e.raise(ofUnit(unit, isa18.ReasonAmountExceeded), finding{
-			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "NAME has counted more than its batch size"),
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "NAME has counted too much"),
 			instruction: "Check the batch before you use it.", details: counted + ". It was not observed, or the stop came late.",
 		})
 	}
@@ -34,7 +34,7 @@ func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 	abandoned := finalState == isa88.Stopped || finalState == isa88.Aborted
 	if run.Count.Uncertain && !abandoned {
 		e.raise(ofUnit(unit, isa18.ReasonAmountUncertain), finding{
-			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The amount in the batch of NAME is uncertain"),
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The amount of NAME is uncertain"),
 			instruction: "Measure the batch before you use it.", details: counted + ", which may be too high or too low.",
 			// While the Unit has the Held alarm, this alarm counts as its consequence.
 			causes: []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)},

@@ -44,12 +44,8 @@ func (m *Monitor) apply(set *values.Set) {
 			safeWhen[n] = m.safeWhen[n]
 		}
 	}
-	if c := m.counter; c != nil && c.hasOpenCount() {
-		key := runtimeapi.ParseTagKey(c.count.Tag)
-		if before, after := m.set.Config.Tag(key), set.Config.Tag(key); before != nil && after != nil && !before.SameOutput(after) {
-			// The tag now reads another meter, or has another scaling.
-			c.forgetBase()
-		}
+	if c := m.counter; c != nil && c.hasOpenCount() && m.replacesMeter(set, runtimeapi.ParseTagKey(c.count.Tag)) {
+		c.forgetBase()
 	}
 	m.completion = completion
 	m.safeWhen = safeWhen
@@ -61,6 +57,21 @@ func (m *Monitor) apply(set *values.Set) {
 	maps.DeleteFunc(m.recorded, func(name string, _ recordedTrip) bool {
 		return set.Config.Hash != "" && !slices.ContainsFunc(m.holdConditions(), func(i *interlock) bool { return i.name == name })
 	})
+}
+
+// replacesMeter reports whether a new config gives a tag another device, address or scaling.
+func (m *Monitor) replacesMeter(set *values.Set, key runtimeapi.TagKey) bool {
+	before := m.set.Config.Tag(key)
+	after := set.Config.Tag(key)
+	if before == nil || after == nil {
+		return false
+	}
+	sameDevice := m.set.Config.Module(before.IOModule).SameValues(set.Config.Module(after.IOModule))
+	// The right to write does not change what the tag reads.
+	channel := after.Channel
+	channel.Access = before.Channel.Access
+	sameScaling := before.Scaling == after.Scaling && before.Exponent == after.Exponent && before.Whole == after.Whole
+	return !sameDevice || channel != before.Channel || !sameScaling
 }
 
 // renewed returns the existing interlock with a name if a new config leaves it unchanged, and otherwise a new interlock.

@@ -68,8 +68,8 @@ type counter struct {
 	falling bool
 	// fall is the message for a confirmed fall, or "". The next START or RESTART clears it.
 	fall string
-	// pausedAt is the value of the meter from which a rise during a pause is measured.
-	pausedAt float64
+	// pausedValue is the value of the meter from which a rise during a pause is measured. It is NaN while that is unknown.
+	pausedValue float64
 	// A start or restart sequence can clear the meter, and then wait in a step until it shows 0. clearsLeft is the number of such steps
 	// that are still to come. The count stays Paused until then, and that pause does not hold the Unit.
 	clearsLeft int
@@ -300,20 +300,23 @@ func (c *counter) recordFall(jumps bool) {
 		c.count.Uncertain = c.count.Uncertain || !c.resting
 	}
 	c.set(inPhase(c.count, v1alpha1.CountPaused))
-	c.pausedAt = c.last.value
+	c.pausedValue = c.last.value
 }
 
-// recordInPause makes the amount Uncertain if the meter rises while the Unit is Held. A jump is no flow: the meter has loaded its total.
+// recordInPause makes the amount Uncertain if the meter rises while the Unit is Held. A jump does not count, because the meter has only
+// loaded its total.
 func (c *counter) recordInPause(state isa88.State) {
-	if max(c.last.value, c.previous.value) < c.pausedAt-c.tolerance() {
+	if c.previous.at.IsZero() {
+		return // A value needs two readings.
+	}
+	if max(c.last.value, c.previous.value) < c.pausedValue-c.tolerance() {
 		// The meter has fallen again, or this runtime has inherited the pause. It may have risen since the fall, so measure from 0.
-		c.pausedAt = 0
+		c.pausedValue = 0
 	}
 	value := min(c.last.value, c.previous.value)
-	mayShowPreviousBatch := c.count.Base == 0 && c.count.Amount == 0
-	switch rise := value - c.pausedAt; {
-	case state != isa88.Held, mayShowPreviousBatch, rise > maxJump*c.limit:
-		c.pausedAt = value
+	switch rise := value - c.pausedValue; {
+	case state != isa88.Held, math.IsNaN(rise), rise > maxJump*c.limit:
+		c.pausedValue = value
 	case rise > c.tolerance():
 		c.count.Uncertain = true
 		c.checkpoint = c.count

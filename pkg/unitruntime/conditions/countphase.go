@@ -2,6 +2,7 @@ package conditions
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -18,7 +19,10 @@ func (c *counter) set(count runtimeapi.Count) {
 	c.count = count
 	c.checkpoint = count
 	c.unconfirmed = count.Amount
-	c.pausedAt = count.Base + count.Amount
+	c.pausedValue = math.NaN()
+	if c.hasBase() {
+		c.pausedValue = count.Base + count.Amount
+	}
 	c.falling = false
 	c.mayStillFlow = false
 }
@@ -69,6 +73,10 @@ func (c *counter) mayMissFlow(run Run) bool {
 	}
 }
 
+// hasBase reports whether base and amount give a value that the meter has shown. Their sum is 0 after forgetBase, and until a start step
+// has cleared the previous batch from the meter.
+func (c *counter) hasBase() bool { return c.count.Tag == c.tag && c.count.Base+c.count.Amount != 0 }
+
 // forgetBase pauses the count without a known value of its meter.
 func (c *counter) forgetBase() {
 	c.count.Base = -c.count.Amount
@@ -83,10 +91,8 @@ func (c *counter) withFlowDuringPause() runtimeapi.Count {
 	count := c.count
 	shown := difference(c.last.value, count.Base)
 	rise := shown - count.Amount
-	// Base and amount add up to 0 after forgetBase, and until a start step has cleared the previous batch from the meter.
-	hasBase := count.Tag == c.tag && count.Base+count.Amount != 0
 	jumped := rise > maxJump*c.limit
-	if hasBase && rise > c.tolerance() && !jumped {
+	if c.hasBase() && rise > c.tolerance() && !jumped {
 		count.Amount = shown
 		count.Uncertain = true
 	}

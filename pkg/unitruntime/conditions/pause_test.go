@@ -82,6 +82,7 @@ func TestRiseAfterDropMakesAmountUncertain(t *testing.T) {
 	drop := reads(0)
 	raise := edits(`"above":60`, `"above":70`)
 	lower := edits(`"above":70`, `"above":60`)
+	writable := edits(`"address":"meter"`, `"address":"meter","access":"ReadWrite","role":"Setpoint"`)
 	for name, tc := range map[string]struct {
 		// base is the reading at START, and heldAt the reading at HOLD.
 		base, heldAt int
@@ -102,6 +103,7 @@ func TestRiseAfterDropMakesAmountUncertain(t *testing.T) {
 		"flow after a reload":    {origin, total, []inHold{drop, reads(origin), reads(origin + 100)}, true, origin + 390},
 		"flow at amount 0":       {origin, origin, []inHold{drop, reads(origin), reads(origin + 200)}, true, origin + 600},
 		"another range":          {0, 310, []inHold{edits(`"high":100000`, `"high":5000`)}, false, 600},
+		"another access":         {0, 310, []inHold{writable}, false, 600},
 		"a higher limit":         {0, 310, []inHold{drop, raise, lower}, false, 290},
 	} {
 		withFailovers(t, name, tc.events, func(t *testing.T, s *Site, events []inHold) {
@@ -168,7 +170,7 @@ func TestOldValueOfMeterGivesApproximateResult(t *testing.T) {
 // Req: E-12
 func TestHoldBeforeClearingStepIsNoDrop(t *testing.T) {
 	const steps = `[{"wait":"1m"},{"until":{"tag":"m/meter","below":0.5,"timeout":"9s"}}]`
-	withFailovers(t, "start", []inHold{reads(750)}, func(t *testing.T, s *Site, events []inHold) {
+	withFailovers(t, "start", []inHold{reads(720)}, func(t *testing.T, s *Site, events []inHold) {
 		b := newBatch(s, "Batch", 672, `"start":`+steps)
 		b.start()
 		b.shows(720)
@@ -177,8 +179,17 @@ func TestHoldBeforeClearingStepIsNoDrop(t *testing.T) {
 			event(b)
 		}
 		b.restart()
-		b.endsAt(750 + 600)
+		b.endsAt(720 + 600)
 		assert.False(t, b.ReportedState().Count.Uncertain)
+	})
+	withFailovers(t, "start, with flow by hand", []inHold{reads(0), reads(200)}, func(t *testing.T, s *Site, events []inHold) {
+		b := newBatch(s, "Batch", 672, `"start":`+steps)
+		b.start()
+		b.hold()
+		for _, event := range events {
+			event(b)
+		}
+		assert.True(t, b.ReportedState().Count.Uncertain)
 	})
 	withFailovers(t, "restart", []inHold{reads(0)}, func(t *testing.T, s *Site, events []inHold) {
 		b := newBatch(s, "Batch", 0, `"restart":`+steps)
@@ -204,6 +215,10 @@ func TestHoldBeforeClearingStepIsNoDrop(t *testing.T) {
 func TestMetersHaveNoCommonBase(t *testing.T) {
 	toSpare := edits(`"tag":"m/meter"`, `"tag":"m/spare"`)
 	back := edits(`"tag":"m/spare"`, `"tag":"m/meter"`)
+	otherDevice := func(b *batch) {
+		b.plc.Set("meter", uint32(1200))
+		edits("127.0.0.1:502", "127.0.0.2:502")(b)
+	}
 	for name, tc := range map[string]struct {
 		events []inHold
 		// RESTART counts with this tag, at this address.
@@ -215,6 +230,7 @@ func TestMetersHaveNoCommonBase(t *testing.T) {
 		"an undone edit":        {[]inHold{toSpare, back}, "m/meter", "meter", 600},
 		"flow before an undo":   {[]inHold{toSpare, reads(300), back}, "m/meter", "meter", 600},
 		"another address":       {[]inHold{edits(`"address":"meter"`, `"address":"spare"`)}, "m/meter", "spare", 1200 + 400},
+		"another device":        {[]inHold{otherDevice}, "m/meter", "meter", 1200 + 400},
 		"a drop and an address": {[]inHold{reads(0), edits(`"address":"meter"`, `"address":"spare"`)}, "m/meter", "spare", 1200 + 400},
 	} {
 		withFailovers(t, name, tc.events, func(t *testing.T, s *Site, events []inHold) {

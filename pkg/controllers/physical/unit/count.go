@@ -28,11 +28,12 @@ func (b *statusBuilder) setCount() {
 func (b *statusBuilder) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	phases := []v1alpha1.CountPhase{v1alpha1.CountCounting, v1alpha1.CountPaused, v1alpha1.CountFinal}
 	when := b.unit.Spec.CompleteWhen
+	declared := when != nil && when.Tag == count.Tag
 	// After an edit of completeWhen, the count keeps the previous tag until RESTART.
-	declared := when != nil && when.Tag == count.Tag || run.Count != nil && run.Count.Tag == count.Tag
+	stored := run.Count != nil && run.Count.Tag == count.Tag
 	// The sum is not finite if either number is NaN or infinite, which JSON cannot encode.
 	storable := slices.Contains(phases, count.Phase) && driver.Finite(count.Base+count.Amount)
-	if !declared || !storable {
+	if (!declared && !stored) || !storable {
 		return
 	}
 	if count.NewerThan(ptr.Deref(run.Count, v1alpha1.RunCount{})) {

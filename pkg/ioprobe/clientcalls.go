@@ -31,6 +31,14 @@ func (p *Probe) joinSupervisor(
 	p.mu.Lock()
 	s = p.supervisorsByUID[uid]
 	broken := p.brokenErrors[uid]
+	if s == nil && broken == nil {
+		// The IOModule may have been created again. The runtime of a deleted Unit gets no new UID, and must still stop its equipment.
+		for _, other := range p.supervisorsByUID {
+			if to.Device == probeapi.DeviceOf(&other.module.Spec) {
+				s = other
+			}
+		}
+	}
 	p.mu.Unlock()
 	if s != nil {
 		// After an edit, the client and the probe can have different configs for a while. Never use another device than the client means.

@@ -123,6 +123,28 @@ func (r *run) createObjects(ctx context.Context) error {
 	return nil
 }
 
+func (r *run) delete(ctx context.Context, deletion scenario.Deletion) {
+	r.unlock(ctx, history.Administrator)
+	var creations []history.Edit
+	for _, manifest := range r.manifests {
+		if !slices.Contains(deletion.Kinds, history.KindOf(manifest)) {
+			continue
+		}
+		r.send(ctx, byAdministrator(http.MethodDelete, manifest))
+		again := scenario.Clone(manifest)
+		if unit, ok := again.(*v1alpha1.Unit); ok && deletion.OtherSpec {
+			unit.Spec.Interlocks = nil
+			unit.Spec.Sequences.Abort = nil
+		}
+		if deletion.Recreates {
+			creations = append(creations, byAdministrator(http.MethodPost, again))
+		}
+	}
+	for _, creation := range creations {
+		r.send(ctx, creation)
+	}
+}
+
 // restore undoes all edits, so that the next round has a working plant.
 func (r *run) restore(ctx context.Context) {
 	if len(r.drift()) == 0 {

@@ -150,6 +150,8 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 		r.edit(ctx, event.User, step.For, func(send scenario.Send) { event.Try(r.currentObjects(), send) })
 	case scenario.Change:
 		r.edit(ctx, event.By(), step.For, func(send scenario.Send) { send(event.Edits(r.currentObjects(), r.history.Devices)...) })
+	case scenario.Deletion:
+		r.delete(ctx, event)
 	case scenario.Reapply:
 		return r.reapply(ctx)
 	case equipment.Incident:

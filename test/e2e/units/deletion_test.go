@@ -101,6 +101,36 @@ func TestDeletingUnitWritesSafeValues(t *testing.T) {
 	assert.Zero(t, d.Unit(1).Holding(speedRegister))
 }
 
+// A runtime that only loses its server executes the hold sequence instead.
+//
+// Req: S-05
+func TestRecreatedUnitIsAborted(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	d := newDevice(t, 1)
+	s.addModule(t, "drive", d, 1)
+	send := func(code string) []v1alpha1.Step {
+		return []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "mixer/command", Value: code}}}
+	}
+	spec := v1alpha1.UnitSpec{
+		SafeWhen:  []v1alpha1.TagCondition{{Tag: "mixer/temperature", Below: new(1000.0)}},
+		Sequences: &v1alpha1.Sequences{Stop: send("1"), Abort: send("2")},
+	}
+	s.addUnit(t, "mixer", spec, outputTag("speed", "drive", speed, "0"), tagWithRole("command", "drive", valve, v1alpha1.TagRoleCommand),
+		readOnlyTag("temperature", "drive", temperature))
+	s.ready(t, "mixer")
+	s.run(t, "mixer", v1alpha1.CommandStart)
+	s.set(t, "mixer", "speed", "35")
+
+	env.Unlock(t, s.name, "mixer", "")
+	require.NoError(t, s.units().Delete(t.Context(), "mixer", metav1.DeleteOptions{}))
+	_, err := s.units().Create(t.Context(), &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Spec: spec}, metav1.CreateOptions{})
+	require.NoError(t, err)
+	s.ready(t, "mixer")
+	assert.EqualValues(t, 2, d.Unit(1).Holding(valveRegister), "the command")
+	assert.Zero(t, d.Unit(1).Holding(speedRegister), "the safe value")
+}
+
 func errorText(err error) string {
 	if err == nil {
 		return "no error"

@@ -43,8 +43,8 @@ type Scenario struct {
 // So is an override, unless For is 0.
 type Step struct {
 	At, For time.Duration
-	// Event is a Start, LocalChange, Signal, Spike, AfterWrite, Edit, Change or Reapply, an equipment.Incident, or a Command,
-	// Write, Override, Fault or Disturbance of package history.
+	// Event is a Start, LocalChange, Signal, Spike, AfterWrite, Edit, Change, Deletion or Reapply, an equipment.Incident, or a
+	// Command, Write, Override, Fault or Disturbance of package history.
 	Event any
 }
 

@@ -9,7 +9,7 @@ import (
 // Aborting by itself. The runtime then writes its safe values.
 //
 // The session knows three desired states, and each may be nil:
-//   - s.desired is the one that the controller wants to send now.
+//   - s.desired is the one that the controller wants to send now. It may be that of a new Unit with the same name.
 //   - s.lastDesired is the last one that the controller has set for this pod's Unit. It outlasts the deletion.
 //   - s.reported.Desired is the last one that the runtime has accepted.
 
@@ -32,7 +32,8 @@ func (s *session) end() bool {
 		}
 		s.beginAbort()
 	}
-	return s.hasAborted() || s.clock.Since(s.abortingSince) >= runtimeapi.EndLimit
+	hasAborted := s.acceptedAbort() && s.reported.Applied && s.reported.AtGoal()
+	return hasAborted || s.clock.Since(s.abortingSince) >= runtimeapi.EndLimit
 }
 
 // beginAbort cancels the request that is under way, and makes the session send Aborting from now on. The caller holds mu.
@@ -44,13 +45,10 @@ func (s *session) beginAbort() {
 	s.wake()
 }
 
-// hasAborted reports whether the runtime has accepted Aborting, and has reached the safe state. The caller holds mu.
-func (s *session) hasAborted() bool {
+// acceptedAbort reports whether the runtime of a deleted Unit has accepted Aborting, which is its last state. The caller holds mu.
+func (s *session) acceptedAbort() bool {
 	accepted := s.reported.Desired
-	if accepted == nil || accepted.State != isa88.Aborting {
-		return false
-	}
-	return s.reported.Applied && s.reported.AtGoal()
+	return !s.abortingSince.IsZero() && accepted != nil && accepted.State == isa88.Aborting
 }
 
 // atRest reports whether the deleted Unit is known to have been Idle, Complete, Stopped or Aborted, so that there is nothing to abort. In
@@ -58,12 +56,12 @@ func (s *session) hasAborted() bool {
 func (s *session) atRest() bool {
 	accepted := s.reported.Desired
 	reportedActive := accepted != nil && isa88.Active(accepted.State)
-	desiredActive := s.desired != nil && isa88.Active(s.desired.State)
+	desiredActive := s.desired != nil && s.desired.UID == string(s.pod.unitUID) && isa88.Active(s.desired.State)
 	if reportedActive || desiredActive {
 		return false
 	}
 	// An old reported state is not enough: an unresponsive runtime may have accepted a later desired state.
-	recentlyReported := s.hasContact() && accepted != nil
+	recentlyReported := accepted != nil && s.clock.Since(s.lastReportedAt) <= responseTimeout
 	wasIdle := s.lastDesired != nil && s.lastDesired.State == isa88.Idle
 	return wasIdle || recentlyReported
 }

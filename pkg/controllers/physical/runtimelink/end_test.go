@@ -64,6 +64,18 @@ func TestRuntimeAtRestMayEnd(t *testing.T) {
 }
 
 // Req: S-05
+func TestNewUnitDoesNotAbortStoppedPredecessor(t *testing.T) {
+	s := newSession(clocktesting.NewFakeClock(time.Unix(1e9, 0)))
+	stopped := desiredState(5, isa88.Stopped)
+	s.setDesired(stopped)
+	reported := reportedAt(time.Minute)
+	reported.Desired = &stopped
+	s.receive(reported)
+	s.setDesired(runtimeapi.DesiredState{UID: "created-again", Revision: 9, State: isa88.Stopping})
+	assert.True(t, s.end())
+}
+
+// Req: S-05
 func TestWaitForUnresponsiveRuntimeIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))

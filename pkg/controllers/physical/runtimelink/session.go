@@ -198,6 +198,10 @@ func (s *session) state() Contact {
 	reported := s.reported
 	reported.Alarms = s.alarms.Alarms
 	reported.AlarmCount = s.alarms.Count
+	leaseLeft := max(s.lease.endsAt.Sub(s.clock.Now()), 0)
+	if s.acceptedAbort() {
+		leaseLeft = 0 // The runtime starts nothing any longer, so a new Unit with the same name need not wait for its lease.
+	}
 	return Contact{
 		Pod:             s.pod.name,
 		UID:             s.pod.uid,
@@ -207,6 +211,6 @@ func (s *session) state() Contact {
 		InContact:       s.hasContact(),
 		UnresponsiveFor: s.listening.now() - s.respondedAt,
 		Renewing:        s.grantsLease(s.desired),
-		LeaseLeft:       max(s.lease.endsAt.Sub(s.clock.Now()), 0),
+		LeaseLeft:       leaseLeft,
 	}
 }

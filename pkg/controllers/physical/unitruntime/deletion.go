@@ -25,35 +25,39 @@ const endCheck = 500 * time.Millisecond
 // stopEquipment asks the runtime of a deleted Unit to write its safe values. It does not block, so call it again until done is true. done
 // means that the pods may be deleted: the Unit is at rest, no pod could write the values, or runtimeapi.EndLimit has passed.
 //
-// unit is nil if the object no longer exists. namespaceDeletedAt is zero unless the namespace is being deleted.
+// unit is nil after stopOrphanedRuntimes has done this work. namespaceDeletedAt is zero unless the namespace is being deleted.
 func (c *Controller) stopEquipment(
 	ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit, pods []*corev1.Pod, namespaceDeletedAt time.Time,
 ) (done bool, err error) {
-	running := slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool {
-		return pod.Status.Phase != corev1.PodRunning || pod.Status.PodIP == ""
-	})
-	if len(running) == 0 {
-		return true, nil
-	}
-	if unit == nil {
-		return c.stopOrphanedRuntimes(ctx, key, running)
-	}
-	if !isActive(unit) || c.Clock.Since(deletionStart(unit, namespaceDeletedAt)) >= runtimeapi.EndLimit {
+	canAbort := isActive(unit) && slices.ContainsFunc(pods, mayWrite)
+	if !canAbort || c.Clock.Since(deletionStart(unit, namespaceDeletedAt)) >= runtimeapi.EndLimit {
 		return true, nil
 	}
 	return false, c.abort(ctx, key, unit)
 }
 
+// mayWrite reports whether the runtime in a pod may be running, even if the pod is being deleted.
+func mayWrite(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != ""
+}
+
 // stopOrphanedRuntimes handles a Unit whose object no longer exists, and therefore cannot receive the command ABORT. It asks each runtime
-// directly to write the safe values. done is true when all pods may be deleted.
-func (c *Controller) stopOrphanedRuntimes(ctx context.Context, key types.NamespacedName, pods []*corev1.Pod) (done bool, err error) {
-	// The Unit is also missing if the store (etcd) has lost its data, and that must not stop the plant. Installation returns an error in
-	// that case.
-	if _, err := c.objects.Installation(ctx); err != nil {
-		return false, err
-	}
+// directly to write the safe values. unit is the Unit that has the name now, or nil. done is true when all these pods may be deleted.
+func (c *Controller) stopOrphanedRuntimes(
+	ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit, pods []*corev1.Pod,
+) (done bool, err error) {
 	done = true
 	for _, pod := range pods {
+		owner := metav1.GetControllerOf(pod)
+		orphaned := unit == nil || (owner != nil && owner.UID != unit.UID)
+		if !orphaned || !mayWrite(pod) {
+			continue
+		}
+		// The Unit is also missing if the store (etcd) has lost its data, and that must not stop the plant. Installation returns an error
+		// in that case.
+		if _, err := c.objects.Installation(ctx); err != nil {
+			return false, err
+		}
 		// End also sends the request, so the loop must reach every pod.
 		if mayDelete := c.End(key, pod.UID); !mayDelete {
 			done = false

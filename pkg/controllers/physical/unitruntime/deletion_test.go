@@ -42,16 +42,39 @@ func TestRuntimeOfDeletedUnitWritesSafeValuesFirst(t *testing.T) {
 		"delete poddisruptionbudget unit-runtime-mixer")
 }
 
+// recreate replaces a Unit by an Idle one with the same name.
+func recreate(p *plant, unit *v1alpha1.Unit) {
+	again := unitNamed(unit.Name)
+	again.UID = "created-again"
+	p.put(again)
+}
+
+// Req: S-05
+func TestRecreatedUnitAwaitsSafeValuesOfDeletedUnit(t *testing.T) {
+	p, mixer := withRuntime(t)
+	p.writing = true
+	recreate(p, mixer)
+	p.expect("outstanding safe values", "mixer")
+	p.writing = false
+	p.settle("mixer")
+	assert.EqualValues(t, "created-again", metav1.GetControllerOf(p.pod("unit-runtime-mixer")).UID)
+}
+
 // Req: S-01
 func TestLostStoreEndsNoRuntime(t *testing.T) {
-	p, mixer := withRuntime(t)
-	asked := false
-	p.c.End = func(types.NamespacedName, types.UID) bool { asked = true; return true }
-	p.lostStore = errors.New("the store is another one")
-	p.remove(mixer)
-	assert.ErrorIs(t, p.once("mixer"), p.lostStore)
-	assert.False(t, asked)
-	p.pod("unit-runtime-mixer")
+	for name, lose := range map[string]func(*plant, *v1alpha1.Unit){
+		"missing Unit": func(p *plant, mixer *v1alpha1.Unit) { p.remove(mixer) },
+		"other UID":    recreate,
+	} {
+		p, mixer := withRuntime(t)
+		asked := false
+		p.c.End = func(types.NamespacedName, types.UID) bool { asked = true; return true }
+		p.lostStore = errors.New("the store is another one")
+		lose(p, mixer)
+		assert.ErrorIs(t, p.once("mixer"), p.lostStore, name)
+		assert.False(t, asked, name)
+		p.pod("unit-runtime-mixer")
+	}
 }
 
 // Req: S-05
@@ -118,6 +141,7 @@ func TestHoldDoesNotAwaitDeletedUnitsRuntime(t *testing.T) {
 		pod := p.pod("unit-runtime-mixer")
 		pod.DeletionTimestamp = &metav1.Time{Time: p.clock.Now().Add(runtimeapi.EndLimit)}
 		p.update(pod)
+		p.writing = true
 		mixer = mixer.DeepCopy()
 		mixer.UID = "created-again"
 		mixer.Status.State = state

@@ -25,6 +25,12 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if unit == nil {
 		c.Failover.Forget(key)
 	}
+	orphansStopped, err := c.stopOrphanedRuntimes(ctx, key, unit, pods)
+	// A new Unit with the same name leaves the pods and the ConfigMap to the deleted one, unless it has or needs a runtime of its own.
+	canWait := unit == nil || (isIdle(unit) && unit.Status.RuntimePodUID == "")
+	if err != nil || (!orphansStopped && canWait) {
+		return work.After(endCheck), err
+	}
 	namespaceDeletedAt := hostpods.TerminatingSince(c.Namespaces, key.Namespace)
 	namespaceDeleted := !namespaceDeletedAt.IsZero()
 	unitDeleted := unit == nil || unit.DeletionTimestamp != nil

@@ -155,6 +155,7 @@ var mistakes = map[string][2]string{
 	"stop ends unsafe":            {`value: "0"}}]`, `value: "0"}}, {until: {tag: pump/flow, above: 1, timeout: 5s}}]`},
 	"interlock after start":       {"below: 2,", "above: 2,"},
 	"start writes the safe value": {`pump/control, value: "1"`, `pump/valve, value: "false"`},
+	"toggle":                      {`pump/control, value: "0"`, `pump/control, value: "1"`},
 	"unsigned temperature":        {"dataType: int16, range", "dataType: uint16, range"},
 	"safe value":                  {`safeValue: "false"`, `safeValue: "closed"`},
 	"publish pattern":             {`"well/*"`, `"wel/*"`},

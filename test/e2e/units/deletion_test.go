@@ -124,7 +124,8 @@ func TestRecreatedUnitIsAborted(t *testing.T) {
 
 	env.Unlock(t, s.name, "mixer", "")
 	require.NoError(t, s.units().Delete(t.Context(), "mixer", metav1.DeleteOptions{}))
-	_, err := s.units().Create(t.Context(), &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Spec: spec}, metav1.CreateOptions{})
+	again := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Spec: spec}
+	_, err := s.units().Create(t.Context(), again, metav1.CreateOptions{})
 	require.NoError(t, err)
 	s.ready(t, "mixer")
 	assert.EqualValues(t, 2, d.Unit(1).Holding(valveRegister), "the command")

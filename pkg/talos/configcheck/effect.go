@@ -65,7 +65,8 @@ func (c configChange) previousIsOnMachine() bool {
 }
 
 func lacksSecret(in render.Input) bool {
-	return slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), func(patch render.Patch) bool { return patch.Text(in.Secrets) == nil })
+	isMissing := func(patch render.Patch) bool { return patch.Text(in.Secrets) == nil }
+	return slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), isMissing)
 }
 
 // refuse returns the error for refused changes, with the field of the machine that causes one of them.

@@ -189,6 +189,7 @@ func TestVolumeWarnsWhileRenderingFails(t *testing.T) {
 func TestOnlySettingsThatFormatWarn(t *testing.T) {
 	const (
 		anyVolume  = `provisioning: {volumeSelector: {match: disk.rotational}}`
+		hardDisk   = "provisioning: {diskSelector: {match: disk.rotational}}"
 		encryption = "encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}"
 		oldDisk    = "machine: {disks: [{device: /dev/sdb, partitions: [{mountpoint: /var/mnt/a}]}]}"
 	)
@@ -200,7 +201,7 @@ func TestOnlySettingsThatFormatWarn(t *testing.T) {
 		before, after []string
 		warns         bool
 	}{
-		"whole disk":       {after: user("data", "volumeType: disk, provisioning: {diskSelector: {match: disk.rotational}}"), warns: true},
+		"whole disk":       {after: user("data", "volumeType: disk, "+hardDisk), warns: true},
 		"raw volume":       {after: []string{document("RawVolumeConfig", "raw", anyDisk)}, warns: true},
 		"swap":             {after: []string{document("SwapVolumeConfig", "swap", anyDisk)}, warns: true},
 		"moved EPHEMERAL":  {after: []string{document("VolumeConfig", "EPHEMERAL", anyDisk)}, warns: true},
@@ -210,7 +211,7 @@ func TestOnlySettingsThatFormatWarn(t *testing.T) {
 		"machine.disks":    {after: []string{oldDisk}, warns: true},
 		"second volume":    {before: user("data", anyDisk), after: append(user("data", anyDisk), user("more", anyDisk)...), warns: true},
 		"another name":     {before: user("data", anyDisk), after: user("more", anyDisk), warns: true},
-		"another selector": {before: user("data", anyDisk), after: data("provisioning: {diskSelector: {match: disk.rotational}}"), warns: true},
+		"another selector": {before: user("data", anyDisk), after: data(hardDisk), warns: true},
 		"smaller minSize":  {before: user("data", anyDisk), after: data("provisioning: {minSize: 200MiB}"), warns: true},
 		"former directory": {before: user("data", "volumeType: directory"), after: user("data", anyDisk), warns: true},
 

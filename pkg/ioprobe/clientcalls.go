@@ -34,7 +34,9 @@ func (p *Probe) joinSupervisor(
 	if s == nil && broken == nil {
 		// The IOModule may have been created again. The runtime of a deleted Unit gets no new UID, and must still stop its equipment.
 		for _, other := range p.supervisorsByUID {
-			if to.Device == probeapi.DeviceOf(&other.module.Spec) {
+			// Choose the same one for each request, because the supervisor keeps the writes of a client in order.
+			isFirst := s == nil || other.module.Name < s.module.Name
+			if isFirst && to.Device == probeapi.DeviceOf(&other.module.Spec) {
 				s = other
 			}
 		}

@@ -85,6 +85,8 @@ func TestOnlyTogglesGetAWarning(t *testing.T) {
 		"start: code=1; stop: code=1":                                     {"stop[0]"},
 		"start: code=1 button; stop: code=1 button":                       {"stop[0]", "stop[1]"},
 		"start: speed=50 button; stop: button":                            {"stop[0]"},
+		"start: mode=50 button; stop: button":                             {"stop[0]"},
+		"start: speed=1 button; stop: speed=2 button":                     nil,
 		"start: valve button; stop: valve=false button":                   {"stop[1]"},
 		"start: button fan/start; stop: fan/stop button":                  {"stop[1]"},
 		"start: fan/start button; stop: button fan/stop":                  {"stop[0]"},

@@ -117,33 +117,3 @@ func (c *check) warnIfStartIsIneffective(references []plantconfig.Reference, tag
 			"is the safeValue of the tag, so start switches nothing on: correct or remove the step. Keep the safeValue if it is safe")
 	}
 }
-
-// warnAboutToggles warns if a stop presses a button of start or restart, because the runtime repeats stop commands. It skips a start that
-// also sends its own code, such as the one before a shared strobe. A code is a Command, or a number for an Output.
-func (c *check) warnAboutToggles(references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
-	codes := slices.DeleteFunc(slices.Clone(references), func(r plantconfig.Reference) bool {
-		if r.Write == nil || tags[r.Tag] == nil || tags[r.Tag].Role == v1alpha1.TagRoleSetpoint {
-			return true
-		}
-		return tags[r.Tag].SafeValue != nil && (r.Write.Value == "true" || r.Write.Value == "false")
-	})
-	sends := func(name v1alpha1.SequenceName, code plantconfig.Reference) bool {
-		return slices.ContainsFunc(codes, func(r plantconfig.Reference) bool {
-			return r.Sequence == name && r.Tag == code.Tag && plantconfig.SameValue(r.Write.Value, code.Write.Value)
-		})
-	}
-	for _, stop := range codes {
-		toggles := func(start v1alpha1.SequenceName) bool {
-			return sends(start, stop) && !slices.ContainsFunc(codes, func(r plantconfig.Reference) bool {
-				// A button of another ControlModule starts other equipment, and is released before the strobe.
-				sameDevice := tags[r.Tag].IOModule == tags[stop.Tag].IOModule
-				related := r.Tag.ControlModule == stop.Tag.ControlModule || (sameDevice && tags[r.Tag].Pulse == nil)
-				return r.Sequence == start && related && !sends(stop.Sequence, r)
-			})
-		}
-		presses := tags[stop.Tag].Role == v1alpha1.TagRoleCommand && !plantconfig.SameValue(stop.Write.Value, "0")
-		if stop.Sequence.Stops() && presses && (toggles(v1alpha1.SequenceStart) || toggles(v1alpha1.SequenceRestart)) {
-			c.warn(stop.Path, stop.Write.Tag, "is also pressed to start, like a toggle, so a repeated stop can start: use a stop button")
-		}
-	}
-}

@@ -200,7 +200,7 @@ func (s *session) state() Contact {
 	reported.AlarmCount = s.alarms.Count
 	leaseLeft := max(s.lease.endsAt.Sub(s.clock.Now()), 0)
 	if s.acceptedAbort() {
-		leaseLeft = 0 // The runtime starts nothing any longer, so a new Unit with the same name need not wait for its lease.
+		leaseLeft = 0 // The runtime no longer starts anything, so a new Unit with the same name need not wait for its lease.
 	}
 	return Contact{
 		Pod:             s.pod.name,

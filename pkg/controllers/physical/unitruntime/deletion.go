@@ -25,7 +25,7 @@ const endCheck = 500 * time.Millisecond
 // stopEquipment asks the runtime of a deleted Unit to write its safe values. It does not block, so call it again until done is true. done
 // means that the pods may be deleted: the Unit is at rest, no pod could write the values, or runtimeapi.EndLimit has passed.
 //
-// unit is nil after stopOrphanedRuntimes has done this work. namespaceDeletedAt is zero unless the namespace is being deleted.
+// unit is nil if the object no longer exists. namespaceDeletedAt is zero unless the namespace is being deleted.
 func (c *Controller) stopEquipment(
 	ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit, pods []*corev1.Pod, namespaceDeletedAt time.Time,
 ) (done bool, err error) {
@@ -41,8 +41,9 @@ func mayWrite(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != ""
 }
 
-// stopOrphanedRuntimes handles a Unit whose object no longer exists, and therefore cannot receive the command ABORT. It asks each runtime
-// directly to write the safe values. unit is the Unit that has the name now, or nil. done is true when all these pods may be deleted.
+// stopOrphanedRuntimes handles a Unit whose object is gone or was created again, and therefore cannot receive the command ABORT. It asks
+// each of its runtimes directly to write the safe values. unit is the Unit that has the name now, or nil. done is true when all these pods
+// may be deleted.
 func (c *Controller) stopOrphanedRuntimes(
 	ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit, pods []*corev1.Pod,
 ) (done bool, err error) {

@@ -26,7 +26,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		c.Failover.Forget(key)
 	}
 	orphansStopped, err := c.stopOrphanedRuntimes(ctx, key, unit, pods)
-	// A new Unit with the same name leaves the pods and the ConfigMap to the deleted one, unless it has or needs a runtime of its own.
+	// A new Unit with the same name waits until the deleted one has stopped, but only while it is Idle and has no runtime.
 	canWait := unit == nil || (isIdle(unit) && unit.Status.RuntimePodUID == "")
 	if err != nil || (!orphansStopped && canWait) {
 		return work.After(endCheck), err

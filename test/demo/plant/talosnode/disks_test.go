@@ -88,7 +88,9 @@ func TestUserVolumeStaysWithItsDisk(t *testing.T) {
 	hardware := node.Hardware()
 	system, full, old, spare := hardware.Disks[0], hardware.Disks[1], hardware.Disks[2], hardware.Disks[3]
 	on := func(path string) string {
-		return document("UserVolumeConfig", "name: history\nprovisioning: {minSize: 1GiB, diskSelector: {match: disk.dev_path == '"+path+"'}}")
+		selector := "{match: disk.dev_path == '" + path + "'}"
+
+		return document("UserVolumeConfig", "name: history\nprovisioning: {minSize: 1GiB, diskSelector: "+selector+"}")
 	}
 	admin := runControlPlane(t, node, on(full.Path))
 	// expect waits for the disk of the volume, or for Talos's error.

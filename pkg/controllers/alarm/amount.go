@@ -9,8 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 )
 
-// addAmount adds the alarms of a batch that may not have its size. With spec.completeWhen, a run can end when a counter, such as a flow
-// meter, has counted a certain amount. Two things can go wrong:
+// addAmount adds the alarms of a batch whose amount is too high or uncertain. With spec.completeWhen, a run can end when a counter, such as
+// a flow meter, has counted a certain amount. Two things can go wrong:
 //   - Exceeded: the amount has passed the limit, because the counter was not observed or the stop came late.
 //   - Uncertain: the counted amount may be too high or too low, for example because the counter has fallen.
 //

@@ -137,5 +137,6 @@ func TestToggleWithTwoTagsIsAnError(t *testing.T) {
 	findings := All(t.Context(), parse(t, text))
 	if assert.Len(t, findings, 1) {
 		assert.Equal(t, Error, findings[0].Severity)
+		assert.Equal(t, "spec.tags[1]", findings[0].Err.Field)
 	}
 }

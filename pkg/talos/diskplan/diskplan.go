@@ -95,7 +95,7 @@ func (t Target) Problem() string {
 	count := len(t.Matches) + len(t.unusable)
 	unusable := ""
 	if len(t.unusable) > 0 {
-		unusable = " (unusable, as the install medium, a small disk or an iSCSI disk: " + Paths(t.unusable) + ")"
+		unusable = " (" + Paths(t.unusable) + " cannot be used: install medium, too small, or iSCSI)"
 	}
 	switch {
 	case len(t.Matches) == 0:

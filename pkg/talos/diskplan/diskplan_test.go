@@ -83,7 +83,7 @@ func TestVolumesOfPodsAreNeverOfferedToRoles(t *testing.T) {
 	assert.True(t, strings.HasSuffix(problem, `may be erased: diskSelector: {wwid: "naa.2"} for /dev/sdh (4.0 TB)`), problem)
 	assert.Empty(t, planFor(v1alpha1.DiskSelector{WWID: "naa.2"}, all...).RoleProblem())
 	assert.Contains(t, planFor(v1alpha1.DiskSelector{WWID: "naa.6b"}, all...).RoleProblem(), "the machine has /dev/sdh.")
-	assert.Contains(t, planFor(v1alpha1.DiskSelector{WWID: "naa.6b"}, all...).RoleProblem(), "iSCSI disk: /dev/sdb")
+	assert.Contains(t, planFor(v1alpha1.DiskSelector{WWID: "naa.6b"}, all...).RoleProblem(), "/dev/sdb cannot be used")
 	assert.Contains(t, planFor(anyHDD, disks[:2]...).RoleProblem(), "no usable disk")
 	assert.Empty(t, diskplan.Of(&v1alpha1.MachineInstall{Disk: "/dev/sdb"}, nil, disks[1:], nil).Install.Problem(), "the install disk")
 }

@@ -73,8 +73,8 @@ func (c *counter) mayMissFlow(run Run) bool {
 	}
 }
 
-// hasBase reports whether base and amount give a value that the meter has shown. Their sum is 0 after forgetBase, and until a start step
-// has cleared the previous batch from the meter.
+// hasBase reports whether base + amount is a known reading of the present meter. A sum of 0 means unknown: forgetBase sets it, and so does
+// a start whose step has not yet cleared the meter.
 func (c *counter) hasBase() bool { return c.count.Tag == c.tag && c.count.Base+c.count.Amount != 0 }
 
 // forgetBase pauses the count without a known value of its meter.

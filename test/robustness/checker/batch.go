@@ -85,7 +85,7 @@ func (b *batchAudit) batchHasItsSize(run batch) {
 	uncertain := b.hadAlarm(run.Span, "AmountUncertain")
 	alarmed := exceeded || uncertain
 	// Only a meter that has lost its count leaves an excess uncertain.
-	announced := exceeded || uncertain && b.suffered(run, equipment.MeterResets, equipment.ToppedUp)
+	announced := exceeded || uncertain && b.hadIncident(run, equipment.MeterResets, equipment.ToppedUp)
 	troubles := count(b.Faults, run.Span) + count(b.Disturbances, run.Span)
 	// A meter that restarts at rest loses no flow.
 	disturbed := troubles > 0 || happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return i != equipment.MeterRestarts })
@@ -101,13 +101,13 @@ func (b *batchAudit) batchHasItsSize(run batch) {
 	}
 }
 
-func (b *batchAudit) suffered(run batch, incidents ...equipment.Incident) bool {
+func (b *batchAudit) hadIncident(run batch, incidents ...equipment.Incident) bool {
 	return happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return slices.Contains(incidents, i) })
 }
 
 // mayOvercount reports whether the meter has shown a rise that the vessel has not got.
 func (b *batchAudit) mayOvercount(run batch) bool {
-	return b.suffered(run, equipment.Flushed, equipment.MeterReloads)
+	return b.hadIncident(run, equipment.Flushed, equipment.MeterReloads)
 }
 
 func (b *batchAudit) hadAlarm(span history.Span, reason string) bool {

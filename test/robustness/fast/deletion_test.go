@@ -40,6 +40,7 @@ func TestRecreatedUnitStopsLikeDeletedUnit(t *testing.T) {
 						last = entry.Value
 					}
 				}
+				// The safe value of a generated Output is the number of its point.
 				assert.EqualValues(t, output, last, "the safe value")
 				if t.Failed() {
 					t.Logf("\n%s%s", r.Recreated.Plant, recreated.Timeline(recreated.To))

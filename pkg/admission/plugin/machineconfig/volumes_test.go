@@ -30,8 +30,8 @@ func document(kind, name, fields string) string {
 	return fmt.Sprintf("{apiVersion: v1alpha1, kind: %s, name: %s, %s}", kind, name, fields)
 }
 
-// endangered returns the machines that the warning about erased data names, or "" without that warning.
-func (p *configPlant) endangered(t *testing.T) string {
+// warnedMachines returns the machines that the warning about erased data names, or "" without that warning.
+func (p *configPlant) warnedMachines(t *testing.T) string {
 	t.Helper()
 	found := xslices.Filter(p.warnings, func(text string) bool { return strings.Contains(text, "may erase data") })
 	if len(found) == 0 {
@@ -145,7 +145,7 @@ func TestEachWriteThatAddsAVolumeWarns(t *testing.T) {
 	for name, write := range volumeWrites() {
 		p := newConfigPlant(t)
 		require.NoError(t, write.run(t, p), name)
-		assert.Equal(t, write.machines, p.endangered(t), name)
+		assert.Equal(t, write.machines, p.warnedMachines(t), name)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestVolumeWarnsInEachState(t *testing.T) {
 				continue // That write would change nothing.
 			}
 			require.NoError(t, write.run(t, p), "%s: %s", state, names[i])
-			assert.Equal(t, write.machines, p.endangered(t), "%s: %s", state, names[i])
+			assert.Equal(t, write.machines, p.warnedMachines(t), "%s: %s", state, names[i])
 		}
 	}
 }
@@ -176,13 +176,13 @@ func TestVolumeWarnsWhileRenderingFails(t *testing.T) {
 	p := newConfigPlant(t)
 	p.worker.Spec.ConfigPatches = fromSecret("own", "bad")
 	require.NoError(t, p.patchCluster(t, inline(dataVolume)))
-	assert.Equal(t, both, p.endangered(t))
+	assert.Equal(t, both, p.warnedMachines(t))
 	golden.Record(t, strings.Join(p.warnings, "\n"))
 
 	p.warnings = nil
 	p.cluster.Spec.ConfigPatches = inline(dataVolume)
 	require.NoError(t, p.patchCluster(t, inline(dataVolume, "machine: {env: {A: b}}")))
-	assert.Empty(t, p.endangered(t))
+	assert.Empty(t, p.warnedMachines(t))
 }
 
 // Req: T-22
@@ -236,7 +236,7 @@ func TestOnlySettingsThatFormatWarn(t *testing.T) {
 			spec.ConfigPatches = inline(test.after...)
 			spec.DiskRoles = historyOn("naa.1") // A role has its own warning.
 		}), name)
-		assert.Equal(t, test.warns, p.endangered(t) != "", name)
+		assert.Equal(t, test.warns, p.warnedMachines(t) != "", name)
 	}
 }
 
@@ -249,7 +249,7 @@ func TestWritesWithoutNewVolumeDoNotWarn(t *testing.T) {
 	require.NoError(t, p.write(t, p.cluster, p.cluster))
 	require.NoError(t, p.patchMachine(t, p.pending, inline(document("UserVolumeConfig", "more", anyDisk))))
 	require.Error(t, p.patchCluster(t, inline(document("UserVolumeConfig", "more", anyDisk))), "the encryption cannot be removed")
-	assert.Empty(t, p.endangered(t))
+	assert.Empty(t, p.warnedMachines(t))
 }
 
 func historyOn(wwid string) []v1alpha1.DiskRole {

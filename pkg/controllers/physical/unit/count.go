@@ -31,9 +31,10 @@ func (b *statusBuilder) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count
 	declared := when != nil && when.Tag == count.Tag
 	// After an edit of completeWhen, the count keeps the previous tag until RESTART.
 	stored := run.Count != nil && run.Count.Tag == count.Tag
+	knownTag := declared || stored
 	// The sum is not finite if either number is NaN or infinite, which JSON cannot encode.
 	storable := slices.Contains(phases, count.Phase) && driver.Finite(count.Base+count.Amount)
-	if (!declared && !stored) || !storable {
+	if !knownTag || !storable {
 		return
 	}
 	if count.NewerThan(ptr.Deref(run.Count, v1alpha1.RunCount{})) {

@@ -22,10 +22,10 @@ import (
 // endCheck is the interval of the checks while a runtime writes its last safe values.
 const endCheck = 500 * time.Millisecond
 
-// stopEquipment asks the runtime of a deleted Unit to write its safe values. It does not block, so call it again until done is true. done
+// stopEquipment sends ABORT to a Unit that is being deleted. It does not block, so call it again until done is true. done
 // means that the pods may be deleted: the Unit is at rest, no pod could write the values, or runtimeapi.EndLimit has passed.
 //
-// unit is nil if the object no longer exists. namespaceDeletedAt is zero unless the namespace is being deleted.
+// If unit is nil, stopOrphanedRuntimes has done the work. namespaceDeletedAt is zero unless the namespace is being deleted.
 func (c *Controller) stopEquipment(
 	ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit, pods []*corev1.Pod, namespaceDeletedAt time.Time,
 ) (done bool, err error) {

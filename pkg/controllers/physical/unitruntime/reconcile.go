@@ -26,7 +26,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		c.Failover.Forget(key)
 	}
 	orphansStopped, err := c.stopOrphanedRuntimes(ctx, key, unit, pods)
-	// A new Unit with the same name waits until the deleted one has stopped, but only while it is Idle and has no runtime.
+	// Let a deleted Unit stop first. But do not delay a new Unit that has a runtime or has left Idle: it may have to execute STOP.
 	canWait := unit == nil || (isIdle(unit) && unit.Status.RuntimePodUID == "")
 	if err != nil || (!orphansStopped && canWait) {
 		return work.After(endCheck), err

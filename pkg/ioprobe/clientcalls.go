@@ -32,7 +32,7 @@ func (p *Probe) joinSupervisor(
 	s = p.supervisorsByUID[uid]
 	broken := p.brokenErrors[uid]
 	if s == nil && broken == nil {
-		// The IOModule may have been created again. The runtime of a deleted Unit knows only the old UID, and must still stop its equipment.
+		// The IOModule may have been created again. The runtime of a deleted Unit has the old UID, and must still stop its equipment.
 		for _, other := range p.supervisorsByUID {
 			// Choose the first name, so that all requests reach one supervisor, which keeps the writes in order.
 			sortsFirst := s == nil || other.module.Name < s.module.Name

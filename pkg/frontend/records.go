@@ -67,7 +67,7 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 	}
 	switch {
 	case record.Type == physical.RecordAlarm:
-		return describeAlarm(record), "", ""
+		return describeAlarm(record), RecordChanges(record), ""
 	case record.Type == physical.RecordInterlock && record.Outcome == "BadQuality":
 		return "A missing value tripped " + record.Subject, "", record.Message
 	case record.Type == physical.RecordInterlock:

@@ -478,3 +478,58 @@ func TestHeldFollowsItsDeviceWithoutTheServer(t *testing.T) {
 		assert.Contains(t, PublishedAlarms(t, history), held, "a published alarm stays")
 	})
 }
+
+// Req: R-05, R-07
+func TestAlarmKeepsTheValueThatBeganIt(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		const members = `"period":"100ms","unit":"bar","texts":{"14":"No flow"},"alarm":{"high":0,"highHigh":90,"delay":"1s"}`
+		d := s.RunWith(ModuleEntry("io", 1), TagEntry("m/pump", "io", members))
+		require.Nil(t, resumeAlarms(s))
+		measure := func(values ...int16) (details []string) {
+			for _, value := range values {
+				d.Set("pump", value)
+				After(3 * time.Second)
+			}
+			for _, a := range ActiveAlarms(s.ReportedState()) {
+				details = append(details, a.Details)
+			}
+			return details
+		}
+		recorded := func() (values []string) {
+			for _, e := range alarmEvents(s) {
+				for _, change := range e.Changes {
+					values = append(values, e.Action+" "+change.Field+" "+change.To)
+				}
+			}
+			return values
+		}
+		takeOver := func(revision int64, stored runtimeapi.StoredAlarms) {
+			s.ReplacePod()
+			After(3 * time.Second)
+			s.PutDesired(runtimeapi.DesiredState{Revision: revision, State: isa88.Running, ActiveRuntime: s.Pod})
+			require.Nil(t, s.PutAlarms(stored))
+		}
+		require.Empty(t, measure(0))
+		alarmEvents(s)
+
+		const first = "m/pump was 14 (No flow), above 0 bar."
+		assert.Equal(t, []string{first}, measure(14))
+		revision := s.ReportedState().AlarmsRevision
+		measure(21, 32)
+		assert.Equal(t, revision, s.ReportedState().AlarmsRevision, "a reading changes the Alarm")
+		assert.Equal(t, []string{"m/pump was 95 bar, above 90 bar.", first}, measure(95, 99))
+		assert.Equal(t, []string{first}, measure(21))
+		assert.Equal(t, []string{"Began m/pump 14 (No flow)", "Began m/pump 95 bar"}, recorded())
+
+		previous := ActiveAlarms(s.ReportedState())
+		takeOver(2, runtimeapi.StoredAlarms{Previous: previous})
+		assert.Equal(t, []string{first}, measure(32))
+		assert.NotContains(t, recorded(), "Began m/pump 21 bar")
+
+		// An Alarm object has the value only in its details.
+		previous[0].Value = ""
+		takeOver(3, runtimeapi.StoredAlarms{Alarms: []runtimeapi.StoredAlarm{{Alarm: previous[0]}}})
+		assert.Equal(t, []string{first}, measure(21))
+		assert.Equal(t, []string{"m/pump was 32 bar, above 0 bar."}, measure(0, 32))
+	})
+}

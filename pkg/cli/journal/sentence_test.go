@@ -38,6 +38,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Hold", Action: "CauseAdded", Subject: "Device(plc)", Message: "plc is Fault"},
 		{Type: "Run", Action: "Began", RunID: "R-1", Subject: "B-1"},
 		{Type: "Run", Action: "Ended", RunID: "R-1", Subject: "Complete"},
+		{Type: "Alarm", Action: "Began", Priority: "High", Message: "Code – above 0", Changes: changed("hp/code", "", "14 (No flow)")},
 		{Type: "Run", Action: "Rules", Changes: changed("interlock overfill", "", "tank/level is above 90")},
 		{Type: "Run", Action: "Result", Outcome: "Complete", Message: "pump/dosed is above 40", Changes: changed("pump/dosed", "", "41 l")},
 		{Type: "Interlock", Action: "Tripped", Subject: "overfill", Message: "tank/level is 93, above 90"},

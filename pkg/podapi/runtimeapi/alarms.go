@@ -38,6 +38,8 @@ type Alarm struct {
 	Summary     string `json:"summary"`
 	Instruction string `json:"instruction"`
 	Details     string `json:"details,omitempty"`
+	// Value is the value that crossed the limit, with its text or unit. It is for the journal: the Alarm has it in Details.
+	Value string `json:"value,omitempty"`
 	// Since is when the value left its normal range, and Until when it returned, by the runtime's clock. Neither includes the delay.
 	// Until is zero while the alarm is active.
 	Since time.Time `json:"since"`

@@ -22,10 +22,10 @@ const (
 type occurrence struct {
 	since, until time.Time
 	cause        runtimeapi.AlarmCause
-	// value is the last value outside the limit, and problem explains a bad measurement. Both are empty if only the previous runtime has
-	// measured the occurrence.
-	value   reading.Value
-	problem string
+	// first is the value that crossed the limit, value is the last one outside it, and problem explains a bad measurement. They are empty
+	// if only the previous runtime has measured them.
+	first, value reading.Value
+	problem      string
 }
 
 // alarm decides whether one alarm of a tag is active: that of a limit, of a state, or of a bad measurement.
@@ -43,6 +43,8 @@ type alarm struct {
 	position position
 	// measuredAt is when the last measurement was requested. movedAt is when the position last changed, which starts the delay.
 	measuredAt, movedAt time.Time
+	// movedBy is the value at movedAt. Only the alarm of a limit has it.
+	movedBy reading.Value
 	// normalAt is when the value last came inside and then stayed there for the delay, or zero. Only resume needs it.
 	normalAt time.Time
 	// decidedAt is the time of this runtime's first result: the beginning of the first position that lasted for the delay, or zero. Only
@@ -73,7 +75,7 @@ func (a *alarm) move(measured position, at time.Time) {
 		a.normalAt = a.movedAt
 	case !a.active:
 		a.active = true
-		a.current = occurrence{since: a.movedAt}
+		a.current = occurrence{since: a.movedAt, first: a.movedBy}
 	}
 }
 

@@ -92,6 +92,32 @@ func TestSummariesUseTheWordsOfTheTag(t *testing.T) {
 }
 
 // Req: R-05
+func TestDetailsHaveTheFirstAbnormalValue(t *testing.T) {
+	for _, tc := range []struct {
+		members  string
+		readings []any
+		want     string
+	}{
+		{`"description":"Level","alarm":{"low":5,"delay":"1s"}`, []any{9.0, 4.0, 1.0}, "m/p was 4 %, below 5 %. Level"},
+		{`"alarm":{"high":80,"deadband":5,"delay":"1s"}`, []any{81.0, 78.0}, "m/p was 81 %, above 80 %."},
+		{`"alarm":{"high":80,"delay":"1s"}`, []any{99.0, 50.0, 82.0, 83.0}, "m/p was 82 %, above 80 %."},
+		{`"alarm":{"high":80,"delay":"0s"}`, []any{81.10000000001}, "m/p was 81.1 %, above 80 %."},
+		{`"alarm":{"high":80,"delay":"0s"}`, []any{80.00000000001}, "m/p was 80.00000000001 %, above 80 %."},
+		{`"texts":{"9":"Aborted"},"alarm":{"in":["8","9"]}`, []any{uint16(9), uint16(8)}, "m/p was 9 (Aborted)."},
+	} {
+		var tag tagAlarms
+		now := time.Now()
+		tag.apply(tagWith(t, tc.members), reading.Value{}, now)
+		for i, raw := range tc.readings {
+			tag.record(goodReading(raw, now.Add(time.Duration(i)*time.Second)))
+		}
+		found := tag.take(values.Current{Unit: "%"})
+		require.Len(t, found, 1, tc.members)
+		assert.Equal(t, tc.want, found[0].Details)
+	}
+}
+
+// Req: R-05
 func TestSummariesFitAndKeepTheProblem(t *testing.T) {
 	for length := range 2 * v1alpha1.MaxSummary {
 		summary := sentence([]string{strings.Repeat("ä", length), strings.Repeat("ö", length/2+1)}, "is above 80 °C", "is too high")

@@ -83,6 +83,12 @@ func (l *List) observe(a runtimeapi.Alarm) {
 		a.Summary = e.Summary
 		a.Details = e.Details
 	}
+	// The details of a limit describe the beginning, which an edit or a new runtime must not replace.
+	hasLimit := a.Reason == v1alpha1.ReasonOutsideLimits || a.Reason == v1alpha1.ReasonAbnormalState
+	if hasLimit && e.Summary != "" {
+		a.Value = e.Value
+		a.Details = e.Details
+	}
 	e.dismissed = e.dismissed && a.Cause == e.Cause
 	e.inherited = false
 	e.Alarm = a
@@ -148,6 +154,9 @@ func (l *List) record(e *entry) {
 		}
 		if e.IsConsequence() {
 			event.Outcome = v1alpha1.ActionSuppressed
+		}
+		if action == v1alpha1.ActionBegan && e.Value != "" {
+			event.Changes = []v1alpha1.RecordChange{{Field: e.Path(), To: e.Value}}
 		}
 		return l.options.Record(event)
 	}

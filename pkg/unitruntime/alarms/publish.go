@@ -71,6 +71,7 @@ func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 // newOccurrence returns an alarm that has just begun. It is Unacknowledged, unless an operator has shelved the alarm, which silences it
 // for a time. previous is the alarm that it replaces, or the zero value.
 func newOccurrence(name string, a runtimeapi.Alarm, previous runtimeapi.StoredAlarm) runtimeapi.StoredAlarm {
+	a.Value = "" // The server's Alarm lacks this field, and must not count as a change.
 	if previous.State == v1alpha1.AlarmShelved {
 		return runtimeapi.StoredAlarm{Alarm: a, AlarmName: name, State: v1alpha1.AlarmShelved}
 	}

@@ -101,6 +101,9 @@ func (t *tagAlarms) recordValue(a *limitAlarm, value reading.Value, at time.Time
 	if pastDeadband {
 		a.pastDeadbandAt = at
 	}
+	if position != a.position {
+		a.movedBy = value
+	}
 	a.move(position, at)
 	if position == outside {
 		a.current.value = value

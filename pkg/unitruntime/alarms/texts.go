@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -50,7 +51,15 @@ func (t *tagAlarms) alarmOfLimit(l limit, o occurrence, current values.Current) 
 	if o.value.Exists() {
 		predicates := t.predicatesFor(l, o.value, current.Unit)
 		a.Summary = cmp.Or(t.configuredSummary(l, o.value), t.generatedSummary(current, predicates...))
-		a.Details = t.details(predicates[0])
+		// Keep all digits of a value that is very near its limit. The details would otherwise be "was 90, above 90".
+		if rounded := o.first.Rounded(); l.positionOf(rounded, inside) == outside {
+			o.first = rounded
+		}
+		a.Value = conditions.Display(t.tag, o.first, current.Unit)
+		a.Details = t.details("was " + a.Value)
+		if l.isThreshold() {
+			a.Details = t.details("was " + a.Value + ", " + strings.TrimPrefix(predicates[0], "is "))
+		}
 	}
 	// The settings of a single limit override those of the tag.
 	for _, perLimit := range t.tag.Alarm.PerLimit {

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
@@ -53,13 +54,17 @@ func (m *Monitor) describeValue(c v1alpha1.TagComparison, value reading.Value, l
 	return text
 }
 
-// display returns a value of a tag with its unit or its text.
 func (m *Monitor) display(key runtimeapi.TagKey, value reading.Value) string {
+	return Display(m.set.Config.Tag(key), value, m.store.Current(key).Unit)
+}
+
+// Display returns a value of a tag with its text, or else with its unit. The tag may be nil.
+func Display(t *config.Tag, value reading.Value, unit string) string {
 	text := value.Text()
-	if t := m.set.Config.Tag(key); t != nil && t.TextFor(text) != "" {
+	if t != nil && t.TextFor(text) != "" {
 		return physicalrules.Cut(fmt.Sprintf("%s (%s)", text, t.TextFor(text)))
 	}
-	return physicalrules.Cut(strings.TrimSpace(text + " " + m.store.Current(key).Unit))
+	return physicalrules.Cut(strings.TrimSpace(text + " " + unit))
 }
 
 // withReading returns the problem of a tag with the reading that was rejected, if there is one. A real excursion can look like a failed

@@ -197,7 +197,7 @@ func describeWrite(record *physical.JournalRecord) string {
 func describeRun(record *physical.JournalRecord, changes string) string {
 	switch {
 	case record.Action == physical.ActionRules:
-		return "Recorded the conditions, steps and safe values of the run"
+		return "Recorded the rules of the run"
 	case record.Action == physical.ActionParameters && record.Subject == physical.ReasonManual:
 		return join(" ", "MANUAL run", parentheses(changes))
 	case record.Action == physical.ActionParameters:

@@ -56,7 +56,7 @@ func SafeStateLabel(unit *physical.Unit) string {
 }
 
 // ClearWarning is what a user must know before CLEAR.
-const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. Repair the cause first, and keep people away."
+const ClearWarning = "Equipment may move after CLEAR. Repair the cause first, and keep people away."
 
 // DescribeFailedStop explains a stop that has not brought the equipment to its safe state, or returns "". After such a stop, the runtime
 // no longer serves the watchdogs of the devices, so that the devices switch off by themselves. The command CLEAR lets the watchdogs run
@@ -68,10 +68,10 @@ func DescribeFailedStop(unit *physical.Unit) string {
 	}
 	switch failed := unit.Status.FailedStop; {
 	case failed.Latched():
-		// The failure stays until a user sends CLEAR.
-		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped until CLEAR.") + overrideHint
+		// Only the condition SafeState names the watchdogs, because the Unit does not show whether it has any.
+		return join(". ", strings.TrimSuffix(failed.Message, "."), "The Unit stays not safe until CLEAR.") + overrideHint
 	case plantconfig.Clearable(unit):
-		// Nothing is latched, so the pause also ends without CLEAR.
+		// Nothing is latched, so the runtime reports a paused watchdog. The pause also ends without CLEAR.
 		return "Watchdogs pause until the equipment is safe." + overrideHint
 	case failed == nil:
 		return ""

@@ -22,7 +22,7 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 		return map[string]*Effects{after.GetName(): {Active: owners, Owners: owners}}
 	}
 	if after == nil {
-		return map[string]*Effects{before.GetName(): {Active: []string{"its runtime writes the safe values and ends"}}}
+		return map[string]*Effects{before.GetName(): {Active: []string{"its runtime stops the equipment and ends"}}}
 	}
 	const effect = "when and from where the Unit is held, or what it shows"
 	e := &Effects{Active: describe("spec", objectChanges(before, after), effect), Owners: newOwners(before, after)}

@@ -99,7 +99,7 @@ func notSafeFinding(unit *v1alpha1.Unit, safe *metav1.Condition) finding {
 		f.keepsSummary = true
 	case safe.Reason == v1alpha1.ReasonHoldPlanOutdated:
 		// After each edit, the runtime needs a moment to load the new plan.
-		summary = "NAME has outdated safe values"
+		summary = "NAME has outdated stop settings"
 		f.wait = settleDelay
 	case safe.Reason == v1alpha1.ReasonStopFailed:
 		summary = "NAME has not stopped"

@@ -120,7 +120,7 @@ func holdIfNeeded(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() 
 			return "", false // This restore has been applied already.
 		}
 		renewHold(status, cause, now, newID())
-		message = fmt.Sprintf("%s. The Unit stays held, and writes its safe values again", mark)
+		message = fmt.Sprintf("%s. The Unit stays held, and repeats its stop", mark)
 	default:
 		status.Hold = &v1alpha1.UnitHold{
 			StartedAt: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},

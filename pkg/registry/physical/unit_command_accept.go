@@ -106,7 +106,7 @@ func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, stat
 	case !allowed:
 		return refuseCommand(unit, "%s is not allowed in state %s; %s", name, unit.Status.State, advice(unit, name))
 	case name == physical.CommandClear && !plantconfig.Clearable(unit):
-		return refuseCommand(unit, "CLEAR has nothing to clear: no failed stop, and no paused watchdog; %s", allowedCommands(unit))
+		return refuseCommand(unit, "CLEAR has nothing to clear, such as a failed stop; %s", allowedCommands(unit))
 	case name == physical.CommandStart, name == physical.CommandRestart:
 		if errs := plantconfig.CheckRunParameters(unit, command); len(errs) > 0 {
 			return apierrors.NewInvalid(physical.Kind("UnitCommand"), unit.Name, errs)

@@ -144,7 +144,7 @@ func (o *Outputs) failStop(cause stopstate.Contradiction) {
 		event.RunID = desired.Run.ID
 	}
 	o.options.Events.Add(event)
-	o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", s.failed.ID, "message", cause.Message)
+	o.options.Log.Info("The stop has failed, and is latched until CLEAR", "id", s.failed.ID, "message", cause.Message)
 	o.options.Conditions.Changes.Notify()
 }
 

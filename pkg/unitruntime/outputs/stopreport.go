@@ -85,7 +85,7 @@ func (s *stop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment
 		return equipment(runtimeapi.EquipmentNotSafe, append(check.failures, check.messages...))
 	case a.notSafe:
 		// The fault has gone, but a command is still being sent, or the readings are older than the last command.
-		return equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
+		return equipment(runtimeapi.EquipmentNotSafe, []string{"the fault has gone, but the stop is not confirmed yet"})
 	case !a.showsStandstill(), awaited:
 		return equipment(runtimeapi.EquipmentPending, all.messages)
 	case !all.met, len(unverified) > 0:

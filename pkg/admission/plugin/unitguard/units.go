@@ -74,7 +74,7 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []s
 	active := isa88.Active(isa88.State(u.Status.State))
 	if e.deletesUnit() && !active {
 		if inUse(u) || stopUnconfirmed(u) {
-			return []string{"its equipment may still run, and the deletion ends the safe values, the stop commands and the alarm"}
+			return []string{"its equipment may still run, and the deletion ends the attempts to stop it, and the alarm"}
 		}
 	}
 	if inUse(u) {
@@ -109,10 +109,10 @@ func effectsOnUnusedUnit(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects
 		return nil
 	}
 	if len(effects.AtRest) > 0 {
-		return append([]string{"its runtime writes safe values and applies the edit at once"}, effects.AtRest...)
+		return append([]string{"its runtime keeps the equipment stopped and applies the edit at once"}, effects.AtRest...)
 	}
 	if onLogic := effects.OnLogicAtRest(&u.Spec); len(onLogic) > 0 {
-		return append([]string{"until it is Idle or deleted, its runtime watches safeWhen and can send commands"}, onLogic...)
+		return append([]string{"until it is Idle or deleted, its runtime supervises the stop and can repeat it"}, onLogic...)
 	}
 	return nil
 }

@@ -124,6 +124,9 @@ func (a advisor) stopFallback() *v1alpha1.AdviceStep {
 		return bypassStep(tag)
 	case a.clearAcceptance() == v1alpha1.ClearNeedsOverride && !lastStopCommand(&a.status).Override:
 		// The device may refuse the stop because its watchdog is not fed. Do not advise this if the operator has just tried it.
+		if !a.runtime.reported.Stop.Paused {
+			return overrideStep("you have checked that it is safe", v1alpha1.CommandClear)
+		}
 		return overrideStep("it needs its watchdog to stop", v1alpha1.CommandClear)
 	case outputFailed:
 		// The device does not take its safe value. Once it is out of service, the Unit no longer waits for it.

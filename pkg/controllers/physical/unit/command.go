@@ -67,7 +67,7 @@ func (b *statusBuilder) executeNonMovingCommand() {
 	case c.Command == v1alpha1.CommandHold && plantconfig.StoppedFromIdle(b.unit):
 		// The Unit was stopped without having run. Such a stop leaves out the outputs that other tags write, because a running Unit may use
 		// them. Refuse HOLD, because it would write those outputs too.
-		b.refuseCommand(c, "the Unit has not been started. Send STOP to write the safe values")
+		b.refuseCommand(c, "the Unit has not been started. Send STOP to stop its equipment")
 	case c.Command == v1alpha1.CommandHold:
 		b.executeHold(c, next)
 	case next == before:

@@ -70,7 +70,7 @@ func (b *statusBuilder) executeClear(c *v1alpha1.UnitCommandRecord) {
 		b.refuseCommand(c, "the runtime does not respond")
 		return
 	case stop == nil || stop.Clear == "":
-		b.refuseCommand(c, "the Unit has no failed stop and no paused watchdog")
+		b.refuseCommand(c, "the Unit has no failed stop, and nothing else to clear")
 		return
 	case stop.Clear == v1alpha1.ClearNeedsOverride:
 		blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonNotSafe, Overridable: true, Message: stop.Message}
@@ -88,9 +88,7 @@ func (b *statusBuilder) executeClear(c *v1alpha1.UnitCommandRecord) {
 			failed.ID = reported.ID
 		}
 	}
-	c.Warnings = []v1alpha1.CommandWarning{{
-		Reason: v1alpha1.ReasonEquipmentMayMove, Message: "the watchdogs run again, so equipment that ignores its stop may move",
-	}}
+	c.Warnings = []v1alpha1.CommandWarning{{Reason: v1alpha1.ReasonEquipmentMayMove, Message: "equipment that ignores its stop may move"}}
 	b.finishCommand(v1alpha1.CommandDone, "the stop is sent again, and the Unit stays %s", b.state())
 	b.event(corev1.EventTypeWarning, v1alpha1.ReasonEquipmentMayMove, "%s", describeCommand(string(c.Command), c))
 }

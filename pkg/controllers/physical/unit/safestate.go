@@ -52,8 +52,11 @@ func (b *statusBuilder) storedSafeStateApplies() bool {
 func (b *statusBuilder) safeState() (status metav1.ConditionStatus, reason, message string) {
 	switch {
 	case b.status.FailedStop.Latched():
-		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed,
-			describeFailedStop(b.status.FailedStop) + ". The watchdogs stay stopped until CLEAR"
+		effect := "The Unit stays not safe"
+		if b.runtime.reported.Stop.Paused {
+			effect = "The watchdogs stay stopped"
+		}
+		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed, describeFailedStop(b.status.FailedStop) + ". " + effect + " until CLEAR"
 	case !b.runtime.inContact:
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not respond, so the equipment is not observed"
 	case !b.reportsOnStop() || b.awaitsClear():

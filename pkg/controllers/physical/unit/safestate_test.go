@@ -1,6 +1,8 @@
 package unit
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -108,5 +110,21 @@ func TestDeviceProblemsHoldAndRefuseStart(t *testing.T) {
 		f.unit.Status.LastCommand.Override = true
 		runs := decide(storedFacts(f, decide(f))).status.State == v1alpha1.UnitRunning
 		assert.Equal(t, problem != runtimeapi.DeviceReplaced, runs, problem)
+	}
+}
+
+// Req: P-16b
+func TestFailedStopNamesOnlyPausedWatchdogs(t *testing.T) {
+	for _, paused := range []bool{false, true} {
+		f := factsOf(unitIn(isa88.Held))
+		f.runtime.reported.Applied = true
+		f.runtime.reported.FailedStop = &v1alpha1.FailedStop{ID: "f", Tag: "plc/state", Message: "plc/state is not 11"}
+		f.runtime.reported.Stop = runtimeapi.Stop{State: v1alpha1.StopOverdue, Paused: paused, Contradiction: "plc/state is not 11"}
+		status := decide(f).status
+		require.NotNil(t, status.Advice)
+		require.NotNil(t, status.Advice.Fallback)
+		assert.Equal(t, v1alpha1.CommandClear, status.Advice.Fallback.Command)
+		assert.Equal(t, paused, strings.Contains(status.Advice.Fallback.Message, "watchdog"), status.Advice.Fallback.Message)
+		assert.Equal(t, paused, strings.Contains(fmt.Sprint(status.Conditions), "watchdog"), status.Conditions)
 	}
 }

@@ -39,7 +39,7 @@ func (b *statusBuilder) setSequence() {
 	// Only a sequence that brings the Unit to rest needs this Event. The failure of another sequence holds the Unit, which has its own
 	// Event.
 	if next.Name.EndsWithSafeValues() {
-		b.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Safe values and stop commands follow at once", next.Describe())
+		b.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. The rest of the stop follows at once", next.Describe())
 	}
 }
 

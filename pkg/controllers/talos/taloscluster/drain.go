@@ -182,7 +182,7 @@ func (d *decision) holdUnits(m *member, unsafe []evacuation.Unit) remainder {
 		planned.units = append(planned.units, unit.NamespacedName)
 	}
 	last := d.repeat(planned)
-	message := withDetail("Units get their safe values: "+nameUnits(unsafe), last.failure)
+	message := withDetail("Units stop their equipment: "+nameUnits(unsafe), last.failure)
 	return remainder{message, "Check their devices, or bring them to rest"}
 }
 

@@ -138,7 +138,9 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 	if err != nil {
 		return frontend.NewError(frontend.Clean(err.Error()), "Correct it. See: "+cmd.CommandPath()+" --help")
 	}
-	c.printColumnMapping(list)
+	if len(list.Questions) <= maxQuestions {
+		c.printColumnMapping(list)
+	}
 	if len(list.Questions) > 0 {
 		return frontend.NewError(fmt.Sprintf("nothing was converted: %s is not clear", frontend.Clean(file)),
 			questionsText(commandLine(cmd, file), list.Questions))

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -75,6 +76,38 @@ func TestRefusalPrintsTheNextCommand(t *testing.T) {
 	assert.NotContains(t, s.ErrOut, "\x1b")
 	newSession().Run(t, "device", "import", file, "--table", "FC03", "--ignore-column", "It's", "--column", "Gain=divisor",
 		"--first-register", "1", "--type", "floatbe=float32,ABCD").WantOK(t)
+}
+
+// Req: F-10
+func TestRefusalOfLongListFitsOneScreen(t *testing.T) {
+	const modbus, columns = "--table holding --first-register 0", "Name,Address,Type,Remark"
+	// Each list repeats two lines, in which N is a number. So the lines of one cause form no range.
+	for name, list := range map[string]struct{ flags, header, lines, want string }{
+		"Kepware": {
+			"--first-register 40001", "Tag Name,Address,Data Type,Respect Data Type,Client Access,Scan Rate",
+			"aN,KN.x,Word,1,RO,100\nbN,4N,Float,1,RO,100", "(1000 like this)",
+		},
+		"Studio 5000": {
+			"--protocol ethernetip", "TYPE,SCOPE,NAME,DESCRIPTION,DATATYPE,SPECIFIER,ATTRIBUTES",
+			"TAG,,a-N,,INT,,\nTAG,,bN,,TIMER,,", "(1000 like this)",
+		},
+		"TIA Portal":  {"--protocol s7", "Name,Path,Data Type,Logical Address", "aN,t,Int,%XN\nbN,t,Int,%MWN0", "(1000 like this)"},
+		"data sheet":  {modbus, columns, "aN,N,tN,\nbN,1N,int16,x10 of N", "(1000 like this)"},
+		"overlaps":    {modbus, columns, "aN,N,int16,\nbN,N,uint16,", "(1000 like this)"},
+		"one cause":   {modbus, columns, "aN,N,bool,\nbN,1N,int16,", "<LINES>:type"},
+		"notes":       {modbus, columns, "aN,N,t,\nreserved,1N,,", "Skipped"},
+		"many causes": {modbus, columns + ",Unit,Bit,Factor,Access", "aN,N,tN,,,q,0,z\nbN,-N,int16,x10 of N,,,f,", "examples of 2"},
+	} {
+		text := list.header
+		for n := 1000; n < 2000; n++ {
+			text += "\n" + strings.NewReplacer("INT", "INT", "N", fmt.Sprint(n)).Replace(list.lines)
+		}
+		s := newSession().RunUnrecorded(strings.Fields("device import " + fileOf(t, "m.csv", text) + " " + list.flags)...)
+		require.NotZero(t, s.Code, name)
+		require.Less(t, len(s.ErrOut), 24*80, name)
+		assert.LessOrEqual(t, strings.Count(s.ErrOut, "\n"), 24, name)
+		assert.Contains(t, s.ErrOut, list.want, name)
+	}
 }
 
 // Req: F-10

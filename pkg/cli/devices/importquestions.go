@@ -2,6 +2,8 @@ package devices
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,6 +12,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/devices/channellist"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+)
+
+// A refusal with more than maxQuestions has only maxExamples, so that it fits on one screen.
+const maxQuestions, maxExamples = 50, 6
+
+var (
+	// particulars matches what differs between questions with the same cause: quoted cells, numbers and addresses.
+	particulars = regexp.MustCompile(`"(\\.|[^"])*"|\S*[0-9]\S*`)
+	// manyLines matches a list of line numbers that would fill the screen.
+	manyLines = regexp.MustCompile(`^[0-9,-]{200,}`)
 )
 
 // printColumnMapping prints the meaning of each column, and the notes.
@@ -46,23 +58,47 @@ func commandLine(cmd *cobra.Command, file string) string {
 	return strings.Join(words, " ")
 }
 
-// questionsText returns all questions, and the command with a placeholder for each answer.
+// examplesOf returns the first question of each cause, with the number of similar questions.
+func examplesOf(questions []channellist.Question) (examples []channellist.Question) {
+	for len(questions) > 0 && len(examples) < maxExamples {
+		example := questions[0]
+		cause := particulars.ReplaceAllString(example.Text, "")
+		hasCause := func(q channellist.Question) bool { return particulars.ReplaceAllString(q.Text, "") == cause }
+		others := slices.DeleteFunc(slices.Clone(questions), hasCause)
+		if count := len(questions) - len(others); count > 1 {
+			example.Text += fmt.Sprintf(" (%d like this)", count)
+		}
+		examples = append(examples, example)
+		questions = others
+	}
+	return examples
+}
+
+// questionsText returns the questions, and the command with a placeholder for each answer.
 func questionsText(command string, questions []channellist.Question) string {
 	var text []string
 	var unclear []int
 	next := []string{"  " + command}
 	listed := map[string]bool{}
 	for _, question := range questions {
+		unclear = append(unclear, question.Lines...)
+	}
+	if len(questions) > maxQuestions {
+		text = append(text, fmt.Sprintf("These are examples of %d questions. To see all, check the list in parts: --skip-lines 30-",
+			len(questions)))
+		questions = examplesOf(questions)
+	}
+	for _, question := range questions {
 		text = append(text, "* "+frontend.Clean(question.String()))
+		question.Answer = manyLines.ReplaceAllString(question.Answer, "<LINES>")
 		if answer := "--" + question.Flag + " " + terminal.QuoteForShell(question.Answer); !listed[answer] {
 			listed[answer] = true
 			next = append(next, answer)
 		}
-		unclear = append(unclear, question.Lines...)
 	}
 	if len(unclear) > 0 {
 		text = append(text, "You can also leave out a column with --ignore-column, or these lines with --skip-lines "+
-			channellist.FormatLines(unclear))
+			manyLines.ReplaceAllString(channellist.FormatLines(unclear), "<LINES>"))
 	}
 	text = append(text, "Replace each <...> with the answer from the data sheet, and run:", strings.Join(next, " \\\n    "))
 	return strings.Join(text, "\n")

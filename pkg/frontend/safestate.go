@@ -2,13 +2,13 @@ package frontend
 
 import (
 	"fmt"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // SafeState returns the condition SafeState, or nil. A Unit has this condition only while its equipment should be in the safe state, for
@@ -68,8 +68,11 @@ func DescribeFailedStop(unit *physical.Unit) string {
 	}
 	switch failed := unit.Status.FailedStop; {
 	case failed.Latched():
-		// Only the condition SafeState names the watchdogs, because the Unit does not show whether it has any.
-		return join(". ", strings.TrimSuffix(failed.Message, "."), "The Unit stays not safe until CLEAR.") + overrideHint
+		// The condition also says whether watchdogs are stopped.
+		if safe := SafeState(unit); safe != nil && safe.Reason == physical.ReasonStopFailed {
+			return prose.Capitalize(safe.Message) + "." + overrideHint
+		}
+		return failed.Message + overrideHint
 	case plantconfig.Clearable(unit):
 		// Nothing is latched, so the runtime reports a paused watchdog. The pause also ends without CLEAR.
 		return "Watchdogs pause until the equipment is safe." + overrideHint

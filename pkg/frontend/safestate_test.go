@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -16,4 +17,8 @@ func TestOnlyAPauseNamesWatchdogs(t *testing.T) {
 	assert.Contains(t, DescribeFailedStop(unit), "Watchdogs")
 	unit.Status.FailedStop = &physical.FailedStop{Message: "hp/compressor was true"}
 	assert.NotRegexp(t, "(?i)watchdog", DescribeFailedStop(unit)+ClearWarning)
+	unit.Status.Conditions = []metav1.Condition{
+		{Type: physical.ConditionSafeState, Reason: physical.ReasonStopFailed, Message: "the watchdogs stay stopped"},
+	}
+	assert.Equal(t, "The watchdogs stay stopped.", DescribeFailedStop(unit))
 }

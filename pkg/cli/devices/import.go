@@ -138,7 +138,7 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 	if err != nil {
 		return frontend.NewError(frontend.Clean(err.Error()), "Correct it. See: "+cmd.CommandPath()+" --help")
 	}
-	if len(list.Questions) <= maxQuestions {
+	if tooManyProblems(list.Questions) == nil {
 		c.printColumnMapping(list)
 	}
 	if len(list.Questions) > 0 {

@@ -93,10 +93,7 @@ func TestRefusalOfLongListFitsOneScreen(t *testing.T) {
 		},
 		"TIA Portal":  {"--protocol s7", "Name,Path,Data Type,Logical Address", "aN,t,Int,%XN\nbN,t,Int,%MWN0", "(1000 like this)"},
 		"data sheet":  {modbus, columns, "aN,N,tN,\nbN,1N,int16,x10 of N", "(1000 like this)"},
-		"overlaps":    {modbus, columns, "aN,N,int16,\nbN,N,uint16,", "(1000 like this)"},
-		"one cause":   {modbus, columns, "aN,N,bool,\nbN,1N,int16,", "<LINES>:type"},
-		"notes":       {modbus, columns, "aN,N,t,\nreserved,1N,,", "Skipped"},
-		"many causes": {modbus, columns + ",Unit,Bit,Factor,Access", "aN,N,tN,,,q,0,z\nbN,-N,int16,x10 of N,,,f,", "examples of 2"},
+		"many causes": {modbus, columns + ",Unit,Bit,Factor,Access", "aN,N,tN,,,q,0,z\nbN,-N,int16,x10 of N,,,f,", "examples of"},
 	} {
 		text := list.header
 		for n := 1000; n < 2000; n++ {
@@ -107,6 +104,7 @@ func TestRefusalOfLongListFitsOneScreen(t *testing.T) {
 		require.Less(t, len(s.ErrOut), 24*80, name)
 		assert.LessOrEqual(t, strings.Count(s.ErrOut, "\n"), 24, name)
 		assert.Contains(t, s.ErrOut, list.want, name)
+		assert.NotContains(t, s.ErrOut, "--accept", name)
 	}
 }
 

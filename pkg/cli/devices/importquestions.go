@@ -14,14 +14,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// A refusal with more than maxQuestions has only maxExamples, so that it fits on one screen.
-const maxQuestions, maxExamples = 50, 6
+// A refusal with more than maxProblems has only maxExamples, so that it fits on one screen.
+const maxProblems, maxExamples = 50, 6
 
 var (
 	// particulars matches what differs between questions with the same cause: quoted cells, numbers and addresses.
 	particulars = regexp.MustCompile(`"(\\.|[^"])*"|\S*[0-9]\S*`)
 	// manyLines matches a list of line numbers that would fill the screen.
-	manyLines = regexp.MustCompile(`^[0-9,-]{200,}`)
+	manyLines = regexp.MustCompile(`[0-9,-]{200,}`)
 )
 
 // printColumnMapping prints the meaning of each column, and the notes.
@@ -58,6 +58,16 @@ func commandLine(cmd *cobra.Command, file string) string {
 	return strings.Join(words, " ")
 }
 
+// tooManyProblems returns the questions that --accept cannot answer, or nil if they fit on a screen. The others are never shortened,
+// because users must see all that they accept.
+func tooManyProblems(questions []channellist.Question) []channellist.Question {
+	problems := slices.DeleteFunc(slices.Clone(questions), func(q channellist.Question) bool { return q.Flag == "accept" })
+	if len(problems) <= maxProblems {
+		return nil
+	}
+	return problems
+}
+
 // examplesOf returns the first question of each cause, with the number of similar questions.
 func examplesOf(questions []channellist.Question) (examples []channellist.Question) {
 	for len(questions) > 0 && len(examples) < maxExamples {
@@ -83,14 +93,13 @@ func questionsText(command string, questions []channellist.Question) string {
 	for _, question := range questions {
 		unclear = append(unclear, question.Lines...)
 	}
-	if len(questions) > maxQuestions {
-		text = append(text, fmt.Sprintf("These are examples of %d questions. To see all, check the list in parts: --skip-lines 30-",
-			len(questions)))
-		questions = examplesOf(questions)
+	problems := tooManyProblems(questions)
+	if problems != nil {
+		text = append(text, fmt.Sprintf("These are examples of %d problems. Correct or remove such lines in the file:", len(problems)))
+		questions = examplesOf(problems)
 	}
 	for _, question := range questions {
 		text = append(text, "* "+frontend.Clean(question.String()))
-		question.Answer = manyLines.ReplaceAllString(question.Answer, "<LINES>")
 		if answer := "--" + question.Flag + " " + terminal.QuoteForShell(question.Answer); !listed[answer] {
 			listed[answer] = true
 			next = append(next, answer)
@@ -98,8 +107,11 @@ func questionsText(command string, questions []channellist.Question) string {
 	}
 	if len(unclear) > 0 {
 		text = append(text, "You can also leave out a column with --ignore-column, or these lines with --skip-lines "+
-			manyLines.ReplaceAllString(channellist.FormatLines(unclear), "<LINES>"))
+			channellist.FormatLines(unclear))
 	}
 	text = append(text, "Replace each <...> with the answer from the data sheet, and run:", strings.Join(next, " \\\n    "))
+	if problems != nil {
+		return manyLines.ReplaceAllString(strings.Join(text, "\n"), "<LINES>")
+	}
 	return strings.Join(text, "\n")
 }

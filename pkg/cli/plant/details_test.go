@@ -74,7 +74,7 @@ func TestStatusOfUnitSaysEachFactOnce(t *testing.T) {
 			plugintest.StopFailed(u)
 			u.Status.FailedStop.Message = fact
 			u.Status.Stop = &physical.UnitStop{Clear: physical.ClearNeedsOverride, Message: fact}
-			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, physical.ReasonStopFailed, fact)(u)
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, physical.ReasonStopFailed, "failed: "+fact)(u)
 			blocked(u, physical.ReasonStopFailed)
 		},
 		"not safe": func(u *physical.Unit) {

@@ -79,7 +79,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 		cmd.Flags().BoolVar(&c.override, "override", false, "Reset even if the safe state is not confirmed. Requires --reason")
 	}
 	if c.command == v1alpha1.CommandClear {
-		cmd.Flags().BoolVar(&c.override, "override", false, "Let the watchdogs run even if the equipment may still move. Requires --reason")
+		cmd.Flags().BoolVar(&c.override, "override", false, "Clear the stop even if the equipment may still move. Requires --reason")
 	}
 	if c.starts || c.command == v1alpha1.CommandClear {
 		cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "Skip the confirmation prompt")

@@ -103,7 +103,6 @@ func TestDetailsHaveTheFirstAbnormalValue(t *testing.T) {
 		{`"alarm":{"high":80,"delay":"1s"}`, []any{99.0, 50.0, 82.0, 83.0}, "m/p was 82 %, above 80 %."},
 		{`"alarm":{"high":80,"delay":"0s"}`, []any{81.10000000001}, "m/p was 81.1 %, above 80 %."},
 		{`"alarm":{"high":80,"delay":"0s"}`, []any{80.00000000001}, "m/p was 80.00000000001 %, above 80 %."},
-		{`"texts":{"9":"Aborted"},"alarm":{"in":["8","9"]}`, []any{uint16(9), uint16(8)}, "m/p was 9 (Aborted)."},
 	} {
 		var tag tagAlarms
 		now := time.Now()

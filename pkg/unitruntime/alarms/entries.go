@@ -84,8 +84,7 @@ func (l *List) observe(a runtimeapi.Alarm) {
 		a.Details = e.Details
 	}
 	// The details of a limit describe the beginning, which an edit or a new runtime must not replace.
-	hasLimit := a.Reason == v1alpha1.ReasonOutsideLimits || a.Reason == v1alpha1.ReasonAbnormalState
-	if hasLimit && e.Summary != "" {
+	if a.Reason == v1alpha1.ReasonOutsideLimits && e.Summary != "" {
 		a.Value = e.Value
 		a.Details = e.Details
 	}

@@ -56,7 +56,7 @@ func (t *tagAlarms) alarmOfLimit(l limit, o occurrence, current values.Current) 
 			o.first = rounded
 		}
 		a.Value = conditions.Display(t.tag, o.first, current.Unit)
-		a.Details = t.details("was " + a.Value)
+		a.Details = t.details(predicates[0])
 		if l.isThreshold() {
 			a.Details = t.details("was " + a.Value + ", " + strings.TrimPrefix(predicates[0], "is "))
 		}

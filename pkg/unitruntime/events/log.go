@@ -185,6 +185,9 @@ func (l *Log) limitRepeats(e runtimeapi.Event, s *series) {
 		return
 	}
 	s.merged = cmp.Or(s.merged, &e)
+	if e.Type == v1alpha1.RecordAlarm && !slices.Equal(s.merged.Changes, e.Changes) {
+		s.merged.Changes = nil // One value must not stand for the others.
+	}
 	s.merged.Count++
 	s.merged.Until = e.At
 }

@@ -152,6 +152,26 @@ func TestChatterIsCounted(t *testing.T) {
 }
 
 // Req: R-07
+func TestCountedAlarmsKeepOnlyACommonValue(t *testing.T) {
+	for codes := 1; codes <= 2; codes++ {
+		l := New(clock.RealClock{}, "boot", "")
+		l.Observe(true, false, "")
+		for n := range 2 * maxRepeats {
+			changes := []v1alpha1.RecordChange{{Field: "m/code", To: fmt.Sprint(n % codes)}}
+			l.Add(runtimeapi.Event{Type: v1alpha1.RecordAlarm, Action: v1alpha1.ActionBegan, Subject: "m/code", Changes: changes})
+		}
+		l.Observe(false, false, "")
+		var hasValue []bool
+		for _, e := range drain(l) {
+			if e.Count > 1 {
+				hasValue = append(hasValue, len(e.Changes) > 0)
+			}
+		}
+		assert.Equal(t, []bool{codes == 1}, hasValue)
+	}
+}
+
+// Req: R-07
 func TestStopCommandsAreCountedByValue(t *testing.T) {
 	l := New(clock.RealClock{}, "boot", "")
 	l.Observe(true, false, "")

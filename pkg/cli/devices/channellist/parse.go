@@ -174,7 +174,7 @@ func (p *parser) result() List {
 		p.list.Columns = append(p.list.Columns, c.summary())
 	}
 	for _, text := range slices.Sorted(maps.Keys(p.lineNotes)) {
-		p.note(text + ": line " + shorten(FormatLines(p.lineNotes[text]), 200))
+		p.note(text + ": line " + FormatLines(p.lineNotes[text]))
 	}
 	if len(p.list.Questions) > 0 {
 		p.list.Channels = nil

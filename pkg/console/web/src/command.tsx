@@ -66,7 +66,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
         {unit.state} → <b>{command.to}</b>.{command.manual && !manualRun && ' The reset sequence does not run, so nothing moves.'}
         {manualRun && ' No sequence runs: you switch the Outputs and Commands. At the end of the time, the Unit is held.'}
         {(command.name === 'STOP' || command.name === 'ABORT') &&
-          ' The Unit sends its safe values and stop commands. Before the next START the Unit needs a RESET.'}
+          ' The Unit stops its equipment. Before the next START the Unit needs a RESET.'}
       </p>
       {bypassWarnings && <BypassWarnings of={bypassWarnings} />}
       {command.warning && <p class="warning">{command.warning}</p>}

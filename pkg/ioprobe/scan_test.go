@@ -128,7 +128,7 @@ func TestDevicesOfAllProtocolsAreFound(t *testing.T) {
 	assert.Empty(t, gateway.Unit(1).Writes())
 }
 
-// Req: F-08 (D9)
+// Req: F-08
 func TestSunSpecModelsAreListed(t *testing.T) {
 	const identify = 43
 	for name, quirk := range map[string]func(*modbustest.Unit){

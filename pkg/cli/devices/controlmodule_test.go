@@ -33,7 +33,7 @@ func printTags(t *testing.T, s *plugintest.Session, flags ...string) *plugintest
 		Run(t, append([]string{"device", "channels", "dosing", "-o", "controlmodule", "--unit", "mixer"}, flags...)...)
 }
 
-// Req: F-07 (D9)
+// Req: F-07
 func TestOnlyMissingUnitIsPrinted(t *testing.T) {
 	printTags(t, newSession()).WantOK(t)
 	assert.NotContains(t, printTags(t, newSession(plugintest.Mixer())).WantOK(t).Out, "kind: Unit")

@@ -32,7 +32,7 @@ func TestEveryIncludedProfileIsListedAndPrinted(t *testing.T) {
 	newSession().Run(t, "profile", "show", "../x").WantRefused(t)
 }
 
-// Req: F-08 (D9)
+// Req: F-08
 func TestIncludedProfilesAreOffered(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -67,7 +67,7 @@ func inverters() *physical.DeviceScan {
 	return scan
 }
 
-// Req: F-08 (D9)
+// Req: F-08
 func TestAddCreatesMissingProfileOnce(t *testing.T) {
 	s := newSession(inverters()).Run(t, "device", "add", "a").WantOK(t)
 	profile, err := s.Client.PhysicalV1alpha1().DeviceProfiles("site-a").Get(t.Context(), "sunspec-inverter", metav1.GetOptions{})

@@ -82,18 +82,18 @@ func TestRefusalPrintsTheNextCommand(t *testing.T) {
 func TestRefusalOfLongListFitsOneScreen(t *testing.T) {
 	const modbus, columns = "--table holding --first-register 0", "Name,Address,Type,Remark"
 	// Each list repeats two lines, in which N is a number. So the lines of one cause form no range.
-	for name, list := range map[string]struct{ flags, header, lines, want string }{
+	for name, list := range map[string]struct{ flags, header, lines string }{
 		"Kepware": {
 			"--first-register 40001", "Tag Name,Address,Data Type,Respect Data Type,Client Access,Scan Rate",
-			"aN,KN.x,Word,1,RO,100\nbN,4N,Float,1,RO,100", "(1000 like this)",
+			"aN,KN.x,Word,1,RO,100\nbN,4N,Float,1,RO,100",
 		},
 		"Studio 5000": {
 			"--protocol ethernetip", "TYPE,SCOPE,NAME,DESCRIPTION,DATATYPE,SPECIFIER,ATTRIBUTES",
-			"TAG,,a-N,,INT,,\nTAG,,bN,,TIMER,,", "(1000 like this)",
+			"TAG,,a-N,,INT,,\nTAG,,bN,,TIMER,,",
 		},
-		"TIA Portal":  {"--protocol s7", "Name,Path,Data Type,Logical Address", "aN,t,Int,%XN\nbN,t,Int,%MWN0", "(1000 like this)"},
-		"data sheet":  {modbus, columns, "aN,N,tN,\nbN,1N,int16,x10 of N", "(1000 like this)"},
-		"many causes": {modbus, columns + ",Unit,Bit,Factor,Access", "aN,N,tN,,,q,0,z\nbN,-N,int16,x10 of N,,,f,", "examples of"},
+		"TIA Portal":  {"--protocol s7", "Name,Path,Data Type,Logical Address", "aN,t,Int,%XN\nbN,t,Int,%MWN0"},
+		"data sheet":  {modbus, columns, "aN,N,tN,\nbN,1N,int16,x10 of N"},
+		"many causes": {modbus, columns + ",Unit,Bit,Factor,Access", "aN,N,tN,,,q,0,z\nbN,-N,int16,x10 of N,,,f,"},
 	} {
 		text := list.header
 		for n := 1000; n < 2000; n++ {
@@ -103,7 +103,7 @@ func TestRefusalOfLongListFitsOneScreen(t *testing.T) {
 		require.NotZero(t, s.Code, name)
 		require.Less(t, len(s.ErrOut), 24*80, name)
 		assert.LessOrEqual(t, strings.Count(s.ErrOut, "\n"), 24, name)
-		assert.Contains(t, s.ErrOut, list.want, name)
+		assert.Contains(t, s.ErrOut, "These are the first of", name)
 		assert.NotContains(t, s.ErrOut, "--accept", name)
 	}
 }

@@ -17,12 +17,8 @@ import (
 // A refusal with more than maxProblems has only maxExamples, so that it fits on one screen.
 const maxProblems, maxExamples = 50, 6
 
-var (
-	// particulars matches what differs between questions with the same cause: quoted cells, numbers and addresses.
-	particulars = regexp.MustCompile(`"(\\.|[^"])*"|\S*[0-9]\S*`)
-	// manyLines matches a list of line numbers that would fill the screen.
-	manyLines = regexp.MustCompile(`[0-9,-]{200,}`)
-)
+// manyLines matches a list of line numbers that would fill the screen.
+var manyLines = regexp.MustCompile(`[0-9,-]{200,}`)
 
 // printColumnMapping prints the meaning of each column, and the notes.
 func (c importCommand) printColumnMapping(list channellist.List) {
@@ -68,22 +64,6 @@ func tooManyProblems(questions []channellist.Question) []channellist.Question {
 	return problems
 }
 
-// examplesOf returns the first question of each cause, with the number of similar questions.
-func examplesOf(questions []channellist.Question) (examples []channellist.Question) {
-	for len(questions) > 0 && len(examples) < maxExamples {
-		example := questions[0]
-		cause := particulars.ReplaceAllString(example.Text, "")
-		hasCause := func(q channellist.Question) bool { return particulars.ReplaceAllString(q.Text, "") == cause }
-		others := slices.DeleteFunc(slices.Clone(questions), hasCause)
-		if count := len(questions) - len(others); count > 1 {
-			example.Text += fmt.Sprintf(" (%d like this)", count)
-		}
-		examples = append(examples, example)
-		questions = others
-	}
-	return examples
-}
-
 // questionsText returns the questions, and the command with a placeholder for each answer.
 func questionsText(command string, questions []channellist.Question) string {
 	var text []string
@@ -95,8 +75,8 @@ func questionsText(command string, questions []channellist.Question) string {
 	}
 	problems := tooManyProblems(questions)
 	if problems != nil {
-		text = append(text, fmt.Sprintf("These are examples of %d problems. Correct or remove such lines in the file:", len(problems)))
-		questions = examplesOf(problems)
+		text = append(text, fmt.Sprintf("These are the first of %d problems. Correct or remove such lines in the file:", len(problems)))
+		questions = problems[:maxExamples]
 	}
 	for _, question := range questions {
 		text = append(text, "* "+frontend.Clean(question.String()))

@@ -150,7 +150,7 @@ func TestNextShiftReadsRunAndAcknowledgesAlarm(t *testing.T) {
 	d.Unit(1).SetHolding(0, 321)
 	awaitOutput("mixing.mixing.level.high", "alarm", "list", "mixing")
 	d.Unit(1).SetHolding(0, 215)
-	awaitOutput(", above 300. Ended", "alarm", "list", "mixing", "-o", "wide")
+	awaitOutput("mixing/level is above 300. Ended", "alarm", "list", "mixing", "-o", "wide")
 	s.runPlugin(t, 0, []string{"alarm", "acknowledge", "mixing.mixing.level.high", "--reason", "seen at 6"}, "acknowledged")
 	assert.NotContains(t, awaitOutput("Reason: seen at 6", follow...), "began for batch B-1", "the follower repeats records")
 	s.runPlugin(t, 0, []string{"journal", "--batch", "B-1", "-o", "wide"}, " B-1\n", "Rules:", "START: Done", "Reason: seen at 6")

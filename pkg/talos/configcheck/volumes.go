@@ -1,34 +1,28 @@
 package configcheck
 
 import (
-	"slices"
-
 	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
-	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // warnOfFormatting sends one warning for all approved machines on which an accepted write may format a disk. It compares their
 // configurations, so it does not matter which object or field the write has changed.
 func (c Checker) warnOfFormatting(changes ...configChange) {
-	const maxNamed = 5
-	var names []string
+	var machines []*v1alpha1.TalosMachine
 	for _, change := range changes {
 		before := formattingSettings(change.oldInput, change.before.Config)
 		after := formattingSettings(change.newInput, change.after.Config)
 		if !before.IsSuperset(after) {
-			names = append(names, machinename.Of(change.newInput.Machine))
+			machines = append(machines, change.newInput.Machine)
 		}
 	}
-	if len(names) > 0 {
-		slices.Sort(names)
-		c.Warn("a volume in a patch may erase data: Talos can format any disk that matches its selector. Check the disks of " +
-			shortlist.Join(names, maxNamed))
+	if len(machines) > 0 {
+		c.Warn(machinerisk.OfVolume(machines...))
 	}
 }
 

@@ -24,7 +24,7 @@ func rules() []rule {
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/stationname", "pkg/util"}
 		validation = []string{"pkg/validation/physicalrules", "pkg/validation/talosrules"}
-		wording    = []string{"pkg/talos/machinename", "pkg/talos/machinerisk", "pkg/talos/machinestate", "pkg/ownership"}
+		wording    = []string{"pkg/talos/machinename", "pkg/talos/machinerisk", "pkg/talos/machinestate", "pkg/ownership", "pkg/refusal"}
 		types      = slices.Concat([]string{"apis", "pkg/device/protocol", "pkg/isa18"}, wording, validation, foundation)
 		clients    = append([]string{"generated"}, types...)
 		physical   = []string{"pkg/device", "pkg/plantconfig", "pkg/podapi", "pkg/podspec", "pkg/ioprobe", "pkg/unitruntime"}
@@ -64,6 +64,7 @@ func rules() []rule {
 		{path: "pkg/talos/machinename", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/talos/machinerisk", imports: []string{"apis", "pkg/talos/machinename", "pkg/util"}, kubernetes: true},
 		{path: "pkg/ownership", kubernetes: true},
+		{path: "pkg/refusal", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/talos/machinestate", imports: []string{"apis", "pkg/talos/machinename", "pkg/util/prose"}, kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},

@@ -3,11 +3,12 @@ package frontend
 import (
 	"errors"
 	"net/http"
-	"regexp"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/pkg/refusal"
 )
 
 // Error is an error with advice for the user.
@@ -81,34 +82,9 @@ func Retriable(err error) bool {
 	return OutcomeUnknown(err) || apierrors.IsTooManyRequests(err)
 }
 
-// refusedValue matches the beginning of the server's message about an invalid value.
-// For example: `Invalid value: "abc": `. The group is the quoted value.
-var refusedValue = regexp.MustCompile(`^(?:Invalid|Required|Unsupported|Forbidden) ?value: ("[^"]*"): `)
-
-// conflict matches the beginning of the server's message about a conflict.
-var conflict = regexp.MustCompile(`^Operation cannot be fulfilled on \S+ "[^"]*": `)
-
-// Refusal returns the reason why the server refuses a request. It leaves out the object, which the user knows.
-// If subject is not nil, it returns the user's name for a field of the request, and each problem begins with this name.
+// Refusal returns refusal.Describe without control characters.
 func Refusal(err error, subject func(field string) string) string {
-	var response apierrors.APIStatus
-	if !errors.As(err, &response) {
-		return FirstLine(err)
-	}
-	status := response.Status()
-	hasCauses := status.Details != nil && len(status.Details.Causes) > 0
-	if status.Reason != metav1.StatusReasonInvalid || !hasCauses {
-		return Clean(conflict.ReplaceAllString(status.Message, ""))
-	}
-	var problems []string
-	for _, cause := range status.Details.Causes {
-		problem := refusedValue.ReplaceAllString(cause.Message, "$1 ")
-		if subject != nil {
-			problem = subject(cause.Field) + ": " + problem
-		}
-		problems = append(problems, problem)
-	}
-	return Clean(strings.Join(problems, "; "))
+	return Clean(refusal.Describe(err, subject))
 }
 
 // Explain returns the error of a request with advice. The operation completes "cannot", and permissions completes "You need".

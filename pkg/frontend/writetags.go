@@ -2,14 +2,13 @@ package frontend
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/refusal"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -32,16 +31,8 @@ func WriteTags(ctx context.Context, t Target, unit, reason string, writes []phys
 		// Some values may have been written.
 		return &Error{Problem: "the server refuses: " + Refusal(err, nil), Advice: seeRecords, Cause: err}
 	case apierrors.IsInvalid(err):
-		named := func(field string) string {
-			for i, write := range writes {
-				if strings.HasPrefix(field, fmt.Sprintf("writes[%d]", i)) {
-					return write.Tag
-				}
-			}
-			return field
-		}
 		return &Error{
-			Problem: "the server refuses: " + Refusal(err, named),
+			Problem: "the server refuses: " + Refusal(err, refusal.TagOf(writes)),
 			Advice:  "Nothing was written. List the tags with their values: " + prose.PluginCommand(t.Namespace, "tags", unit),
 			Cause:   err,
 		}

@@ -16,8 +16,8 @@ const (
 	MaxTagRows = 5000
 )
 
-// Excerpt selects the count most important tags of a Unit, and adds those of spec.keyValues and of its conditions. count is at most
-// MaxTagRows. If the Unit has at most that many tags, the result is nil, which means all tags.
+// Excerpt selects the count most important tags of a Unit, and adds spec.keyValues, OutputOnInIdle and the tags of its conditions. count is
+// at most MaxTagRows. If the Unit has at most that many tags, the result is nil, which means all tags.
 func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagReference {
 	// This call also fills d.excerpts.
 	if len(d.Declarations(unit.Name)) <= count {
@@ -34,6 +34,9 @@ func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagRef
 	for _, name := range unit.Spec.KeyValues {
 		add(name)
 	}
+	if output := OutputOnInIdle(unit); output != "" {
+		add(output)
+	}
 	// Take the conditions of all steps. Otherwise each step would need a new stream.
 	for _, reference := range plantconfig.LogicOf(&unit.Spec).References() {
 		if reference.Write == nil {
@@ -41,6 +44,16 @@ func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagRef
 		}
 	}
 	return keys
+}
+
+// OutputOnInIdle returns the first Output that refuses START because it is not at its safe value, or "".
+func OutputOnInIdle(unit *physical.Unit) string {
+	for _, blocker := range unit.Status.Blockers {
+		if blocker.Reason == physical.ReasonOutputDiffers {
+			return blocker.Object
+		}
+	}
+	return ""
 }
 
 // KeyRank returns the rank of a tag as a default key value, from 0 (best) to 5. Measurements with limits show the most about a Unit.

@@ -36,6 +36,7 @@ func annotate(
 	interlocks := frontend.Interlocks(frontend.WithParameters(unit, frontend.Parameters(unit)), now)
 	limits := interlockLimits(interlocks, tags)
 	declared := s.Declarations(unit.Name)
+	unsafe := unsafeTags(s, unit)
 	// Copy the active alarms to the values first, because markOutside takes them into account.
 	a.markTags(unit.Name, values)
 	for i := range values {
@@ -45,6 +46,7 @@ func annotate(
 		// Compare only Good values with their limits. On the page, a Good value has an empty Quality.
 		if good := v.Quality == ""; good {
 			v.markOutside(interlocks)
+			v.Unsafe = slices.Contains(unsafe, v.Name)
 		}
 	}
 	return values

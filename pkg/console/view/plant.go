@@ -49,6 +49,8 @@ type UnitRow struct {
 	OtherAlarms int  `json:"otherAlarms,omitempty"`
 	// HeldBy is the first cause of a hold in a few words, for small tiles.
 	HeldBy string `json:"heldBy,omitempty"`
+	// OnInIdle warns of an Output that is not at its safe value while the Unit is Idle.
+	OnInIdle string `json:"onInIdle,omitempty"`
 	// Step is a sentence about the step that runs. Bypassed has the bypassed interlocks and tags, and Unlocked the users who may edit.
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
@@ -113,6 +115,9 @@ func (row *UnitRow) setStatusLine(s *snapshot.Site, a *alarms, unit *physical.Un
 		return
 	}
 	row.What = prose.WithFullStop(active[lead].Summary)
+	if tags := unsafeTags(s, unit); len(tags) > 0 {
+		row.What += " See " + tags[0] + "."
+	}
 	row.Todo = active[lead].Instruction
 	row.FromAlarm = true
 	row.OtherAlarms--
@@ -142,6 +147,7 @@ func (row *UnitRow) addValues(s *snapshot.Site, a *alarms, readTags Tags, now ti
 		annotated := annotate(s, a, unit, tags, []TagValue{valueOf(&tag, declared[awaited])}, now)
 		row.Awaited = &annotated[0]
 	}
+	row.OnInIdle = describeOnInIdle(unit, tags, declared)
 	row.Old = !live
 }
 

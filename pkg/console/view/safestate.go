@@ -1,9 +1,13 @@
 package view
 
 import (
+	"slices"
+	"strings"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
@@ -38,6 +42,22 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 		state.Within = formatDuration(plantconfig.LogicOf(&unit.Spec).TimeToStop())
 	}
 	return state
+}
+
+// unsafeTags returns the tags because of which a Unit is not safe. Only the message of the condition SafeState lists them all.
+func unsafeTags(s *snapshot.Site, unit *physical.Unit) []string {
+	safe := frontend.SafeState(unit)
+	if safe == nil || safe.Status != metav1.ConditionFalse {
+		return nil
+	}
+	var tags []string
+	for word := range strings.FieldsSeq(safe.Message) {
+		word = strings.Trim(word, ".,;:()")
+		if _, declared := s.Declarations(unit.Name)[tagReference(word)]; declared && !slices.Contains(tags, word) {
+			tags = append(tags, word)
+		}
+	}
+	return tags
 }
 
 // describeSafeState returns a sentence such as "NOT SAFE: plc/state is not 2." The Unit must have the condition SafeState.

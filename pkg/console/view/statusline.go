@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/digits"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -135,6 +137,20 @@ func describeState(unit *physical.Unit) (subject, rest string) {
 		}
 	}
 	return "", ""
+}
+
+// describeOnInIdle returns a sentence about equipment that was switched on while its Unit is Idle, or "".
+func describeOnInIdle(
+	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]snapshot.Declaration,
+) string {
+	output := tagReference(snapshot.OutputOnInIdle(unit))
+	tag := tags[output]
+	if tag.Value == nil {
+		return ""
+	}
+	value := valueOf(&tag, declared[output])
+	reading := cmp.Or(value.Text, strings.TrimSpace(digits.Shorten(value.Value)+" "+value.Unit))
+	return output.Tag + " is " + reading + ". Interlocks do not stop it in Idle."
 }
 
 // firstBlocker returns the first reason that prevents a start, with the number of further ones. The Unit must have a blocker.

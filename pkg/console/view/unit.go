@@ -30,7 +30,7 @@ type UnitHead struct {
 	Parameters    []Parameter        `json:"parameters,omitempty"`
 	// Commanded has the last value that a user or a step has written to a tag. An Output without one should have its safe value.
 	Commanded map[string]string `json:"commanded,omitempty"`
-	// FailedStop is a sentence about a failed stop or a pause of the watchdogs.
+	// FailedStop is a sentence about a stop after its CLEAR, or about a pause of the watchdogs.
 	FailedStop string      `json:"failedStop,omitempty"`
 	Advice     *Advice     `json:"advice,omitempty"`
 	Sequence   *Sequence   `json:"sequence,omitempty"`
@@ -127,13 +127,16 @@ func unitHeadOf(s *snapshot.Site, a *alarms, name string, now time.Time) UnitHea
 		ReservedTags:     frontend.ReservedTags(unit),
 		Commanded:        map[string]string{},
 		Parameters:       parametersOf(unit),
-		FailedStop:       frontend.DescribeFailedStop(unit),
 		Advice:           adviceOf(s, unit),
 		Sequence:         sequenceOf(labeled),
 		Interlocks:       interlocksOf(labeled, now),
 		Completion:       completionOf(labeled),
 		SafeState:        safeStateOf(labeled),
 		UnlistedBlockers: frontend.UnlistedBlockers(unit),
+	}
+	// The safe state already describes a latched stop.
+	if !status.FailedStop.Latched() {
+		head.FailedStop = frontend.DescribeFailedStop(unit)
 	}
 	listed := a.ofUnit[name]
 	if lead := leadingAlarm(listed, unit, head.NotSafe); lead > 0 {

@@ -11,6 +11,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/refusal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
@@ -35,7 +36,7 @@ func (c *Command) recordUnstored(ctx context.Context, name string, spec physical
 		return
 	}
 	command := newCommandRecord(spec, actorOf(ctx))
-	command.Message = failure.Error()
+	command.Message = refusal.Describe(failure, func(field string) string { return field })
 	command.Outcome = records.OutcomeUncertain
 	if isRefusal(failure) {
 		command.Outcome = physical.CommandRefused
@@ -55,7 +56,7 @@ func (t *Tags) recordWrites(ctx context.Context, unit *physical.Unit, request *p
 	for i, write := range request.Writes[:min(len(request.Writes), maxWrites)] {
 		var o tagOutcome
 		if outcomes == nil {
-			o = tagOutcome{outcome: physical.WriteRefused, message: failure.Error()}
+			o = tagOutcome{outcome: physical.WriteRefused, message: refusal.Describe(failure, refusal.TagOf(request.Writes))}
 		} else {
 			o = outcomes[i]
 		}

@@ -42,7 +42,8 @@ func TestOnlyUnstoredCommandsAreRecordedHere(t *testing.T) {
 		r := store.records[0]
 		assert.Equal(t, step.want, fmt.Sprint(r.Action, " ", r.Outcome, " ", r.RunID))
 		assert.Equal(t, []string{"site-a", "mixer", "ada", "leak"}, []string{r.Namespace, r.Unit, r.Actor, r.Reason})
-		assert.EqualError(t, err, r.Message)
+		assert.ErrorContains(t, err, r.Message[strings.LastIndex(r.Message, " "):])
+		assert.NotContains(t, r.Message, physical.GroupName, "the record has the reason, without the frame of an API error")
 	}
 
 	missing := &memory{}
@@ -69,7 +70,7 @@ func TestEachWrittenValueIsRecorded(t *testing.T) {
 	assert.Equal(t, []string{
 		`drive/speed drive/speed "40"→55 Done`, `drive/speed drive/speed ""→1 Refused`, `drive/level drive/level ""→2 Refused`,
 	}, have)
-	assert.Contains(t, store.records[2].Message, "read-only")
+	assert.Equal(t, `drive/level: "drive/level" is read-only: set its access to ReadWrite to write it`, store.records[2].Message)
 }
 
 // Req: R-07

@@ -1,6 +1,6 @@
 // The plant of make run, as a new user sees it. The pictures overfill and machines are docs/console.png and docs/machines.png.
 import assert from 'node:assert/strict'
-import { accessible, picture, run, step } from './page.mjs'
+import { accessible, inSight, picture, run, step } from './page.mjs'
 
 await run(async page => {
   await page.setViewportSize({ width: 1600, height: 1060 })
@@ -49,8 +49,10 @@ await run(async page => {
   await send('MANUAL')
   await advice.getByText('Switch on tank/drain until overfill has cleared.').waitFor()
   await page.setViewportSize({ width: 390, height: 664 })
-  await page.mouse.wheel(0, 400)
-  await page.getByRole('group', { name: 'Switch tank/drain' }).getByRole('button', { name: 'On', exact: true }).click()
+  await page.evaluate(() => scrollTo(0, 0))
+  const drain = page.getByRole('group', { name: 'Switch tank/drain' })
+  await inSight(page.locator('.control', { has: drain }))
+  await drain.getByRole('button', { name: 'On', exact: true }).click()
   await advice.getByText('Finish the manual work.').waitFor()
   await picture(page, 'advice-manual-390')
   await page.setViewportSize({ width: 1600, height: 1060 })

@@ -33,54 +33,23 @@ export function scaleOf(curves: Curve[], zoom = false): Scale {
   return { low: bottom - margin, high: top + margin }
 }
 
-// pathsOf returns the line of the values, and the band of those that the line does not reach. A piece has no times for its values.
-// So the line slopes only where a measurement keeps moving. Each other change is a step, and a change that returns is a pulse.
-function pathsOf({ tag, pieces }: Curve, axis: Axis, scale: Scale) {
-  const measured = !isBool(tag) && !tag.texts && !tag.role
+// pathsOf returns the line through the last value of each piece, and the band of all values. A piece has no times for its values, so its
+// band covers its whole width.
+function pathsOf({ pieces }: Curve, axis: Axis, scale: Scale) {
   const y = (value: number) => yOf(scale, value)
-  const continues = (index: number) => index > 0 && pieces[index - 1].to === pieces[index]?.from
-  const moveOf = (index: number) => (continues(index) ? pieces[index].last - pieces[index - 1].last : 0)
-  const speedOf = (index: number) => moveOf(index) && moveOf(index) / (pieces[index].to - pieces[index].from)
-  const varies = (index: number) => pieces[index]?.min !== pieces[index]?.max
   let line = ''
   let band = ''
   pieces.forEach(({ from, to, min, max, last }, index) => {
-    const x = (part: number) => xOf(axis, from + part * (to - from))
-    const shade = (left: number, right: number, low: number, high: number) => {
-      if (low < high) band += `M${x(left)} ${y(high)}H${x(right)}V${y(low)}H${x(left)}Z`
-    }
-    if (!continues(index)) {
-      // The values may have begun at any time of the piece. Only its end is known.
-      line += `M${x(1)} ${y(last)}h0`
-      shade(1, 1, min, max)
-      return
-    }
-    const first = pieces[index - 1].last
-    const move = moveOf(index)
-    const low = Math.min(first, last)
-    const high = Math.max(first, last)
-    if (measured && move && [index - 1, index + 1].some(neighbor => speedOf(neighbor) / speedOf(index) > 1 / 4)) {
-      const over = Math.max(0, max - high)
-      const under = Math.max(0, low - min)
-      line += `L${x(1)} ${y(last)}`
-      if (over || under) band += `M${x(0)} ${y(first + over)}L${x(1)} ${y(last + over)}V${y(last - under)}L${x(0)} ${y(first - under)}Z`
-    } else if (measured && [index - 1, index, index + 1].every(varies)) {
-      line += `L${x(1)} ${y(last)}`
-      shade(0, 1, min, max)
-    } else if (min === max) {
-      line += `V${y(last)}H${x(1)}`
-    } else if (!move && (last === min || last === max)) {
-      line += `H${x(0.25)}V${y(last === min ? max : min)}H${x(0.75)}V${y(last)}H${x(1)}`
-    } else {
-      line += `H${x(0.5)}V${y(last)}H${x(1)}`
-      if (high - low > (max - min) / 2) {
-        const lowSide = move > 0 ? 0 : 0.5
-        shade(lowSide, lowSide + 0.5, min, low)
-        shade(0.5 - lowSide, 1 - lowSide, high, max)
-      } else {
-        shade(0, 1, min, max)
-      }
-    }
+    const before = pieces[index - 1]
+    const continues = before?.to === from
+    // After a gap, the values may have begun at any time of the piece. Only its end is known.
+    const left = xOf(axis, continues ? from : to)
+    const right = xOf(axis, to)
+    const first = continues ? before.last : last
+    const low = Math.min(min, first)
+    const high = Math.max(max, first)
+    line += continues ? `L${right} ${y(last)}` : `M${right} ${y(last)}h0`
+    if (low < high) band += `M${left} ${y(high)}H${right}V${y(low)}H${left}Z`
   })
   return { line, band }
 }

@@ -625,6 +625,7 @@ export interface UnitRow extends UnitSummary {
   fromAlarm?: boolean
   otherAlarms?: number /* int */
   heldBy?: string
+  onInIdle?: string
   step?: string
   bypassed?: string[]
   unlocked?: string[]
@@ -730,6 +731,7 @@ export interface TagValue {
   alarm?: number /* int */
   outside?: string
   tripped?: boolean
+  unsafe?: boolean
   role?: string
   pulse?: boolean
   safeValue?: string

@@ -57,7 +57,13 @@ function News({ unit }: { unit: UnitRow }) {
   return (
     <>
       {unit.notSafe && !unit.fromAlarm && <b>NOT SAFE</b>}
-      {unit.fromAlarm ? <Sentence subject={unit.what} todo={todo} /> : <Doing unit={unit} />}
+      {unit.fromAlarm ? (
+        <Sentence subject={unit.what} todo={todo} />
+      ) : unit.onInIdle ? (
+        <b class="warning">{unit.onInIdle}</b>
+      ) : (
+        <Doing unit={unit} />
+      )}
       <Flags unit={unit} />
     </>
   )
@@ -66,7 +72,7 @@ function News({ unit }: { unit: UnitRow }) {
 // BriefNews fits into three short lines.
 function BriefNews({ unit }: { unit: UnitRow }) {
   if (unit.fromAlarm) return <Sentence subject={unit.what} />
-  const problem = unit.notSafe ? 'NOT SAFE' : unit.heldBy && `Cause: ${unit.heldBy}`
+  const problem = unit.notSafe ? 'NOT SAFE' : (unit.onInIdle ?? (unit.heldBy && `Cause: ${unit.heldBy}`))
   return (
     <>
       {problem && <b>{problem}</b>}

@@ -236,7 +236,7 @@ export function Chart({ unit, names, events, old, toggle }: TrendProps & { names
           onBlur={leave}
         />
       </div>
-      <p class="events dim">{near.join(' · ') || (marked.length > 0 && 'H: hold. W: write. Hover over one for details.')}</p>
+      <p class="events dim">{near.join(' · ') || (marked.length > 0 && 'H: hold. W: write. A shaded change has no exact time.')}</p>
     </div>
   )
 }

@@ -28,6 +28,7 @@ export function Unit() {
       </p>
     )
   const chosen = unit.commands?.find(command => command.label === route.value.command)
+  const unsafeFor = since(unsafeAlarm(unit)?.since)
   return (
     <>
       <header class={`panel title ${unit.notSafe ? 'unsafe' : unit.manualUntil ? 'by-hand' : ''}`}>
@@ -38,8 +39,8 @@ export function Unit() {
         <div class="state">
           <State of={unit} />
           <small>
-            {unit.notSafe && <b>NOT SAFE · </b>}
             {unit.since ? <>for {since(unit.since)}</> : null}
+            {unit.notSafe && <b> · NOT SAFE{unsafeFor && ` for ${unsafeFor}`}</b>}
             {unit.run && (
               <>
                 {' · '}
@@ -64,6 +65,8 @@ export function Unit() {
     </>
   )
 }
+
+const unsafeAlarm = (unit: UnitHead) => unit.alarms?.find(alarm => alarm.notSafe)
 
 // Watched has the values that stay in view during a manual run on a narrow screen: those of tolerated interlocks, and the key values.
 function Watched({ unit }: { unit: UnitHead }) {
@@ -132,6 +135,8 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
   const safe = unit.safeState
   return (
     <section class={`panel now ${unit.priority ? `urgent${unit.priority}` : ''}`} aria-label="What needs attention">
+      {unit.notSafe && <WhyNotSafe unit={unit} />}
+      {unit.onInIdle && <b class="warning">{unit.onInIdle}</b>}
       <NextSteps unit={unit} site={site} />
       {unit.failedStop && (
         <p class="warning">
@@ -144,7 +149,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
           <Sentence subject={unit.subject} what={unit.what} />
         </p>
       )}
-      {safe?.open && !unit.alarms?.[0]?.notSafe && <p class="warning">{safe.sentence}</p>}
+      {safe?.open && !unit.notSafe && <p class="warning">{safe.sentence}</p>}
       <AlarmsInBrief of={withoutAdvice(unit)} label={`Alarms of ${unit.name}`} unit={unit.name} />
       {!unit.alarms?.length && <p class="dim">{known(frame.value!) ? 'The Unit has no alarm.' : 'Its alarms are not known.'}</p>}
       {safe?.sentence && !safe.open && <p>{safe.sentence}</p>}
@@ -167,6 +172,20 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
       ))}
       {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
     </section>
+  )
+}
+
+// WhyNotSafe has the reason, and the present values of the tags that it names.
+function WhyNotSafe({ unit }: { unit: UnitHead }) {
+  // An old value can be the safe one, which would contradict the reason.
+  const current = unit.tagsCurrent ? order.value.map(name => row<TagValue>(name)!.value).filter(tag => tag.unsafe) : []
+  return (
+    <div class="why">
+      <b>{unsafeAlarm(unit)?.details ?? unit.safeState?.sentence}</b>
+      {current.map(tag => (
+        <BriefValue key={tag.name} tag={tag} old={false} />
+      ))}
+    </div>
   )
 }
 
@@ -232,13 +251,15 @@ function Tags({ unit, charted, trends }: { unit: UnitHead; charted: string[]; tr
   // headings has the description of each ControlModule. The tags are sorted by their ControlModules.
   const headings = new Map<string, string | undefined>()
   const keys: string[] = []
-  // A manual run has its controls first.
+  // A manual run has its controls first, beginning with those that can clear an interlock.
   const controls: string[] = []
+  const clearing: string[] = []
   for (const key of order.value) {
     const tag = row<TagValue>(key)!.peek()
     if (text && ![key, tag.module, tag.description].join(' ').toLowerCase().includes(text)) continue
     if (unit.manualUntil && mayWrite({ tag, unit })) {
-      controls.push(key)
+      const group = unit.interlocks?.some(({ allows }) => allows?.includes(key)) ? clearing : controls
+      group.push(key)
       continue
     }
     if (!headings.has(moduleOf(key))) keys.push(moduleOf(key))
@@ -255,7 +276,7 @@ function Tags({ unit, charted, trends }: { unit: UnitHead; charted: string[]; tr
         {order.value.length > 12 && <Search of={search} label="Search tags" />}
       </div>
       {!order.value.length && <p class="dim">{unit.tagsCurrent ? 'The Unit has no tags.' : 'Waiting for the Unit runtime.'}</p>}
-      <List keys={[...controls, ...keys]} size={key => (headings.has(key) ? 38 : 46)} sight={read} label="Tags">
+      <List keys={[...clearing, ...controls, ...keys]} size={key => (headings.has(key) ? 38 : 46)} sight={read} label="Tags">
         {key =>
           headings.has(key) ? (
             <h3 class="module">

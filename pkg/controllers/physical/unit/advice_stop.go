@@ -84,7 +84,7 @@ func (a advisor) clearStop() *v1alpha1.UnitAdvice {
 	return adviceOf(checkStep(wholeUnit, a.findCause("it did not stop")), commandStep(v1alpha1.CommandClear, noRemark))
 }
 
-// findCause returns the advice to find out why a device refuses its stop. If no device does, the advice names the given symptom.
+// findCause returns the advice to find out why a device refuses its stop. If no device does, the advice names the symptom and its tag.
 func (a advisor) findCause(symptom string) string {
 	for _, refusal := range a.runtime.reported.Refusals {
 		if !a.outOfService(a.moduleNamed(refusal.IOModule)) {
@@ -94,7 +94,21 @@ func (a advisor) findCause(symptom string) string {
 				refusal.IOModule, cause)
 		}
 	}
+	if tag := a.tagAgainstStop(); tag != "" {
+		return "Find out why " + symptom + ": see " + tag + "."
+	}
 	return "Find out why " + symptom + "."
+}
+
+// tagAgainstStop returns a tag that contradicts the stop, or "". A latched stop keeps its tag after the equipment has stopped.
+func (a advisor) tagAgainstStop() string {
+	if a.status.FailedStop.Latched() {
+		return a.status.FailedStop.Tag
+	}
+	if output, failed := a.failedHoldWrite(); failed {
+		return output.ControlModule + "/" + output.Name
+	}
+	return a.supervisedTag(a.outlook().UnsafeTags)
 }
 
 // repeatStop applies to equipment that responds and does not stop. It advises repeating the stop once, and then a repair.

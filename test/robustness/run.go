@@ -29,6 +29,12 @@ type Form interface {
 	Disturb(context.Context, history.Disturbance) (end func(), err error)
 }
 
+// socketViewer is a Form that sees the sockets of its programs.
+type socketViewer interface {
+	// Connected reports whether the program of a disturbance has an open connection to an endpoint.
+	Connected(d history.Disturbance, endpoint string) bool
+}
+
 // run is one execution of a scenario.
 type run struct {
 	form    Form
@@ -184,10 +190,29 @@ func (r *run) disturb(ctx context.Context, d history.Disturbance, duration time.
 	if err != nil {
 		return err
 	}
+	kept := r.keptConnections(d)
 	sleep(ctx, duration)
 	end()
-	record(r, &r.history.Disturbances, history.During[history.Disturbance]{Span: since(began), Event: d})
+	span := since(began)
+	record(r, &r.history.Disturbances, history.During[history.Disturbance]{Span: span, Event: d})
+	for _, device := range kept {
+		record(r, &r.history.KeptConnections, history.During[int]{Span: span, Event: device})
+	}
 	return nil
+}
+
+// keptConnections returns the devices to which a runtime that has just begun to hang is connected.
+func (r *run) keptConnections(d history.Disturbance) (kept []int) {
+	form, ok := r.form.(socketViewer)
+	if !ok || d.Kind != history.Hangs || d.Program != history.Runtime {
+		return nil
+	}
+	for i, device := range r.devices {
+		if form.Connected(d, device.Endpoint()) {
+			kept = append(kept, i)
+		}
+	}
+	return kept
 }
 
 func record[T any](r *run, list *[]T, item T) {

@@ -279,7 +279,7 @@ func (s site) overdue() (time.Duration, bool) {
 	if s.edited(s.last(configTime)) {
 		bound += configTime
 	}
-	return bound, s.unit.phase == holding && !s.Safe && !s.outOfService() && !s.unattended()
+	return bound, s.unit.phase == holding && !s.Safe && !s.outOfService()
 }
 
 func failuresAreAnnounced(s site, report suspect) {
@@ -302,7 +302,7 @@ func (s site) fed() bool {
 }
 
 func failuresStopTheWatchdog(s site, report suspect) {
-	if bound, overdue := s.overdue(); overdue && s.fed() {
+	if bound, overdue := s.overdue(); overdue && s.fed() && !s.unattended() {
 		report(bound, "the equipment does not stop after %s, but its watchdog is fed", s.lastChance())
 	}
 }

@@ -248,3 +248,18 @@ func TestRuleDistinguishesStepsFromUserWrites(t *testing.T) {
 		"the same value arrives": {asksFor("100").write(1.2, equipment.Valve, 100), "Awake/allowed"},
 	})
 }
+
+func TestOnlyConnectedRuntimeExcusesTheStop(t *testing.T) {
+	hangs := func(kept ...history.During[int]) *script {
+		s := newMachine().disturbs(40, 100, history.Runtime, history.Hangs).disturbs(39, 100, history.Probe, history.Drained)
+		s.KeptConnections = kept
+		s.Devices[0].OneConnection = true
+		return s.state(50, v1alpha1.UnitHeld, no)
+	}
+	plc := history.During[int]{Span: span(40, 100)}
+	checkScripts(t, map[string]expectation{
+		"with the connection":    {hangs(plc).alarm(), ""},
+		"without the connection": {hangs().alarm(), "Complete/stopped"},
+		"without an alarm":       {hangs(plc), "Complete/announced"},
+	})
+}

@@ -251,8 +251,8 @@ func (m *moment) writable(u *unit, t *tag) bool {
 func (m *moment) prevents(d history.During[history.Disturbance], u *unit, device int) bool {
 	switch d.Event.Kind {
 	case history.Hangs, history.CutOff:
-		// The probe keeps the only connection. So does a runtime that hangs while the probe moves.
-		hangsInTurn := d.Event.Program == history.Runtime && d.Event.Kind == history.Hangs && m.drained(instant(d.From))
+		// The probe keeps the only connection. So does a runtime that hangs with that connection while the probe moves.
+		hangsInTurn := slices.Contains(m.KeptConnections, history.During[int]{Span: d.Span, Event: device}) && m.drained(instant(d.From))
 		return m.Devices[device].OneConnection && (d.Event.Program == history.Probe || hangsInTurn)
 	case history.NodeLost:
 		return m.Devices[device].OneConnection

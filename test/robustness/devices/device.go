@@ -60,6 +60,7 @@ type port interface {
 type simulator interface {
 	port
 	spec(maxConnections *int32) v1alpha1.IOModuleSpec
+	Endpoint() string
 	address(point int) string
 	setIdentity(identity)
 	setUnresponsive(on bool)
@@ -99,6 +100,9 @@ type Device struct {
 	// readbackDelay is the time until reads show a write.
 	readbackDelay time.Duration
 }
+
+// Endpoint returns the URL of the device. Devices on one line have the same.
+func (d *Device) Endpoint() string { return d.simulator.Endpoint() }
 
 // anyPort makes a simulator choose a free port.
 func (d *Device) anyPort() string { return cmp.Or(d.options.Host, "127.0.0.1") + ":0" }

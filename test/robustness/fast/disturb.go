@@ -36,7 +36,25 @@ func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(),
 	return func() { c.kubelet.locked(repair) }, nil
 }
 
-// disturb affects the oldest pod of the disturbance's program.
+// Connected reports whether the program of a disturbance has an open connection to an endpoint.
+func (c *Cluster) Connected(d history.Disturbance, endpoint string) (connected bool) {
+	c.kubelet.locked(func() {
+		target := c.kubelet.targetOf(d)
+		connected = target != nil && target.program.connected(endpoint)
+	})
+	return connected
+}
+
+// targetOf returns the oldest pod of the disturbance's program, or nil.
+func (k *kubelet) targetOf(d history.Disturbance) (target *sandbox) {
+	for _, s := range k.sandboxes {
+		if s.program != nil && affects(d, s.pod) && (target == nil || s.pod.CreationTimestamp.Before(&target.pod.CreationTimestamp)) {
+			target = s
+		}
+	}
+	return target
+}
+
 func (k *kubelet) disturb(d history.Disturbance) (end func()) {
 	if d.Kind == history.PowerCut {
 		return k.lose(k.nodes...)
@@ -45,12 +63,7 @@ func (k *kubelet) disturb(d history.Disturbance) (end func()) {
 		k.mountPeriod = busyMountPeriod
 		return func() { k.mountPeriod = 0 }
 	}
-	var target *sandbox
-	for _, s := range k.sandboxes {
-		if s.program != nil && affects(d, s.pod) && (target == nil || s.pod.CreationTimestamp.Before(&target.pod.CreationTimestamp)) {
-			target = s
-		}
-	}
+	target := k.targetOf(d)
 	if target == nil {
 		return func() {}
 	}

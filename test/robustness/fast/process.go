@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -84,6 +85,15 @@ func (p *process) dial(ctx context.Context, network, address string) (net.Conn, 
 	return s, nil
 }
 
+// connected reports whether the program has dialed an endpoint, and has not closed that connection.
+func (p *process) connected(endpoint string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.sockets, func(s *socket) bool {
+		return !s.closed.Load() && strings.HasSuffix(endpoint, "://"+s.RemoteAddr().String())
+	})
+}
+
 // listen opens the program's only listener.
 func (p *process) listen(address string) net.Listener {
 	p.mu.Lock()
@@ -118,6 +128,7 @@ type socket struct {
 	net.Conn
 	process  *process
 	accepted bool
+	closed   atomic.Bool
 
 	mu        sync.Mutex
 	abandoned bool
@@ -144,7 +155,12 @@ func (s *socket) Write(data []byte) (int, error) {
 	return s.Conn.Write(data)
 }
 
-func (s *socket) Close() error { return s.unlessAbandoned(s.Conn.Close) }
+func (s *socket) Close() error {
+	return s.unlessAbandoned(func() error {
+		s.closed.Store(true)
+		return s.Conn.Close()
+	})
+}
 
 func (s *socket) SetDeadline(t time.Time) error {
 	return s.unlessAbandoned(func() error { return s.Conn.SetDeadline(t) })

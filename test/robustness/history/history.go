@@ -33,6 +33,9 @@ type History struct {
 	Overrides    []Request[Override]
 	Faults       []During[Fault]
 	Disturbances []During[Disturbance]
+	// KeptConnections has each device to which a runtime was connected when it began to hang, with the span of that disturbance.
+	// Only the fast form records them.
+	KeptConnections []During[int]
 	// Process is nil for a plant without equipment.
 	Process   *Process
 	Incidents []During[equipment.Incident]

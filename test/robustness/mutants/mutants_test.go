@@ -130,6 +130,14 @@ func mutants() []mutant {
 		faulty:  `return time.Hour`,
 		rule:    `Quiet/\w+`,
 	}, {
+		name:    "no early standby during a drain",
+		file:    "pkg/controllers/physical/unitruntime/podplan.go",
+		correct: `c.quota.allows(unit, c.Clock.Now())`,
+		faulty: `c.quota.allows(unit, c.Clock.Now()) && !slices.ContainsFunc(c.Nodes.All(), func(n *corev1.Node) bool {
+			return hostpods.Draining(c.Nodes, &corev1.Pod{Spec: corev1.PodSpec{NodeName: n.Name}})
+		})`,
+		rule: `Awake/overdose`,
+	}, {
 		name:    "a counter may fall",
 		file:    "pkg/unitruntime/conditions/counter.go",
 		correct: `case c.falling:`,

@@ -117,6 +117,7 @@ func accidents() map[string]accident {
 			s.add(history.Fault{Kind: history.PowerOff, Device: device, Point: history.AllPoints}, long)
 		}
 	}
+	sharedDose := func(p Plant) bool { return doses(p) && p.Devices[0].OneConnection }
 	return map[string]accident{
 		"overfill, killed server":       {endless, nil, unseen(history.Killed)},
 		"overfill, terminated server":   {endless, nil, unseen(history.Terminated)},
@@ -148,7 +149,16 @@ func accidents() map[string]accident {
 		"PLC off after a stop":          {heartbeat, nil, inRun(stop, waits, waits, switchOff(0))},
 		"sensors off after a stop":      {watchedPair, nil, inRun(stop, waits, waits, switchOff(1))},
 		"CLEAR in local mode":           {watchedMachine, nil, inRun(shift.clearInLocalMode)},
+		"runtime hangs in a drain":      {sharedDose, nil, shift.hangInDrain},
 	}
+}
+
+// hangInDrain lets the runtime hang after the probe has left a drained node. A standby runtime must end the dose.
+func (s shift) hangInDrain() {
+	s.now += sequenceTime
+	s.add(drain(s.r, s.unit, history.Probe), 2*long)
+	s.now += 4 * sequenceTime
+	s.add(history.Disturbance{Kind: history.Hangs, Program: history.Runtime, Unit: s.unit.Name}, long)
 }
 
 // loseLink cuts the PLC off until safeWithin has passed. The equipment then obeys at once, and the operator sends only RESTART.

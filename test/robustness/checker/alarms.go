@@ -88,7 +88,7 @@ func (a audit) countAlarms(span history.Span, report finding) {
 	raised := map[string]bool{}
 	for _, version := range a.Versions {
 		alarm, ok := version.Object.(*v1alpha1.Alarm)
-		if !ok || version.At.After(span.To) || !a.countsFor(alarm) {
+		if !ok || version.At.After(span.To) || !a.countsFor(alarm, span) {
 			continue
 		}
 		if version.Deleted {
@@ -104,16 +104,16 @@ func (a audit) countAlarms(span history.Span, report finding) {
 }
 
 // countsFor reports whether an Alarm belongs to the Unit or its devices. Excursions and bypasses are problems of their own.
-func (a audit) countsFor(alarm *v1alpha1.Alarm) bool {
+func (a audit) countsFor(alarm *v1alpha1.Alarm, span history.Span) bool {
 	source := alarm.Spec
-	if source.Reason == "AmountExceeded" {
-		return false // a spoilt batch outlasts the repair
-	}
+	// A spoilt batch outlasts the repair. Held suppresses an uncertain amount, but a Unit that completes has no such alarm.
+	uncertain := source.Reason == "AmountUncertain" && a.unit.wasIn(span, v1alpha1.UnitCompleting)
+	spoilt := uncertain || source.Reason == "AmountExceeded"
 	isSaturated := func(m *module) bool { return time.Duration(m.tags)*a.Devices[m.device].Delay > inputPeriod/2 }
 	if source.Reason == v1alpha1.ReasonValuesTooOld && slices.ContainsFunc(a.plan.modules, isSaturated) {
 		return false // a slow line is a problem of its own
 	}
 	required := slices.ContainsFunc(a.plan.modules, func(m *module) bool { return m.name == source.Name })
 	own := slices.Contains([]string{v1alpha1.ReasonOutsideLimits, v1alpha1.ReasonAbnormalState, "InterlockBypassed"}, source.Reason)
-	return alarm.Namespace == a.unit.Namespace && (source.Name == a.unit.Name || required) && !own
+	return alarm.Namespace == a.unit.Namespace && (source.Name == a.unit.Name || required) && !own && !spoilt
 }

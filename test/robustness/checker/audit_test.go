@@ -240,6 +240,8 @@ func TestRulesFindFloodsAndMissingAlarms(t *testing.T) {
 		"three":          {cut(), ""},
 		"an excursion":   {cut().raises(26, v1alpha1.ReasonOutsideLimits), ""},
 		"after a repair": {cut().raises(41, v1alpha1.ReasonBadMeasurement), "Quiet/flood"},
+		"held batch":     {cut().raises(26, "AmountUncertain"), "Quiet/flood"},
+		"complete batch": {cut().state(25, v1alpha1.UnitCompleting, no).raises(26, "AmountUncertain"), ""},
 		"two problems":   {cut().fault(30, 35, history.FailsReads).raises(31, v1alpha1.ReasonBadMeasurement), ""},
 	})
 	checkScripts(t, map[string]expectation{

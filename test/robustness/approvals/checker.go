@@ -185,7 +185,8 @@ func (c *checker) approve(w Write) {
 		c.consent.earlier = map[Choice][]chosenDisk{}
 		c.consent.medium = w.After.Listed.Medium
 	}
-	if seen, ok := c.verify(w); ok {
+	seen, ok := c.verify(w)
+	if ok {
 		read.headers = seen.Warnings
 		read.review = seen.Review
 		if seen.Review.Disk != (Disk{}) {
@@ -198,11 +199,20 @@ func (c *checker) approve(w Write) {
 			c.consent.spent = false
 		}
 	}
-	c.noteDiskRoles(w, read)
+	// A label approves no disk role, unless its hash allows a new installation.
+	if seen.renews || !changesOnlyLabel(w) {
+		c.noteDiskRoles(w, read)
+	}
 	c.consent.given = true
 	c.consent.choice = choice
 	c.match(c.machine.Hardware)
 	c.list(w.After.Listed)
+}
+
+func changesOnlyLabel(w Write) bool {
+	before := w.Before.Spec
+	before.Label = w.After.Label
+	return before == w.After.Spec
 }
 
 // verify returns the review of a write, if its hash is up to date. The main resource ignores an outdated hash in an unchanged manifest.

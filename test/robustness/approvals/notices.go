@@ -63,7 +63,11 @@ func (c *checker) checkInstallNotice(disk Disk, read notice) {
 	named = named || read.says(func(warning string) bool { return listsAsCandidate(warning, listed) })
 	c.require(named && (read.review == nil || read.review.Erases),
 		"Named", "Talos installs on %s, but the approval at %.3f s did not say that it erases this disk", disk, read.at.Seconds())
-	warned := read.says(func(warning string) bool { return strings.Contains(warning, "cannot be told apart") })
+	warned := read.says(func(warning string) bool {
+		// If spec.install matches the twins, there is no install disk yet. The warning then lists each twin.
+		unlisted := func(twin Disk) bool { return !listsAsCandidate(warning, []Disk{twin}) }
+		return strings.Contains(warning, "cannot be told apart") || !slices.ContainsFunc(listed, unlisted)
+	})
 	c.require(len(listed) == 1 || warned,
 		"Twins", "Talos installs on %s, but the approval at %.3f s did not warn of its twin", disk, read.at.Seconds())
 }

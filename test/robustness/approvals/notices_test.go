@@ -43,6 +43,7 @@ func TestCheckerDemandsNameOfInstallDisk(t *testing.T) {
 	manifest := approval(first, erases(first), "/dev/sdb")
 	manifest.After.Choice.Path = "/dev/sdb"
 	const candidates = "spec.install matches 2 disks. One may be erased: /dev/sda (120 GB), or /dev/sdb (960 GB)"
+	const twinCandidates = "spec.install matches 2 disks. One may be erased: /dev/sda (120 GB), or /dev/sdb (120 GB)"
 	const changed = "InstallDiskChanged"
 
 	for name, c := range map[string]struct {
@@ -60,6 +61,8 @@ func TestCheckerDemandsNameOfInstallDisk(t *testing.T) {
 		"lapsed choice":    {events{approved, installation(first), manifest, dryRunOf(approved, "")}, nil},
 		"twins":            {events{warned, installation(twins)}, nil},
 		"unmentioned twin": {events{approval(twins, erases(twins)), installation(twins)}, []string{"Twins"}},
+		"listed twins":     {events{approval(twins, erases(twins), twinCandidates), installation(twins)}, nil},
+		"one listed twin":  {events{approval(twins, erases(twins), candidates), installation(twins)}, []string{"Twins"}},
 		"twin elsewhere":   {events{warned, installation(withDisks(twin, small))}, []string{"Disk"}},
 	} {
 		assert.Equal(t, c.broken, brokenRules(c.events), name)
@@ -87,6 +90,11 @@ func TestCheckerDemandsOneNamedDiskForRole(t *testing.T) {
 		return w
 	}
 	added := Reconfigured{Volumes: install(empty).Volumes}
+	configured := Booted{Hardware: pc, Configured: true}
+	label := withHash(approve())
+	label.After.Label = "mixing"
+	silent := dryRunOf(approve(), "")
+	silent.After = label.After
 
 	for name, c := range map[string]struct {
 		events events
@@ -104,6 +112,8 @@ func TestCheckerDemandsOneNamedDiskForRole(t *testing.T) {
 		"silent review":   {events{dryRunOf(approve(named), ""), withHash(approve()), install(empty)}, []string{"Named"}},
 		"silent headers":  {events{dryRunOf(approve(), "", named), withHash(approve()), install(empty)}, []string{"Named"}},
 		"added":           {events{plain, installation(pc), add(named), added}, nil},
+		"label":           {events{configured, add(named), silent, label, added}, nil},
+		"label renews":    {events{add(named), silent, label, install(empty)}, []string{"Named"}},
 		"added in secret": {events{plain, installation(pc), add(), added}, []string{"Named"}},
 	} {
 		assert.Equal(t, c.broken, brokenRules(c.events), name)

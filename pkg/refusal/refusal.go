@@ -43,7 +43,7 @@ func Describe(err error, subject func(field string) string) string {
 	return strings.Join(problems, "; ")
 }
 
-// TagOf returns the subject for Describe that names the tag of a write.
+// TagOf returns a subject for Describe that maps the field writes[i] to its tag.
 func TagOf(writes []physical.TagWrite) func(field string) string {
 	return func(field string) string {
 		for i, write := range writes {

@@ -147,7 +147,9 @@ func (row *UnitRow) addValues(s *snapshot.Site, a *alarms, readTags Tags, now ti
 		annotated := annotate(s, a, unit, tags, []TagValue{valueOf(&tag, declared[awaited])}, now)
 		row.Awaited = &annotated[0]
 	}
-	row.OnInIdle = describeOnInIdle(unit, tags, declared)
+	if live {
+		row.OnInIdle = describeOnInIdle(unit, tags, declared)
+	}
 	row.Old = !live
 }
 

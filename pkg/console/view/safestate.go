@@ -34,6 +34,9 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	state := &SafeState{}
 	if safe != nil {
 		state.Sentence = describeSafeState(unit)
+		if unit.Status.FailedStop.Latched() {
+			state.Sentence = frontend.DescribeFailedStop(unit)
+		}
 		state.Message = safe.Message
 		state.Open = safe.Status != metav1.ConditionTrue
 	}
@@ -44,7 +47,7 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	return state
 }
 
-// unsafeTags returns the tags because of which a Unit is not safe. Only the message of the condition SafeState lists them all.
+// unsafeTags returns the tags that make a Unit unsafe. Only the message of the condition SafeState lists them all.
 func unsafeTags(s *snapshot.Site, unit *physical.Unit) []string {
 	safe := frontend.SafeState(unit)
 	if safe == nil || safe.Status != metav1.ConditionFalse {

@@ -139,18 +139,18 @@ func describeState(unit *physical.Unit) (subject, rest string) {
 	return "", ""
 }
 
-// describeOnInIdle returns a sentence about equipment that was switched on while its Unit is Idle, or "".
+// describeOnInIdle returns a sentence about an Output that has left its safe value in Idle, or "". The tags must be current.
 func describeOnInIdle(
 	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]snapshot.Declaration,
 ) string {
 	output := tagReference(snapshot.OutputOnInIdle(unit))
 	tag := tags[output]
-	if tag.Value == nil {
+	if tag.Quality != physical.QualityGood {
 		return ""
 	}
 	value := valueOf(&tag, declared[output])
 	reading := cmp.Or(value.Text, strings.TrimSpace(digits.Shorten(value.Value)+" "+value.Unit))
-	return output.Tag + " is " + reading + ". Interlocks do not stop it in Idle."
+	return output.Tag + " is " + reading + ". Interlocks do not stop equipment in Idle."
 }
 
 // firstBlocker returns the first reason that prevents a start, with the number of further ones. The Unit must have a blocker.

@@ -95,7 +95,9 @@ func Unit(s *snapshot.Site, name string, readTags Tags, recent, states, writes R
 		head.KeyValues = append(head.KeyValues, tag.Name)
 	}
 	rows := annotate(s, a, unit, tags, tagRows(tags, declared), now)
-	head.OnInIdle = describeOnInIdle(unit, tags, declared)
+	if live {
+		head.OnInIdle = describeOnInIdle(unit, tags, declared)
+	}
 	head.LostDevices = lostDevicesOf(rows)
 	return viewOf(head, rows, func(tag TagValue) string { return tag.Name })
 }

@@ -11,6 +11,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/refusal"
 )
 
 // Req: R-04. The store records the commands that it has.
@@ -42,7 +43,7 @@ func TestOnlyUnstoredCommandsAreRecordedHere(t *testing.T) {
 		r := store.records[0]
 		assert.Equal(t, step.want, fmt.Sprint(r.Action, " ", r.Outcome, " ", r.RunID))
 		assert.Equal(t, []string{"site-a", "mixer", "ada", "leak"}, []string{r.Namespace, r.Unit, r.Actor, r.Reason})
-		assert.ErrorContains(t, err, r.Message[strings.LastIndex(r.Message, " "):])
+		assert.Contains(t, r.Message, refusal.Describe(err, nil))
 		assert.NotContains(t, r.Message, physical.GroupName, "the record has the reason, without the frame of an API error")
 	}
 

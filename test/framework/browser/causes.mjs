@@ -14,7 +14,7 @@ await run(async page => {
   for (const width of [390, 1440]) {
     await page.setViewportSize({ width, height: 700 })
     await go('plant')
-    await page.locator('.unit').getByText('idle/enable is On. Interlocks do not stop it in Idle.').waitFor()
+    await page.locator('.unit').getByText('idle/enable is On. Interlocks do not stop equipment in Idle.').waitFor()
     for (const [name, tag] of Object.entries(causes)) await page.locator('.unit').getByText(`See ${name}/${tag}.`).waitFor()
     await picture(page, `causes-${width}`)
 
@@ -28,6 +28,6 @@ await run(async page => {
     }
     await accessible(page, 'the cause')
   }
-  await page.locator('.tag', { hasText: 'refused/enable' }).locator('.against-stop').waitFor()
-  assert.equal(await page.locator('.tag .against-stop').count(), 1)
+  await page.locator('.tag', { hasText: 'refused/enable' }).locator('.not-safe').waitFor()
+  assert.equal(await page.locator('.tag .not-safe').count(), 1)
 })

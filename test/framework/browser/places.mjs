@@ -53,7 +53,7 @@ await run(async page => {
   // A tag without a history has a curve of the full width after a few seconds.
   await page.setViewportSize({ width: 1440, height: 540 })
   const newCurve = page.locator('.key', { hasText: 'cartons' }).locator('.last')
-  await page.waitForFunction(line => line.getAttribute('d').split('H').length > 4, await newCurve.elementHandle())
+  await page.waitForFunction(line => line.getAttribute('d').split('L').length > 4, await newCurve.elementHandle())
   assert.equal(await newCurve.evaluate(line => Math.round(line.getBBox().x)), 0)
 
   const atRest = await inspectPages('rest')
@@ -65,15 +65,16 @@ await run(async page => {
   assert.deepEqual(await page.locator('.module').allTextContents(), ['Feed pump and inlet valve feed', 'Mixing tank tank'])
   await page.getByText('Trips if tank/PT101_PV is above 4').waitFor()
 
-  // The valve has opened for a moment, and later for good. Its line has three edges, and neither a slope nor a band.
+  // The valve has opened for a moment, and later for good. The time of neither is known, so each is a box as wide as its 10 s.
   const valve = page.locator('.lane', { hasText: 'Inlet valve' }).getByText('0 to 100')
   await valve.waitFor()
   for (const name of ['tank/LT101_PV', 'tank/PT101_PV', 'feed/P101_RUN']) await page.getByLabel(`Remove ${name} from the chart`).click()
-  const line = await page.locator('.plot .last').getAttribute('d')
-  assert.doesNotMatch(line, /L/)
-  const levels = [...line.matchAll(/[ V]([\d.]+)/g)].map(found => found[1])
-  assert.equal(levels.filter((level, index) => index > 0 && level !== levels[index - 1]).length, 3, line)
-  assert.equal(await page.locator('.plot .band').getAttribute('d'), '')
+  // Both paths are read at once, because the axis moves.
+  const [line, band] = await page.locator('.plot :is(.last, .band)').evaluateAll(all => all.map(one => one.getAttribute('d')).reverse())
+  const ends = [...line.matchAll(/[ML]([-\d.]+)/g)].map(found => found[1])
+  const boxes = [...band.matchAll(/M([-\d.]+) [\d.]+H([-\d.]+)/g)].map(found => found.slice(1))
+  assert.deepEqual(boxes, [ends.slice(1, 3), ends.slice(4, 6)])
+  assert.doesNotMatch(line, /V/)
 
   await step('fault')
   const advice = 'Make the equipment safe locally.'

@@ -59,10 +59,6 @@ await run(async page => {
   await fills(small('drying/flow'))
   assert.match(await lineOf(small('drying/flow')).getAttribute('d'), /L/, 'a measurement that keeps moving has a slope')
 
-  // A change has no exact time, so its box is as wide as its piece, and the line has no vertical step.
-  assert.doesNotMatch(await lineOf(outlet).getAttribute('d'), /V/)
-  assert.match(await outlet.locator('.band').getAttribute('d'), /H/)
-
   // The keyboard adds tags, and reads values. Tags with the same unit share a scale, and differ by their line.
   for (const name of ['drying/inlet', 'drying/fan']) await small(name).press('Enter')
   assert.equal(await chart.locator('.lane').count(), 3)

@@ -177,11 +177,14 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
 
 // WhyNotSafe has the reason, and the present values of the tags that it names.
 function WhyNotSafe({ unit }: { unit: UnitHead }) {
+  // The alarm can be older than the safe state, but only the alarm reports an overdue pending stop.
+  const { open, sentence } = unit.safeState ?? {}
+  const reason = open && !unit.pendingStops ? sentence : (unsafeAlarm(unit)?.details ?? sentence)
   // An old value can be the safe one, which would contradict the reason.
   const current = unit.tagsCurrent ? order.value.map(name => row<TagValue>(name)!.value).filter(tag => tag.unsafe) : []
   return (
     <div class="why">
-      <b>{unsafeAlarm(unit)?.details ?? unit.safeState?.sentence}</b>
+      <b>{reason}</b>
       {current.map(tag => (
         <BriefValue key={tag.name} tag={tag} old={false} />
       ))}

@@ -9,7 +9,7 @@ type Props = { tag: TagValue; old: boolean }
 
 const isStale = ({ tag, old }: Props) => old || outage.value !== null || tag.quality !== undefined
 const lookOf = (props: Props) => (isStale(props) ? 'hatched' : props.tag.tripped ? 'tripped' : props.tag.outside ? 'outside' : '')
-const classOf = (props: Props) => `value ${lookOf(props)}${props.tag.unsafe ? ' against-stop' : ''}`
+const classOf = (props: Props) => `value ${lookOf(props)}${props.tag.unsafe ? ' not-safe' : ''}`
 
 // Reading is a value with its unit. A number or a word stays in one line: the style sheet fits it by its length.
 export function Reading({ text, unit = '' }: { text: string; unit?: string }) {

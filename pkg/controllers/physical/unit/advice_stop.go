@@ -94,21 +94,22 @@ func (a advisor) findCause(symptom string) string {
 				refusal.IOModule, cause)
 		}
 	}
-	if tag := a.tagAgainstStop(); tag != "" {
+	if tag := a.unsafeTag(); tag != "" {
 		return "Find out why " + symptom + ": see " + tag + "."
 	}
 	return "Find out why " + symptom + "."
 }
 
-// tagAgainstStop returns a tag that contradicts the stop, or "". A latched stop keeps its tag after the equipment has stopped.
-func (a advisor) tagAgainstStop() string {
+// unsafeTag returns a tag that contradicts the stop, or "". A latched stop keeps its tag after the equipment has stopped.
+func (a advisor) unsafeTag() string {
 	if a.status.FailedStop.Latched() {
 		return a.status.FailedStop.Tag
 	}
-	if output, failed := a.failedHoldWrite(); failed {
+	sensor := a.supervisedTag(a.outlook().UnsafeTags)
+	if output, failed := a.failedHoldWrite(); failed && sensor == "" {
 		return output.ControlModule + "/" + output.Name
 	}
-	return a.supervisedTag(a.outlook().UnsafeTags)
+	return sensor
 }
 
 // repeatStop applies to equipment that responds and does not stop. It advises repeating the stop once, and then a repair.

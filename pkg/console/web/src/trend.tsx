@@ -236,9 +236,7 @@ export function Chart({ unit, names, events, old, toggle }: TrendProps & { names
           onBlur={leave}
         />
       </div>
-      <p class="events dim">
-        {near.join(' · ') || (marked.length > 0 && 'H: hold. W: write. Hover for details. A shaded change has no exact time.')}
-      </p>
+      <p class="events dim">{near.join(' · ') || (marked.length > 0 && 'H: hold. W: write. Shaded: the time is not exact.')}</p>
     </div>
   )
 }

@@ -44,14 +44,16 @@ func (m *moment) staysSkipped(u *unit, t *tag) bool {
 	if !u.stoppedFromIdle() {
 		return false
 	}
+	differs := func(spec v1alpha1.Tag) bool {
+		samePoint := spec.Address == t.spec.Address || (spec.Channel != "" && spec.Channel == t.spec.Channel)
+		return spec.SafeValue == nil || spec.IOModuleRef != t.spec.IOModuleRef || !samePoint
+	}
 	return slices.ContainsFunc(m.units, func(owner *unit) bool {
 		return happened(owner.plans, m.since(u.phaseBegan), func(p *plan) bool {
-			if owner == u && !p.complete {
-				// The watches of two kinds have no common order, so the history can lack a short overlap.
-				return true
-			}
+			declaredTwice := owner == u && len(slices.DeleteFunc(slices.Clone(p.inNamespace), differs)) > 1
 			first := p.outputAt(t.devicePoint)
-			return slices.ContainsFunc(p.outputs, func(o *tag) bool { return o.devicePoint == t.devicePoint && (owner != u || o != first) })
+			isSecond := func(o *tag) bool { return o.devicePoint == t.devicePoint && (owner != u || o != first) }
+			return declaredTwice || slices.ContainsFunc(p.outputs, isSecond)
 		})
 	})
 }

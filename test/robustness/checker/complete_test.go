@@ -31,7 +31,15 @@ func TestOnlyDuplicateOutputsMayStaySkipped(t *testing.T) {
 		return s
 	}
 	const skipped = v1alpha1.ReasonSafeValuesSkipped
+	changed := func(change func(*v1alpha1.ControlModuleSpec)) *script {
+		s := stopped(30, skipped, 0, 1)
+		duplicate := find(s.Versions, func(v history.Version) bool { return v.Deleted })
+		change(&duplicate.Object.(*v1alpha1.ControlModule).Spec)
+		return s
+	}
 	checkScripts(t, map[string]expectation{
+		"tag without a Unit":    {changed(func(spec *v1alpha1.ControlModuleSpec) { spec.UnitRef.Name = "other" }), ""},
+		"unknown address":       {changed(func(spec *v1alpha1.ControlModuleSpec) { spec.Tags[0].Address = "other" }), "Complete/confirmed"},
 		"corrected in the stop": {stopped(30, skipped, 0, 1), ""},
 		"never written":         {stopped(30, skipped, 1), ""},
 		"corrected before":      {stopped(10, skipped, 0, 1), "Complete/confirmed"},

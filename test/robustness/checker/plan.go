@@ -26,6 +26,8 @@ type plan struct {
 	modules []*module
 	// tags and outputs are in the declared order. Outputs are the tags with a safe value.
 	tags, outputs []*tag
+	// inNamespace has the tags of all ControlModules, also of those without a Unit or an IOModule.
+	inNamespace []v1alpha1.Tag
 	// complete means that the plan explains all writes, and plain that the Unit and all its tags are plain.
 	complete, plain bool
 	logic
@@ -93,6 +95,7 @@ func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 	p.plain = hasOnly(u.Spec,
 		"UnknownHoldAfter", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences", "Publish", "Parameters", "HoldPriority")
 	for _, controlModule := range objectsOf[*v1alpha1.ControlModule](m, u.Namespace) {
+		p.inNamespace = append(p.inNamespace, controlModule.Spec.Tags...)
 		if controlModule.Spec.UnitRef.Name != u.Name {
 			continue
 		}

@@ -168,6 +168,10 @@ func (a audit) selected(kind v1alpha1.RecordType, subject string, actions ...str
 	})
 }
 
+func (a audit) hasRecord(kind v1alpha1.RecordType, subject, action string, span history.Span) bool {
+	return slices.ContainsFunc(a.selected(kind, subject, action), func(r v1alpha1.JournalRecord) bool { return span.Overlaps(spanOf(r)) })
+}
+
 // gapsNeedLosses prevents a product from keeping the other rules with gaps.
 func gapsNeedLosses(a audit, report finding) {
 	for _, r := range a.records {
@@ -202,16 +206,16 @@ func (a audit) mayBeUnobserved(at time.Time) bool {
 		if a.disturbed(lost, history.Server) {
 			// Only the journal knows when the runtime has worked, and only the server replaces it.
 			// The last stored event can be an alarm that began a moment before the others.
-			lost = history.Span{From: a.lastEvent(lost.From).Add(-a.slack), To: lost.To.Add(aftermath)}
+			lost = history.Span{From: a.lastRecord(lost.From, isEvent).Add(-a.slack), To: lost.To.Add(aftermath)}
 		}
 		return lost.Overlaps(instant(at))
 	})
 }
 
-// lastEvent returns the time of the last record of a runtime before a time, or zero.
-func (a audit) lastEvent(before time.Time) (last time.Time) {
+// lastRecord returns the time of the last matching record before a time, or zero.
+func (a audit) lastRecord(before time.Time, matches func(v1alpha1.JournalRecord) bool) (last time.Time) {
 	for _, r := range a.records {
-		if isEvent(r) && r.OccurredAt.Time.Before(before) {
+		if matches(r) && r.OccurredAt.Time.Before(before) {
 			last = r.OccurredAt.Time
 		}
 	}

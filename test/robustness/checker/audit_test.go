@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
@@ -85,7 +86,28 @@ func TestAuditFindsOnlyWrongRecordsOfAlarms(t *testing.T) {
 		s.Devices[0].OneConnection = oneConnection
 		return s
 	}
+	// The alarm is raised at second 30. The runtime fails at a time, and the next one begins the alarm again.
+	again := func(second float64) *script {
+		s := began(high(20, 35), second+1).says(35, v1alpha1.RecordAlarm, v1alpha1.ActionEnded, "m/sensor High")
+		return s.disturbs(second, second+1, history.Runtime, history.Killed).gap(second, second+1)
+	}
+	// An earlier occurrence has both records. The next one begins in a gap, and its end at second 60 has no record.
+	unended := func() *script {
+		s := killed(began(high(0, 0), -5).says(-4, v1alpha1.RecordAlarm, v1alpha1.ActionEnded, "m/sensor High"), history.Runtime)
+		s.Devices[0].Record[1].At = at(60)
+		return s.gap(18, 25)
+	}
 	checkAudits(t, map[string]expectation{
+		"takeover as raised":  {again(30.2), ""},
+		"takeover later":      {again(26), "Recorded/twice"},
+		"takeover at the end": {again(33.5), ""},
+		"takeover, no server": {killed(again(26), history.Server), ""},
+		"server long before":  {again(26).disturbs(5, 10, history.Server, history.Killed), "Recorded/twice"},
+		"only a lost server":  {killed(began(high(20, 35), 23), history.Server), "Recorded/twice"},
+		"invented after it":   {began(killed(again(26), history.Server), 60), "Recorded/invented"},
+		"mistaken for an old": {killed(unended(), history.Server), ""},
+		"no end, with server": {unended(), "Recorded/missing"},
+		"no end of a new one": {began(killed(unended(), history.Server), 25), "Recorded/missing"},
 		"correct":             {high(21.9, 35), ""},
 		"no begin":            {high(0, 35), "Recorded/missing"},
 		"no end":              {high(20, 0), "Recorded/missing"},
@@ -158,6 +180,35 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 		"recorded in a gap": {survived, ""},
 		"safe values":       {held().says(50, v1alpha1.RecordStop, v1alpha1.ActionSafeValues, ""), ""},
 		"no safe values":    {held(), "Recorded/held"},
+	})
+}
+
+// Req: R-07
+func TestOnlyRepeatedEventsMayHaveTwoRecords(t *testing.T) {
+	suppressed := func(alarms ...types.UID) *script {
+		s := newScript()
+		for _, uid := range alarms {
+			s.raises(20, v1alpha1.ReasonValueLost).Versions[len(s.Versions)-1].Object.SetUID(uid)
+			s.says(30, v1alpha1.RecordAlarm, v1alpha1.ActionSuppressed, "").where(func(r *v1alpha1.JournalRecord) { r.CorrelationID = "20" })
+		}
+		return s
+	}
+	uncertain := func(copies int, oneConnection bool, probeLost float64) *script {
+		s := newScript().disturbs(probeLost, probeLost+1, history.Probe, history.Killed)
+		s.Devices[0].OneConnection = oneConnection
+		for range copies {
+			s.says(30, v1alpha1.RecordStop, v1alpha1.ActionCommand, "m/register")
+			s.where(func(r *v1alpha1.JournalRecord) { r.Outcome = string(v1alpha1.WriteUncertain) })
+		}
+		return s
+	}
+	checkAudits(t, map[string]expectation{
+		"two Alarms":        {suppressed("a", "b"), ""},
+		"one Alarm":         {suppressed("a", "a"), "Recorded/twice"},
+		"broken connection": {uncertain(2, true, 28), ""},
+		"three attempts":    {uncertain(3, true, 28), "Recorded/twice"},
+		"own connection":    {uncertain(2, false, 28), "Recorded/twice"},
+		"broken long ago":   {uncertain(2, true, 10), "Recorded/twice"},
 	})
 }
 

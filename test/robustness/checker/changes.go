@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -105,12 +106,11 @@ func changesAreRecorded(a audit, report finding) {
 			if !s.lasts(before) || !s.lasts(state) || !a.judged(s, watched) || a.inGap(withLogin) {
 				continue
 			}
-			if a.delayRestarts(s, before) || a.delayRestarts(s, state) {
-				continue
-			}
+			// The new runtime can mistake an alarm for an earlier one, whose beginning and end the journal already has.
+			onlyEnds := !state.Event && !a.hasRecord(s.kind, s.subject, s.actions[true], pad(before.Span, s.tolerance()))
+			excused := (onlyEnds && a.mayMissHandover(s, state.From)) || a.delayRestarts(s, before) || a.delayRestarts(s, state)
 			due := pad(instant(state.From), s.tolerance())
-			isInTime := func(r v1alpha1.JournalRecord) bool { return due.Overlaps(spanOf(r)) }
-			if action := s.actions[state.Event]; !slices.ContainsFunc(a.selected(s.kind, s.subject, action), isInTime) {
+			if action := s.actions[state.Event]; !a.hasRecord(s.kind, s.subject, action, due) && !excused {
 				report(state.From, "%s/%s %s is not in the journal within %s, and in no gap", s.kind, action, s.subject, s.tolerance())
 			}
 		}
@@ -119,53 +119,41 @@ func changesAreRecorded(a audit, report finding) {
 
 // delayRestarts reports whether a new runtime has taken over during the delay of an alarm. It counts from its own first reading.
 func (a audit) delayRestarts(s signal, state history.During[bool]) bool {
-	if s.kind != v1alpha1.RecordAlarm || s.delays[state.Event] == 0 {
-		return false
-	}
-	return a.runtimeAt(state.From) != a.runtimeAt(s.noticed(state))
+	hasDelay := s.kind == v1alpha1.RecordAlarm && s.delays[state.Event] > 0
+	return hasDelay && count(a.unit.runtimes, history.Span{From: state.From, To: s.noticed(state)}) > 1
 }
 
-// runtimeAt returns the UID of the Unit's active runtime at a time.
-func (a audit) runtimeAt(at time.Time) (uid string) {
-	for _, version := range a.Versions {
-		u, isUnit := version.Object.(*v1alpha1.Unit)
-		isOwn := isUnit && u.UID == a.unit.UID
-		if isOwn && !version.At.After(at) {
-			uid = string(u.Status.RuntimePodUID)
-		}
-	}
-	return uid
+// hasTakeover reports whether a runtime was lost or replaced during a span.
+func (a audit) hasTakeover(span history.Span) bool {
+	return a.inGap(span) || count(a.unit.runtimes, span) > 1
 }
 
-// changesOf returns the records of a signal. After a gap, only the server can hand an alarm to the next runtime. Otherwise the old
-// occurrence ends when the new one begins, and those two records are no change.
-func (a audit) changesOf(s signal) []v1alpha1.JournalRecord {
-	all := a.selected(s.kind, s.subject, s.actions[true], s.actions[false])
-	replaced := map[time.Time]bool{}
-	for _, began := range a.selected(v1alpha1.RecordAlarm, s.subject, v1alpha1.ActionBegan) {
-		for _, ended := range all {
-			occurrence := history.Span{From: began.OccurredAt.Time, To: ended.OccurredAt.Time}
-			succeeds := func(r v1alpha1.JournalRecord) bool {
-				return r.Action == v1alpha1.ActionBegan && r.CorrelationID != began.CorrelationID && r.OccurredAt.Equal(&ended.OccurredAt)
-			}
-			isItsEnd := ended.Action == v1alpha1.ActionEnded && ended.CorrelationID == began.CorrelationID
-			if isItsEnd && slices.ContainsFunc(all, succeeds) && a.inGap(occurrence) {
-				replaced[occurrence.To] = a.disturbed(occurrence, history.Server)
-			}
-		}
-	}
-	return slices.DeleteFunc(all, func(r v1alpha1.JournalRecord) bool { return replaced[r.OccurredAt.Time] })
+// mayMissHandover reports whether the server may have failed to hand over the last alarm that began before a time to a new runtime.
+// That needs a takeover just as the alarm begins or ends, or near a server outage. See docs/reference/journal.md#alarms-during-a-takeover.
+func (a audit) mayMissHandover(s signal, at time.Time) bool {
+	begins := func(r v1alpha1.JournalRecord) bool { return r.Subject == s.subject && r.Action == v1alpha1.ActionBegan }
+	began := cmp.Or(a.lastRecord(at, begins), at)
+	firstReading := history.Span{From: began.Add(-s.tolerance() - a.loginTime(s.tag.device)), To: began}
+	raised := pad(instant(began.Add(s.delays[true])), recordTime)
+	around := pad(instant(at), s.tolerance())
+	ends := a.hasTakeover(around) && happened(s.states, history.Span{From: at, To: around.To}, func(abnormal bool) bool { return !abnormal })
+	withoutServer := slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
+		duringAlarm := d.Overlaps(history.Span{From: began, To: around.To})
+		return d.Event.Program == history.Server && duringAlarm && a.hasTakeover(pad(d.Span, deliveryTime))
+	})
+	return s.kind == v1alpha1.RecordAlarm && (a.hasTakeover(firstReading) || a.hasTakeover(raised) || ends || withoutServer)
 }
 
 func recordsNeedChanges(a audit, report finding) {
 	for _, s := range a.signals() {
-		records := a.changesOf(s)
+		records := a.selected(s.kind, s.subject, s.actions[true], s.actions[false])
 		for n, r := range records {
 			at := r.OccurredAt.Time
 			abnormal := r.Action == s.actions[true]
 			matchesDevice := happened(s.states, pad(instant(at), readingTime), func(state bool) bool { return state == abnormal })
 			followsExpiry := n > 0 && a.expiredWhileFrozen(s, records[n-1])
-			if a.expiredWhileFrozen(s, r) || (followsExpiry && matchesDevice) {
+			inAlarm := happened(s.states, pad(instant(at), s.tolerance()), func(state bool) bool { return state })
+			if a.expiredWhileFrozen(s, r) || (followsExpiry && matchesDevice) || (inAlarm && a.mayMissHandover(s, at)) {
 				continue
 			}
 			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
@@ -198,8 +186,7 @@ func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
 			return next.Event != abnormal && next.From.Add(s.tolerance()).Before(next.To) && next.From.Add(s.tolerance()).Before(end)
 		})
 		since := history.Span{From: state.From.Add(-a.loginTime(s.tag.device)), To: at}
-		inTime := at.Sub(state.From) <= s.tolerance() || a.inGap(since) || !a.judged(s, since)
-		inTime = inTime || a.delayRestarts(s, state)
+		inTime := at.Sub(state.From) <= s.tolerance() || a.inGap(since) || !a.judged(s, since) || a.delayRestarts(s, state)
 		if inTime && (!interrupted || a.inGap(history.Span{From: at, To: end})) {
 			return true
 		}
@@ -209,20 +196,9 @@ func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
 
 // mayTripTwice reports whether a record is a trip during whose delay a runtime can have frozen. It also trips when it wakes.
 func (a audit) mayTripTwice(r v1alpha1.JournalRecord) bool {
-	i := slices.IndexFunc(a.plan.interlocks, func(i interlock) bool { return i.spec.Name == r.Subject })
-	if r.Action != v1alpha1.ActionTripped || i < 0 {
-		return false
-	}
-	delay := history.Span{From: r.OccurredAt.Time, To: r.OccurredAt.Add(a.plan.interlocks[i].spec.Delay())}
-	return happened(a.Disturbances, delay, freezesRuntime)
-}
-
-// mayHaveTwoRuntimes reports whether a server stall overlaps a span, and began while a runtime was frozen.
-// A stalled server cannot stop the runtime that it has replaced.
-func (a audit) mayHaveTwoRuntimes(span history.Span) bool {
-	return slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
-		stalls := d.Event.Program == history.Server && d.Event.Kind == history.Frozen
-		return stalls && d.Overlaps(span) && happened(a.Disturbances, instant(d.From), freezesRuntime)
+	return r.Action == v1alpha1.ActionTripped && slices.ContainsFunc(a.plan.interlocks, func(i interlock) bool {
+		delay := history.Span{From: r.OccurredAt.Time, To: r.OccurredAt.Add(i.spec.Delay())}
+		return i.spec.Name == r.Subject && happened(a.Disturbances, delay, freezesRuntime)
 	})
 }
 
@@ -230,40 +206,49 @@ func freezesRuntime(d history.Disturbance) bool {
 	return d.Program == history.Runtime && d.Kind == history.Frozen
 }
 
+// allowedCopies returns how often the journal may have a record.
+func (a audit) allowedCopies(r v1alpha1.JournalRecord) int {
+	if r.Action == v1alpha1.ActionSuppressed {
+		// An occurrence gets a new Alarm after each suppression.
+		alarms := map[string]bool{}
+		for _, version := range a.Versions {
+			if alarm, ok := version.Object.(*v1alpha1.Alarm); ok && alarm.Status.OccurrenceID == r.CorrelationID {
+				alarms[string(alarm.UID)] = true
+			}
+		}
+		return max(len(alarms), 1)
+	}
+	// If another client has just taken a shared connection, a stop command and its retry fail at the same time.
+	recently := a.before(r.OccurredAt.Time, lossTime)
+	t := a.plan.tagNamed(r.Subject)
+	broken := t != nil && a.isShared(t) && (a.disturbed(recently, history.Probe, history.Runtime) || a.drained(recently))
+	if broken && r.Type == v1alpha1.RecordStop && r.Outcome == string(v1alpha1.WriteUncertain) {
+		return 2
+	}
+	return 1
+}
+
 func recordsComeOnce(a audit, report finding) {
 	seen := map[string]int{}
 	for _, r := range a.records {
 		key := fmt.Sprint(history.Describe(r), r.Message, spanOf(r))
-		// Each hold can suppress an alarm again.
-		if r.Type == v1alpha1.RecordAlarm && r.CorrelationID != "" && r.Action != v1alpha1.ActionSuppressed {
+		if r.Type == v1alpha1.RecordAlarm && r.CorrelationID != "" {
 			key = r.Action + r.Subject + r.CorrelationID
 		} else if !isEvent(r) && r.Type != v1alpha1.RecordGap {
 			continue
 		}
-		// An uncertain stop command is retried at once. If the connection is broken, the retry ends at the same time.
-		mayBeRetry := seen[key] == 1 && r.Type == v1alpha1.RecordStop && r.Outcome == string(v1alpha1.WriteUncertain)
-		if seen[key] > 0 && !mayBeRetry && !a.mayTripTwice(r) {
+		if seen[key] >= a.allowedCopies(r) && !a.mayTripTwice(r) {
 			report(r.OccurredAt.Time, "the journal has this twice: %s", history.Describe(r))
 		}
 		seen[key]++
 	}
 	for _, s := range a.signals() {
-		records := a.changesOf(s)
+		records := a.selected(s.kind, s.subject, s.actions[true], s.actions[false])
 		for n := 1; n < len(records); n++ {
 			between := history.Span{From: records[n-1].OccurredAt.Time, To: records[n].OccurredAt.Time}
-			// The record between the two may be in a gap. After a gap, only the server can hand an alarm to the next runtime.
-			changed := count(s.states, pad(between, -readingTime)) > 1
-			forgotten := s.kind == v1alpha1.RecordInterlock || a.disturbed(between, history.Server)
-			// A runtime that is lost just after an alarm has begun has not reported it to the server.
-			raisedAt := between.From.Add(s.delays[true])
-			forgotten = forgotten || a.inGap(history.Span{From: raisedAt, To: raisedAt.Add(time.Second)})
-			lost := a.inGap(between) && (changed || forgotten)
-			// If an alarm has begun twice, each beginning gets its end. The second beginning was judged before.
-			beganTwice := n > 2 && records[n-2].Action == v1alpha1.ActionBegan && records[n-3].Action == v1alpha1.ActionBegan
-			// After a gap, the lost runtime can return just as its replacement starts. Both then find the alarm.
-			foundByBoth := between.To.Sub(between.From) < recordTime && a.inGap(pad(between, recordTime))
-			twoAlarms := s.kind == v1alpha1.RecordAlarm && (beganTwice || foundByBoth || a.mayHaveTwoRuntimes(between))
-			excused := lost || a.mayTripTwice(records[n]) || twoAlarms
+			// The record between the two may be in a gap. A new runtime knows no previous trip.
+			lost := a.inGap(between) && (count(s.states, pad(between, -readingTime)) > 1 || s.kind == v1alpha1.RecordInterlock)
+			excused := lost || a.mayTripTwice(records[n]) || a.mayMissHandover(s, between.To)
 			if records[n].Action == records[n-1].Action && a.judged(s, between) && !excused {
 				report(between.To, "the journal has this again: %s", history.Describe(records[n]))
 			}
@@ -313,8 +298,7 @@ func holdsFollowTheirTrips(a audit, report finding) {
 		if withLogin := (history.Span{From: span.From.Add(-a.loginTime(t.device)), To: span.To}); a.inGap(withLogin) {
 			span = withLogin
 		}
-		isNear := func(r v1alpha1.JournalRecord) bool { return span.Overlaps(spanOf(r)) }
-		if !slices.ContainsFunc(a.selected(v1alpha1.RecordInterlock, name, v1alpha1.ActionTripped), isNear) {
+		if !a.hasRecord(v1alpha1.RecordInterlock, name, v1alpha1.ActionTripped, span) {
 			report(at, "the journal has a hold by %s, but no trip just before", name)
 		}
 	}

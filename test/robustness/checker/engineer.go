@@ -511,7 +511,9 @@ func (s site) defiesPendingStop() bool {
 		}
 		justBefore := s.before(left, s.unit.safeWithin())
 		// A new stop is pending until it is delivered, even if the equipment is already safe.
-		newStop := requested(s.Commands, justBefore, func(c history.Command) bool { return sendsStop(c.Name) })
+		stops := func(c history.Command) bool { return sendsStop(c.Name) }
+		unconfirmed := happened(s.unit.unconfirmed, instant(left), func(is bool) bool { return is })
+		newStop := requested(s.Commands, s.before(left, 0), stops) || (unconfirmed && requested(s.Commands, justBefore, stops))
 		if s.unit.latch.Overlaps(instant(left)) {
 			// The watchdog pauses until CLEAR, so nothing proves the stop before that.
 			left = s.unit.latch.To

@@ -44,13 +44,20 @@ func TestRuleFindsLatchesWithoutEvidence(t *testing.T) {
 	told := func() *script { return holdsAt20().tells(20, process.Hold) }
 	stopped := func() *script { return holdsAt20().stops(20) }
 	toldLate := func() *script { return holdsAt20().fault(15, 35, history.Unresponsive).tells(36, process.Hold) }
+	// The PLC leaves service 5 s after a new stop, and is then started at its panel.
+	serviced := func(safe metav1.ConditionStatus) *script {
+		s := stopped().command(40, v1alpha1.CommandAbort).state(40, v1alpha1.UnitAborted, safe)
+		return s.suffers(50, equipment.LocalStart).moves(50, 51).latchesAt(51).shows(v1alpha1.OverrideOutOfService, "", 45, 99, 99)
+	}
 	checkRule(t, "Quiet/unobserved", map[string]*script{
+		"service after the stop":  serviced(yes),
 		"before safeWithin":       told().latchesAt(26),
 		"an undelivered stop":     holdsAt20().latchesAt(40),
 		"obeys after an outage":   toldLate().from(37, rests).latchesAt(37),
 		"an outage after a stop":  told().fault(22, 40, history.Unresponsive).latchesAt(41),
 		"one reading of movement": stopped().moves(50, 51).latchesAt(51),
 	}, map[string]*script{
+		"service in the stop":    serviced(metav1.ConditionUnknown),
 		"after safeWithin":       told().latchesAt(30),
 		"defies after an outage": toldLate().latchesAt(46),
 		"movements add up":       stopped().moves(30, 35).moves(50, 55).latchesAt(55),

@@ -56,6 +56,9 @@ type unit struct {
 	phase phase
 	// past has the states of the Unit. The last one lasts until now.
 	past []history.During[v1alpha1.UnitState]
+	// runtimes has the UIDs of the active runtimes. unconfirmed is true while the Unit holds and does not report success.
+	runtimes    []history.During[string]
+	unconfirmed []history.During[bool]
 	// phaseBegan is the start of the phase. holdBegan is also renewed by each executed HOLD, STOP or ABORT.
 	phaseBegan, holdBegan time.Time
 	// declared is the plan of the current objects. promised ignores what was changed without an unlock, unless it was at rest.
@@ -164,6 +167,7 @@ func (m *moment) advance() bool {
 	for _, u := range m.units {
 		u.past[len(u.past)-1].To = m.now
 		u.plans[len(u.plans)-1].To = m.now
+		u.unconfirmed = follow(u.unconfirmed, u.phase == holding && !u.reportsSuccess(), m.now)
 		atRest := u.wasIn(m.last(0), v1alpha1.UnitIdle, v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete)
 		if u.latched() {
 			u.latch.To = m.now
@@ -258,6 +262,7 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	u.Unit = object
 	u.phase = next
 	u.past = follow(u.past, state, version.At)
+	u.runtimes = follow(u.runtimes, string(object.Status.RuntimePodUID), version.At)
 }
 
 // showsUnsafeEquipment leaves out the reasons that only an edit can end.

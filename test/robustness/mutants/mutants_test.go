@@ -156,6 +156,21 @@ func mutants() []mutant {
 		faulty:  `types.UID(e.ID+time.Now().String())`,
 		rule:    `Recorded/twice`,
 	}, {
+		name:    "a suppression is recorded twice",
+		file:    "pkg/journal/records/alarm.go",
+		correct: `add(physical.ActionSuppressed, old)`,
+		faulty:  `add(physical.ActionSuppressed, old); add(physical.ActionSuppressed, old)`,
+		rule:    `Recorded/twice`,
+	}, {
+		name:    "an uncertain stop command is recorded twice",
+		file:    "pkg/unitruntime/outputs/events.go",
+		correct: `{ o.options.Events.Add(event) }`,
+		faulty: `{
+			o.options.Events.Add(event)
+			if event.Action == v1alpha1.ActionCommand && event.Outcome == "Uncertain" { o.options.Events.Add(event) }
+		}`,
+		rule: `Recorded/twice`,
+	}, {
 		name:    "a lost runtime leaves no gap",
 		file:    "pkg/controllers/physical/runtimelink/coverage.go",
 		correct: `if isFirst || `,

@@ -133,6 +133,7 @@ func accidents() map[string]accident {
 		"manual run":                    {anySkid, nil, inRun(stop, waits, shift.runByHand)},
 		"halted PLC":                    {deadMemory, nil, inRun(history.Stopped)},
 		"halted PLC with buttons":       {unwatched, nil, inRun(halts)},
+		"unanswered stop":               {buttons, nil, inRun(history.IgnoresWrites, abort)},
 		"ignored stop":                  {watched, nil, inRun(shift.ignoreStop, shift.clear)},
 		"ignored stop during service":   {twoDevices, nil, inRun(service, shift.ignoreStop)},
 		"restarted PLC":                 {anySkid, nil, inRun(shift.restartPLC, shift.tryAgain)},

@@ -107,7 +107,7 @@ test-acceptance: ## ERASE four machines, and test the cluster lifecycle on them:
 	@$(DEV) go test -tags extended -count=1 -timeout 8h -v -run TestClusterLivesThroughEveryStep ./test/talos/acceptance \
 		$(if $(MACHINES),-machines=$(MACHINES)) $(if $(DISK),-install-disk=$(DISK)) $(if $(PATCH),-patch=$(call absolute,$(PATCH))) $(FLAGS)
 
-nightly: ## Run all long suites, which takes hours. To select suites: SUITES="race fuzz". Needs root.
+nightly: ## Run all long suites, which takes hours. To select suites: SUITES="race fuzz". For other seeds: SEED=1000. Needs root.
 	@$(PREFLIGHT) linux git plain-path test-ports
 	@ALL_CASES=1 hack/run-tests.sh $(SUITES)
 

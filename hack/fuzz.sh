@@ -6,6 +6,9 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . hack/env.sh
 
+# Go has no flag for the fuzzer's seed. The inputs also depend on its cache, and on the order of its workers.
+export GODEBUG=${GODEBUG:+$GODEBUG,}fuzzseed=${SEED:-1}
+
 failed=0
 while IFS=: read -r file target; do
 	echo "fuzz: $(dirname "$file") $target"

@@ -3,6 +3,10 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      seed:
+        description: The first seed
+        default: "1"
 permissions:
   contents: read
 jobs:
@@ -24,6 +28,8 @@ jobs:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
       - run: make ${{ matrix.targets }}
+        env:
+          SEED: ${{ inputs.seed || 1 }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

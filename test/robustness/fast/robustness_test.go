@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	firstSeed = flag.Uint64("seed", 1, "the first seed; the variable SEED changes the default")
 	seeds     = flag.Uint64("seeds", 72, "the number of seeds; a sixth with -short")
 	duration  = flag.Duration("duration", 0, "run seeds for this time, instead of a number of them")
 	shrink    = flag.Bool("shrink", true, "leave out the steps that the first failure does not need")
@@ -42,6 +42,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	// hack/run-tests.sh tests many packages with one command, and the others lack this flag.
+	if seed := os.Getenv("SEED"); seed != "" {
+		utilruntime.Must(flag.Set("seed", seed))
+	}
 	flag.Parse()
 	if !*verbose {
 		klog.SetLogger(logr.Discard())
@@ -96,7 +100,7 @@ func TestOverridesEndOnTime(t *testing.T) {
 //
 // Req: F-12, S-14
 func TestPlantsWithRTUKeepThePromises(t *testing.T) {
-	for seed, remaining := uint64(1), testkit.Cases(1, 4); remaining > 0; seed++ {
+	for seed, remaining := *firstSeed, testkit.Cases(1, 4); remaining > 0; seed++ {
 		s := scenario.Generate(seed, scenario.Options{Rounds: rounds})
 		if !slices.ContainsFunc(s.Plant.Devices, func(d scenario.Device) bool { return d.Quirks.RTU }) {
 			continue

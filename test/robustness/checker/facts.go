@@ -145,9 +145,9 @@ func (m *moment) rebound(device int) bool {
 			(f.Event.Kind != history.Replaced && f.Event.Kind != history.OtherNamespaces) {
 			return false
 		}
-		return requested(m.Edits, m.before(f.To, f.To.Sub(f.From)+aftermath), func(e history.Edit) bool {
-			_, isModule := e.Object.(*v1alpha1.IOModule)
-			return isModule
+		return slices.ContainsFunc(m.Edits, func(r history.Request[history.Edit]) bool {
+			_, isModule := r.Event.Object.(*v1alpha1.IOModule)
+			return isModule && !history.IsRefusal(r.Err) && r.Overlaps(m.before(f.To, f.To.Sub(f.From)+aftermath))
 		})
 	})
 }

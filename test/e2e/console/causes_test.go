@@ -27,7 +27,7 @@ func TestCauseOfUnsafeEquipmentNeedsNoClick(t *testing.T) {
 	}
 	for name, failure := range map[string]struct{ reason, message string }{
 		"moving":  {physical.ReasonNotReached, "the equipment does not show its safe state: moving/compressor is not false"},
-		"latched": {physical.ReasonStopFailed, "the stop has failed: latched/compressor was not false. The Unit stays not safe until CLEAR"},
+		"latched": {physical.ReasonStopFailed, "the stop has failed: latched/compressor was not false. It stays not safe until CLEAR"},
 		"lost":    {physical.ReasonSafeValuesNotKept, "safe values are missing: lost/enable of lost (wrote false, but it reported true)"},
 		"refused": {physical.ReasonSafeValuesRefused, "safe values are missing: refused/enable of refused (not accepted: i/o timeout)"},
 	} {

@@ -189,7 +189,8 @@ func TestOnlyRepeatedEventsMayHaveTwoRecords(t *testing.T) {
 		s := newScript()
 		for _, uid := range alarms {
 			s.raises(20, v1alpha1.ReasonValueLost).Versions[len(s.Versions)-1].Object.SetUID(uid)
-			s.says(30, v1alpha1.RecordAlarm, v1alpha1.ActionSuppressed, "").where(func(r *v1alpha1.JournalRecord) { r.CorrelationID = "20" })
+			s.says(30, v1alpha1.RecordAlarm, v1alpha1.ActionSuppressed, "").
+				where(func(r *v1alpha1.JournalRecord) { r.CorrelationID = "20" })
 		}
 		return s
 	}

@@ -136,7 +136,7 @@ func (a audit) mayMissHandover(s signal, at time.Time) bool {
 	firstReading := history.Span{From: began.Add(-s.tolerance() - a.loginTime(s.tag.device)), To: began}
 	raised := pad(instant(began.Add(s.delays[true])), recordTime)
 	around := pad(instant(at), s.tolerance())
-	ends := a.hasTakeover(around) && happened(s.states, history.Span{From: at, To: around.To}, func(abnormal bool) bool { return !abnormal })
+	ends := a.hasTakeover(around) && happened(s.states, history.Span{From: at, To: around.To}, func(active bool) bool { return !active })
 	withoutServer := slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
 		duringAlarm := d.Overlaps(history.Span{From: began, To: around.To})
 		return d.Event.Program == history.Server && duringAlarm && a.hasTakeover(pad(d.Span, deliveryTime))

@@ -106,7 +106,7 @@ func (a audit) countAlarms(span history.Span, report finding) {
 // countsFor reports whether an Alarm belongs to the Unit or its devices. Excursions and bypasses are problems of their own.
 func (a audit) countsFor(alarm *v1alpha1.Alarm, span history.Span) bool {
 	source := alarm.Spec
-	// A spoilt batch outlasts the repair. Held suppresses an uncertain amount, but a Unit that completes has no such alarm.
+	// A spoilt batch outlasts the repair. Held suppresses AmountUncertain, but a Completing Unit has no Held alarm.
 	uncertain := source.Reason == "AmountUncertain" && a.unit.wasIn(span, v1alpha1.UnitCompleting)
 	spoilt := uncertain || source.Reason == "AmountExceeded"
 	isSaturated := func(m *module) bool { return time.Duration(m.tags)*a.Devices[m.device].Delay > inputPeriod/2 }

@@ -152,8 +152,10 @@ func recordsNeedChanges(a audit, report finding) {
 			abnormal := r.Action == s.actions[true]
 			matchesDevice := happened(s.states, pad(instant(at), readingTime), func(state bool) bool { return state == abnormal })
 			followsExpiry := n > 0 && a.expiredWhileFrozen(s, records[n-1])
-			inAlarm := happened(s.states, pad(instant(at), s.tolerance()), func(state bool) bool { return state })
-			if a.expiredWhileFrozen(s, r) || (followsExpiry && matchesDevice) || (inAlarm && a.mayMissHandover(s, at)) {
+			near := pad(instant(at), s.tolerance())
+			inAlarm := happened(s.states, near, func(state bool) bool { return state })
+			repeats := inAlarm && (abnormal || matchesDevice || a.hasRecord(s.kind, s.subject, s.actions[true], near))
+			if a.expiredWhileFrozen(s, r) || (followsExpiry && matchesDevice) || (repeats && a.mayMissHandover(s, at)) {
 				continue
 			}
 			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
@@ -194,11 +196,11 @@ func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
 	return false
 }
 
-// mayTripTwice reports whether a record is a trip during whose delay a runtime can have frozen. It also trips when it wakes.
+// mayTripTwice reports whether a record is a trip during whose delay a runtime froze, and was replaced. It also trips when it wakes.
 func (a audit) mayTripTwice(r v1alpha1.JournalRecord) bool {
 	return r.Action == v1alpha1.ActionTripped && slices.ContainsFunc(a.plan.interlocks, func(i interlock) bool {
 		delay := history.Span{From: r.OccurredAt.Time, To: r.OccurredAt.Add(i.spec.Delay())}
-		return i.spec.Name == r.Subject && happened(a.Disturbances, delay, freezesRuntime)
+		return i.spec.Name == r.Subject && happened(a.Disturbances, delay, freezesRuntime) && a.hasTakeover(pad(delay, aftermath))
 	})
 }
 
@@ -222,7 +224,7 @@ func (a audit) allowedCopies(r v1alpha1.JournalRecord) int {
 	recently := a.before(r.OccurredAt.Time, lossTime)
 	t := a.plan.tagNamed(r.Subject)
 	broken := t != nil && a.isShared(t) && (a.disturbed(recently, history.Probe, history.Runtime) || a.drained(recently))
-	if broken && r.Type == v1alpha1.RecordStop && r.Outcome == string(v1alpha1.WriteUncertain) {
+	if broken && r.Type == v1alpha1.RecordStop && r.Action == v1alpha1.ActionCommand && r.Outcome == string(v1alpha1.WriteUncertain) {
 		return 2
 	}
 	return 1

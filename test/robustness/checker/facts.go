@@ -141,11 +141,8 @@ func (m *moment) lineFailed(device int, span history.Span) bool {
 // them.
 func (m *moment) rebound(device int) bool {
 	return slices.ContainsFunc(m.Faults, func(f history.During[history.Fault]) bool {
-		if f.Event.Device != device || f.From.After(m.now) ||
-			(f.Event.Kind != history.Replaced && f.Event.Kind != history.OtherNamespaces) {
-			return false
-		}
-		return slices.ContainsFunc(m.Edits, func(r history.Request[history.Edit]) bool {
+		replaced := f.Event.Device == device && (f.Event.Kind == history.Replaced || f.Event.Kind == history.OtherNamespaces)
+		return replaced && !f.From.After(m.now) && slices.ContainsFunc(m.Edits, func(r history.Request[history.Edit]) bool {
 			_, isModule := r.Event.Object.(*v1alpha1.IOModule)
 			return isModule && !history.IsRefusal(r.Err) && r.Overlaps(m.before(f.To, f.To.Sub(f.From)+aftermath))
 		})

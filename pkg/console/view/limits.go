@@ -36,7 +36,6 @@ func annotate(
 	interlocks := frontend.Interlocks(frontend.WithParameters(unit, frontend.Parameters(unit)), now)
 	limits := interlockLimits(interlocks, tags)
 	declared := s.Declarations(unit.Name)
-	unsafe := unsafeTags(s, unit)
 	// Copy the active alarms to the values first, because markOutside takes them into account.
 	a.markTags(unit.Name, values)
 	for i := range values {
@@ -46,7 +45,7 @@ func annotate(
 		// Compare only Good values with their limits. On the page, a Good value has an empty Quality.
 		if good := v.Quality == ""; good {
 			v.markOutside(interlocks)
-			v.Unsafe = slices.Contains(unsafe, v.Name)
+			v.Unsafe = v.Name == causeOfUnsafe(unit)
 		}
 	}
 	return values

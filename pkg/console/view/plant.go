@@ -115,8 +115,8 @@ func (row *UnitRow) setStatusLine(s *snapshot.Site, a *alarms, unit *physical.Un
 		return
 	}
 	row.What = prose.WithFullStop(active[lead].Summary)
-	if tags := unsafeTags(s, unit); len(tags) > 0 {
-		row.What += " See " + tags[0] + "."
+	if cause := causeOfUnsafe(unit); cause != "" {
+		row.What += " See " + cause + "."
 	}
 	row.Todo = active[lead].Instruction
 	row.FromAlarm = true

@@ -1,13 +1,9 @@
 package view
 
 import (
-	"slices"
-	"strings"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
@@ -47,20 +43,16 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	return state
 }
 
-// unsafeTags returns the tags that make a Unit unsafe. Only the message of the condition SafeState lists them all.
-func unsafeTags(s *snapshot.Site, unit *physical.Unit) []string {
-	safe := frontend.SafeState(unit)
-	if safe == nil || safe.Status != metav1.ConditionFalse {
-		return nil
-	}
-	var tags []string
-	for word := range strings.FieldsSeq(safe.Message) {
-		word = strings.Trim(word, ".,;:()")
-		if _, declared := s.Declarations(unit.Name)[tagReference(word)]; declared && !slices.Contains(tags, word) {
-			tags = append(tags, word)
+// causeOfUnsafe returns the tag or IOModule that the advice names for a Unit that is not safe, or "".
+func causeOfUnsafe(unit *physical.Unit) string {
+	if advice := unit.Status.Advice; advice != nil && plantconfig.NotSafe(unit) {
+		for _, step := range advice.Steps {
+			if step.Object != "" {
+				return step.Object
+			}
 		}
 	}
-	return tags
+	return ""
 }
 
 // describeSafeState returns a sentence such as "NOT SAFE: plc/state is not 2." The Unit must have the condition SafeState.

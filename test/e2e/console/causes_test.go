@@ -3,6 +3,7 @@
 package console
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -25,14 +26,16 @@ func TestCauseOfUnsafeEquipmentNeedsNoClick(t *testing.T) {
 			declared{name: "flow", value: "18", high: 60}, declared{name: "inlet", value: "30", high: 80},
 			declared{name: "outlet", value: "35", high: 80}, declared{name: "pressure", value: "2", high: 4}))
 	}
-	for name, failure := range map[string]struct{ reason, message string }{
-		"moving":  {physical.ReasonNotReached, "the equipment does not show its safe state: moving/compressor is not false"},
-		"latched": {physical.ReasonStopFailed, "the stop has failed: latched/compressor was not false. It stays not safe until CLEAR"},
-		"lost":    {physical.ReasonSafeValuesNotKept, "safe values are missing: lost/enable of lost (wrote false, but it reported true)"},
-		"refused": {physical.ReasonSafeValuesRefused, "safe values are missing: refused/enable of refused (not accepted: i/o timeout)"},
+	for name, failure := range map[string]struct{ reason, tag, message string }{
+		"moving":  {physical.ReasonNotReached, "compressor", "the equipment does not show its safe state: moving/compressor is not false"},
+		"latched": {physical.ReasonStopFailed, "compressor", "the stop has failed: latched/compressor was not false"},
+		"lost":    {physical.ReasonSafeValuesNotKept, "enable", "safe values are missing: lost/enable of lost (the device reported true)"},
+		"refused": {physical.ReasonSafeValuesRefused, "enable", "safe values are missing: refused/enable of refused (not accepted)"},
 	} {
 		held := unit(name, physical.UnitHeld, 2*time.Hour)
 		held.Status.Advice = plugintest.AdviceTo(physical.CommandHold)
+		check := physical.AdviceStep{Action: physical.AdviceCheck, Object: name + "/" + failure.tag, Message: "Find out why."}
+		held.Status.Advice.Steps = slices.Insert(held.Status.Advice.Steps, 0, check)
 		plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, failure.reason, failure.message)(held)
 		equip(held)
 		s.add(t, alarm("Unit "+name+" NotSafe", physical.AlarmHigh, "NOT SAFE", "Make the equipment safe locally.",

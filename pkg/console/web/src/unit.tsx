@@ -175,7 +175,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
   )
 }
 
-// WhyNotSafe has the reason, and the present values of the tags that it names.
+// WhyNotSafe has the reason, and the present value of the tag that is its cause.
 function WhyNotSafe({ unit }: { unit: UnitHead }) {
   // The alarm can be older than the safe state, but only the alarm reports an overdue pending stop.
   const { open, sentence } = unit.safeState ?? {}

@@ -81,23 +81,23 @@ func (a advisor) clearStop() *v1alpha1.UnitAdvice {
 	if a.clearAcceptance() != v1alpha1.ClearAllowed || !a.stopOverdue() {
 		return nil
 	}
-	return adviceOf(checkStep(wholeUnit, a.findCause("it did not stop")), commandStep(v1alpha1.CommandClear, noRemark))
+	return adviceOf(a.findCause("it did not stop"), commandStep(v1alpha1.CommandClear, noRemark))
 }
 
-// findCause returns the advice to find out why a device refuses its stop. If no device does, the advice names the symptom and its tag.
-func (a advisor) findCause(symptom string) string {
+// findCause returns the step to find out why a device refuses its stop. If no device does, the step names the symptom and its tag.
+func (a advisor) findCause(symptom string) v1alpha1.AdviceStep {
 	for _, refusal := range a.runtime.reported.Refusals {
 		if !a.outOfService(a.moduleNamed(refusal.IOModule)) {
 			// Further sentences are advice for engineers, which the condition SafeState has.
 			cause, _, _ := strings.Cut(refusal.Message, ". ")
-			return fmt.Sprintf("Find out why %s refuses %s. Keep people away if you turn its local/remote switch: it may start.",
-				refusal.IOModule, cause)
+			const warning = "Keep people away if you turn its local/remote switch: it may start."
+			return checkStep(refusal.IOModule, fmt.Sprintf("Find out why %s refuses %s. %s", refusal.IOModule, cause, warning))
 		}
 	}
 	if tag := a.unsafeTag(); tag != "" {
-		return "Find out why " + symptom + ": see " + tag + "."
+		return checkStep(tag, "Find out why "+symptom+": see "+tag+".")
 	}
-	return "Find out why " + symptom + "."
+	return checkStep(wholeUnit, "Find out why "+symptom+".")
 }
 
 // unsafeTag returns a tag that contradicts the stop, or "". A latched stop keeps its tag after the equipment has stopped.
@@ -122,9 +122,9 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 	// If the last stop command came after the Unit entered its current state, the operator has already repeated the stop.
 	lastStopAt := storedTime(lastStopCommand(&a.status).RequestedAt)
 	if a.status.LastTransitionTime.Before(lastStopAt) {
-		return adviseRepair(wholeUnit, findCause+" "+string(stop)+" repeats the stop.", a.stopFallback())
+		return adviseRepair(findCause.Object, findCause.Message+" "+string(stop)+" repeats the stop.", a.stopFallback())
 	}
-	advice := adviceOf(checkStep(wholeUnit, findCause), commandStep(stop, " to repeat the stop"))
+	advice := adviceOf(findCause, commandStep(stop, " to repeat the stop"))
 	advice.Fallback = a.stopFallback()
 	return advice
 }

@@ -288,7 +288,8 @@ func (d *Device) busTime() (responseTime, missing time.Duration) {
 // frame adds the header to a PDU and applies the malformation.
 func frame(header, pdu []byte, m Malformation) []byte {
 	if m == Noise {
-		return []byte("HTTP/1.1 400 Bad Request\r\n\r\n")
+		// If it ended with the first byte of the transaction ID, which is random, that byte could be the start of the reply.
+		return []byte(strings.TrimRight("HTTP/1.1 400 Bad Request\r\n\r\n", string(header[:1])))
 	}
 	if m == ShortCount && len(pdu) > 3 {
 		pdu = append([]byte{pdu[0], pdu[1] - 2}, pdu[2:len(pdu)-2]...)

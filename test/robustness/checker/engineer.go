@@ -288,7 +288,8 @@ func failuresAreAnnounced(s site, report suspect) {
 		return
 	}
 	since := s.lastChance()
-	if !meta.IsStatusConditionFalse(s.unit.Status.Conditions, v1alpha1.ConditionSafeState) {
+	unobserved := happened(s.Disturbances, s.present(), func(d history.Disturbance) bool { return d.Kind == history.PowerCut })
+	if !meta.IsStatusConditionFalse(s.unit.Status.Conditions, v1alpha1.ConditionSafeState) && !unobserved {
 		report(bound, "the equipment does not stop after %s, but the Unit does not say so", since)
 	}
 	if !s.hasAlarm(s.unit, v1alpha1.ReasonNotSafe) {
@@ -481,11 +482,11 @@ func dosesAreFull(s site, report suspect) {
 }
 
 func healthyEquipmentHasNoAlarm(s site, report suspect) {
-	// The Unit may undo a local start before the process shows it.
-	startedLocally := s.incident(s.last(aftermath), equipment.LocalStart)
+	// The Unit may undo a local start before the process shows it. After CLEAR, its alarm stays until the stop is proven.
+	mayHaveMoved := s.incident(s.last(aftermath), equipment.LocalStart) || s.unit.latch.Overlaps(s.last(aftermath))
 	// The second device has an output too, and only the server replaces a runtime.
 	unknown := s.lineFailed(s.design.Sensors, s.last(aftermath)) || s.disturbed(s.causesOf(s.now, aftermath), history.Runtime)
-	if s.hasOutputAlarm() && !s.serverDown() && s.healthy() && !s.wasOverdue() && !startedLocally && !s.setpointWasLost() && !unknown {
+	if s.hasOutputAlarm() && !s.serverDown() && s.healthy() && !s.wasOverdue() && !mayHaveMoved && !s.setpointWasLost() && !unknown {
 		report(0, "the plant is healthy, but has an alarm")
 	}
 }

@@ -206,6 +206,7 @@ func TestRulesFindWrongLatchesLossesAndManualRuns(t *testing.T) {
 		"restart after CLEAR":   {restarts(cleared(), 61), ""},
 		"early restart":         {restarts(cleared(), 55), "Awake/unproven"},
 		"latch ends by itself":  {failed().state(50, v1alpha1.UnitHeld, yes), "True/latched"},
+		"alarm outlasts CLEAR":  {held().latchesAt(30).state(40, v1alpha1.UnitHeld, yes).alarm(), "Quiet/alarm"},
 		"needless latch":        {held().state(41, v1alpha1.UnitHeld, no).latch(), "Quiet/latched"},
 		"missing latch":         {held().from(40, defies).state(41, v1alpha1.UnitHeld, no).alarm(), "Complete/latched"},
 		"fed after the latch":   {failed().feeds(100), "Complete/latched"},
@@ -262,4 +263,12 @@ func TestOnlyConnectedRuntimeExcusesTheStop(t *testing.T) {
 		"without the connection": {hangs().alarm(), "Complete/stopped"},
 		"without an alarm":       {hangs(plc), "Complete/announced"},
 	})
+}
+
+func TestPowerCutExcusesTheConditionButNotTheAlarm(t *testing.T) {
+	held := func() *script { return newMachine().state(20, v1alpha1.UnitHeld, metav1.ConditionUnknown) }
+	cut := func() *script { return held().disturbs(20, 200, history.Runtime, history.PowerCut) }
+	checkRule(t, "Complete/announced",
+		map[string]*script{"with power": held().alarm(), "without an alarm": cut()},
+		map[string]*script{"with an alarm": cut().alarm()})
 }

@@ -7462,6 +7462,25 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							Ref:         ref(v1alpha1.UnitStop{}.OpenAPIModelName()),
 						},
 					},
+					"unsafeTags": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Outputs and tags of spec.safeWhen that contradict the stop now, as CONTROLMODULE/TAG. Absent unless the condition SafeState is False. The list omits tags that are bypassed, out of service or unreachable. At most 64.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
 					"monitorOnly": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Whether all ControlModules of the Unit have monitorOnly. It then needs no START, and clients show Idle as Monitoring.",

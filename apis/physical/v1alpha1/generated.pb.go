@@ -7074,6 +7074,17 @@ func (m *UnitStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if len(m.UnsafeTags) > 0 {
+		for iNdEx := len(m.UnsafeTags) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.UnsafeTags[iNdEx])
+			copy(dAtA[i:], m.UnsafeTags[iNdEx])
+			i = encodeVarintGenerated(dAtA, i, uint64(len(m.UnsafeTags[iNdEx])))
+			i--
+			dAtA[i] = 0x1
+			i--
+			dAtA[i] = 0xfa
+		}
+	}
 	if m.Advice != nil {
 		{
 			size, err := m.Advice.MarshalToSizedBuffer(dAtA[:i])
@@ -10246,6 +10257,12 @@ func (m *UnitStatus) Size() (n int) {
 		l = m.Advice.Size()
 		n += 2 + l + sovGenerated(uint64(l))
 	}
+	if len(m.UnsafeTags) > 0 {
+		for _, s := range m.UnsafeTags {
+			l = len(s)
+			n += 2 + l + sovGenerated(uint64(l))
+		}
+	}
 	return n
 }
 
@@ -12252,6 +12269,7 @@ func (this *UnitStatus) String() string {
 		`Stop:` + strings.Replace(this.Stop.String(), "UnitStop", "UnitStop", 1) + `,`,
 		`OutOfService:` + repeatedStringForOutOfService + `,`,
 		`Advice:` + strings.Replace(this.Advice.String(), "UnitAdvice", "UnitAdvice", 1) + `,`,
+		`UnsafeTags:` + fmt.Sprintf("%v", this.UnsafeTags) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -35846,6 +35864,38 @@ func (m *UnitStatus) Unmarshal(dAtA []byte) error {
 			if err := m.Advice.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 31:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UnsafeTags", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.UnsafeTags = append(m.UnsafeTags, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

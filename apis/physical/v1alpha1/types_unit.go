@@ -320,6 +320,13 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	Stop *UnitStop `json:"stop,omitempty" protobuf:"bytes,24,opt,name=stop"`
+	// Outputs and tags of spec.safeWhen that contradict the stop now, as CONTROLMODULE/TAG. Absent unless the condition SafeState is False.
+	// The list omits tags that are bypassed, out of service or unreachable. At most 64.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=64
+	UnsafeTags []string `json:"unsafeTags,omitempty" protobuf:"bytes,31,rep,name=unsafeTags"`
 	// Whether all ControlModules of the Unit have monitorOnly. It then needs no START, and clients show Idle as Monitoring.
 	// +optional
 	// +k8s:optional

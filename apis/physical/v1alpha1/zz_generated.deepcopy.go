@@ -3149,6 +3149,11 @@ func (in *UnitStatus) DeepCopyInto(out *UnitStatus) {
 		*out = new(UnitStop)
 		**out = **in
 	}
+	if in.UnsafeTags != nil {
+		in, out := &in.UnsafeTags, &out.UnsafeTags
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	return
 }
 

@@ -16677,6 +16677,38 @@ func Validate_UnitStatus(
 		errs = append(errs, fn(fldPath.Child("stop"), obj.Stop, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitStatus.UnsafeTags
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 64).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) []string {
+				return oldObj.UnsafeTags
+			})
+		errs = append(errs, fn(fldPath.Child("unsafeTags"), obj.UnsafeTags, oldVal, oldObj != nil)...)
+	}
+
 	{ // field UnitStatus.MonitorOnly
 		fn := func(
 			fldPath *field.Path,

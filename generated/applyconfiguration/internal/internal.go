@@ -2034,6 +2034,12 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TimedOverride
           elementRelationship: atomic
+    - name: unsafeTags
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
     - name: writes
       type:
         list:

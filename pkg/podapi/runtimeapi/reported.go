@@ -77,6 +77,10 @@ type ReportedState struct {
 	Sent []TagKey `json:"sent,omitempty"`
 	// Outstanding are the outputs that are neither Confirmed nor Sent while the Unit holds.
 	Outstanding []HoldWrite `json:"outstanding,omitempty"`
+	// UnsafeTags are the supervised tags of safeWhen and Outputs that contradict the stop now. UnknownTags are those that have lost their
+	// value. Both are empty unless SafeState is False, and can name a tag twice.
+	UnsafeTags  []string `json:"unsafeTags,omitempty"`
+	UnknownTags []string `json:"unknownTags,omitempty"`
 	// Watchdogs are the watchdog tags whose device responds but rejects their values.
 	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
 	// OutOfRange are the safe values and the values of steps outside the range that their device reports. START is then refused.
@@ -152,6 +156,8 @@ type Progress struct {
 	Tripped []string `json:"tripped,omitempty"`
 	// StopTimeLeft is what remains of safeWithin while the Unit holds.
 	StopTimeLeft time.Duration `json:"stopTimeLeft,omitempty"`
+	// ReadbackTimeLeft is how long the devices may still take to show the safe values of the current or the next stop.
+	ReadbackTimeLeft time.Duration `json:"readbackTimeLeft,omitempty"`
 }
 
 // Delay is how long the comparisons of a condition have been true.
@@ -278,7 +284,7 @@ type HoldWrite struct {
 	IOModule      string `json:"ioModule"`
 	// Unreachable is true if the hold does not wait for the output: it is skipped, or its device is lost, replaced or out of service.
 	Unreachable bool `json:"unreachable,omitempty"`
-	// Reason and Message explain why the device did not confirm the value. They are empty during the first attempts.
+	// Reason and Message explain why the device did not confirm the value. They are empty while it still has time for that.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
 	// Refused is true if the device has replied to the write with an error, which is in Message.

@@ -69,6 +69,9 @@ type UnitStatusApplyConfiguration struct {
 	OutOfService []DeviceOutOfServiceApplyConfiguration `json:"outOfService,omitempty"`
 	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
 	Stop *UnitStopApplyConfiguration `json:"stop,omitempty"`
+	// Outputs and tags of spec.safeWhen that contradict the stop now, as CONTROLMODULE/TAG. Absent unless the condition SafeState is False.
+	// The list omits tags that are bypassed, out of service or unreachable. At most 64.
+	UnsafeTags []string `json:"unsafeTags,omitempty"`
 	// Whether all ControlModules of the Unit have monitorOnly. It then needs no START, and clients show Idle as Monitoring.
 	MonitorOnly *bool `json:"monitorOnly,omitempty"`
 }
@@ -300,6 +303,16 @@ func (b *UnitStatusApplyConfiguration) WithOutOfService(values ...*DeviceOutOfSe
 // If called multiple times, the Stop field is set to the value of the last call.
 func (b *UnitStatusApplyConfiguration) WithStop(value *UnitStopApplyConfiguration) *UnitStatusApplyConfiguration {
 	b.Stop = value
+	return b
+}
+
+// WithUnsafeTags adds the given value to the UnsafeTags field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the UnsafeTags field.
+func (b *UnitStatusApplyConfiguration) WithUnsafeTags(values ...string) *UnitStatusApplyConfiguration {
+	for i := range values {
+		b.UnsafeTags = append(b.UnsafeTags, values[i])
+	}
 	return b
 }
 

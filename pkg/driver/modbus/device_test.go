@@ -197,6 +197,61 @@ func TestFailuresAndRecovery(t *testing.T) {
 	}
 }
 
+// The driver's first transaction ID is random, so a malformation must have the same effect with each first byte.
+//
+// Req: F-09, P-13
+func TestMalformedRepliesWithEachTransactionID(t *testing.T) {
+	for name, c := range map[string]struct {
+		malformation modbustest.Malformation
+		// want is the reason of a read, or empty if the read returns its value.
+		want driver.Reason
+	}{
+		"wrong unit":          {modbustest.WrongUnit, driver.ReasonProtocolError},
+		"wrong protocol":      {modbustest.WrongProtocol, driver.ReasonProtocolError},
+		"wrong function":      {modbustest.WrongFunction, driver.ReasonProtocolError},
+		"short count":         {modbustest.ShortCount, driver.ReasonConfigurationError},
+		"huge length":         {modbustest.HugeLength, driver.ReasonProtocolError},
+		"half a frame":        {modbustest.HalfFrame, driver.ReasonTimeout},
+		"noise":               {modbustest.Noise, driver.ReasonProtocolError},
+		"padded":              {modbustest.Padded, ""},
+		"trailing byte":       {modbustest.TrailingByte, ""},
+		"trailing noise":      {modbustest.TrailingNoise, ""},
+		"wrong transaction":   {modbustest.WrongTransaction, driver.ReasonTimeout},
+		"uncounted exception": {modbustest.UncountedException, driver.ReasonConfigurationError},
+		"copied length":       {modbustest.CopiedLength, ""},
+		"previous reply":      {modbustest.PreviousReply, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				register := driver.Channel{Address: "holding:0", DataType: driver.Uint16}
+				first := register
+				if c.malformation == modbustest.UncountedException {
+					first.Address = "holding:999"
+				}
+				for firstByte := range uint16(256) {
+					// One of these IDs equals the register, with which the reply ends.
+					id := firstByte<<8 | 0xcc
+					d, err := newDriver().Open(Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: timeout})
+					require.NoError(t, err)
+					d.(*device).endpoint.framer = &tcpFramer{lastID: id - 1}
+					dev.Malform(c.malformation)
+					value, err := drivertest.ReadOne(t.Context(), d, first)
+					if c.want == "" {
+						require.Equal(t, uint16(0x41cc), value, "ID %#04x: %v", id, err)
+					} else {
+						require.Equal(t, c.want, driver.ReasonOf(err), "ID %#04x: %v", id, err)
+					}
+					dev.Malform(modbustest.WellFormed)
+					value, err = drivertest.ReadOne(t.Context(), d, register)
+					require.Equal(t, uint16(0x41cc), value, "after ID %#04x: %v", id, err)
+					require.NoError(t, d.Close())
+				}
+			})
+		})
+	}
+}
+
 func malform(m modbustest.Malformation) func(*modbustest.Device) {
 	return func(d *modbustest.Device) { d.Malform(m) }
 }

@@ -288,8 +288,7 @@ func (d *Device) busTime() (responseTime, missing time.Duration) {
 // frame adds the header to a PDU and applies the malformation.
 func frame(header, pdu []byte, m Malformation) []byte {
 	if m == Noise {
-		// If it ended with the first byte of the transaction ID, which is random, that byte could be the start of the reply.
-		return []byte(strings.TrimRight("HTTP/1.1 400 Bad Request\r\n\r\n", string(header[:1])))
+		return endAsNoise([]byte("HTTP/1.1 400 Bad Request\r\n\r\n"), header)
 	}
 	if m == ShortCount && len(pdu) > 3 {
 		pdu = append([]byte{pdu[0], pdu[1] - 2}, pdu[2:len(pdu)-2]...)
@@ -306,10 +305,12 @@ func frame(header, pdu []byte, m Malformation) []byte {
 		adu[6]++
 	case WrongProtocol:
 		adu[3] = 1
+		adu = endAsNoise(adu, header)
 	case WrongFunction:
 		adu[7]++
 	case HugeLength:
 		binary.BigEndian.PutUint16(adu[4:], 0xFFFF)
+		adu = endAsNoise(adu, header)
 	case HalfFrame:
 		adu = adu[:len(adu)/2]
 	case TrailingByte:
@@ -326,4 +327,15 @@ func frame(header, pdu []byte, m Malformation) []byte {
 		}
 	}
 	return adu
+}
+
+// endAsNoise appends bytes that begin no frame, and not the reply to a request with this header. A client cannot know whether the last
+// bytes of a malformed reply begin the real one, so it would otherwise report a timeout if they match its random transaction ID.
+func endAsNoise(data, header []byte) []byte {
+	// Both values are invalid as a protocol ID and as a length.
+	filler := byte(0xFF)
+	if header[0] == filler {
+		filler = 1
+	}
+	return append(data, filler, filler, filler)
 }

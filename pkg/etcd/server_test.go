@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
@@ -240,22 +241,24 @@ func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
 // Req: A-02
 func TestRestartRecoversSpaceOfFullStore(t *testing.T) {
 	t.Parallel()
-	opts := Options{DataDir: filepath.Join(t.TempDir(), "store"), QuotaBytes: 4 << 20}
+	opts := Options{DataDir: filepath.Join(t.TempDir(), "store"), QuotaBytes: 1 << 20}
 	s := startServer(t, opts)
 	require.NoError(t, s.Check())
 	client := newClient(t, s.Endpoint())
 	ctx := deadline(t, time.Minute)
-	value := strings.Repeat("v", 256<<10)
+	value := strings.Repeat("v", 128<<10)
 	var err error
 	for i := 0; i < 100 && err == nil; i++ {
 		// Write only one key, so that the history fills the store.
 		_, err = client.Put(ctx, "key", value)
+		// etcd compares its quota with the size at the last commit, and a fast machine can finish all writes before the next one.
+		s.etcd.Server.Backend().ForceCommit()
 	}
-	require.Error(t, err, "the quota was never reached")
+	require.ErrorIs(t, err, rpctypes.ErrNoSpace)
 	for s.Check() == nil && ctx.Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
-	require.ErrorContains(t, s.Check(), "quota of 4194304 bytes", "the check does not report the quota")
+	require.ErrorContains(t, s.Check(), "quota of 1048576 bytes", "the check does not report the quota")
 	require.NoError(t, client.Close())
 	require.NoError(t, s.Close(ctx))
 

@@ -3041,7 +3041,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					},
 					"faultTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the device may be unreachable. It has failed when its requests have failed continuously for this long, and one more attempt has failed too. A shorter interruption does not hold a Unit. 250ms to 10m, default 5s.",
+							Description: "How long the device may be unreachable. It has failed when its requests have failed continuously for this long, and one more attempt has failed too. A shorter interruption does not hold a Unit, unless the device responds to checks but ignores reads: the pauses between retries then count too. With OPC UA, use at least 5s if the process tolerates that. 250ms to 10m, default 5s.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},

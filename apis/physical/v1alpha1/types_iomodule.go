@@ -132,7 +132,8 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	Heartbeat *DeviceHeartbeat `json:"heartbeat,omitempty" protobuf:"bytes,14,opt,name=heartbeat"`
 	// How long the device may be unreachable. It has failed when its requests have failed continuously for this long, and one more attempt
-	// has failed too. A shorter interruption does not hold a Unit. 250ms to 10m, default 5s.
+	// has failed too. A shorter interruption does not hold a Unit, unless the device responds to checks but ignores reads: the pauses
+	// between retries then count too. With OPC UA, use at least 5s if the process tolerates that. 250ms to 10m, default 5s.
 	// +optional
 	// +k8s:optional
 	FaultTime *scalar.Duration `json:"faultTime,omitempty" protobuf:"bytes,16,opt,name=faultTime"`

@@ -59,21 +59,6 @@ func (m *Monitor) apply(set *values.Set) {
 	})
 }
 
-// replacesMeter reports whether a new config gives a tag another device, address or scaling.
-func (m *Monitor) replacesMeter(set *values.Set, key runtimeapi.TagKey) bool {
-	before := m.set.Config.Tag(key)
-	after := set.Config.Tag(key)
-	if before == nil || after == nil {
-		return false
-	}
-	sameDevice := m.set.Config.Module(before.IOModule).SameValues(set.Config.Module(after.IOModule))
-	// The right to write does not change what the tag reads.
-	channel := after.Channel
-	channel.Access = before.Channel.Access
-	sameScaling := before.Scaling == after.Scaling && before.Exponent == after.Exponent && before.Whole == after.Whole
-	return !sameDevice || channel != before.Channel || !sameScaling
-}
-
 // renewed returns the existing interlock with a name if a new config leaves it unchanged, and otherwise a new interlock.
 func (m *Monitor) renewed(set *values.Set, name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
 	i := newInterlock(name, condition, now)

@@ -258,3 +258,54 @@ func TestMetersHaveNoCommonBase(t *testing.T) {
 		})
 	}
 }
+
+// Req: E-12
+func TestEditOfConnectionKeepsAmount(t *testing.T) {
+	const modbus = `"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"`
+	const opcua = `"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1"`
+	for name, tc := range map[string]struct{ before, added string }{
+		"a delay":       {modbus, `,"connectDelay":"1s"`},
+		"a framing":     {modbus, `,"framing":"RTU"`},
+		"a certificate": {opcua, `,"trustedCertificateKey":"renewed.pem"`},
+	} {
+		edit := edits(tc.before, tc.before+tc.added)
+		begin := func(s *Site) *batch {
+			b := newBatch(s, "Total", origin, "")
+			edits(modbus, tc.before)(b)
+			b.start()
+			b.shows(origin + 200)
+			return b
+		}
+		// 20 l flow while the device has failed, and the edit brings it back.
+		fails := func(b *batch) {
+			b.plc.Cut()
+			b.plc.Set("meter", uint32(origin+400))
+			After(10 * time.Second)
+		}
+		returns := func(b *batch) {
+			b.plc.Restore()
+			After(5 * time.Second)
+		}
+		withFailovers(t, name+" in Held", []inHold{fails, edit, returns}, func(t *testing.T, s *Site, events []inHold) {
+			b := begin(s)
+			b.hold()
+			for _, event := range events {
+				event(b)
+			}
+			b.restart()
+			b.endsAt(origin + 600)
+			assert.False(t, b.ReportedState().Count.Uncertain)
+		})
+		t.Run(name+" in Running", func(t *testing.T) {
+			Bubble(t, func(t *testing.T, s *Site) {
+				b := begin(s)
+				b.Next(isa88.Running, b.stored)
+				b.plc.Set("meter", uint32(origin+400))
+				edit(b)
+				assert.Empty(t, b.Causes())
+				b.endsAt(origin + 600)
+				assert.False(t, b.ReportedState().Count.Uncertain)
+			})
+		})
+	}
+}

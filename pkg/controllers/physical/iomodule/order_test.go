@@ -1,6 +1,7 @@
 package iomodule
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -9,14 +10,32 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
+
+// hookedClient calls beforeWrite before each write of a status. Unlike a reactor, that function does not hold the fake's lock.
+type hookedClient struct {
+	physicalclient.IOModulesGetter
+	physicalclient.IOModuleInterface
+	beforeWrite func(name string)
+}
+
+func (c hookedClient) IOModules(namespace string) physicalclient.IOModuleInterface {
+	c.IOModuleInterface = c.IOModulesGetter.IOModules(namespace)
+	return c
+}
+
+func (c hookedClient) UpdateStatus(ctx context.Context, m *v1alpha1.IOModule, o metav1.UpdateOptions) (*v1alpha1.IOModule, error) {
+	c.beforeWrite(m.Name)
+	return c.IOModuleInterface.UpdateStatus(ctx, m, o)
+}
 
 // A network switch fails in another namespace, and 1,500 IOModules change at the same time.
 //
@@ -28,33 +47,34 @@ func TestOtherNamespacesDoNotDelayFaults(t *testing.T) {
 		module.Namespace = "another-site"
 		objects = append(objects, module)
 	}
-	s, cancel := siteAtRest(t, clock.RealClock{}, nil, objects)
-	s.controller.CanHold = func(module types.NamespacedName) bool { return module == nn(ns, "required") }
-	// No IOModule is stored before all others wait.
-	waiting := make(chan struct{})
-	var mu sync.Mutex
-	var stored []string
-	s.ours.PrependReactor("update", "iomodules", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		<-waiting
-		// A write takes a moment. Otherwise a worker that waits for the fake store could wait for many writes of others.
-		time.Sleep(2 * time.Millisecond)
-		mu.Lock()
-		defer mu.Unlock()
-		stored = append(stored, action.(clienttesting.UpdateAction).GetObject().(*v1alpha1.IOModule).Name)
-		return false, nil, nil
+	synctest.Test(t, func(t *testing.T) {
+		s, cancel := siteAtRest(t, clock.RealClock{}, nil, objects)
+		s.controller.CanHold = func(module types.NamespacedName) bool { return module == nn(ns, "required") }
+		// No IOModule is stored before all others wait.
+		waiting := make(chan struct{})
+		var mu sync.Mutex
+		var stored []string
+		s.controller.Client = hookedClient{IOModulesGetter: s.controller.Client, beforeWrite: func(name string) {
+			<-waiting
+			// In virtual time, each worker then stores one IOModule in each round.
+			time.Sleep(100 * time.Millisecond)
+			mu.Lock()
+			defer mu.Unlock()
+			stored = append(stored, name)
+		}}
+		s.start(cancel, s.controller.Run)
+		s.eventually("all modules are in the queue", func() bool { return s.controller.queue.Len() >= len(objects)-workers })
+		close(waiting)
+		place := func(name string) int {
+			mu.Lock()
+			defer mu.Unlock()
+			return slices.Index(stored, name)
+		}
+		s.eventually("both modules stored", func() bool { return place("required") >= 0 && place("other") >= 0 })
+		// Each worker has one when the required device is next, and may take another one.
+		assert.LessOrEqual(t, place("required"), 2*workers)
+		assert.LessOrEqual(t, place("other"), 4*workers)
 	})
-	s.start(cancel, s.controller.Run)
-	s.eventually("all modules are in the queue", func() bool { return s.controller.queue.Len() >= len(objects)-workers })
-	close(waiting)
-	place := func(name string) int {
-		mu.Lock()
-		defer mu.Unlock()
-		return slices.Index(stored, name)
-	}
-	s.eventually("both modules stored", func() bool { return place("required") >= 0 && place("other") >= 0 })
-	// Each worker has one when the required device is next, and may take another one.
-	assert.LessOrEqual(t, place("required"), 2*workers)
-	assert.LessOrEqual(t, place("other"), 4*workers)
 }
 
 // Req: I-06

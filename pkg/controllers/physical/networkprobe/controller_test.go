@@ -2,6 +2,7 @@ package networkprobe
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -96,29 +97,26 @@ func TestWhichEventsEnqueueNamespaces(t *testing.T) {
 		{name: "heartbeat of a Controller", source: 4, before: edge("edge-1"), after: beats, want: false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := newPlant(t)
-			for _, pod := range tc.pods {
-				require.NoError(t, p.hostIndexers["pods"].Add(pod))
-			}
-			handler := p.c.sources[tc.source].Handler
-			switch {
-			case tc.before == nil:
-				handler.OnAdd(tc.after, false)
-			case tc.after == nil:
-				handler.OnDelete(tc.before)
-			default:
-				handler.OnUpdate(tc.before, tc.after)
-			}
-			woken := false
-			// The queue adds delayed keys in its own goroutine.
-			for range 50 {
-				p.clock.Step(batchWindow)
-				if woken = p.c.queue.Len() > 0; woken {
-					break
+			synctest.Test(t, func(t *testing.T) {
+				p := newPlant(t)
+				for _, pod := range tc.pods {
+					require.NoError(t, p.hostIndexers["pods"].Add(pod))
 				}
-				time.Sleep(time.Millisecond)
-			}
-			assert.Equal(t, tc.want, woken)
+				handler := p.c.sources[tc.source].Handler
+				switch {
+				case tc.before == nil:
+					handler.OnAdd(tc.after, false)
+				case tc.after == nil:
+					handler.OnDelete(tc.before)
+				default:
+					handler.OnUpdate(tc.before, tc.after)
+				}
+				// The queue adds delayed keys in its own goroutine.
+				synctest.Wait()
+				p.clock.Step(batchWindow)
+				synctest.Wait()
+				assert.Equal(t, tc.want, p.c.queue.Len() > 0)
+			})
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
@@ -42,6 +43,10 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	}
 	sentAt, sentAtKnown := o.sentAt(desired.LeaseStart)
 	o.locked(func() { o.current.LastContact = times.Later(o.current.LastContact, sentAt) })
+	if progress := desired.Previous; progress != nil && !previous.NamedByServer() {
+		// A standby follows the wait too, because it writes safe values, and its report counts as soon as the server names it.
+		o.locked(func() { o.stop.readback = safevalue.NewWait(o.now().Add(progress.ReadbackTimeLeft - progress.Age)) })
+	}
 	if desired.ActiveRuntime == previous.Pod && !previous.NamedByServer() {
 		o.takeOver(desired, previous)
 	}

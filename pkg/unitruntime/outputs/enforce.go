@@ -188,6 +188,10 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *schedule.Point) 
 		}
 	}
 	a.record(t, func(o *schedule.HeldOutput) {
+		if result.Response == delivery.Accepted {
+			wait := min(a.device.Tolerance().FaultTime, a.current.config.Logic.TimeToStop(), safevalue.MaxWait)
+			a.stop.readback.Record(t.TagKey, ended.Add(wait))
+		}
 		if kind == kindRefresh {
 			o.RecordRefresh(ended, result.Response)
 			return

@@ -52,6 +52,9 @@ func (w *writer) observeSafeValue(p *schedule.Point, r values.Reading) {
 	case p.Tag.IsSafeValue(r.Raw):
 		p.Hold.RecordReading(r.At, safevalue.SafeValue, "")
 		p.Evidence = stopstate.Evidence{WasSafe: true}
+		if p.Hold.Readback == safevalue.SafeValue {
+			w.stop.readback.Record(p.Tag.TagKey, r.At)
+		}
 	default:
 		difference := schedule.DescribeDifference(p.Tag, *p.Tag.SafeValue, r.Raw, p.Hold.Wrote())
 		p.Hold.RecordReading(r.At, safevalue.OtherValue, difference)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -44,6 +46,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.Permissive = o.permissive.resultFor(m)
 	reported.Progress = o.options.Conditions.Progress()
 	reported.Progress.StopTimeLeft = max(o.stop.deadline(m).Sub(o.now()), 0)
+	reported.Progress.ReadbackTimeLeft = o.stop.readback.Left(o.now())
 	reported.Outlook = o.options.Conditions.Outlook()
 	reported.Stop = o.stop.report
 	reported.OutOfService = m.reportService()
@@ -131,6 +134,7 @@ func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 // reportSafeState returns the part of the reported state that shows whether the equipment is safe. The caller holds the lock.
 func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	m := &o.current
+	awaitsReadback := false
 	reported := &runtimeapi.ReportedState{Equipment: o.stop.equipment}
 	if m.goal.EndsWithSafeValues() {
 		enforcing := m.holds() && m.configured()
@@ -145,12 +149,23 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 				// The device has accepted the safe value, but the Output cannot be read back.
 				reported.Sent = append(reported.Sent, p.Tag.TagKey)
 			default:
+				if c.Reason == runtimeapi.ReasonNotKept && o.stop.readback.Awaits(p.Tag.TagKey, o.now()) {
+					c.Problem = delivery.Problem{}
+					awaitsReadback = true
+				}
 				entry := o.stop.outstandingEntry(p, c)
 				if len(reported.Outstanding) >= maxExplained && c.Reason != runtimeapi.ReasonNotKept {
 					entry.Message = ""
 				}
 				reported.Outstanding = append(reported.Outstanding, entry)
 			}
+		}
+	}
+	// Any failure ends the wait for readbacks. So the wait neither delays the report of that failure, nor turns it into Pending later.
+	if reported.SafeState() == metav1.ConditionFalse {
+		o.stop.readback = safevalue.Wait{}
+		if awaitsReadback {
+			return o.reportSafeState()
 		}
 	}
 	return reported

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
@@ -47,6 +48,8 @@ type stop struct {
 	exempt []string
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
 	previousDeadline time.Time
+	// readback is the time that the devices have to show their safe values.
+	readback safevalue.Wait
 	// failed describes why the stop has failed. It is nil unless state is in the phase stopstate.Failed.
 	failed *v1alpha1.FailedStop
 	// proven is the ID of a cleared failure, once the equipment has been safe for a whole time to stop since CLEAR. Otherwise it is "".

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
@@ -144,6 +145,9 @@ func (t transition) followEpoch(revision int64) {
 // the lock.
 func (s *stop) followStopAttempt(t transition) {
 	m := t.after
+	if t.before.inCharge() && !t.before.goal.EndsWithSafeValues() {
+		s.readback = safevalue.NewWait(time.Time{})
+	}
 	if t.safeValuesBegan() {
 		// Forget what the Outputs have shown in an earlier hold.
 		for _, p := range m.points() {

@@ -136,6 +136,20 @@ func clampedSafeValue(s *site) {
 	s.waitForSafeState(metav1.ConditionFalse, "StopFailed", "pump")
 }
 
+// A gateway that shows each write late raises no alarm.
+func slowReadback(s *site) {
+	s.module.FaultTime = &scalar.Duration{Duration: 15 * time.Second}
+	s.run()
+	s.device.DelayReadback(3 * time.Second)
+	s.expectSuccess("stop")
+	s.waitForSafeState(metav1.ConditionTrue, "SafeValuesConfirmed")
+	alarms, err := s.admin.Alarms(s.namespace).List(s.Context(), metav1.ListOptions{})
+	require.NoError(s, err)
+	for _, alarm := range alarms.Items {
+		require.NotEqual(s, v1alpha1.ReasonNotSafe, alarm.Spec.Reason, alarm.Status.Details)
+	}
+}
+
 // Objects that are restored without status are Idle while the equipment runs. STOP and ABORT reach the safe values.
 func stopAndAbortInIdle(s *site) {
 	s.create()

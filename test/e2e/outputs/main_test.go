@@ -44,6 +44,7 @@ func TestUnitReportsWhatDevicesShow(t *testing.T) {
 		{name: "short reply", run: shortReply},
 		{name: "declared order", run: declaredOrder},
 		{name: "clamped safe value", run: clampedSafeValue},
+		{name: "slow readback", run: slowReadback, device: devices.Options{Protocol: v1alpha1.ProtocolModbus}},
 		{name: "stop and abort in Idle", run: stopAndAbortInIdle},
 		{name: "no safe values", run: noSafeValues},
 		{name: "output lost", run: outputLost},

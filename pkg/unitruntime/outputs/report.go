@@ -62,6 +62,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 		}
 	}
 	o.addBlockers(&reported)
+	o.addUnsafeTags(&reported)
 	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
 		if refusal := w.refusal(); refusal != "" {

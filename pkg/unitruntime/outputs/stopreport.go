@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
@@ -95,6 +97,36 @@ func (s *stop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment
 		return equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})
 	default:
 		return equipment(runtimeapi.EquipmentSafe, nil)
+	}
+}
+
+// addUnsafeTags lists the supervised tags that contradict the stop now, and those without a value, if the equipment is not safe.
+func (o *Outputs) addUnsafeTags(reported *runtimeapi.ReportedState) {
+	m := &o.current
+	if !m.goal.EndsWithSafeValues() || reported.SafeState() != metav1.ConditionFalse {
+		return
+	}
+	add := func(tag string, unknown, unsafe bool) {
+		if unknown {
+			reported.UnknownTags = append(reported.UnknownTags, tag)
+		} else if unsafe {
+			reported.UnsafeTags = append(reported.UnsafeTags, tag)
+		}
+	}
+	// A sensor contradicts nothing while its equipment still has time to stop.
+	if reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentNotSafe {
+		for _, f := range m.checkSafeWhen(o.options.Conditions.Feedback(), o.now()).supervised {
+			add(f.Tag.Path(), f.BadQuality, f.False)
+		}
+	}
+	for _, w := range m.sortedWriters {
+		for p, c := range schedule.CompareAll(w.points, w.catchUp()) {
+			if !c.Safe && !w.outOfService() {
+				unknown := c.State == safevalue.Unreachable || p.Hold.ReadFailures >= delivery.FailureThreshold
+				// The evidence outlasts a repeated command, after which the Output is pending for a moment.
+				add(p.Tag.Path(), unknown, c.State == safevalue.Differs || p.Evidence.Contradiction != nil)
+			}
+		}
 	}
 }
 

@@ -212,14 +212,14 @@ func TestModbusDeviceSimulatesFaults(t *testing.T) {
 	// Read holding register 0 of unit 1.
 	request := []byte{0, 1, 0, 0, 0, 6, 1, 3, 0, 0, 0, 1}
 
-	readRegister := func() string {
-		conn, err := net.DialTimeout("tcp", address, time.Second)
+	readRegister := func(timeout time.Duration) string {
+		conn, err := net.DialTimeout("tcp", address, time.Minute)
 		if err != nil {
 			return "refused"
 		}
 		defer conn.Close()
 
-		conn.SetDeadline(time.Now().Add(300 * time.Millisecond))
+		conn.SetDeadline(time.Now().Add(timeout))
 		conn.Write(request)
 
 		reply := make([]byte, 64)
@@ -251,7 +251,12 @@ func TestModbusDeviceSimulatesFaults(t *testing.T) {
 
 		require.NoError(t, err)
 
-		assert.Equal(t, step.want, readRegister(), "%q", step.fault)
+		timeout := time.Minute
+		if step.want == "no answer" {
+			timeout = 300 * time.Millisecond
+		}
+
+		assert.Equal(t, step.want, readRegister(timeout), "%q", step.fault)
 	}
 }
 

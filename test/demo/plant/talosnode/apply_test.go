@@ -177,7 +177,7 @@ func TestApplyModeDeterminesHowChangesTakeEffect(t *testing.T) {
 // Req: T-18a
 func TestStagedConfigurationAppliesAfterReboot(t *testing.T) {
 	bundle := anyBundle(t)
-	node := start(t, func(o *talosnode.Options) { o.Reboot = 150 * time.Millisecond })
+	node := start(t, func(o *talosnode.Options) { o.Reboot = time.Millisecond })
 	configure(t, node, bundle, v1alpha1.RoleControlPlane)
 
 	admin := apidClient(t, node, bundle, role.Admin)
@@ -193,6 +193,8 @@ func TestStagedConfigurationAppliesAfterReboot(t *testing.T) {
 	err = reader.Reboot(timeoutContext(t))
 	assert.Equal(t, codes.PermissionDenied, client.StatusCode(err), "reboot as a reader")
 
+	// The node stays down until it is healed, so that the test cannot miss the reboot.
+	inject(t, node, talosnode.FaultLost)
 	require.NoError(t, operator.Reboot(timeoutContext(t)))
 
 	assert.Equal(t, talosnode.StageRebooting, node.Stage())
@@ -200,6 +202,7 @@ func TestStagedConfigurationAppliesAfterReboot(t *testing.T) {
 
 	patiently.For(t, "the port to close", func() bool { return isUnreachable(t, node) })
 
+	require.NoError(t, node.Heal())
 	waitRunning(t, node)
 
 	active, _ := configs(t, apidClient(t, node, bundle, role.Admin))
@@ -219,13 +222,22 @@ func TestTriedConfigurationIsReverted(t *testing.T) {
 
 	before := node.Configuration()
 
-	_, err := apidClient(t, node, bundle, role.Admin).ApplyConfiguration(timeoutContext(t), &machineapi.ApplyConfigurationRequest{
-		Data: patched(t, before, "machine: {sysctls: {a.b: c}}\n"), Mode: try, TryModeTimeout: durationpb.New(time.Second),
-	})
-	require.NoError(t, err, "not tried")
-	require.False(t, bytes.Equal(node.Configuration(), before), "not tried")
+	tryFor := func(timeout time.Duration) {
+		_, err := apidClient(t, node, bundle, role.Admin).ApplyConfiguration(timeoutContext(t), &machineapi.ApplyConfigurationRequest{
+			Data: patched(t, before, "machine: {sysctls: {a.b: c}}\n"), Mode: try, TryModeTimeout: durationpb.New(timeout),
+		})
+		require.NoError(t, err)
+	}
+	reverted := func() bool { return bytes.Equal(node.Configuration(), before) }
 
-	patiently.For(t, "the old configuration", func() bool { return bytes.Equal(node.Configuration(), before) })
+	tryFor(time.Hour)
+	require.False(t, reverted(), "not tried")
+	require.True(t, node.ExpireTrial())
+	patiently.For(t, "the old configuration", reverted)
+
+	// A short trial can end before the test sees it.
+	tryFor(10 * time.Millisecond)
+	patiently.For(t, "the timeout", reverted)
 }
 
 // A client always receives the response to the call that shuts the node down, even on a slow

@@ -289,7 +289,8 @@ func TestWorkerWaitsForControlPlane(t *testing.T) {
 		maintenance.ApplyOptions{})
 	require.NoError(t, err)
 
-	time.Sleep(300 * time.Millisecond)
+	patiently.For(t, "the port to close", func() bool { return isUnreachable(t, worker) })
+	time.Sleep(300 * time.Millisecond) // longer than an installation
 
 	assert.Equal(t, talosnode.StageInstalling, worker.Stage())
 

@@ -22,6 +22,9 @@ func (c *unitCommand) confirmClear(ctx context.Context) error {
 		return err
 	}
 	if unit != nil && unit.Status.FailedStop != nil {
+		if tags := unit.Status.UnsafeTags; len(tags) > 0 {
+			fmt.Fprintln(c.Preview(c.yes), "Not safe now: "+frontend.Clean(strings.Join(tags, ", ")))
+		}
 		fmt.Fprintln(c.Preview(c.yes), "The stop has failed: "+frontend.Clean(unit.Status.FailedStop.Message))
 	}
 	// The server asks for --override while the equipment may still be moving. StopOf accepts the nil Unit of a user who may not read

@@ -12,7 +12,9 @@ import (
 
 // Req: E-08
 func TestClearNeedsConfirmation(t *testing.T) {
-	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), plugintest.StopFailed))
+	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), plugintest.StopFailed, func(u *v1alpha1.Unit) {
+		u.Status.UnsafeTags = []string{"pump-3/run", "pump-4/flow"}
+	}))
 	s.Input = "n\n"
 	s.Run(t, "clear", "mixer")
 	assert.Equal(t, terminal.ExitFailed, s.Code)

@@ -150,6 +150,34 @@ func slowReadback(s *site) {
 	}
 }
 
+// After a stop has failed, the status and the Alarm follow the sensor and the Outputs that still contradict it.
+func unsafeTagsAfterLatch(s *site) {
+	s.unit.SafeWhen = []v1alpha1.TagCondition{{Tag: "tank/level", Below: new(1.0)}}
+	s.unit.SafeWithin = &scalar.Duration{Duration: 3 * time.Second}
+	s.run()
+	s.device.Set(level, 50)
+	s.device.OnWrite(pump, devices.DiscardWrites)
+	s.device.OnWrite(discharge, devices.DiscardWrites)
+	require.NoError(s, s.command(v1alpha1.CommandHold))
+	expectUnsafe := func(tags ...string) {
+		s.Helper()
+		list := strings.Join(tags, ", ")
+		s.waitForSafeState(metav1.ConditionFalse, "StopFailed", "Not safe now: "+list+".")
+		s.waitForNotSafe("Not safe now: " + list + ".")
+		status := s.status()
+		require.Equal(s, tags, status.UnsafeTags)
+		s.expectWords(status.Advice.Describe(), "see "+list+".")
+	}
+	expectUnsafe("tank/level", "tank/pump", "tank/discharge")
+	s.device.Set(level, 0)
+	expectUnsafe("tank/pump", "tank/discharge")
+	s.device.Set(pump, 0)
+	expectUnsafe("tank/discharge")
+	s.device.Set(discharge, 0)
+	s.waitForSafeState(metav1.ConditionFalse, "StopFailed", "the stop has failed: tank/level was not below 1")
+	require.Empty(s, s.status().UnsafeTags)
+}
+
 // Objects that are restored without status are Idle while the equipment runs. STOP and ABORT reach the safe values.
 func stopAndAbortInIdle(s *site) {
 	s.create()

@@ -45,6 +45,7 @@ func TestUnitReportsWhatDevicesShow(t *testing.T) {
 		{name: "declared order", run: declaredOrder},
 		{name: "clamped safe value", run: clampedSafeValue},
 		{name: "slow readback", run: slowReadback, device: devices.Options{Protocol: v1alpha1.ProtocolModbus}},
+		{name: "unsafe tags after a latch", run: unsafeTagsAfterLatch, device: devices.Options{Protocol: v1alpha1.ProtocolModbus}},
 		{name: "stop and abort in Idle", run: stopAndAbortInIdle},
 		{name: "no safe values", run: noSafeValues},
 		{name: "output lost", run: outputLost},

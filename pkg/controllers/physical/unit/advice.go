@@ -7,7 +7,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // status.advice shows the operator the next steps towards a running Unit, and a fallback for the case that they are impossible.
@@ -91,7 +90,7 @@ func (b *statusBuilder) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) 
 			advice.Steps = append(a.checkOfBypasses(), advice.Steps...)
 			finishMessages(advice)
 			if a.stopOverdue() {
-				advice.Steps = slices.Insert(advice.Steps, 0, checkStep(wholeUnit, plantconfig.MakeSafeLocally))
+				advice.Steps = slices.Insert(advice.Steps, 0, a.makeSafeLocally(advice.Steps))
 			}
 			return a.blocked, advice
 		}

@@ -84,7 +84,7 @@ func (a advisor) clearStop() *v1alpha1.UnitAdvice {
 	return adviceOf(a.findCause("it did not stop"), commandStep(v1alpha1.CommandClear, noRemark))
 }
 
-// findCause returns the step to find out why a device refuses its stop. If no device does, the step names the symptom and its tag.
+// findCause returns the step to find out why a device refuses its stop. If no device does, the step names the symptom and its tags.
 func (a advisor) findCause(symptom string) v1alpha1.AdviceStep {
 	for _, refusal := range a.runtime.reported.Refusals {
 		if !a.outOfService(a.moduleNamed(refusal.IOModule)) {
@@ -94,22 +94,34 @@ func (a advisor) findCause(symptom string) v1alpha1.AdviceStep {
 			return checkStep(refusal.IOModule, fmt.Sprintf("Find out why %s refuses %s. %s", refusal.IOModule, cause, warning))
 		}
 	}
-	if tag := a.unsafeTag(); tag != "" {
-		return checkStep(tag, "Find out why "+symptom+": see "+tag+".")
+	if tags := a.tagsToCheck(); len(tags) > 0 {
+		return checkStep(tags[0], "Find out why "+symptom+": see "+joinSome(tags)+".")
 	}
 	return checkStep(wholeUnit, "Find out why "+symptom+".")
 }
 
-// unsafeTag returns a tag that contradicts the stop, or "". A latched stop keeps its tag after the equipment has stopped.
-func (a advisor) unsafeTag() string {
-	if a.status.FailedStop.Latched() {
-		return a.status.FailedStop.Tag
+// tagsToCheck returns the tags that contradict the stop now. Without any, it returns the tag of the last failure, or nil.
+func (a advisor) tagsToCheck() []string {
+	switch output, failed := a.failedHoldWrite(); {
+	case len(a.status.UnsafeTags) > 0:
+		return a.status.UnsafeTags
+	case a.status.FailedStop.Latched() && a.status.FailedStop.Tag != "":
+		return []string{a.status.FailedStop.Tag}
+	case failed:
+		return []string{output.ControlModule + "/" + output.Name}
+	default:
+		return nil
 	}
-	sensor := a.supervisedTag(a.outlook().UnsafeTags)
-	if output, failed := a.failedHoldWrite(); failed && sensor == "" {
-		return output.ControlModule + "/" + output.Name
+}
+
+// makeSafeLocally returns the first step for equipment that has not stopped. It names the unsafe tags, unless a later step does.
+func (a advisor) makeSafeLocally(later []v1alpha1.AdviceStep) v1alpha1.AdviceStep {
+	step := checkStep(wholeUnit, plantconfig.MakeSafeLocally)
+	tags := a.status.UnsafeTags
+	if len(tags) > 0 && !slices.ContainsFunc(later, func(s v1alpha1.AdviceStep) bool { return s.Object == tags[0] }) {
+		step.Message += " " + notSafeNow(tags)
 	}
-	return sensor
+	return step
 }
 
 // repeatStop applies to equipment that responds and does not stop. It advises repeating the stop once, and then a repair.
@@ -132,7 +144,7 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 // stopFallback returns the fallback for equipment that never shows its safe state, or nil.
 func (a advisor) stopFallback() *v1alpha1.AdviceStep {
 	output, outputFailed := a.failedHoldWrite()
-	tag := a.supervisedTag(a.outlook().UnsafeTags)
+	tag := a.supervisedTag(a.status.UnsafeTags)
 	switch {
 	case !outputFailed && tag != "":
 		// No output has failed, and only a sensor contradicts the stop. That sensor may be broken.

@@ -108,7 +108,8 @@ func (b *statusBuilder) failedStopBlockers() []v1alpha1.UnitBlocker {
 		return nil
 	case stop.Latched():
 		// This blocker is not overridable, because the command would feed the watchdog of a motor that ignores its stop.
-		return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonStopFailed, Object: stop.Tag, Message: describeFailedStop(stop)}}
+		tags := append(b.reportedTags(b.runtime.reported.UnsafeTags), stop.Tag)
+		return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonStopFailed, Object: tags[0], Message: b.describeLatch()}}
 	default:
 		return []v1alpha1.UnitBlocker{{
 			Reason: v1alpha1.ReasonStopUnproven, Object: stop.Tag, Overridable: true,
@@ -126,6 +127,24 @@ func (b *statusBuilder) failedStopCauses() []v1alpha1.UnitHoldCause {
 	}
 	return systemCause(v1alpha1.ObjectOutputs, storedTime(&stop.DetectedAt), describeFailedStop(stop))
 }
+
+// describeLatch describes a latched stop. The reading that has latched it is history, so the tags that are not safe now come first.
+func (b *statusBuilder) describeLatch() string {
+	present := ""
+	if tags := b.reportedTags(b.runtime.reported.UnsafeTags); len(tags) > 0 {
+		present = notSafeNow(tags) + " "
+	}
+	if tags := b.reportedTags(b.runtime.reported.UnknownTags); len(tags) > 0 {
+		present += "Unknown: " + joinSome(tags) + ". "
+	}
+	stop := b.status.FailedStop
+	if present == "" {
+		return describeFailedStop(stop)
+	}
+	return "the stop has failed. " + present + "Earlier, " + cmp.Or(stop.Message, stop.Tag)
+}
+
+func notSafeNow(tags []string) string { return "Not safe now: " + joinSome(tags) + "." }
 
 func describeFailedStop(stop *v1alpha1.FailedStop) string {
 	return "the stop has failed: " + cmp.Or(stop.Message, stop.Tag)

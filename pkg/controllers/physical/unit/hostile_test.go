@@ -78,6 +78,8 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 					f.runtime.reported.Outstanding = append(f.runtime.reported.Outstanding, runtimeapi.HoldWrite{
 						ControlModule: longName, Name: fmt.Sprint(i), Reason: "No",
 					})
+					f.runtime.reported.UnsafeTags = append(f.runtime.reported.UnsafeTags, fmt.Sprint(i, longName))
+					f.runtime.reported.UnknownTags = f.runtime.reported.UnsafeTags
 					f.runtime.reported.Modules = append(f.runtime.reported.Modules, runtimeapi.ModuleConnection{
 						Name: "flow", UID: "uid-of-flow", Known: true, Reason: longName,
 					})

@@ -3,6 +3,7 @@ package unit
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -24,6 +25,7 @@ import (
 func (b *statusBuilder) setSafeState() {
 	if !isa88.Holds(b.state()) && !b.status.FailedStop.Latched() {
 		meta.RemoveStatusCondition(&b.status.Conditions, v1alpha1.ConditionSafeState)
+		b.status.UnsafeTags = nil
 		return
 	}
 	if b.runtime.awaited && b.storedSafeStateApplies() {
@@ -32,10 +34,25 @@ func (b *statusBuilder) setSafeState() {
 		return
 	}
 	status, reason, message := b.safeState()
+	b.status.UnsafeTags = nil
+	if status == metav1.ConditionFalse {
+		b.status.UnsafeTags = b.reportedTags(b.runtime.reported.UnsafeTags)
+	}
 	_, changed := b.setCondition(v1alpha1.ConditionSafeState, status, reason, message)
 	if changed && status == metav1.ConditionFalse {
 		b.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, b.state())
 	}
+}
+
+// reportedTags returns a list of tags from the runtime in a form that a status can store. It returns nil if the report is outdated.
+func (b *statusBuilder) reportedTags(reported []string) (tags []string) {
+	const maxTags = 64
+	for _, tag := range reported {
+		if b.runtimeReports() && len(tags) < maxTags && !slices.Contains(tags, tag) {
+			tags = append(tags, notice.Printable(tag, maxReportedName))
+		}
+	}
+	return tags
 }
 
 // storedSafeStateApplies reports whether the status has a condition SafeState that is about the present hold.
@@ -56,7 +73,7 @@ func (b *statusBuilder) safeState() (status metav1.ConditionStatus, reason, mess
 		if b.runtime.reported.Stop.Paused {
 			effect = "The watchdogs stay stopped"
 		}
-		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed, describeFailedStop(b.status.FailedStop) + ". " + effect + " until CLEAR"
+		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed, b.describeLatch() + ". " + effect + " until CLEAR"
 	case !b.runtime.inContact:
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not respond, so the equipment is not observed"
 	case !b.reportsOnStop() || b.awaitsClear():

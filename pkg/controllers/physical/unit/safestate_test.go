@@ -2,11 +2,13 @@ package unit
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -126,5 +128,59 @@ func TestFailedStopNamesOnlyPausedWatchdogs(t *testing.T) {
 		assert.Equal(t, v1alpha1.CommandClear, status.Advice.Fallback.Command)
 		assert.Equal(t, paused, strings.Contains(status.Advice.Fallback.Message, "watchdog"), status.Advice.Fallback.Message)
 		assert.Equal(t, paused, strings.Contains(fmt.Sprint(status.Conditions), "watchdog"), status.Conditions)
+	}
+}
+
+// Req: S-13, S-23
+func TestLatchedStopNamesWhatContradictsItNow(t *testing.T) {
+	type report = runtimeapi.ReportedState
+	blade := []string{"saw/blade"}
+	for name, c := range map[string]struct {
+		change func(*facts, *report)
+		// leads is the first tag that each text names.
+		leads  string
+		unsafe []string
+	}{
+		"nothing":     {func(*facts, *report) {}, "saw/belt", nil},
+		"another tag": {func(_ *facts, r *report) { r.UnsafeTags = blade }, "saw/blade", blade},
+		"several tags": {func(_ *facts, r *report) {
+			r.UnsafeTags = []string{"saw/blade", "saw/run", "saw/blade"}
+		}, "saw/blade", []string{"saw/blade", "saw/run"}},
+		"with a refusal": {func(_ *facts, r *report) {
+			r.UnsafeTags = blade
+			r.Refusals = []runtimeapi.Refusal{{IOModule: "plc", Message: "its stop command: busy"}}
+		}, "saw/blade", blade},
+		"with a broken sensor": {func(_ *facts, r *report) {
+			r.UnsafeTags = blade
+			r.UnknownTags = []string{"saw/belt"}
+			r.Outlook.BadQualityTags = r.UnknownTags
+		}, "saw/blade", blade},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := factsOf(unitIn(isa88.Held))
+			f.unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "saw/belt"}, {Tag: "saw/blade"}}
+			f.tagOf = scenarioTag
+			f.holdPlan = "plan"
+			reported := &f.runtime.reported
+			reported.HoldPlan = "plan"
+			reported.Equipment = &runtimeapi.Equipment{State: runtimeapi.EquipmentNotSafe}
+			reported.FailedStop = &v1alpha1.FailedStop{ID: "f", Tag: "saw/belt", Message: "saw/belt was not false"}
+			c.change(&f, reported)
+			d := decide(f)
+			assert.Equal(t, c.unsafe, d.status.UnsafeTags)
+			safe := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState).Message
+			blocker := findBlocker(d.status.Blockers, v1alpha1.ReasonStopFailed)
+			assert.Equal(t, c.leads, blocker.Object)
+			for _, text := range []string{safe, blocker.Message, d.status.Advice.Describe()} {
+				assert.Equal(t, c.leads, regexp.MustCompile(`saw/\w+`).FindString(text), text)
+				assert.Contains(t, text, strings.Join(c.unsafe, ", "))
+			}
+			assert.Contains(t, safe, "saw/belt was not false")
+			assert.Equal(t, len(reported.UnknownTags) > 0, strings.Contains(safe, "Unknown: saw/belt"), safe)
+
+			f = storedFacts(f, d)
+			f.runtime.inContact = false
+			assert.Empty(t, decide(f).status.UnsafeTags, "without a runtime")
+		})
 	}
 }

@@ -58,6 +58,7 @@ func adviceEvents() []phrase[eventFunc] {
 				"bad": {BadQualityTags: names}, "unsafe": {UnsafeTags: names}, "full": {AlreadyComplete: true},
 				"true": {TrueInterlocks: names}, "unread": {UnreadInterlocks: names},
 			}[finding]
+			s.runtime().Reported.UnsafeTags = s.runtime().Reported.Outlook.UnsafeTags
 			s.runtime().Reported.Blockers = map[string][]v1alpha1.UnitBlocker{
 				"full": {{Reason: v1alpha1.ReasonAlreadyComplete}}, "on": {{Reason: v1alpha1.ReasonOutputDiffers}},
 			}[finding]

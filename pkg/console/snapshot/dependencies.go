@@ -4,11 +4,13 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -46,6 +48,29 @@ type Declaration struct {
 	Description, ModuleDescription string
 	// Label names the tag among all tags of its Unit. It is empty without a description.
 	Label string
+	// compared is true for an Output, unless it accepts any value from its device.
+	compared bool
+	scaling  driver.Scaling
+}
+
+// Differs reports whether the tag is an Output that should have its safe value, and has another one.
+func (d Declaration) Differs(value string) bool {
+	if !d.compared || SameText(value, *d.SafeValue) {
+		return false
+	}
+	// Compare the raw values, because the device rounds the safe value to its type. It may store any real number with 32 bits.
+	dataType := driver.DataType(d.Type)
+	if dataType == "" || dataType == driver.Float64 {
+		dataType = driver.Float32
+	}
+	shown, err := d.scaling.Raw(value, dataType)
+	safe, _ := d.scaling.Raw(*d.SafeValue, dataType)
+	return err != nil || shown != safe
+}
+
+// SameText reports whether two texts mean the same value. A device may pad a string.
+func SameText(a, b string) bool {
+	return plantconfig.SameValue(strings.TrimRight(a, " \x00"), strings.TrimRight(b, " \x00"))
 }
 
 func newDependencies(
@@ -120,6 +145,8 @@ func (d *Dependencies) resolveTags(unit string) map[physical.TagReference]Declar
 
 			Description: descriptions[tag.ControlModule](tag.Name), ModuleDescription: parts[tag.ControlModule].Spec.Description,
 		}
+		one.compared = tag.SafeValue != nil && tag.OnDifference != physical.DifferenceAccept
+		one.scaling = plantconfig.ScalingOf(resolved.Scaling)
 		one.Low, one.High = rangeOf(resolved)
 		declared[physical.TagReference{Tag: tag.Path()}] = one
 	}

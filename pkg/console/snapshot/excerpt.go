@@ -14,9 +14,11 @@ const (
 	KeyValues = 4
 	// MaxTagRows is the number of tags that the page of a Unit shows. A Unit with more tags is large.
 	MaxTagRows = 5000
+	// maxTileTags limits the Outputs that a tile follows. Beyond it, the tile follows only those that block START.
+	maxTileTags = 256
 )
 
-// Excerpt selects the count most important tags of a Unit, and adds spec.keyValues, OutputOnInIdle and the tags of its conditions. count is
+// Excerpt selects the count most important tags of a Unit, and adds spec.keyValues, its Outputs and the tags of its conditions. count is
 // at most MaxTagRows. If the Unit has at most that many tags, the result is nil, which means all tags.
 func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagReference {
 	// This call also fills d.excerpts.
@@ -34,8 +36,15 @@ func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagRef
 	for _, name := range unit.Spec.KeyValues {
 		add(name)
 	}
-	if output := OutputOnInIdle(unit); output != "" {
-		add(output)
+	for _, key := range d.excerpts[unit.Name] {
+		if d.tags[unit.Name][key].compared && len(keys) < maxTileTags {
+			add(key.Tag)
+		}
+	}
+	for _, blocker := range unit.Status.Blockers {
+		if blocker.Reason == physical.ReasonOutputDiffers {
+			add(blocker.Object)
+		}
 	}
 	// Take the conditions of all steps. Otherwise each step would need a new stream.
 	for _, reference := range plantconfig.LogicOf(&unit.Spec).References() {
@@ -44,16 +53,6 @@ func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagRef
 		}
 	}
 	return keys
-}
-
-// OutputOnInIdle returns the first Output that refuses START because it is not at its safe value, or "".
-func OutputOnInIdle(unit *physical.Unit) string {
-	for _, blocker := range unit.Status.Blockers {
-		if blocker.Reason == physical.ReasonOutputDiffers {
-			return blocker.Object
-		}
-	}
-	return ""
 }
 
 // KeyRank returns the rank of a tag as a default key value, from 0 (best) to 5. Measurements with limits show the most about a Unit.

@@ -45,7 +45,7 @@ func annotate(
 		// Compare only Good values with their limits. On the page, a Good value has an empty Quality.
 		if good := v.Quality == ""; good {
 			v.markOutside(interlocks)
-			v.Unsafe = v.Name == causeOfUnsafe(unit)
+			v.Unsafe = slices.Contains(unit.Status.UnsafeTags, v.Name)
 		}
 	}
 	return values

@@ -49,7 +49,7 @@ type UnitRow struct {
 	OtherAlarms int  `json:"otherAlarms,omitempty"`
 	// HeldBy is the first cause of a hold in a few words, for small tiles.
 	HeldBy string `json:"heldBy,omitempty"`
-	// OnInIdle warns of an Output that is not at its safe value while the Unit is Idle.
+	// OnInIdle names the values that differ from the safe state while the Unit is Idle.
 	OnInIdle string `json:"onInIdle,omitempty"`
 	// Step is a sentence about the step that runs. Bypassed has the bypassed interlocks and tags, and Unlocked the users who may edit.
 	Step     string   `json:"step,omitempty"`
@@ -148,7 +148,7 @@ func (row *UnitRow) addValues(s *snapshot.Site, a *alarms, readTags Tags, now ti
 		row.Awaited = &annotated[0]
 	}
 	if live {
-		row.OnInIdle = describeOnInIdle(unit, tags, declared)
+		row.OnInIdle = describeOnInIdle(s, unit, tags, now)
 	}
 	row.Old = !live
 }

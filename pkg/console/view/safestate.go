@@ -7,7 +7,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
+
+// namedTags is the largest number of tags that a sentence on a tile names.
+const namedTags = 2
 
 // SafeState is the safe state on the page of its Unit.
 type SafeState struct {
@@ -43,8 +47,11 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	return state
 }
 
-// causeOfUnsafe returns the tag or IOModule that the advice names for a Unit that is not safe, or "".
+// causeOfUnsafe returns the tags that contradict the stop, or else the tag or IOModule that the advice names for a Unit that is not safe.
 func causeOfUnsafe(unit *physical.Unit) string {
+	if tags := unit.Status.UnsafeTags; len(tags) > 0 {
+		return shortlist.Join(tags, namedTags)
+	}
 	if advice := unit.Status.Advice; advice != nil && plantconfig.NotSafe(unit) {
 		for _, step := range advice.Steps {
 			if step.Object != "" {

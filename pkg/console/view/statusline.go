@@ -139,18 +139,45 @@ func describeState(unit *physical.Unit) (subject, rest string) {
 	return "", ""
 }
 
-// describeOnInIdle returns a sentence about an Output that has left its safe value in Idle, or "". The tags must be current.
-func describeOnInIdle(
-	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]snapshot.Declaration,
-) string {
-	output := tagReference(snapshot.OutputOnInIdle(unit))
-	tag := tags[output]
-	if tag.Quality != physical.QualityGood {
+// describeOnInIdle returns a sentence about the values of an Idle Unit that differ from its safe state, or "". The tags must be current.
+// Such a value does not prove that equipment runs: a PLC may be in its own state Idle, while safeWhen asks for Stopped.
+func describeOnInIdle(s *snapshot.Site, unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, now time.Time) string {
+	if unit.Status.State != physical.UnitIdle {
 		return ""
 	}
-	value := valueOf(&tag, declared[output])
-	reading := cmp.Or(value.Text, strings.TrimSpace(digits.Shorten(value.Value)+" "+value.Unit))
-	return output.Tag + " is " + reading + ". Interlocks do not stop equipment in Idle."
+	declarations := s.Declarations(unit.Name)
+	var found []string
+	for key, tag := range tags {
+		declared := declarations[key]
+		module := s.Modules[declared.IOModule]
+		if tag.Quality != physical.QualityGood || tag.Value == nil || module != nil && module.OutOfServiceAt(now) != nil {
+			continue
+		}
+		contradicts := func(when physical.TagCondition) bool {
+			return when.Tag == key.Tag && unit.BypassAt(when.Tag, now) == nil && isFalse(when, *tag.Value)
+		}
+		if declared.Differs(*tag.Value) || slices.ContainsFunc(unit.Spec.SafeWhen, contradicts) {
+			value := valueOf(&tag, declared)
+			found = append(found, key.Tag+" is "+cmp.Or(value.Text, strings.TrimSpace(digits.Shorten(value.Value)+" "+value.Unit)))
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	slices.Sort(found)
+	return "Outside the safe state: " + shortlist.Join(found, namedTags) + "."
+}
+
+// isFalse reports whether a value contradicts a condition of safeWhen, which has a fixed limit or a list of values.
+func isFalse(when physical.TagCondition, value string) bool {
+	switch number := numberIn(value); {
+	case when.Above != nil:
+		return number != nil && *number <= *when.Above
+	case when.Below != nil:
+		return number != nil && *number >= *when.Below
+	default:
+		return !slices.ContainsFunc(when.In, func(wanted string) bool { return snapshot.SameText(value, wanted) })
+	}
 }
 
 // firstBlocker returns the first reason that prevents a start, with the number of further ones. The Unit must have a blocker.

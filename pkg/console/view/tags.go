@@ -34,7 +34,7 @@ type TagValue struct {
 	// Outside names the limit that the value is beyond. If Tripped is true, it names a tripped interlock of the tag.
 	Outside string `json:"outside,omitempty"`
 	Tripped bool   `json:"tripped,omitempty"`
-	// Unsafe is true if the value is Good, and the tag is the reason why its Unit is not safe.
+	// Unsafe is true if the value is Good, and contradicts the stop of its Unit.
 	Unsafe bool `json:"unsafe,omitempty"`
 	// Role is empty for a read-only tag. Pulse is true for a Command with a pulse.
 	Role      physical.TagRole  `json:"role,omitempty"`

@@ -96,7 +96,7 @@ func Unit(s *snapshot.Site, name string, readTags Tags, recent, states, writes R
 	}
 	rows := annotate(s, a, unit, tags, tagRows(tags, declared), now)
 	if live {
-		head.OnInIdle = describeOnInIdle(unit, tags, declared)
+		head.OnInIdle = describeOnInIdle(s, unit, tags, now)
 	}
 	head.LostDevices = lostDevicesOf(rows)
 	return viewOf(head, rows, func(tag TagValue) string { return tag.Name })

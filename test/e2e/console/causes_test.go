@@ -4,6 +4,7 @@ package console
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,15 +27,18 @@ func TestCauseOfUnsafeEquipmentNeedsNoClick(t *testing.T) {
 			declared{name: "flow", value: "18", high: 60}, declared{name: "inlet", value: "30", high: 80},
 			declared{name: "outlet", value: "35", high: 80}, declared{name: "pressure", value: "2", high: 4}))
 	}
-	for name, failure := range map[string]struct{ reason, tag, message string }{
+	for name, failure := range map[string]struct{ reason, tags, message string }{
 		"moving":  {physical.ReasonNotReached, "compressor", "the equipment does not show its safe state: moving/compressor is not false"},
-		"latched": {physical.ReasonStopFailed, "compressor", "the stop has failed: latched/compressor was not false"},
+		"latched": {physical.ReasonStopFailed, "compressor enable", "the stop has failed. Not safe now: latched/compressor, latched/enable"},
 		"lost":    {physical.ReasonSafeValuesNotKept, "enable", "safe values are missing: lost/enable of lost (the device reported true)"},
 		"refused": {physical.ReasonSafeValuesRefused, "enable", "safe values are missing: refused/enable of refused (not accepted)"},
 	} {
 		held := unit(name, physical.UnitHeld, 2*time.Hour)
 		held.Status.Advice = plugintest.AdviceTo(physical.CommandHold)
-		check := physical.AdviceStep{Action: physical.AdviceCheck, Object: name + "/" + failure.tag, Message: "Find out why."}
+		for _, tag := range strings.Fields(failure.tags) {
+			held.Status.UnsafeTags = append(held.Status.UnsafeTags, name+"/"+tag)
+		}
+		check := physical.AdviceStep{Action: physical.AdviceCheck, Object: held.Status.UnsafeTags[0], Message: "Find out why."}
 		held.Status.Advice.Steps = slices.Insert(held.Status.Advice.Steps, 0, check)
 		plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, failure.reason, failure.message)(held)
 		equip(held)
@@ -42,7 +46,8 @@ func TestCauseOfUnsafeEquipmentNeedsNoClick(t *testing.T) {
 			func(a *physical.Alarm) { a.Status.Details = prose.Capitalize(failure.message) }))
 	}
 	idle := unit("idle", physical.UnitIdle, time.Hour)
-	idle.Status.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonOutputDiffers, Object: "idle/enable", Message: "it differs"}}
+	idle.Spec.SafeWhen = []physical.TagCondition{{Tag: "idle/compressor", In: []string{"false"}}}
+	idle.Status.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonInterlockTripped, Object: "door", Message: "the door is open"}}
 	equip(idle)
 	browser.Run(t, "causes.mjs", s.serve(t), nil)
 }

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { accessible, inSight, picture, run } from './page.mjs'
 
-const causes = { moving: 'compressor', latched: 'compressor', lost: 'enable', refused: 'enable' }
+const causes = { moving: ['compressor'], latched: ['compressor', 'enable'], lost: ['enable'], refused: ['enable'] }
 const labels = { compressor: 'Compressor', enable: 'Heating' }
+const listed = name => causes[name].map(tag => `${name}/${tag}`).join(', ')
 
 await run(async page => {
   const go = path =>
@@ -14,15 +15,26 @@ await run(async page => {
   for (const width of [390, 1440]) {
     await page.setViewportSize({ width, height: 700 })
     await go('plant')
-    await page.locator('.unit').getByText('idle/enable is On. Interlocks do not stop equipment in Idle.').waitFor()
-    for (const [name, tag] of Object.entries(causes)) await page.locator('.unit').getByText(`See ${name}/${tag}.`).waitFor()
+    const idle = page.locator('.unit', { hasText: 'Outside the safe state: idle/compressor is On, idle/enable is On.' })
+    await idle.waitFor()
+    // Only a large tile shows blockers.
+    if (width > 390) await idle.getByText('Not ready – the door is open.').waitFor()
+    for (const name of Object.keys(causes))
+      await page
+        .locator('.unit')
+        .getByText(`See ${listed(name)}.`)
+        .waitFor()
     await picture(page, `causes-${width}`)
+    await go('unit/idle')
+    await inSight(page.getByText('idle/enable is On. Interlocks do not stop equipment in Idle.'))
+    await picture(page, `causes-idle-${width}`)
 
-    for (const [name, tag] of Object.entries(causes)) {
+    for (const [name, tags] of Object.entries(causes)) {
       await go(`unit/${name}`)
-      await inSight(page.locator('.why', { hasText: `${name}/${tag}` }))
-      await page.locator('.why .value').waitFor()
-      assert.deepEqual(await page.locator('.why .value').allTextContents(), [`${labels[tag]}On`])
+      await inSight(page.locator('.why', { hasText: listed(name) }))
+      await page.locator('.why .value').first().waitFor()
+      const marked = tags.map(tag => `${labels[tag]}On`)
+      assert.deepEqual(await page.locator('.why .value').allTextContents(), marked)
       assert.match(await page.locator('.title .state').innerText(), /^Held\s+for 2 h.* · NOT SAFE for 3 min/)
       await picture(page, `causes-${name}-${width}`)
     }

@@ -57,13 +57,8 @@ function News({ unit }: { unit: UnitRow }) {
   return (
     <>
       {unit.notSafe && !unit.fromAlarm && <b>NOT SAFE</b>}
-      {unit.fromAlarm ? (
-        <Sentence subject={unit.what} todo={todo} />
-      ) : unit.onInIdle ? (
-        <b class="warning">{unit.onInIdle}</b>
-      ) : (
-        <Doing unit={unit} />
-      )}
+      {unit.onInIdle && !unit.fromAlarm && <b class="warning">{unit.onInIdle}</b>}
+      {unit.fromAlarm ? <Sentence subject={unit.what} todo={todo} /> : <Doing unit={unit} />}
       <Flags unit={unit} />
     </>
   )

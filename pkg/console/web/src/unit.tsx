@@ -136,7 +136,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
   return (
     <section class={`panel now ${unit.priority ? `urgent${unit.priority}` : ''}`} aria-label="What needs attention">
       {unit.notSafe && <WhyNotSafe unit={unit} />}
-      {unit.onInIdle && <b class="warning">{unit.onInIdle}</b>}
+      {unit.onInIdle && <b class="warning">{unit.onInIdle} Interlocks do not stop equipment in Idle.</b>}
       <NextSteps unit={unit} site={site} />
       {unit.failedStop && (
         <p class="warning">
@@ -175,7 +175,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
   )
 }
 
-// WhyNotSafe has the reason, and the present value of the tag that is its cause.
+// WhyNotSafe has the reason, and the present values of the tags that contradict the stop.
 function WhyNotSafe({ unit }: { unit: UnitHead }) {
   // The alarm can be older than the safe state, but only the alarm reports an overdue pending stop.
   const { open, sentence } = unit.safeState ?? {}

@@ -6479,7 +6479,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why you send the command, at most 1024 characters. Required with override.",
+							Description: "Why you send the command, at most 1024 characters. Required with override. For HOLD, STOP and ABORT, the server replaces control characters and truncates it, instead of refusing it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -112,6 +113,10 @@ func (c Command) Stored(ctx context.Context) (*physical.UnitCommand, error) {
 }
 
 func (c Command) request() *physical.UnitCommand {
+	if c.Spec.Command.Stops() {
+		// The server does this too. But a very large request loses its priority, and an older server would refuse the reason.
+		c.Spec.Reason = physicalrules.CleanReason(c.Spec.Reason)
+	}
 	return &physical.UnitCommand{
 		ObjectMeta: metav1.ObjectMeta{Name: c.Unit, Namespace: c.Namespace, ResourceVersion: c.resourceVersion}, Spec: c.Spec,
 	}

@@ -39,6 +39,7 @@ type UnitCommandSpec struct {
 	// +k8s:required
 	Command UnitCommandName `json:"command" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`
 	// Why you send the command, at most 1024 characters. Required with override.
+	// For HOLD, STOP and ABORT, the server replaces control characters and truncates it, instead of refusing it.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=1024

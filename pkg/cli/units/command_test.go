@@ -43,6 +43,13 @@ func TestSafeCommandsAreSentAtOnce(t *testing.T) {
 	}
 }
 
+// Req: A-04
+func TestReasonOfHoldIsCleanedAndCut(t *testing.T) {
+	s := newSession(plugintest.Mixer()).HandleUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
+	s.RunUnrecorded("hold", "mixer", "--no-wait", "--reason", "a\nb"+strings.Repeat("c", 100_000)).WantOK(t)
+	assert.Equal(t, "a b"+strings.Repeat("c", 1021), s.Commands()[0].Reason)
+}
+
 func TestStartNeedsNoPermissionToReadUnits(t *testing.T) {
 	s := newSession(plugintest.Mixer()).HandleUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
 	s.Fail("get", "units", apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no")))

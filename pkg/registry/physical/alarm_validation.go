@@ -3,30 +3,28 @@ package physical
 import (
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
-	// maxOccurrenceID and maxReason are lengths in characters.
+	// maxOccurrenceID is a length in characters.
 	maxOccurrenceID = 128
-	maxReason       = 1024
 
 	maxPeriod = 7 * 24 * time.Hour
 )
 
 func validateAcknowledgement(spec physical.AlarmAcknowledgeRequestSpec) field.ErrorList {
 	id := field.NewPath("spec", "occurrenceID")
-	errs := validateText(id, spec.OccurrenceID, maxOccurrenceID)
+	errs := physicalrules.ValidateText(id, spec.OccurrenceID, maxOccurrenceID)
 	if spec.OccurrenceID == "" {
 		errs = append(errs, field.Required(id, "set it to the status.occurrenceID that you have seen"))
 	}
-	return append(errs, validateText(field.NewPath("spec", "reason"), spec.Reason, maxReason)...)
+	return append(errs, physicalrules.ValidateReason(field.NewPath("spec", "reason"), spec.Reason)...)
 }
 
 // validatePeriod checks the duration and the reason of a request that shelves an alarm or begins a timed override. If ends is true, the
@@ -34,7 +32,7 @@ func validateAcknowledgement(spec physical.AlarmAcknowledgeRequestSpec) field.Er
 func validatePeriod(duration *metav1.Duration, reason, endField string, ends bool) field.ErrorList {
 	durationPath := field.NewPath("spec", "duration")
 	reasonPath := field.NewPath("spec", "reason")
-	errs := validateText(reasonPath, reason, maxReason)
+	errs := physicalrules.ValidateReason(reasonPath, reason)
 	if ends {
 		if duration != nil {
 			errs = append(errs, field.Forbidden(durationPath, "must be absent if spec."+endField+" is true"))
@@ -51,15 +49,4 @@ func validatePeriod(duration *metav1.Duration, reason, endField string, ends boo
 		errs = append(errs, field.Invalid(durationPath, duration.Duration.String(), "must be 1s to 168h"))
 	}
 	return errs
-}
-
-// validateText checks a string that is shown on terminals.
-func validateText(path *field.Path, text string, maximum int) field.ErrorList {
-	switch {
-	case utf8.RuneCountInString(text) > maximum:
-		return field.ErrorList{field.TooLongCharacters(path, "", maximum)}
-	case !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }):
-		return field.ErrorList{field.Invalid(path, field.OmitValueType{}, "must contain only printable characters and spaces")}
-	}
-	return nil
 }

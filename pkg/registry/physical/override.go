@@ -21,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -107,7 +108,7 @@ func describeActive(overrides []physical.TimedOverride, now time.Time) []string 
 func (o *Override) validate(spec *physical.OverrideRequestSpec) field.ErrorList {
 	subject := field.NewPath("spec", "subject")
 	const endField = "end"
-	errs := append(validateText(subject, spec.Subject, maxSubjectLength),
+	errs := append(physicalrules.ValidateText(subject, spec.Subject, maxSubjectLength),
 		validatePeriod(spec.Duration, spec.Reason, endField, spec.End)...)
 	switch {
 	case !slices.Contains(o.types, spec.Type):

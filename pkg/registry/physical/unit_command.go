@@ -64,9 +64,13 @@ func (c *Command) Create(
 	if err != nil {
 		return nil, err
 	}
+	command = command.DeepCopy()
 	if command.Spec.ID == "" {
-		command = command.DeepCopy()
 		command.Spec.ID = string(uuid.NewUUID())
+	}
+	if command.Spec.Command.Stops() {
+		// The reason must never prevent a stop.
+		command.Spec.Reason = physicalrules.CleanReason(command.Spec.Reason)
 	}
 	dryRun := dryrun.IsDryRun(options.DryRun)
 	unit, err := c.submit(ctx, name, command, validate, options)

@@ -36,7 +36,7 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 		errs = append(errs, field.Required(path.Child("high"), `set high, low or both. For a fault bit, set in: ["true"]`))
 	}
 	for i, value := range alarm.In {
-		errs = append(errs, validateText(path.Child("in").Index(i), value, maxTagValue)...)
+		errs = append(errs, ValidateText(path.Child("in").Index(i), value, maxTagValue)...)
 	}
 	if strings.TrimSpace(alarm.Instruction) == "" {
 		errs = append(errs, field.Required(path.Child("instruction"), "write what the operator does when the alarm begins"))

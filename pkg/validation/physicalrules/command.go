@@ -40,8 +40,8 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 	var errs field.ErrorList
 	spec := &command.Spec
 	path := field.NewPath("spec")
-	errs = append(errs, validateText(path.Child("id"), spec.ID, maxCommandID)...)
-	errs = append(errs, validateText(path.Child("reason"), spec.Reason, maxReason)...)
+	errs = append(errs, ValidateText(path.Child("id"), spec.ID, maxCommandID)...)
+	errs = append(errs, ValidateReason(path.Child("reason"), spec.Reason)...)
 	switch name := path.Child("command"); {
 	case spec.Command == "":
 		errs = append(errs, field.Required(name, ""))

@@ -43,7 +43,7 @@ func (s scope) validateComparison(c physical.TagComparison, path *field.Path) fi
 		validateOptionalTag(path.Child("belowTag"), c.BelowTag),
 	)
 	for i, value := range c.In {
-		errs = append(errs, validateText(path.Child("in").Index(i), value, maxTagValue)...)
+		errs = append(errs, ValidateText(path.Child("in").Index(i), value, maxTagValue)...)
 	}
 	if c.Tag != "" && c.Tag == c.LimitTag() {
 		errs = append(errs, field.Invalid(path.Child("tag"), Cut(c.Tag), "is compared with itself: use another tag as the limit"))

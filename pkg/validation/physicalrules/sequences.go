@@ -74,7 +74,7 @@ func (s scope) validateStep(step *physical.Step, path *field.Path) field.ErrorLi
 	if write := step.Write; write != nil {
 		at := path.Child("write")
 		errs = append(errs, validateOptionalTag(at.Child("tag"), write.Tag)...)
-		errs = append(errs, validateText(at.Child("value"), write.Value, maxTagValue)...)
+		errs = append(errs, ValidateText(at.Child("value"), write.Value, maxTagValue)...)
 		errs = append(errs, s.validateParameterName(at.Child("valueParameter"), write.ValueParameter)...)
 		if write.Value != "" && write.ValueParameter != "" {
 			errs = append(errs, field.Forbidden(at.Child("valueParameter"), "must be absent with value: remove one of the two"))

@@ -19,7 +19,7 @@ const (
 
 // ValidateUnitTags checks the values that a request writes. It ignores items, which contains only values that were read.
 func ValidateUnitTags(tags *physical.UnitTags) field.ErrorList {
-	errs := validateText(field.NewPath("reason"), tags.Reason, maxReason)
+	errs := ValidateReason(field.NewPath("reason"), tags.Reason)
 	writes := field.NewPath("writes")
 	switch {
 	case len(tags.Writes) == 0:
@@ -31,7 +31,7 @@ func ValidateUnitTags(tags *physical.UnitTags) field.ErrorList {
 	for i, write := range tags.Writes {
 		path := writes.Index(i)
 		errs = append(errs, validateTagPath(path.Child("tag"), write.Tag)...)
-		errs = append(errs, validateText(path.Child("value"), write.Value, maxTagValue)...)
+		errs = append(errs, ValidateText(path.Child("value"), write.Value, maxTagValue)...)
 		if seen[write.Tag] {
 			errs = append(errs, field.Duplicate(path, Cut(write.Tag)))
 		}
@@ -66,7 +66,7 @@ func validateOptionalTag(path *field.Path, tag string) field.ErrorList {
 
 // validateTagPath checks the name of a tag of a Unit.
 func validateTagPath(path *field.Path, tag string) field.ErrorList {
-	if errs := validateText(path, tag, maxPattern); len(errs) > 0 {
+	if errs := ValidateText(path, tag, maxPattern); len(errs) > 0 {
 		return errs
 	}
 	if controlModule, name, _ := strings.Cut(tag, "/"); controlModule == "" || name == "" {

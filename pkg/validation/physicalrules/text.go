@@ -2,14 +2,31 @@ package physicalrules
 
 import (
 	"strconv"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// validateText checks a string that is shown on terminals.
-func validateText(path *field.Path, text string, maximum int) field.ErrorList {
+// ValidateText checks a string that is compared or parsed, and shown on terminals. Its only space is U+0020, because others look the same.
+func ValidateText(path *field.Path, text string, maximum int) field.ErrorList {
+	return validateCharacters(path, text, maximum, unicode.IsPrint)
+}
+
+// ValidateReason checks a reason or a note. It accepts all kinds of spaces, such as no-break and full-width ones.
+func ValidateReason(path *field.Path, text string) field.ErrorList {
+	return validateCharacters(path, text, maxReason, unicode.IsGraphic)
+}
+
+// CleanReason returns a reason that ValidateReason accepts. It replaces each run of other characters by a space, and truncates the text.
+func CleanReason(text string) string {
+	parts := strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) })
+	characters := []rune(strings.Join(parts, " "))
+	return string(characters[:min(len(characters), maxReason)])
+}
+
+func validateCharacters(path *field.Path, text string, maximum int, allowed func(rune) bool) field.ErrorList {
 	switch {
 	case !utf8.ValidString(text):
 		return field.ErrorList{field.Invalid(path, strconv.QuoteToASCII(Cut(text)), "must be valid UTF-8")}
@@ -17,7 +34,7 @@ func validateText(path *field.Path, text string, maximum int) field.ErrorList {
 		return field.ErrorList{field.TooLongCharacters(path, Cut(text), maximum)}
 	}
 	for _, r := range text {
-		if !unicode.IsPrint(r) {
+		if !allowed(r) {
 			return field.ErrorList{
 				field.Invalid(path, strconv.QuoteToASCII(Cut(text)), "must contain only printable characters and spaces"),
 			}
@@ -39,9 +56,9 @@ func Cut(text string) string {
 	return text
 }
 
-// validatePrintable is validateText without a maximum length. It is for fields whose length the generated validation checks.
+// validatePrintable checks a help text or a caption, which may have all kinds of spaces. The generated validation checks its length.
 func validatePrintable(path *field.Path, text string) field.ErrorList {
-	return validateText(path, text, len(text))
+	return validateCharacters(path, text, len(text), unicode.IsGraphic)
 }
 
 // validateDescription checks the field "description" below parent.

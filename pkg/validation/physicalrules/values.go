@@ -75,6 +75,6 @@ func isDisplayText(text string) bool {
 	if text == "" || utf8.RuneCountInString(text) > maxText {
 		return false
 	}
-	printable := utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
+	printable := utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) })
 	return printable && strings.TrimSpace(text) == text
 }

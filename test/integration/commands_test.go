@@ -1,8 +1,10 @@
 package integration
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -51,4 +53,38 @@ func TestReasonNeverRefusesAStop(t *testing.T) {
 	operator.plugin("unlock", "mixer", "--for", "1m", "--reason", spaces)
 	operator.kubectl("patch", "unit", "mixer", "--type=merge", "-p", toJSON(fields{"spec": fields{"description": spaces}}))
 	assert.Contains(t, operator.pluginFails("unlock", "mixer", "--for", "1m", "--reason", "a\x1bb"), "printable")
+}
+
+// Req
+func TestJournalOrdersWritesOfTwoClients(t *testing.T) {
+	t.Parallel()
+	e := newEquipment(t, true)
+	e.waitForTags(t)
+	e.run(t)
+	units := env.Admin(t).PhysicalV1alpha1().Units(e.namespace)
+	write := func(value int) error {
+		_, err := units.WriteTags(t.Context(), "mixer", &v1alpha1.UnitTags{
+			ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Writes: []v1alpha1.TagWrite{{Tag: "drive/speed", Value: fmt.Sprint(value)}},
+		}, metav1.UpdateOptions{})
+		return err
+	}
+	// The runtime receives the new state shortly after it is stored.
+	harness.Within(stepLimit).For(t, "the first write", func() bool { return write(0) == nil })
+	const rounds = 5
+	for round := range rounds {
+		var clients sync.WaitGroup
+		for client := range 2 {
+			clients.Go(func() { assert.NoError(t, write(1+2*round+client)) })
+		}
+		clients.Wait()
+	}
+
+	// The runtime reports the value that each write has replaced.
+	records := e.records(t, "type=Write", 1+2*rounds)
+	last := "0"
+	for _, record := range records[1:] {
+		assert.Equal(t, last, record.Changes[0].From, "before %s", record.Changes[0].To)
+		last = record.Changes[0].To
+	}
+	assert.Equal(t, last, e.unit(t).Status.Writes[0].Value)
 }

@@ -3,12 +3,14 @@ package physical
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
 
@@ -20,13 +22,16 @@ const (
 	// sendTimeout limits sending the values, recordTimeout recording the outcomes.
 	sendTimeout   = 20 * time.Second
 	recordTimeout = 5 * time.Second
+	// earlierWriteTimeout is how long a Pending write delays later ones to its tag. A server that has crashed leaves its writes Pending.
+	earlierWriteTimeout = 5 * time.Second
 )
 
 // Update serves PUT on units/tags, with which a user writes values to devices. It has these steps:
 //   - Check the request. If one value is invalid, no value is sent.
 //   - Store the writes in the Unit's status with the outcome Pending, so that a trace remains if the server crashes.
+//   - Wait for earlier writes to the same tags, so that the status, the device and the journal have the same order.
 //   - Send the values to the Unit's runtime pod, which writes them to the devices.
-//   - Store the outcomes in the status and in the journal. An outcome is Done, Refused, or Uncertain if the device may have the value.
+//   - Store the outcomes in the journal and in the status. An outcome is Done, Refused, or Uncertain if the device may have the value.
 func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObjectInfo, _ rest.ValidateObjectFunc,
 	validate rest.ValidateObjectUpdateFunc, _ bool, options *metav1.UpdateOptions,
 ) (runtime.Object, bool, error) {
@@ -48,8 +53,8 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 		outcomes, err = t.write(ctx, unit, request, declared, options.DryRun)
 	}
 	// The journal also records a refused request. outcomes is then nil, and err has the reason.
-	if !dryrun.IsDryRun(options.DryRun) {
-		t.recordWrites(ctx, unit, request, outcomes, err)
+	if outcomes == nil && !dryrun.IsDryRun(options.DryRun) {
+		t.recordWrites(ctx, unit, request, nil, err)
 	}
 	if err != nil {
 		return nil, false, err
@@ -96,11 +101,13 @@ func (t *Tags) sendAndRecord(
 			TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value,
 		})
 	}
-	results := t.runtimes.WriteTags(sending, unit, writes)
+	t.awaitEarlierWrites(sending, unit, request, pendingAt)
+	outcomes := outcomesOf(writes, t.runtimes.WriteTags(sending, unit, writes))
+	// The journal comes first, because the outcome in the status releases the next write.
+	t.recordWrites(ctx, unit, request, outcomes, nil)
 
 	recording, stopRecording := context.WithTimeout(ctx, recordTimeout)
 	defer stopRecording()
-	outcomes := outcomesOf(writes, results)
 	var noDryRun []string
 	_, err := t.status.ChangeStatus(recording, unit.Name, noDryRun, func(obj runtime.Object) error {
 		recordOutcomes(obj.(*physical.Unit), pendingAt, outcomes)
@@ -116,6 +123,22 @@ func (t *Tags) sendAndRecord(
 		return outcomes, apierrors.NewInternalError(fmt.Errorf("the values were written, but the server could not record it: %w", err))
 	}
 	return outcomes, nil
+}
+
+// awaitEarlierWrites waits while status.writes has earlier Pending writes to the tags of a request. Other replicas may be sending them.
+func (t *Tags) awaitEarlierWrites(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, at metav1.MicroTime) {
+	blocks := func(record physical.TagWriteRecord) bool {
+		sameTag := slices.ContainsFunc(request.Writes, func(write physical.TagWrite) bool { return write.Tag == record.Tag })
+		earlier := record.Outcome == physical.WritePending && record.RequestedAt.Before(&at)
+		return sameTag && earlier && t.clock.Since(record.RequestedAt.Time) < earlierWriteTimeout
+	}
+	if !slices.ContainsFunc(unit.Status.Writes, blocks) {
+		return
+	}
+	_ = wait.PollUntilContextTimeout(ctx, pollInterval, earlierWriteTimeout, false, func(ctx context.Context) (bool, error) {
+		cached, err := t.units.Get(ctx, unit.Name, &metav1.GetOptions{ResourceVersion: unit.ResourceVersion})
+		return err == nil && !slices.ContainsFunc(cached.(*physical.Unit).Status.Writes, blocks), nil
+	})
 }
 
 // tagOutcome is the outcome of the write to one tag.

@@ -20,9 +20,11 @@ import (
 // nextUserAfter is how long a stop command may take with a person's credentials. After that, it is sent with the station's credentials.
 const nextUserAfter = 4 * time.Second
 
-// Action is what a user does on the page. The page sets ID, which returns in the Reply, and one other field.
+// Action is what a user does on the page. The page sets ID, which returns in the Reply, Uptime, and one other field.
 type Action struct {
 	ID int64 `json:"id"`
+	// Uptime is the last Update.Uptime that the page had received. It gives the age of the action without the browser's clock.
+	Uptime *int64 `json:"uptime,omitempty"`
 
 	Command *struct {
 		Unit     string                   `json:"unit"`

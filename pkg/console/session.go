@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/console/view"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -91,6 +92,10 @@ type session struct {
 	// separate, so that a flood of other actions cannot block a HOLD.
 	waitingStops, waitingOthers atomic.Int32
 	actions                     sync.WaitGroup
+	// turns has the commands and writes that may be unfinished, the oldest first.
+	turns []*turn
+	// began is when the page connected. It is the real time, like the deadlines of the connection.
+	began time.Time
 
 	// place is the current view. reader provides the objects of its site, which is a namespace.
 	place        Place
@@ -116,6 +121,7 @@ func (s *session) run(ctx context.Context) error {
 	requests := make(chan Request)
 	ended := make(chan error, 1)
 	go func() { ended <- s.receive(ctx, requests) }()
+	s.began = time.Now()
 	s.streams = map[string]*stream{}
 	s.wake = make(chan struct{}, 1)
 	// Wait for the first request, which selects the view.
@@ -184,7 +190,7 @@ func (s *session) beat() error {
 	if err := s.page.WriteControl(websocket.PingMessage, nil, time.Now().Add(sendTimeout)); err != nil {
 		return err
 	}
-	return s.send(Update{Beat: ptr.To(s.roundTrip().Milliseconds())})
+	return s.send(Update{Beat: ptr.To(s.roundTrip().Milliseconds()), Uptime: time.Since(s.began).Milliseconds()})
 }
 
 // receive reads requests until the page is closed.
@@ -234,11 +240,8 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 // startAction executes an action in the background, and delivers its result on replies.
 func (s *session) startAction(ctx context.Context, action *Action, replies chan<- Reply) error {
 	waiting := &s.waitingOthers
-	actionCtx := ctx
 	if action.stops() {
-		// The command must arrive even if the page is closed. It has its own time limit.
 		waiting = &s.waitingStops
-		actionCtx = context.WithoutCancel(ctx)
 	}
 	count := waiting.Add(1)
 	if count > maxActions {
@@ -249,10 +252,13 @@ func (s *session) startAction(ctx context.Context, action *Action, replies chan<
 	timers := s.Timers
 	site := s.place.Site
 	users := s.visitors.usersFor(action, s.Target)
+	run := s.inOrder(action, func(ctx context.Context, timers frontend.Timers) (any, error) {
+		return action.runAs(ctx, timers, site, users)
+	})
 	s.actions.Go(func() {
 		defer waiting.Add(-1)
 		reply := Reply{ID: action.ID}
-		result, err := action.runAs(actionCtx, timers, site, users)
+		result, err := run(ctx, timers)
 		if err != nil {
 			reply.Error = snapshot.ExplainError(err)
 			_, reply.Harmless = errors.AsType[harmlessRefusal](err)

@@ -20,6 +20,8 @@ type Update struct {
 	Reply *Reply    `json:"reply,omitempty"`
 	// Beat is the round-trip time to the cluster in milliseconds. It has a message of its own.
 	Beat *int64 `json:"beat,omitempty"`
+	// Uptime comes with Beat. It is the age of the connection in milliseconds, by the console's clock.
+	Uptime int64 `json:"uptime,omitempty"`
 }
 
 // empty reports whether the update changes nothing that the page shows. It ignores Reply and Beat, which are sent separately.

@@ -55,8 +55,7 @@ func (replica *Replica) Serve(ctx context.Context, v Visit, w http.ResponseWrite
 	if err != nil {
 		return
 	}
-	// Close the connection if the browser stops answering the session's pings. Otherwise a START that a user sends while a tablet is out
-	// of range would wait in TCP's buffer, and start the Unit much later.
+	// Close the connection if the browser stops answering the session's pings. A tablet that is out of range closes no connection.
 	extendDeadline := func(string) error { return socket.SetReadDeadline(time.Now().Add(silenceTimeout)) }
 	_ = extendDeadline("")
 	socket.SetPongHandler(extendDeadline)

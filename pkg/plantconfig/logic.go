@@ -87,3 +87,23 @@ func StepsIn(unit *v1alpha1.Unit, state isa88.State) []v1alpha1.Step {
 func WritesTag(steps []v1alpha1.Step, tag string) bool {
 	return slices.ContainsFunc(steps, func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag })
 }
+
+// StartsNothing reports whether a write cannot switch equipment on. For a tag with a safe value, that is true only for this value. For
+// other tags, it is true for two kinds of values:
+//   - 0, which ends a pulse, like the release of a push button
+//   - a value that a hold, stop or abort sequence writes to the same tag, such as the stop command of a drive
+func StartsNothing(w v1alpha1.TagWrite, safeValue *string, sequences *v1alpha1.Sequences) bool {
+	switch {
+	case safeValue != nil:
+		return SameValue(w.Value, *safeValue)
+	case SameValue(w.Value, "0"):
+		return true
+	}
+	isWrite := func(step v1alpha1.Step) bool {
+		writesTag := step.Write != nil && step.Write.Tag == w.Tag
+		return writesTag && SameValue(step.Write.Value, w.Value)
+	}
+	return slices.ContainsFunc(v1alpha1.SequenceNames(), func(name v1alpha1.SequenceName) bool {
+		return name.Stops() && slices.ContainsFunc(sequences.Declared(name), isWrite)
+	})
+}

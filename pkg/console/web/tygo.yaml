@@ -12,7 +12,7 @@ type_mappings:
   view.Page: Page
 packages:
   - path: github.com/fieldplane/fieldplane/pkg/console
-    exclude_files: [local.go, visitors.go]
+    exclude_files: [local.go, order.go, visitors.go]
     output_path: _local/console/types/console.ts
     enum_style: union
     fallback_type: unknown

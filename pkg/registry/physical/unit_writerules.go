@@ -71,7 +71,7 @@ func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string 
 // may switch on only the tags that each of these interlocks allows. For example, an overfill interlock allows the drain valve, but not the
 // inlet pump. An interlock that a user has bypassed forbids nothing.
 func brokenInterlockRule(unit *physical.Unit, write declaredWrite, now time.Time) string {
-	if write.startsNothing(unit.Spec.Sequences) {
+	if plantconfig.StartsNothing(write.TagWrite, write.safeValue, unit.Spec.Sequences) {
 		return ""
 	}
 	for _, interlock := range unit.Spec.Interlocks {
@@ -82,24 +82,4 @@ func brokenInterlockRule(unit *physical.Unit, write declaredWrite, now time.Time
 		}
 	}
 	return ""
-}
-
-// startsNothing reports whether the write cannot switch equipment on. For a tag with a safe value, that is true only for this value. For
-// other tags, it is true for two kinds of values:
-//   - 0, which ends a pulse, like the release of a push button
-//   - a value that a hold, stop or abort sequence writes to the same tag, such as the stop command of a drive
-func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {
-	switch {
-	case w.safeValue != nil:
-		return plantconfig.SameValue(w.Value, *w.safeValue)
-	case plantconfig.SameValue(w.Value, "0"):
-		return true
-	}
-	isWrite := func(step physical.Step) bool {
-		writesTag := step.Write != nil && step.Write.Tag == w.Tag
-		return writesTag && plantconfig.SameValue(step.Write.Value, w.Value)
-	}
-	return slices.ContainsFunc(physical.SequenceNames(), func(name physical.SequenceName) bool {
-		return name.Stops() && slices.ContainsFunc(sequences.Declared(name), isWrite)
-	})
 }

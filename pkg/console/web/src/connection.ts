@@ -49,6 +49,8 @@ let socket: WebSocket | undefined
 let place: Place = { site: '', view: 'plant' }
 let visibleUnits: string[] = []
 let lastActionID = 0
+// uptime is the console's clock at its last heartbeat. Each action returns it, so that the console recognizes a late one.
+let uptime = 0
 const pendingActions = new Map<number, { resolve: (result: unknown) => void; reject: (error: Error) => void }>()
 
 // HarmlessRefusal is the refusal of HOLD, STOP or ABORT by a Unit that needs no stop.
@@ -91,6 +93,7 @@ let held: Update[] | null = null
 
 function receive(event: MessageEvent) {
   const update: Update = JSON.parse(event.data)
+  uptime = update.uptime ?? uptime
   if (held && update.reply) return apply(update)
   if (held && !update.frame?.ready) {
     unavailable.value = update.frame?.outage?.message ?? unavailable.value
@@ -116,6 +119,7 @@ export async function connect() {
   const opening = new WebSocket(`${location.origin.replace('http', 'ws')}/live`)
   const begin = () => {
     held = shared && frame.value?.ready ? [] : null
+    uptime = 0
     socket = opening
     socket.onmessage = receive
     send({ show: place })
@@ -195,7 +199,7 @@ export function act<T = void>(action: Omit<Action, 'id'>): Promise<T> {
   return new Promise<T>((resolve, reject) => {
     if (socket?.readyState !== WebSocket.OPEN) return reject(new Error('There is no connection. Nothing was sent.'))
     pendingActions.set(id, { resolve: resolve as (result: unknown) => void, reject })
-    send({ do: { id, ...action } })
+    send({ do: { id, uptime, ...action } })
   })
 }
 

@@ -9,7 +9,16 @@ import { numberOf } from './trends'
 
 type Props = { tag: TagValue; unit: UnitHead }
 
-const write = ({ tag, unit }: Props, value: string, reason = '') => act({ write: { unit: unit.name, tag: tag.name, value, reason } })
+// latest is the last write, until it has its result. A double click sends it only once.
+let latest: { key: string; result: Promise<void> } | undefined
+
+function write({ tag, unit }: Props, value: string, reason = '') {
+  const key = `${unit.name} ${tag.name} ${value}`
+  if (latest?.key === key) return latest.result
+  const result = act({ write: { unit: unit.name, tag: tag.name, value, reason } })
+  latest = { key, result }
+  return result.finally(() => latest?.result === result && (latest = undefined))
+}
 
 const isReserved = ({ tag, unit }: Props) => tag.role !== 'Setpoint' && unit.reservedTags?.includes(tag.name)
 
@@ -37,7 +46,7 @@ export function Control(props: Props) {
   const { tag, unit } = props
   if (tag.pulse && isBool(tag))
     return (
-      <Act label={`Press ${tag.name}`} run={() => write(props, 'true')}>
+      <Act repeats label={`Press ${tag.name}`} run={() => write(props, 'true')}>
         Press
       </Act>
     )
@@ -54,6 +63,7 @@ const Switch = (props: Props) => (
   <span class="switch" role="group" aria-label={`Switch ${props.tag.name}`}>
     {['false', 'true'].map((value, position) => (
       <Act
+        repeats
         pressed={numberOf(commandedOf(props)) === position}
         disabled={Boolean(forbiddenBy(props)) && numberOf(props.tag.safeValue) !== position}
         run={() => write(props, value)}
@@ -71,7 +81,7 @@ function Setter(props: Props) {
   return (
     <form class="setter" onSubmit={event => event.preventDefault()}>
       <Entry tag={props.tag} of={typed} />
-      <Act submits label={`Set ${props.tag.name}`} disabled={forbidden} run={() => write(props, typed.value)}>
+      <Act submits repeats label={`Set ${props.tag.name}`} disabled={forbidden} run={() => write(props, typed.value)}>
         Set
       </Act>
     </form>

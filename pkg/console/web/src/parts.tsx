@@ -157,23 +157,24 @@ export function reveal(details: HTMLElement | null) {
 }
 
 type ActProps = { run: () => Promise<unknown>; children: ComponentChildren; label?: string } & Partial<
-  Record<'main' | 'pressed' | 'disabled' | 'submits', boolean>
+  Record<'main' | 'pressed' | 'disabled' | 'submits' | 'repeats', boolean>
 >
 
-// Act is a button that does something. It shows that it is busy, and then what went wrong.
-export function Act({ run, children, main, label, pressed, disabled, submits }: ActProps) {
-  const busy = useSignal(false)
+// Act is a button that does something. It shows that it is busy, and then what went wrong. While it is busy, it ignores clicks.
+// With repeats it does not, because the last of several values must win.
+export function Act({ run, children, main, label, pressed, disabled, submits, repeats }: ActProps) {
+  const running = useSignal(0)
   const problem = useSignal('')
   const click = async () => {
-    if (busy.value) return
-    busy.value = true
+    if (running.value && !repeats) return
+    running.value++
     problem.value = ''
     try {
       await run()
     } catch (error) {
       problem.value = (error as Error).message
     }
-    busy.value = false
+    running.value--
   }
   return (
     <span class="act">
@@ -183,7 +184,7 @@ export function Act({ run, children, main, label, pressed, disabled, submits }: 
         disabled={disabled}
         aria-pressed={pressed}
         aria-label={label}
-        aria-busy={busy.value}
+        aria-busy={running.value > 0}
         onClick={click}
       >
         {children}

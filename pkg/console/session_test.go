@@ -53,7 +53,8 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 		}
 
 		plant := show(Place{Site: "site-a", View: view.PagePlant})
-		assert.Equal(t, []string{"mixing/t00000", "mixing/t00001", "mixing/t00002", "mixing/t00003", "mixing/t09000"}, <-requested)
+		followed := []string{"mixing/t00000", "mixing/t00001", "mixing/t00002", "mixing/t00003", "mixing/t09000", "mixing/t09999"}
+		assert.Equal(t, followed, <-requested, "the default key values, the declared one, and the Output")
 		require.Len(t, plant.Rows[0].Value.(view.UnitRow).Values, 1)
 
 		page := show(Place{Site: "site-a", View: view.PageUnit, Item: "mixing"})

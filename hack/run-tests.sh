@@ -113,6 +113,7 @@ suite_faults() {
 suite_robustness() {
 	build_with_newest_kubernetes
 	go test -count=1 -run TestLostRuntimeStartsNothingTwice ./test/robustness/fast -all-losses
+	go test -count=1 -timeout 90m -run TestOwedStopsAreNeverForgotten ./test/robustness/fast -all-stories
 	GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go test -tags robustness -count=1 -timeout 0 -v ./test/robustness/real \
 		-duration "${DURATION:-20m}" -seed "${SEED:-1}" -batch "${BATCH:-10}"
 }

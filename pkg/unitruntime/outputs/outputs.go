@@ -22,12 +22,13 @@
 //   - permit: what may be written, and when the runtime must end a run.
 //   - schedule: which write is due at a device. It uses safevalue for each Output, and delivery for retries.
 //   - stopstate: whether the equipment has stopped.
+//   - debt: which device owes a stop, and when it is released.
 //
 // This package collects their inputs under its lock, executes their results, and saves its state with statefile. Read it in this order:
 //   - The mode: desired.go, localdecision.go, mode.go, transition.go, sequence.go.
 //   - What each tag must have: commanded.go, runon.go, writeinputs.go.
 //   - How it is written: writer.go, tasks.go, write.go, enforce.go, steps.go, repeatstop.go.
-//   - The stop: stopattempt.go, stop.go, failedstop.go, pendingstop.go.
+//   - The stop: stopattempt.go, stop.go, failedstop.go, service.go, pendingstop.go.
 package outputs
 
 import (

@@ -1,7 +1,6 @@
 package outputs
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -10,57 +9,23 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/debt"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
-// A user can take a device out of service before its equipment has stopped, for example a drive that lost its connection while it ran. The
-// Unit then goes on without the device, but the device's stop stays pending in every state of the Unit:
-//  1. The runtime keeps trying to send the device's stop commands and safe values, and to end its open pulses.
-//  2. When all of these have had their effect, a device with a watchdog must also pass a probation.
-//  3. The device has now "taken" its stop, and service.go drops the pendingStop.
+// This file collects the observations for the pending stop of a device, and sends its stop commands. debt.PendingStop decides.
 
 // assumeConnected is the argument "lost" of Tracker.Undeliverable that asks only whether the device refuses or repeatedly ignores a write.
 const assumeConnected = false
 
-// pendingStop is the progress of one device's pending stop.
+// pendingStop is one device's pending stop.
 type pendingStop struct {
+	debt.PendingStop
 	// epoch is the lifetime of the writes of this stop. It is separate from the Unit's epoch, so a change of the Unit's state does not
 	// cancel them.
 	epoch *epoch
-	// commands has the attempts to send the stop commands.
-	commands delivery.Tracker
-	// due is set by evaluatePendingCommands to request an attempt. sendPendingStops clears it, and sets sending until the attempt has
-	// ended.
-	due, sending bool
-	// failingSince is since when the device has been reachable but has not obeyed the stop. Otherwise it is zero.
-	failingSince time.Time
-	// overdue is true once failingSince is safeWithin ago.
-	overdue   bool
-	probation probation
-}
-
-// probation tests whether equipment stays stopped while its watchdog is fed. If only the expired watchdog has stopped the equipment, new
-// watchdog values start it again.
-type probation struct {
-	// mayFeed is true while the device shows the effect of its stop. Only then may its watchdog get values.
-	mayFeed bool
-	// fedSince is since when the watchdog has been fed without a break. It is zero while the watchdog is not fed.
-	// fedAt is the last time at which it was being fed. It is kept during a break.
-	fedSince, fedAt time.Time
-}
-
-// state returns the state for the Unit's status. s may be nil.
-func (s *pendingStop) state() v1alpha1.PendingStopState {
-	switch {
-	case s == nil:
-		return ""
-	case s.overdue:
-		return v1alpha1.PendingStopOverdue
-	default:
-		return v1alpha1.PendingStopPending
-	}
 }
 
 // pendingStopSteps returns the stop sequence up to the last step that writes a Command of a device. It is empty if there is no such step.
@@ -73,54 +38,33 @@ func (m *mode) pendingStopSteps(module string) []v1alpha1.Step {
 // lock.
 func (w *writer) evaluatePendingStop(check safeWhenCheck, now time.Time) (taken bool) {
 	s := w.service.stop
-	commandsTaken, commandsFail := w.evaluatePendingCommands(check, now)
-	if s.due {
+	safeWithin := w.current.config.Logic.TimeToStop()
+	recordRecovery(&s.Commands, w.device)
+	shown := s.Observe(debt.Observation{
+		Now: now, SafeWithin: safeWithin, HasCommands: w.hasStopCommands(), HasWatchdog: w.hasWatchdog(),
+		Lost: isLost(w.device), Responds: !isLost(w.device) && !haltedOrReplaced(w.device),
+		Stopped: w.showsEffectOfCommands(check, s.Commands.TriedAt), Moves: w.contradictionOfCommands(check) != nil,
+		Resists: slices.ContainsFunc(w.points, (*schedule.Point).ResistsStop), Written: !w.hasOpenPulse() && w.hasSafeValues(),
+	})
+	if s.Due {
 		w.pendingStops.Notify()
 	}
-	// The responses of a halted program or of replaced hardware prove nothing, so they do not count.
-	responds := !isLost(w.device) && !haltedOrReplaced(w.device)
-	fails := commandsFail || slices.ContainsFunc(w.points, (*schedule.Point).ResistsStop)
-	// Only a device that responds can become overdue. A device that is out of service need not respond.
-	if responds && fails {
-		s.failingSince = cmp.Or(s.failingSince, now)
-		s.overdue = now.Sub(s.failingSince) >= w.current.config.Logic.TimeToStop()
-	} else {
-		s.failingSince = time.Time{}
-		s.overdue = false
-	}
-	delivered := commandsTaken && !w.hasOpenPulse()
-	showsSafeValues := responds && w.hasSafeValues()
 	if !w.hasWatchdog() {
-		return delivered && showsSafeValues
+		return shown
 	}
-	s.probation.mayFeed = delivered && showsSafeValues
-	return w.evaluateProbation(check, now)
-}
-
-// evaluateProbation reports whether the equipment has stood still for safeWithin with a fed watchdog. If the equipment moves instead, the
-// stop fails, which pauses all watchdogs of the Unit until a user sends CLEAR.
-func (w *writer) evaluateProbation(check safeWhenCheck, now time.Time) (passed bool) {
-	p := &w.service.stop.probation
-	safeWithin := w.current.config.Logic.TimeToStop()
-	// A movement within safeWithin of the last watchdog value fails the stop, because the watchdog may have started the equipment.
-	if movement := w.movement(check); movement != nil && now.Sub(p.fedAt) < safeWithin {
-		*p = probation{}
+	if movement := w.movement(check); movement != nil && s.Probation.Blames(now, safeWithin) {
+		s.Probation = debt.Probation{}
 		w.failStop(*movement)
 	}
-	// A break in the feeding restarts the probation.
-	if !schedule.Feeds(w.points, w.writeInputs()) {
-		p.fedSince = time.Time{}
-		return false
-	}
-	p.fedSince = cmp.Or(p.fedSince, now)
-	p.fedAt = now
-	return now.Sub(p.fedSince) >= safeWithin
+	return s.Probation.Record(schedule.Feeds(w.points, w.writeInputs()), now, safeWithin)
 }
+
+func (w *writer) hasStopCommands() bool { return len(w.current.pendingStopSteps(w.module)) > 0 }
 
 // movement returns a reading that shows that the equipment has not stopped, or nil. That is a false condition of safeWhen if the device has
 // stop commands, or an Output that does not keep its safe value.
 func (w *writer) movement(check safeWhenCheck) *stopstate.Contradiction {
-	if f := w.contradictionOfCommands(check); f != nil && len(w.current.pendingStopSteps(w.module)) > 0 {
+	if f := w.contradictionOfCommands(check); f != nil && w.hasStopCommands() {
 		return &stopstate.Contradiction{Tag: f.Tag, Message: f.PastMessage, ReadAt: f.ReadAt}
 	}
 	for _, p := range w.points {
@@ -129,47 +73,6 @@ func (w *writer) movement(check safeWhenCheck) *stopstate.Contradiction {
 		}
 	}
 	return nil
-}
-
-// evaluatePendingCommands sets pendingStop.due. It reports whether the device has taken its stop commands, and whether it refuses or
-// ignores them.
-func (w *writer) evaluatePendingCommands(check safeWhenCheck, now time.Time) (taken, failing bool) {
-	s := w.service.stop
-	s.due = false
-	if len(w.current.pendingStopSteps(w.module)) == 0 {
-		return true, false
-	}
-	d := &s.commands
-	recordRecovery(d, w.device)
-	// stopped and moves are both false if the sensors are missing, unreadable or not yet read again.
-	stopped := w.showsEffectOfCommands(check, d.TriedAt)
-	moves := w.contradictionOfCommands(check) != nil
-	// Only the failures of a reachable device matter here.
-	failing = moves || d.Undeliverable(assumeConnected)
-	if s.sending {
-		return false, failing
-	}
-	// Without a sensor that confirms the stop, accepted commands count after all repetitions, unless a sensor shows a movement.
-	presumedStopped := d.PrecautionsDone() && !moves
-	safe := stopped || presumedStopped
-	s.due = d.Due(delivery.Inputs{
-		Now: now, Safe: safe, Unsafe: !safe, TimeToStop: w.current.config.Logic.TimeToStop(), Lost: isLost(w.device),
-	})
-	switch {
-	case d.Pending:
-		// The first attempt to send the commands has not ended yet.
-		return false, failing
-	case d.Needed:
-		// The device has not accepted the commands. A refusal is good enough if the equipment is at standstill, because some PLCs refuse to
-		// stop what has already stopped. That does not apply with a watchdog: the expired watchdog may be all that keeps the equipment
-		// stopped.
-		harmless := stopped && !w.hasWatchdog()
-		return d.Refused() && harmless, failing
-	case stopped:
-		return true, false
-	default:
-		return presumedStopped, failing
-	}
 }
 
 // ownFeedback returns the conditions of safeWhen that read this device and are not bypassed.
@@ -234,9 +137,9 @@ func (o *Outputs) sendPendingStops(ctx context.Context) {
 	for notify.Wait(ctx, o.options.Clock, idleWait, due) {
 		o.locked(func() {
 			for _, w := range o.current.sortedWriters {
-				if s := w.service.stop; s != nil && s.due {
-					s.due = false
-					s.sending = true
+				if s := w.service.stop; s != nil && s.Due {
+					s.Due = false
+					s.Sending = true
 					running.Go(func() { w.sendPendingCommands(ctx, s) })
 				}
 			}
@@ -252,13 +155,13 @@ func (w *writer) sendPendingCommands(ctx context.Context, s *pendingStop) {
 	m.epoch = s.epoch
 	r := repetition{
 		steps: m.pendingStopSteps(w.module), modules: map[string]bool{w.module: true},
-		record: func(_ string, result delivery.Result, now time.Time) { s.commands.Record(now, result) },
+		record: func(_ string, result delivery.Result, now time.Time) { s.Commands.Record(now, result) },
 	}
 	w.locked(func() {
-		r.refused = map[string]bool{w.module: s.commands.RetriesRefusal()}
+		r.refused = map[string]bool{w.module: s.Commands.RetriesRefusal()}
 		r.skipServedWaits(m)
-		s.commands.Begin()
+		s.Commands.Begin()
 	})
 	w.sendStopCommands(ctx, m, r)
-	w.locked(func() { s.sending = false })
+	w.locked(func() { s.Sending = false })
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/debt"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
@@ -16,11 +16,8 @@ import (
 )
 
 // A user can take a device out of service, for example to repair a drive. The runtime must then leave the device alone, because people
-// work there. But it must not leave equipment running that the Unit has started. This file decides when a device is released to those
-// people, and what may still be written to it. All callers hold the lock.
-//
-// The device may leave service later than the user's override begins, as after a sequence. It has taken its stop when its stop commands and
-// safe values have arrived and had their effect.
+// work there. But it must not leave equipment running that the Unit has started. This file collects the facts for package debt, applies its
+// decisions, and decides what may still be written to the device. All callers hold the lock.
 
 var errOutOfService = &driver.Error{
 	Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has a pending stop"),
@@ -28,14 +25,14 @@ var errOutOfService = &driver.Error{
 
 // service is the state of one device. The effect of an override depends on when it comes:
 //   - During a run that has started equipment at the device (started), it holds the Unit.
-//   - During a stop that the device has not taken yet (unstopped), it leads to schedule.AwaitingStop.
-//   - Otherwise it normally releases the device at once. nextServiceState has the exceptions.
+//   - During a stop that the device has not taken yet (debt), it leads to schedule.AwaitingStop.
+//   - Otherwise it normally releases the device at once. debt.Device.Next has the exceptions.
 type service struct {
 	state schedule.ServiceState
 	// started has the Outputs that the current run may have switched on, and the Commands that it may have sent.
 	started map[runtimeapi.TagKey]bool
-	// unstopped is true from the beginning of a stop until the device has taken it.
-	unstopped bool
+	// debt is what the device owes while it is in service.
+	debt debt.Debt
 	// stop has the progress of the stop in the state schedule.AwaitingStop, and is nil in the other states.
 	stop *pendingStop
 }
@@ -90,32 +87,17 @@ func (s *service) recordValue(p *schedule.Point, isSafeValue, uncertain bool) {
 // inheritService sets the state of the device when this runtime takes over, from what the previous runtime has reported to the server.
 func (w *writer) inheritService() {
 	m := &w.current
-	w.setServiceState(schedule.InService)
-	listed := m.Desired.OutOfService
-	i := slices.IndexFunc(listed, func(d v1alpha1.DeviceOutOfService) bool { return d.Name == w.module })
-	switch {
-	case i < 0:
-		w.inheritUnlisted()
-	case listed[i].PendingStop == "":
-		w.setServiceState(schedule.Released)
-	default:
-		// The progress of the pending stop is unknown, so make all its writes due (beginHold).
-		w.setServiceState(schedule.AwaitingStop)
+	state, owed := debt.Inherit(m.Desired, w.module, w.hasOverride())
+	w.setServiceState(state)
+	w.service.debt = owed
+	if state == schedule.AwaitingStop {
+		// The progress of the pending stop is unknown, so make all its writes due.
 		w.beginHold()
 	}
-}
-
-// inheritUnlisted takes over a device that the server does not list as out of service.
-func (w *writer) inheritUnlisted() {
-	m := &w.current
-	// The device may have an override that the previous runtime has not acted on. Release the device at once only if the Unit's equipment
-	// is known to have stopped. Otherwise followService decides.
-	if w.hasOverride() && m.Desired.Stop == v1alpha1.StopConfirmed {
-		w.setServiceState(schedule.Released)
+	if state != schedule.InService {
 		return
 	}
-	// The previous runtime may not have finished a sequence, and the values that it has written may have started equipment.
-	w.service.unstopped = isa88.Transient(m.Desired.State)
+	// The values that the previous runtime has written may have started equipment.
 	for _, write := range m.Desired.Written {
 		if p := w.byKey[write.TagKey]; p != nil {
 			w.service.recordValue(p, permit.Stops(m.config, p.Tag, write.Value), write.Uncertain)
@@ -159,31 +141,17 @@ func (w *writer) followPendingStop(check safeWhenCheck, now time.Time) (stillPen
 	return !taken
 }
 
-// nextServiceState returns the state for a device that does not wait for a pending stop. The first case that applies decides.
+// nextServiceState returns the state for a device that does not wait for a pending stop.
 func (w *writer) nextServiceState(now time.Time) schedule.ServiceState {
-	m := &w.current
-	switch {
-	case !w.hasOverride():
-		return schedule.InService
-	case w.outOfService(), !m.inCharge():
-		// The device is already released, or has just taken its pending stop. Or this runtime is not the one that must stop it.
-		return schedule.Released
-	case w.awaitsSequence():
-		// Delay the user's request until the Unit's sequence has stopped the equipment.
-		return schedule.InService
-	case w.sharesOutput():
-		// An output of the device belongs to another Unit, and must not be written. The server's list of such outputs (skipped) is valid
-		// only in the Unit's current state. A pending stop would outlast the list and could then write that output, so release the device.
-		return schedule.Released
-	case w.service.unstopped, w.hasOpenPulse():
-		// The equipment may still run, or a Command is still set, like a pressed button.
-		return schedule.AwaitingStop
-	case w.mayRestOnWatchdog(now):
-		// A released device gets watchdog values, which could start the equipment. The probation of a pending stop tests that first.
-		return schedule.AwaitingStop
-	default:
-		return schedule.Released
+	d := debt.Device{State: w.service.state, Debt: w.service.debt, Override: w.hasOverride(), InCharge: w.current.inCharge()}
+	// Most devices have no override and no debt, so their tags need no search.
+	if d.Override || d.Debt != debt.None {
+		d.AwaitsSequence = w.awaitsSequence()
+		d.SharesOutput = w.sharesOutput()
+		d.OpenPulse = w.hasOpenPulse()
+		d.MayRestOnWatchdog = w.mayRestOnWatchdog(now)
 	}
+	return d.Next()
 }
 
 // mayRestOnWatchdog reports whether the equipment may stand still only because its watchdog has paused.
@@ -244,7 +212,7 @@ func (w *writer) leaveService(next schedule.ServiceState, now time.Time) {
 		w.beginHold()
 	case a.deliveries[w.module] != nil:
 		// The pending stop continues the device's delivery from the Unit's stop attempt.
-		w.service.stop.commands = *a.deliveries[w.module]
+		w.service.stop.Commands = *a.deliveries[w.module]
 	}
 	if a != nil {
 		a.remove(w.module, now)
@@ -269,24 +237,17 @@ func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 	}
 }
 
-// recordStopsTaken clears unstopped for each device that has taken its stop. Such a device can be released at once.
-func (s *stop) recordStopsTaken(m *mode) {
+// settleDebts ends the debt of each device that has taken its stop. Such a device can be released at once.
+func (s *stop) settleDebts(m *mode) {
 	a := s.attempt
 	for _, w := range m.sortedWriters {
-		switch {
-		case !w.service.unstopped:
-			// The device waits for no stop.
-		case !m.goal.EndsWithSafeValues():
-			// A user has made the Unit go on although the device had not taken its stop. Keep unstopped only until the device can be
-			// reached.
-			w.service.unstopped = isLost(w.device)
-		case a == nil:
-			// The stop sequence has not ended yet.
-		case s.state.Phase() == stopstate.Confirmed:
-			w.service.unstopped = false
-		default:
-			w.service.unstopped = !a.hasStopped(w.module) || !w.hasSafeValues()
+		if w.service.debt == debt.None {
+			continue
 		}
+		w.service.debt = w.service.debt.Settle(debt.Progress{
+			Stopping: m.goal.EndsWithSafeValues(), SequenceEnded: a != nil, Lost: isLost(w.device),
+			Confirmed: s.state.Phase() == stopstate.Confirmed, Stopped: a != nil && a.hasStopped(w.module) && w.hasSafeValues(),
+		})
 	}
 }
 
@@ -310,8 +271,11 @@ func (m *mode) reportService() []v1alpha1.DeviceOutOfService {
 	}
 	var all []v1alpha1.DeviceOutOfService
 	for _, w := range m.sortedWriters {
-		if w.outOfService() {
-			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, PendingStop: w.service.stop.state()})
+		switch {
+		case w.service.stop != nil:
+			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, PendingStop: w.service.stop.State()})
+		case w.outOfService():
+			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module})
 		}
 	}
 	return all

@@ -140,8 +140,8 @@ func (w *writer) refusal() string {
 	if a := w.stop.attempt; a != nil && !a.hasStopped(w.module) && refuses(a.deliveries[w.module]) {
 		return "its stop command: " + a.deliveries[w.module].Failure.Message
 	}
-	if pending := w.service.stop; pending != nil && refuses(&pending.commands) {
-		return "its stop command: " + pending.commands.Failure.Message
+	if pending := w.service.stop; pending != nil && refuses(&pending.Commands) {
+		return "its stop command: " + pending.Commands.Failure.Message
 	}
 	goals := w.goals()
 	for _, p := range w.points {

@@ -91,7 +91,7 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *schedule.Point) {
 		// The pulse could not start equipment.
 	case w.service.state == schedule.AwaitingStop:
 		// The device is out of service, and has a stop that is separate from the Unit's.
-		w.service.stop.commands.RecordUndone()
+		w.service.stop.Commands.RecordUndone()
 	case w.stop.attempt != nil:
 		w.stop.attempt.markPending(w.module)
 	}

@@ -97,7 +97,7 @@ func (w *writer) link() schedule.Link {
 // grace returns the grace of the device. maxAge is how old a valid reading of the device can be.
 func (w *writer) grace(now time.Time, maxAge time.Duration) schedule.Grace {
 	switch {
-	case w.service.state == schedule.AwaitingStop && w.service.stop.probation.mayFeed:
+	case w.service.state == schedule.AwaitingStop && w.service.stop.Probation.MayFeed:
 		return schedule.GraceOnProbation
 	case now.Before(w.stop.state.TrialEnd()): // The trial is the time for which CLEAR resumes the watchdogs.
 		return schedule.GraceAfterClear

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/debt"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
@@ -239,11 +240,11 @@ func (w *writer) beginHold() {
 		return
 	case schedule.AwaitingStop:
 		// The device has left service before it had stopped. Its separate stop begins again too.
-		w.service.stop.commands = delivery.Tracker{Pending: true, Needed: true}
-		w.service.stop.probation = probation{}
+		w.service.stop.Commands = delivery.Tracker{Pending: true, Needed: true}
+		w.service.stop.Probation = debt.Probation{}
 	case schedule.InService:
 		// If the device leaves service from now on, it must first be stopped.
-		w.service = service{unstopped: true}
+		w.service = service{debt: debt.Stop}
 	}
 	for _, p := range w.points {
 		if p.IsOutput() {

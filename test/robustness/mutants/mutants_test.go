@@ -190,8 +190,8 @@ func mutants() []mutant {
 		rule:    `Batch/excess`,
 	}, {
 		name:    "a device that is out of service gets no pending stop",
-		file:    "pkg/unitruntime/outputs/service.go",
-		correct: `case w.service.unstopped, w.hasOpenPulse():`,
+		file:    "pkg/unitruntime/outputs/debt/debt.go",
+		correct: `case d.Debt != None, d.OpenPulse:`,
 		faulty:  `case false:`,
 		rule:    `Service/(pending|fed)`,
 	}, {

@@ -1,0 +1,106 @@
+// Package debt decides what a device owes, when it is released to the people who work there, and what a new runtime inherits.
+//
+// A device owes a stop from the beginning of a stop until it has taken it: its stop commands and safe values have arrived, and have had
+// their effect. In service, the Unit's own stop collects that Debt. If the device leaves that stop too early, a PendingStop takes over.
+// Only a pending stop is stored, and is delivered in each state of the Unit.
+package debt
+
+import (
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+)
+
+// Debt is what a device in service owes to the Unit's stop.
+type Debt uint8
+
+// The debts, in ascending order.
+const (
+	// None: the device has taken its stop, or no stop has begun.
+	None Debt = iota
+	// Stop: the equipment may still run.
+	Stop
+)
+
+// Inherit returns the state and the debt of a device for a runtime that takes over. override is true if a user has taken the device out of
+// service.
+func Inherit(desired *runtimeapi.DesiredState, module string, override bool) (schedule.ServiceState, Debt) {
+	i := slices.IndexFunc(desired.OutOfService, func(d v1alpha1.DeviceOutOfService) bool { return d.Name == module })
+	switch {
+	case i >= 0 && desired.OutOfService[i].PendingStop != "":
+		return schedule.AwaitingStop, None
+	case i >= 0, override && desired.Stop == v1alpha1.StopConfirmed:
+		return schedule.Released, None
+	case isa88.Transient(desired.State):
+		// The previous runtime may not have finished a sequence.
+		return schedule.InService, Stop
+	default:
+		return schedule.InService, None
+	}
+}
+
+// Progress is how far the Unit's stop has come at one device.
+type Progress struct {
+	// Stopping is true while the Unit must be safe. SequenceEnded is true once its stop sequence has ended.
+	Stopping, SequenceEnded bool
+	// Confirmed is true if all supervised equipment has shown its safe state. Stopped is true if this device has.
+	Confirmed, Stopped bool
+	// Lost is true if the device is disconnected or replaced.
+	Lost bool
+}
+
+// Settle returns what is left of a debt. The first case that applies decides.
+func (d Debt) Settle(p Progress) Debt {
+	switch {
+	case !p.Stopping && !p.Lost:
+		// A user has made the Unit go on although the device had not taken its stop.
+		return None
+	case p.SequenceEnded && (p.Confirmed || p.Stopped):
+		return None
+	default:
+		return d
+	}
+}
+
+// Device has the facts that decide the state of a device that waits for no pending stop.
+type Device struct {
+	State schedule.ServiceState
+	Debt  Debt
+	// Override is true if a user has taken the device out of service. InCharge is true for the active runtime with a config.
+	Override, InCharge bool
+	// AwaitsSequence is true if a sequence of the Unit has yet to stop equipment at the device.
+	AwaitsSequence bool
+	// SharesOutput is true if an output of the device belongs to another Unit, and must not be written.
+	SharesOutput bool
+	// OpenPulse is true if a Command is still set, like a pressed button.
+	OpenPulse bool
+	// MayRestOnWatchdog is true if the equipment may stand still only because its watchdog has paused.
+	MayRestOnWatchdog bool
+}
+
+// Next returns the state that the device must have now. The first case that applies decides.
+func (d Device) Next() schedule.ServiceState {
+	switch {
+	case !d.Override:
+		return schedule.InService
+	case d.State != schedule.InService, !d.InCharge:
+		// The device is already released, or has just taken its pending stop. Or this runtime is not the one that must stop it.
+		return schedule.Released
+	case d.AwaitsSequence:
+		// Delay the user's request, so that the sequence stops all equipment in the declared order.
+		return schedule.InService
+	case d.SharesOutput:
+		// The server's list of shared outputs is valid only in the Unit's current state. A pending stop would outlast it.
+		return schedule.Released
+	case d.Debt != None, d.OpenPulse:
+		return schedule.AwaitingStop
+	case d.MayRestOnWatchdog:
+		// A released device gets watchdog values, which could start the equipment. The probation of a pending stop tests that first.
+		return schedule.AwaitingStop
+	default:
+		return schedule.Released
+	}
+}

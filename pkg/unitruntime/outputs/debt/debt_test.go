@@ -1,0 +1,95 @@
+package debt
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+)
+
+var debts = []Debt{None, Stop}
+
+// eachCell calls check with each combination of the facts.
+func eachCell(facts []*bool, check func()) {
+	for cell := range 1 << len(facts) {
+		for i, fact := range facts {
+			*fact = cell&(1<<i) != 0
+		}
+		check()
+	}
+}
+
+// Req: E-13
+func TestOnlyDevicesWithoutDebtAreReleased(t *testing.T) {
+	var d Device
+	facts := []*bool{&d.Override, &d.InCharge, &d.AwaitsSequence, &d.SharesOutput, &d.OpenPulse, &d.MayRestOnWatchdog}
+	for _, d.State = range []schedule.ServiceState{schedule.InService, schedule.AwaitingStop, schedule.Released} {
+		for _, d.Debt = range debts {
+			eachCell(facts, func() {
+				decides := d.State == schedule.InService && d.InCharge
+				mayRun := d.Debt != None || d.OpenPulse || d.MayRestOnWatchdog
+				pending := decides && d.Override && !d.AwaitsSequence && !d.SharesOutput && mayRun
+				released := d.Override && !pending && (!decides || !d.AwaitsSequence)
+				require.Equal(t, pending, d.Next() == schedule.AwaitingStop, "%+v", d)
+				require.Equal(t, released, d.Next() == schedule.Released, "%+v", d)
+			})
+		}
+	}
+}
+
+// Req: E-08
+func TestDebtEndsOnlyWithItsStop(t *testing.T) {
+	var p Progress
+	eachCell([]*bool{&p.Stopping, &p.SequenceEnded, &p.Confirmed, &p.Stopped, &p.Lost}, func() {
+		taken := p.SequenceEnded && (p.Confirmed || p.Stopped)
+		excused := !p.Stopping && !p.Lost
+		require.Equal(t, taken || excused, Stop.Settle(p) == None, "%+v", p)
+		require.Equal(t, None, None.Settle(p), "%+v", p)
+	})
+}
+
+// Req: E-08, S-17
+func TestNewRuntimeInheritsEachDebt(t *testing.T) {
+	type inherited struct {
+		state schedule.ServiceState
+		debt  Debt
+	}
+	var (
+		free     = inherited{schedule.InService, None}
+		owing    = inherited{schedule.InService, Stop}
+		pending  = inherited{schedule.AwaitingStop, None}
+		released = inherited{schedule.Released, None}
+	)
+	for _, row := range []struct {
+		states                  []isa88.State
+		stop                    v1alpha1.StopState
+		inService, withOverride inherited
+	}{
+		{[]isa88.State{isa88.Idle, isa88.Running}, "", free, free},
+		{[]isa88.State{isa88.Starting, isa88.Restarting, isa88.Resetting}, "", owing, owing},
+		{[]isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting, isa88.Completing}, "", owing, owing},
+		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, "", free, free},
+		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, v1alpha1.StopOverdue, free, free},
+		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, v1alpha1.StopConfirmed, free, released},
+	} {
+		for _, state := range row.states {
+			desired := &runtimeapi.DesiredState{State: state, Stop: row.stop, OutOfService: []v1alpha1.DeviceOutOfService{
+				{Name: "released"},
+				{Name: "pending", PendingStop: v1alpha1.PendingStopPending},
+				{Name: "overdue", PendingStop: v1alpha1.PendingStopOverdue},
+			}}
+			for override, unlisted := range map[bool]inherited{false: row.inService, true: row.withOverride} {
+				for module, want := range map[string]inherited{"unlisted": unlisted, "released": released, "pending": pending, "overdue": pending} {
+					var got inherited
+					got.state, got.debt = Inherit(desired, module, override)
+					assert.Equal(t, want, got, "%s device in %s, stop %q, override %t", module, state, row.stop, override)
+				}
+			}
+		}
+	}
+}

@@ -230,7 +230,7 @@ func (w *writer) hasPendingPulseEnd() bool {
 	if w.sending != nil && w.sending.tag.Pulse > 0 {
 		return true
 	}
-	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Pulse != nil && p.Pulse.Pending })
+	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.HasOpenPulse() && p.Pulse.Pending })
 }
 
 // AwaitEnd is called when the pod is asked to terminate. It returns when the process may exit, at the latest after runtimeapi.EndLimit.

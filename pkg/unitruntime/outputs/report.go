@@ -49,6 +49,10 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.Progress.ReadbackTimeLeft = o.stop.readback.Left(o.now())
 	reported.Outlook = o.options.Conditions.Outlook()
 	reported.Stop = o.stop.report
+	if m.SteppedDown && m.Desired != nil {
+		// This runtime no longer follows the stop, and must not erase what the server has stored for the next one.
+		reported.Stop.State = m.Desired.Stop
+	}
 	reported.OutOfService = m.reportService()
 	reported.ProvenStop = o.stop.proven
 	if m.execution != nil {

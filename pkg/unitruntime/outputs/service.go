@@ -95,6 +95,8 @@ func (w *writer) inheritService() {
 		w.beginHold()
 	}
 	if state != schedule.InService {
+		// A stored confirmation does not cover this device, which may have returned to service during the takeover.
+		w.stop.exempt = append(w.stop.exempt, w.module)
 		return
 	}
 	// The values that the previous runtime has written may have started equipment.
@@ -176,9 +178,7 @@ func (w *writer) sharesOutput() bool {
 	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return w.current.skipped[p.Tag.TagKey] })
 }
 
-func (w *writer) hasOpenPulse() bool {
-	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Pulse != nil })
-}
+func (w *writer) hasOpenPulse() bool { return slices.ContainsFunc(w.points, (*schedule.Point).HasOpenPulse) }
 
 func (w *writer) hasWatchdog() bool {
 	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Tag.Role == v1alpha1.TagRoleWatchdog })

@@ -226,7 +226,7 @@ func (m *mode) openPulses() (open []*schedule.Pulse, stuck []string) {
 	for _, w := range m.sortedWriters {
 		// Skip the Outputs at the beginning of points, because only Commands have pulses.
 		for _, p := range w.points[w.outputs:] {
-			if p.Pulse == nil || w.outOfService() {
+			if !p.HasOpenPulse() || w.outOfService() {
 				continue
 			}
 			open = append(open, p.Pulse)

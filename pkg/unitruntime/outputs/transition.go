@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
@@ -197,6 +198,7 @@ func (m *mode) inheritPulses(now time.Time) {
 			// Assume the worst case, a start button. The empty epoch is never the current one, so the pulse ends at once. If the Unit
 			// holds, the stop commands are then sent again.
 			p.Pulse = &schedule.Pulse{EndAt: now, StartedIn: &epoch{}, Tracker: delivery.Tracker{Pending: true, Needed: true}}
+			p.Pulse.Precaution = m.Desired.Stop == v1alpha1.StopConfirmed && !w.outOfService()
 		}
 	}
 }

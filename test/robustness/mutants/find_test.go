@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,7 +31,13 @@ func (m mutant) find(t *testing.T, overlay string) {
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
-	const tests = "SingleOutput|FirstCause|OverridesEnd|Accidents|RefusedStops|OnlyItsOutput|RefreshRevives|Batches|GeneratedScenarios"
+	tests := "SingleOutput|FirstCause|OverridesEnd|Accidents|RefusedStops|OnlyItsOutput|RefreshRevives|Batches|GeneratedScenarios"
+	violation := regexp.MustCompile(`seed \d+ at \S+ s: ` + m.rule + `: .*`)
+	if strings.HasPrefix(m.rule, "Owed/") {
+		// The stories check these rules, and have no seeds.
+		tests = "OwedStops"
+		violation = regexp.MustCompile(`.*: ` + m.rule + `: .*`)
+	}
 	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run="+tests, "-shrink=false", fmt.Sprint("-seeds=", seeds))
 	search.Dir = "../fast"
 	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
@@ -41,7 +48,6 @@ func (m mutant) find(t *testing.T, overlay string) {
 	// The end of the test's context kills the search.
 	t.Cleanup(func() { _ = search.Wait() })
 
-	violation := regexp.MustCompile(`seed \d+ at \S+ s: ` + m.rule + `: .*`)
 	lines := bufio.NewScanner(stdout)
 	for lines.Scan() {
 		if found := violation.FindString(lines.Text()); found != "" {

@@ -195,6 +195,18 @@ func mutants() []mutant {
 		faulty:  `case false:`,
 		rule:    `Service/(pending|fed)`,
 	}, {
+		name:    "a takeover forgives a stop",
+		file:    "pkg/unitruntime/outputs/debt/debt.go",
+		correct: `case isa88.Holds(desired.State) && desired.Stop != v1alpha1.StopConfirmed:`,
+		faulty:  `case false:`,
+		rule:    `Owed/forgotten`,
+	}, {
+		name:    "a takeover doubts a confirmed stop",
+		file:    "pkg/unitruntime/outputs/report.go",
+		correct: `reported.Stop.State = m.Desired.Stop`,
+		faulty:  ``,
+		rule:    `Owed/(doubted|alarm)`,
+	}, {
 		name:    "the advice knows no manual run",
 		file:    "pkg/controllers/physical/unit/advice.go",
 		correct: `advisor.clearByHand,`,

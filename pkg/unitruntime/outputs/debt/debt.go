@@ -34,8 +34,11 @@ func Inherit(desired *runtimeapi.DesiredState, module string, override bool) (sc
 		return schedule.AwaitingStop, None
 	case i >= 0, override && desired.Stop == v1alpha1.StopConfirmed:
 		return schedule.Released, None
-	case isa88.Transient(desired.State):
-		// The previous runtime may not have finished a sequence.
+	case isa88.Holds(desired.State) && desired.Stop != v1alpha1.StopConfirmed:
+		// The status does not show which devices have taken an unconfirmed stop, so each of them owes it.
+		return schedule.InService, Stop
+	case override && isa88.Transient(desired.State):
+		// The previous runtime may have begun a sequence that starts equipment.
 		return schedule.InService, Stop
 	default:
 		return schedule.InService, None

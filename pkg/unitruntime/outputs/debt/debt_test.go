@@ -71,10 +71,10 @@ func TestNewRuntimeInheritsEachDebt(t *testing.T) {
 		inService, withOverride inherited
 	}{
 		{[]isa88.State{isa88.Idle, isa88.Running}, "", free, free},
-		{[]isa88.State{isa88.Starting, isa88.Restarting, isa88.Resetting}, "", owing, owing},
+		{[]isa88.State{isa88.Starting, isa88.Restarting, isa88.Resetting}, "", free, owing},
 		{[]isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting, isa88.Completing}, "", owing, owing},
-		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, "", free, free},
-		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, v1alpha1.StopOverdue, free, free},
+		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, "", owing, owing},
+		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, v1alpha1.StopOverdue, owing, owing},
 		{[]isa88.State{isa88.Held, isa88.Stopped, isa88.Aborted, isa88.Complete}, v1alpha1.StopConfirmed, free, released},
 	} {
 		for _, state := range row.states {

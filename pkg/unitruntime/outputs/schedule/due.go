@@ -134,6 +134,9 @@ func endOfPulse(p *Point, c Inputs) Task {
 	epochEnded := p.Pulse.StartedIn != nil && p.Pulse.StartedIn != c.Epoch
 	interrupted := epochEnded || c.Authority == permit.Standby
 	switch {
+	case p.Pulse.Precaution && c.Service == Released:
+		// People may be working on the device.
+		return Task{}
 	case p.Pulse.Pending && !interrupted:
 		// This is the first attempt, at the regular end of the pulse.
 		return Task{Action: EndPulse, Point: p, At: p.Pulse.EndAt}

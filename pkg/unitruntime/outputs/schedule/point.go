@@ -110,7 +110,12 @@ type Pulse struct {
 	StartedIn Epoch
 	// Tracker has the attempts to write the 0.
 	delivery.Tracker
+	// Precaution is true if a new runtime releases the button although the stop is confirmed. A failure then casts no doubt on the stop.
+	Precaution bool
 }
+
+// HasOpenPulse reports whether the tag's button may still be pressed.
+func (p *Point) HasOpenPulse() bool { return p.Pulse != nil && !p.Pulse.Precaution }
 
 // IsOutput reports whether the tag has the role Output.
 func (p *Point) IsOutput() bool { return p.Tag.Role == v1alpha1.TagRoleOutput }

@@ -46,7 +46,17 @@ func (u *Unit) SafeWhenTags() []string {
 	return tags
 }
 
-// PendingStops returns the names of the IOModules with a pending stop, which they missed while out of service.
+// FindDevice returns the entry of an IOModule in a list, or else an entry with only its name.
+func FindDevice(devices []DeviceOutOfService, name string) (entry DeviceOutOfService, listed bool) {
+	for _, device := range devices {
+		if device.Name == name {
+			return device, true
+		}
+	}
+	return DeviceOutOfService{Name: name}, false
+}
+
+// PendingStops returns the names of the IOModules that have missed a stop.
 func (s *UnitStatus) PendingStops() []string {
 	var names []string
 	for _, device := range s.OutOfService {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -148,6 +150,9 @@ func (w *writer) nextServiceState(now time.Time) schedule.ServiceState {
 	d := debt.Device{State: w.service.state, Debt: w.service.debt, Override: w.hasOverride(), InCharge: w.current.inCharge()}
 	// Most devices have no override and no debt, so their tags need no search.
 	if d.Override || d.Debt != debt.None {
+		entry, _ := v1alpha1.FindDevice(ptr.Deref(w.current.Desired, runtimeapi.DesiredState{}).OutOfService, w.module)
+		d.Unreachable = entry.PendingStop != "" || isLost(w.device)
+		d.Stopping = w.current.goal.EndsWithSafeValues()
 		d.AwaitsSequence = w.awaitsSequence()
 		d.SharesOutput = w.sharesOutput()
 		d.OpenPulse = w.hasOpenPulse()
@@ -175,7 +180,8 @@ func (w *writer) awaitsSequence() bool {
 }
 
 func (w *writer) sharesOutput() bool {
-	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return w.current.skipped[p.Tag.TagKey] })
+	skipped := w.current.skipped
+	return len(skipped) > 0 && slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return skipped[p.Tag.TagKey] })
 }
 
 func (w *writer) hasOpenPulse() bool { return slices.ContainsFunc(w.points, (*schedule.Point).HasOpenPulse) }
@@ -201,7 +207,7 @@ func (w *writer) setServiceState(state schedule.ServiceState) {
 
 // leaveService enters schedule.AwaitingStop or released, and removes the device from the Unit's stop attempt.
 func (w *writer) leaveService(next schedule.ServiceState, now time.Time) {
-	w.options.Log.Info("A device is out of service", "ioModule", w.module, "pendingStop", next == schedule.AwaitingStop)
+	w.options.Log.Info("A device leaves the Unit's runs and stops", "ioModule", w.module, "pendingStop", next == schedule.AwaitingStop)
 	w.setServiceState(next)
 	a := w.stop.attempt
 	switch {
@@ -245,7 +251,7 @@ func (s *stop) settleDebts(m *mode) {
 			continue
 		}
 		w.service.debt = w.service.debt.Settle(debt.Progress{
-			Stopping: m.goal.EndsWithSafeValues(), SequenceEnded: a != nil, Lost: isLost(w.device),
+			Stopping: m.goal.EndsWithSafeValues(), SequenceEnded: a != nil, SharesOutput: w.sharesOutput(),
 			Confirmed: s.state.Phase() == stopstate.Confirmed, Stopped: a != nil && a.hasStopped(w.module) && w.hasSafeValues(),
 		})
 	}

@@ -54,7 +54,7 @@ func (m *mode) hasOnlySafeValues(check stopCheck) bool {
 	return len(check.pulses) == 0 && len(m.unverified(check)) == 0
 }
 
-// unverified returns a message for each device that left service before it had stopped, and for each bypassed sensor. With any of these,
+// unverified returns a message for each device with a pending stop, and for each bypassed sensor. With any of these,
 // the equipment cannot be called safe, whatever the readings show.
 func (m *mode) unverified(check stopCheck) []string {
 	var messages []string

@@ -90,7 +90,7 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *schedule.Point) {
 	case p.Pulse.StartedIn == nil:
 		// The pulse could not start equipment.
 	case w.service.state == schedule.AwaitingStop:
-		// The device is out of service, and has a stop that is separate from the Unit's.
+		// The device has a stop that is separate from the Unit's.
 		w.service.stop.Commands.RecordUndone()
 	case w.stop.attempt != nil:
 		w.stop.attempt.markPending(w.module)

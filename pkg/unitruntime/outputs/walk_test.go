@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -230,7 +231,10 @@ func (w *walker) check() {
 		assert.LessOrEqual(w.T, w.since("drive"), 9*time.Second, "%s is not applied", w.state)
 	}
 	if !holds && !heldLocally {
-		assert.Empty(w.T, reported.Outstanding, "outstanding in %s", w.state)
+		for _, o := range reported.Outstanding {
+			entry, _ := v1alpha1.FindDevice(reported.OutOfService, o.IOModule)
+			assert.NotEmpty(w.T, entry.PendingStop, "%+v is outstanding in %s", o, w.state)
+		}
 	}
 }
 

@@ -48,7 +48,7 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 		w.pausedSince = time.Time{}
 		return false
 	case c.Link == schedule.LinkDown || c.AwaitsPendingStop():
-		// The device is disconnected, or is out of service and has not stopped yet. Its watchdog pauses, but CLEAR would not resume it.
+		// The device is disconnected, or has not taken its pending stop. Its watchdog pauses, but CLEAR would not resume it.
 		w.pausedSince = since
 		return false
 	case !schedule.Feeds(w.points, c):

@@ -239,7 +239,7 @@ func (w *writer) beginHold() {
 		// The device is out of service, and people may be working on it.
 		return
 	case schedule.AwaitingStop:
-		// The device has left service before it had stopped. Its separate stop begins again too.
+		// The device has missed a stop. Its separate stop begins again too.
 		w.service.stop.Commands = delivery.Tracker{Pending: true, Needed: true}
 		w.service.stop.Probation = debt.Probation{}
 	case schedule.InService:

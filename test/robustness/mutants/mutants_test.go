@@ -207,6 +207,12 @@ func mutants() []mutant {
 		faulty:  ``,
 		rule:    `Owed/(doubted|alarm)`,
 	}, {
+		name:    "an override forgives a stop",
+		file:    "pkg/controllers/physical/unit/command.go",
+		correct: `b.keepOwedStops()`,
+		faulty:  ``,
+		rule:    `Owed/(forgotten|running)`,
+	}, {
 		name:    "the advice knows no manual run",
 		file:    "pkg/controllers/physical/unit/advice.go",
 		correct: `advisor.clearByHand,`,

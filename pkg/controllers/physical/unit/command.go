@@ -220,6 +220,9 @@ func (b *statusBuilder) execute(c *v1alpha1.UnitCommandRecord, next isa88.State,
 	ignored := ""
 	if len(overridden) > 0 {
 		ignored = "; overridden: " + describeBlockers(overridden)
+		if b.stopIsUnconfirmed() {
+			b.keepOwedStops()
+		}
 	}
 	c.Blockers, c.BlockerCount = storableBlockers(overridden)
 	b.finishCommand(v1alpha1.CommandDone, "%s%s", transition(b.state(), next), ignored)

@@ -7,11 +7,12 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// A user takes a device out of service to work on it. If the device has not accepted its safe values and stop commands by then, the stop is
-// pending: the runtime must still deliver it. The runtime reports pending stops. The server stores them, and refuses commands that would
-// start equipment at such a device.
+// A user takes a device out of service to work on it, or overrides the Unit's stop. If the device has not accepted its safe values and stop
+// commands by then, the stop is pending: the runtime must still deliver it. The runtime reports pending stops. The server stores them, and
+// refuses commands that would start equipment at such a device.
 //
 // An entry of status.outOfService has one of three values in PendingStop:
 //
@@ -19,13 +20,16 @@ import (
 //	Pending  the device has missed a stop
 //	Overdue  the device responds, but does not accept the missed stop, which raises an alarm
 //
-// An entry with a pending stop stays until the stop is delivered, even if the device is back in service.
+// An entry with a pending stop stays until the stop is delivered, even if the device is in service.
 
 // setOutOfService sets status.outOfService from the runtime's list, or from the stored list while no runtime reports. Call it before the
 // state changes, because it must still see that the Unit is held or stopped if a command in this decision ends that state.
 func (b *statusBuilder) setOutOfService() {
 	latest := b.status.OutOfService
-	if b.activeRuntimeReports() {
+	// A report from before the end of a stop would erase the entries of keepOwedStops.
+	applied := b.runtime.reported.Desired
+	outdated := applied != nil && isa88.Holds(applied.State) && !isa88.Holds(b.state())
+	if b.activeRuntimeReports() && !outdated {
 		latest = b.runtime.reported.OutOfService
 	}
 	var all []v1alpha1.DeviceOutOfService
@@ -40,7 +44,7 @@ func (b *statusBuilder) setOutOfService() {
 // outOfServiceEntry returns the entry of a device in status.outOfService, and whether the device needs one.
 // latest is the runtime's list, or else the stored list.
 func (b *statusBuilder) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutOfService) (v1alpha1.DeviceOutOfService, bool) {
-	entry, inLatest := findDevice(latest, m.name)
+	entry, inLatest := v1alpha1.FindDevice(latest, m.name)
 	if entry.PendingStop != "" {
 		// Store only valid values, because a compromised runtime could report anything.
 		if entry.PendingStop != v1alpha1.PendingStopOverdue {
@@ -56,8 +60,7 @@ func (b *statusBuilder) outOfServiceEntry(m module, latest []v1alpha1.DeviceOutO
 		return entry, true
 	}
 	if b.stopIsUnconfirmed() && !b.activeRuntimeReports() {
-		// No runtime can report whether the device got its stop, so assume that it did not. A command with override could otherwise end
-		// the hold, and the next runtime would never learn of the stop.
+		// No runtime can report whether the device got its stop, so assume that it did not.
 		entry.PendingStop = v1alpha1.PendingStopPending
 		return entry, true
 	}
@@ -70,20 +73,28 @@ func (b *statusBuilder) stopIsUnconfirmed() bool {
 	return isa88.Holds(b.state()) && plantconfig.StopOf(b.unit).State != v1alpha1.StopConfirmed
 }
 
-func findDevice(devices []v1alpha1.DeviceOutOfService, name string) (entry v1alpha1.DeviceOutOfService, listed bool) {
-	for _, device := range devices {
-		if device.Name == name {
-			return device, true
+// keepOwedStops gives each unreachable device a pending stop, because an override is about to end the Unit's unconfirmed stop. The runtime
+// drops the entry of a device that has taken that stop. Without a runtime, no device is reachable.
+func (b *statusBuilder) keepOwedStops() {
+	for _, m := range b.modules {
+		entry, listed := v1alpha1.FindDevice(b.status.OutOfService, m.name)
+		reachable := m.connection.responds && !m.connection.replaced()
+		// A pending stop would write the outputs that belong to another tag.
+		sharesOutput := slices.ContainsFunc(b.runtime.skipped, func(tag runtimeapi.TagKey) bool {
+			return b.tagOf(tag.Path()).IOModuleRef.Name == m.name
+		})
+		if !listed && !reachable && !sharesOutput {
+			entry.PendingStop = v1alpha1.PendingStopPending
+			b.status.OutOfService = append(b.status.OutOfService, entry)
 		}
 	}
-	return v1alpha1.DeviceOutOfService{Name: name}, false
 }
 
 // awaitsReturnToService reports whether a device is back in service, but the runtime still lists it as out of service. A command must wait
 // then, because the runtime would refuse to write to the device.
 func (b *statusBuilder) awaitsReturnToService() bool {
 	return b.runtimeReports() && slices.ContainsFunc(b.modules, func(m module) bool {
-		entry, listed := findDevice(b.runtime.reported.OutOfService, m.name)
+		entry, listed := v1alpha1.FindDevice(b.runtime.reported.OutOfService, m.name)
 		listedAsOutOfService := listed && entry.PendingStop == ""
 		return listedAsOutOfService && !b.outOfService(m)
 	})

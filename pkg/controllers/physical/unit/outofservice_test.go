@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // Req: S-12
@@ -124,7 +125,34 @@ func TestPendingStopIsStoredUntilRuntimeDeliversIt(t *testing.T) {
 	f.runtime.reported.IsActiveRuntime = false
 	assert.Equal(t, pendingStops, decide(f).status.OutOfService, "a new runtime has not taken over yet")
 	f.runtime.reported.IsActiveRuntime = true
+	assert.Equal(t, pendingStops, decide(f).status.OutOfService, "the report is from before RESET")
+	f.runtime.reported.Desired = new(desiredStateOf(f.unit, f.runtime))
 	assert.Empty(t, decide(f).status.OutOfService)
+}
+
+// Req: E-08
+func TestOverrideKeepsStopOfUnreachableDevice(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*facts)
+		pending bool
+	}{
+		"lost":     {func(*facts) {}, true},
+		"responds": {func(f *facts) { f.modules[0].connection.responds = true }, false},
+		"replaced": {func(f *facts) { f.modules[0].connection = connection{responds: true, problem: runtimeapi.DeviceReplaced} }, true},
+		"stopped":  {func(f *facts) { f.unit.Status.Stop = &v1alpha1.UnitStop{State: v1alpha1.StopConfirmed} }, false},
+		"shared":   {func(f *facts) { f.runtime.skipped = []runtimeapi.TagKey{{ControlModule: "pump", Name: "run"}} }, false},
+	} {
+		f := factsOf(unitIn(isa88.Stopped), moduleIn("pump", v1alpha1.ModuleFault))
+		f.modules[0].connection = connection{state: connectionLost}
+		f.tagOf = scenarioTag
+		f.runtime.reported.Applied = false
+		f.unit.Status.LastCommand = command(v1alpha1.CommandReset)
+		f.unit.Status.LastCommand.Override = true
+		c.change(&f)
+		status := decide(f).status
+		require.Equal(t, v1alpha1.UnitResetting, status.State, name)
+		assert.Equal(t, c.pending, len(status.PendingStops()) > 0, name)
+	}
 }
 
 // Req: E-13

@@ -6,8 +6,6 @@
 package debt
 
 import (
-	"slices"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -28,11 +26,10 @@ const (
 // Inherit returns the state and the debt of a device for a runtime that takes over. override is true if a user has taken the device out of
 // service.
 func Inherit(desired *runtimeapi.DesiredState, module string, override bool) (schedule.ServiceState, Debt) {
-	i := slices.IndexFunc(desired.OutOfService, func(d v1alpha1.DeviceOutOfService) bool { return d.Name == module })
-	switch {
-	case i >= 0 && desired.OutOfService[i].PendingStop != "":
+	switch entry, listed := v1alpha1.FindDevice(desired.OutOfService, module); {
+	case entry.PendingStop != "":
 		return schedule.AwaitingStop, None
-	case i >= 0, override && desired.Stop == v1alpha1.StopConfirmed:
+	case listed, override && desired.Stop == v1alpha1.StopConfirmed:
 		return schedule.Released, None
 	case isa88.Holds(desired.State) && desired.Stop != v1alpha1.StopConfirmed:
 		// The status does not show which devices have taken an unconfirmed stop, so each of them owes it.
@@ -51,15 +48,15 @@ type Progress struct {
 	Stopping, SequenceEnded bool
 	// Confirmed is true if all supervised equipment has shown its safe state. Stopped is true if this device has.
 	Confirmed, Stopped bool
-	// Lost is true if the device is disconnected or replaced.
-	Lost bool
+	// SharesOutput is as in Device.
+	SharesOutput bool
 }
 
 // Settle returns what is left of a debt. The first case that applies decides.
 func (d Debt) Settle(p Progress) Debt {
 	switch {
-	case !p.Stopping && !p.Lost:
-		// A user has made the Unit go on although the device had not taken its stop.
+	case !p.Stopping, p.SharesOutput:
+		// Next has had its chance to make the debt a pending stop, or must never do so.
 		return None
 	case p.SequenceEnded && (p.Confirmed || p.Stopped):
 		return None
@@ -74,6 +71,10 @@ type Device struct {
 	Debt  Debt
 	// Override is true if a user has taken the device out of service. InCharge is true for the active runtime with a config.
 	Override, InCharge bool
+	// Stopping is true while the Unit must be safe.
+	Stopping bool
+	// Unreachable is true if the device is lost, or if the server lists a pending stop because it did not respond at an override.
+	Unreachable bool
 	// AwaitsSequence is true if a sequence of the Unit has yet to stop equipment at the device.
 	AwaitsSequence bool
 	// SharesOutput is true if an output of the device belongs to another Unit, and must not be written.
@@ -87,6 +88,9 @@ type Device struct {
 // Next returns the state that the device must have now. The first case that applies decides.
 func (d Device) Next() schedule.ServiceState {
 	switch {
+	case !d.Override && d.InCharge && !d.Stopping && d.Debt != None && d.Unreachable:
+		// An override excuses the confirmation of a stop, and not its delivery.
+		return schedule.AwaitingStop
 	case !d.Override:
 		return schedule.InService
 	case d.State != schedule.InService, !d.InCharge:

@@ -27,7 +27,7 @@ func eachCell(facts []*bool, check func()) {
 // Req: E-13
 func TestOnlyDevicesWithoutDebtAreReleased(t *testing.T) {
 	var d Device
-	facts := []*bool{&d.Override, &d.InCharge, &d.AwaitsSequence, &d.SharesOutput, &d.OpenPulse, &d.MayRestOnWatchdog}
+	facts := []*bool{&d.Override, &d.InCharge, &d.Stopping, &d.Unreachable, &d.AwaitsSequence, &d.SharesOutput, &d.OpenPulse, &d.MayRestOnWatchdog}
 	for _, d.State = range []schedule.ServiceState{schedule.InService, schedule.AwaitingStop, schedule.Released} {
 		for _, d.Debt = range debts {
 			eachCell(facts, func() {
@@ -35,7 +35,8 @@ func TestOnlyDevicesWithoutDebtAreReleased(t *testing.T) {
 				mayRun := d.Debt != None || d.OpenPulse || d.MayRestOnWatchdog
 				pending := decides && d.Override && !d.AwaitsSequence && !d.SharesOutput && mayRun
 				released := d.Override && !pending && (!decides || !d.AwaitsSequence)
-				require.Equal(t, pending, d.Next() == schedule.AwaitingStop, "%+v", d)
+				overridden := d.InCharge && !d.Override && !d.Stopping && d.Debt != None && d.Unreachable
+				require.Equal(t, pending || overridden, d.Next() == schedule.AwaitingStop, "%+v", d)
 				require.Equal(t, released, d.Next() == schedule.Released, "%+v", d)
 			})
 		}
@@ -45,9 +46,9 @@ func TestOnlyDevicesWithoutDebtAreReleased(t *testing.T) {
 // Req: E-08
 func TestDebtEndsOnlyWithItsStop(t *testing.T) {
 	var p Progress
-	eachCell([]*bool{&p.Stopping, &p.SequenceEnded, &p.Confirmed, &p.Stopped, &p.Lost}, func() {
+	eachCell([]*bool{&p.Stopping, &p.SequenceEnded, &p.Confirmed, &p.Stopped, &p.SharesOutput}, func() {
 		taken := p.SequenceEnded && (p.Confirmed || p.Stopped)
-		excused := !p.Stopping && !p.Lost
+		excused := !p.Stopping || p.SharesOutput
 		require.Equal(t, taken || excused, Stop.Settle(p) == None, "%+v", p)
 		require.Equal(t, None, None.Settle(p), "%+v", p)
 	})

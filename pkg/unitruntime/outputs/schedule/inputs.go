@@ -104,7 +104,8 @@ type ServiceState uint8
 const (
 	// InService: the device takes part in runs and stops.
 	InService ServiceState = iota
-	// AwaitingStop: the device has left service before it had taken its stop. The runtime keeps sending the stop, in any state of the Unit.
+	// AwaitingStop: the device has left service, or a user has ended the Unit's stop, before the device had taken that stop. The runtime
+	// keeps sending the stop, in any state of the Unit.
 	AwaitingStop
 	// Released: people may work on the device. The runtime only feeds its watchdogs, and refreshes safe values that the device still
 	// shows.

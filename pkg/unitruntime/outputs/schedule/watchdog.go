@@ -74,7 +74,7 @@ func Feeds(points []*Point, c Inputs) bool {
 		// The device is lost or replaced. Or the equipment has failed to stop, and a user must first send the command CLEAR.
 		return false
 	case c.Service == AwaitingStop:
-		// The device was taken out of service before it had stopped. Feed it only while it shows that it has stopped.
+		// The device has missed its stop. Feed it only while it shows that it has stopped.
 		return !c.AwaitsPendingStop()
 	case c.Service == Released, c.Grace == GraceAfterClear:
 		// A device that is out of service takes no part in the Unit's stop. After CLEAR, all devices are fed for a while, because some

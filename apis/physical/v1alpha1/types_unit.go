@@ -310,8 +310,8 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=96
 	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,22,rep,name=timedOverrides"`
-	// Devices that the Unit writes and that are out of service. A device that has missed a stop stays listed until it
-	// gets that stop, even if it is back in service.
+	// Devices that the Unit writes and that are out of service or have a pending stop. A device that has missed a stop stays
+	// listed until it gets that stop, even if it is in service.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -406,7 +406,7 @@ type UnitStop struct {
 	ClearUnconfirmed bool `json:"clearUnconfirmed,omitempty" protobuf:"varint,4,opt,name=clearUnconfirmed"`
 }
 
-// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service.
+// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service, or has missed a stop.
 // It survives restarts of the runtime and the server.
 type DeviceOutOfService struct {
 	// Name of the IOModule.
@@ -419,8 +419,8 @@ type DeviceOutOfService struct {
 	PendingStop PendingStopState `json:"pendingStop,omitempty" protobuf:"bytes,2,opt,name=pendingStop,casttype=PendingStopState"`
 }
 
-// PendingStopState is the state of a pending stop. The Unit must still deliver it, because the device was taken out of service before it
-// had accepted the stop.
+// PendingStopState is the state of a pending stop. The Unit must still deliver it, because the device has not accepted it, and was
+// taken out of service, was unreachable at an override, or has refused its watchdog too.
 // +enum
 // +k8s:enum
 type PendingStopState string

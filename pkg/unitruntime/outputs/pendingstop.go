@@ -45,6 +45,7 @@ func (w *writer) evaluatePendingStop(check safeWhenCheck, now time.Time) (taken 
 		Lost: isLost(w.device), Responds: !isLost(w.device) && !haltedOrReplaced(w.device),
 		Stopped: w.showsEffectOfCommands(check, s.Commands.TriedAt), Moves: w.contradictionOfCommands(check) != nil,
 		Resists: slices.ContainsFunc(w.points, (*schedule.Point).ResistsStop), Written: !w.hasOpenPulse() && w.hasSafeValues(),
+		Rests: !w.hasOverride() && w.showsEffectOfCommands(check, time.Time{}) && w.hasSafeValues(),
 	})
 	if s.Due {
 		w.pendingStops.Notify()

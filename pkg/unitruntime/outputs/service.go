@@ -35,6 +35,8 @@ type service struct {
 	started map[runtimeapi.TagKey]bool
 	// debt is what the device owes while it is in service.
 	debt debt.Debt
+	// onTrial is true if CLEAR was letting the watchdog run at the last assessment.
+	onTrial bool
 	// stop has the progress of the stop in the state schedule.AwaitingStop, and is nil in the other states.
 	stop *pendingStop
 }
@@ -97,8 +99,11 @@ func (w *writer) inheritService() {
 		w.beginHold()
 	}
 	if state != schedule.InService {
-		// A stored confirmation does not cover this device, which may have returned to service during the takeover.
-		w.stop.exempt = append(w.stop.exempt, w.module)
+		// A stored confirmation does not cover this device, which may have returned to service during the takeover. The exception is a
+		// device that owes its command: its stop can be confirmed, and no confirmation ends that debt.
+		if !w.owesCommand() {
+			w.stop.exempt = append(w.stop.exempt, w.module)
+		}
 		return
 	}
 	// The values that the previous runtime has written may have started equipment.
@@ -230,7 +235,11 @@ func (w *writer) leaveService(next schedule.ServiceState, now time.Time) {
 // otherwise only if the sensors do not show a standstill.
 func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 	m := &w.current
+	owesCommand := w.owesCommand()
 	w.setServiceState(schedule.InService)
+	if owesCommand {
+		w.service.debt = debt.Command
+	}
 	w.forgetHold()
 	for _, p := range w.points {
 		p.Evidence = stopstate.Evidence{}
@@ -243,18 +252,49 @@ func (w *writer) returnToService(stopWasPending bool, now time.Time) {
 	}
 }
 
+// owesCommand reports whether a pending stop withholds the watchdog until the device accepts its stop command.
+func (w *writer) owesCommand() bool {
+	return w.service.stop != nil && w.service.stop.Commands.Needed && w.hasWatchdog() && w.hasStopCommands()
+}
+
 // settleDebts ends the debt of each device that has taken its stop. Such a device can be released at once.
-func (s *stop) settleDebts(m *mode) {
+func (s *stop) settleDebts(m *mode, standstill bool, now time.Time) {
 	a := s.attempt
 	for _, w := range m.sortedWriters {
-		if w.service.debt == debt.None {
+		owed := w.service.debt
+		if owed == debt.None {
 			continue
 		}
-		w.service.debt = w.service.debt.Settle(debt.Progress{
-			Stopping: m.goal.EndsWithSafeValues(), SequenceEnded: a != nil, SharesOutput: w.sharesOutput(),
-			Confirmed: s.state.Phase() == stopstate.Confirmed, Stopped: a != nil && a.hasStopped(w.module) && w.hasSafeValues(),
-		})
+		p := debt.Progress{Stopping: m.goal.EndsWithSafeValues(), SequenceEnded: a != nil, SharesOutput: w.sharesOutput(), Accepted: true}
+		if a != nil {
+			p.Confirmed = s.state.Phase() == stopstate.Confirmed
+			p.Stopped = a.hasStopped(w.module) && w.hasSafeValues()
+		}
+		if a != nil && a.deliveries[w.module] != nil && w.hasWatchdog() {
+			w.addRefusals(&p, a.deliveries[w.module], standstill, now)
+		}
+		w.service.debt = owed.Settle(p)
+		if w.service.debt == debt.Command && owed != debt.Command {
+			// evaluateDeliveries may have taken the refusal for harmless.
+			a.deliveries[w.module].Needed = true
+		}
 	}
+}
+
+// addRefusals adds how a device has responded to its stop commands and to its watchdog.
+func (w *writer) addRefusals(p *debt.Progress, d *delivery.Tracker, standstill bool, now time.Time) {
+	p.Accepted = !d.Needed && !d.Pending && !w.hasOpenPulse()
+	p.Refused = d.Acceptances == 0 && (d.Responses > 0 || d.Failure.Refusal)
+	// A busy reply to the command, or a refused safe value, pauses the watchdog before the device can refuse it.
+	pausedLong := !w.pausedSince.IsZero() && now.Sub(w.pausedSince) >= minPause
+	p.Starved = pausedLong && d.Failure.Refusal && !d.Refused()
+	for _, point := range w.points {
+		p.Starved = p.Starved || point.Watchdog.Refused || (pausedLong && point.Hold.Failure.Refusal)
+		p.Fed = p.Fed || point.Watchdog.FedAt.After(d.TriedAt)
+	}
+	wasOnTrial := w.service.onTrial
+	w.service.onTrial = now.Before(w.stop.state.TrialEnd())
+	p.Cleared = wasOnTrial && !w.service.onTrial && standstill && w.stop.failed == nil && !p.Starved
 }
 
 // abandonedEquipment returns a cause to hold the Unit for each device that has an override although the run has started equipment there.
@@ -280,6 +320,9 @@ func (m *mode) reportService() []v1alpha1.DeviceOutOfService {
 		switch {
 		case w.service.stop != nil:
 			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, PendingStop: w.service.stop.State()})
+		case w.service.debt == debt.Command:
+			// The Unit's own stop collects this debt, but it must survive a takeover, and refuse RESTART.
+			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module, PendingStop: v1alpha1.PendingStopPending})
 		case w.outOfService():
 			all = append(all, v1alpha1.DeviceOutOfService{Name: w.module})
 		}

@@ -99,7 +99,7 @@ func (o *Outputs) assessStop(now time.Time) {
 		// Inputs without observations mean stopstate.MotionPending, which neither confirms nor fails the stop.
 		o.advanceStop(stopstate.Inputs{Now: now})
 	}
-	s.settleDebts(m)
+	s.settleDebts(m, check.met, now)
 	s.updateReport(m, check, now)
 	changed := before.report != s.report || !ptr.Equal(before.equipment, s.equipment)
 	if proven := s.prove(m, now); proven || changed {

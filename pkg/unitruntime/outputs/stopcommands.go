@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/debt"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
@@ -63,7 +64,7 @@ func (a *stopAttempt) dueCommands(p *plan, s delivery.Inputs) map[string]bool {
 
 // evaluateDeliveries returns a message for each device that refuses or does not respond to its stop commands. A device is exempt if
 // safeWhen is true, and it has either accepted the commands earlier or its own sensor shows the standstill. If an exempt device has refused
-// its commands, evaluateDeliveries marks them as no longer needed.
+// its commands, evaluateDeliveries marks them as no longer needed, unless it has refused its watchdog too.
 func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []conditions.Feedback) []string {
 	var failures []string
 	for _, module := range slices.Sorted(maps.Keys(a.deliveries)) {
@@ -78,7 +79,7 @@ func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []c
 		switch {
 		case !safeWhenMet, mayStillRun:
 			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.Failure))
-		case d.Refused():
+		case d.Refused() && p.writers[module].service.debt != debt.Command:
 			// Accept the refusal, because the equipment is safe. Some PLCs refuse to stop equipment that has already stopped.
 			d.Needed = false
 		}

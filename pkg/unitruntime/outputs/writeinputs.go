@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/debt"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
@@ -87,7 +88,7 @@ func (w *writer) link() schedule.Link {
 	switch {
 	case isLost(w.device):
 		return schedule.LinkDown
-	case w.stop.attempt.noResponse(w.device.Module().Name):
+	case w.stop.attempt.noResponse(w.device.Module().Name), w.service.debt == debt.Command:
 		return schedule.LinkIgnoresStop
 	default:
 		return schedule.LinkUp

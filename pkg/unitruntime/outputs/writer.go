@@ -244,7 +244,7 @@ func (w *writer) beginHold() {
 		w.service.stop.Probation = debt.Probation{}
 	case schedule.InService:
 		// If the device leaves service from now on, it must first be stopped.
-		w.service = service{debt: debt.Stop}
+		w.service = service{debt: max(w.service.debt, debt.Stop)}
 	}
 	for _, p := range w.points {
 		if p.IsOutput() {

@@ -213,6 +213,12 @@ func mutants() []mutant {
 		faulty:  ``,
 		rule:    `Owed/(forgotten|running)`,
 	}, {
+		name:    "a refused watchdog resumes before the stop command",
+		file:    "pkg/unitruntime/outputs/debt/debt.go",
+		correct: `case d == Command, p.Refused && p.Starved:`,
+		faulty:  `case p.Refused && p.Starved: return None; case d == Command:`,
+		rule:    `Owed/(started|running)`,
+	}, {
 		name:    "the advice knows no manual run",
 		file:    "pkg/controllers/physical/unit/advice.go",
 		correct: `advisor.clearByHand,`,

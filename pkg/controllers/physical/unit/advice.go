@@ -25,6 +25,7 @@ func (a advisor) adviceRules() []adviceRule {
 		advisor.clearStop,
 		advisor.repeatStop,
 		advisor.awaitSafeState,
+		advisor.endRefusal,
 	}
 	switch {
 	case a.manual() != nil:

@@ -256,7 +256,7 @@ func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
 		return adviseWait("Wait until the operation of the machine has ended.")
 	case v1alpha1.ReasonStopPending:
 		advice := adviseWait("Wait until " + blocker.Object + " has no pending stop.")
-		advice.Fallback = onlyIf("that lasts", commandStep(plantconfig.RepeatedStop(a.status.State), noRemark))
+		advice.Fallback = onlyIf("that lasts", commandStep(plantconfig.RepeatedStop(a.status.State), ", and then CLEAR"))
 		return advice
 	default:
 		return adviseRepair(blocker.Object, "Correct this problem: "+blocker.Message, cmp.Or(a.manualFallback(), a.overrideFallback()))

@@ -187,3 +187,17 @@ func (a advisor) awaitSafeState() *v1alpha1.UnitAdvice {
 		return nil
 	}
 }
+
+// endRefusal applies to stopped equipment whose device must accept its stop command before its watchdog runs again.
+func (a advisor) endRefusal() *v1alpha1.UnitAdvice {
+	i := slices.IndexFunc(a.modules, a.refusesStop)
+	if i < 0 {
+		return nil
+	}
+	if a.clearAcceptance() != v1alpha1.ClearAllowed {
+		return adviseWait("Wait until " + a.modules[i].name + " has no pending stop.")
+	}
+	cause := a.findCause(a.modules[i].name + " does not accept its stop")
+	fallback := onlyIf("it needs its watchdog first, or cannot stop what has already stopped", commandStep(v1alpha1.CommandClear, noRemark))
+	return adviseRepair(a.modules[i].name, cause.Message, fallback)
+}

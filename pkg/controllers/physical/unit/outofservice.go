@@ -100,26 +100,37 @@ func (b *statusBuilder) awaitsReturnToService() bool {
 	})
 }
 
+// refusesStop reports whether a device in service responds, but keeps a pending stop during the Unit's own stop. The runtime lists such a
+// device only while it withholds the watchdog until the device accepts its stop command.
+func (b *statusBuilder) refusesStop(m module) bool {
+	return isa88.Holds(b.state()) && !b.outOfService(m) && m.connection.responds && slices.Contains(b.status.PendingStops(), m.name)
+}
+
 // serviceBlockers returns a blocker for each device that the sequences of a command could start, although the device is out of service or
-// has a pending stop.
+// has a pending stop. A device that refuses its stop blocks each RESTART.
 func (b *statusBuilder) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
 	pendingStops := b.status.PendingStops()
 	var all []v1alpha1.UnitBlocker
 	for _, m := range b.modules {
-		var reason, problem string
+		var reason, problem, wayOut string
 		switch {
 		case b.outOfService(m):
 			reason = v1alpha1.ReasonModuleOutOfService
 			problem = "is out of service"
+		case c.Command == v1alpha1.CommandRestart && b.refusesStop(m):
+			message := m.name + " must accept its stop command before its watchdog runs again. If it cannot, send CLEAR"
+			all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonStopPending, Object: m.name, Message: message})
+			continue
 		case slices.Contains(pendingStops, m.name):
 			reason = v1alpha1.ReasonStopPending
 			problem = "has a pending stop"
+			wayOut = ". If it refuses that stop, send STOP and then CLEAR"
 		default:
 			continue
 		}
 		for _, sequence := range sequencesOf(c) {
 			if tag := b.tagThatStartsEquipment(sequence, m.name); tag != "" {
-				message := fmt.Sprintf("%s %s, and the %s sequence writes %s", m.name, problem, sequence, tag)
+				message := fmt.Sprintf("%s %s, and the %s sequence writes %s%s", m.name, problem, sequence, tag, wayOut)
 				all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: m.name, Message: message})
 				break
 			}

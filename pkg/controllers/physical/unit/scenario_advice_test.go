@@ -63,6 +63,11 @@ func adviceEvents() []phrase[eventFunc] {
 				"full": {{Reason: v1alpha1.ReasonAlreadyComplete}}, "on": {{Reason: v1alpha1.ReasonOutputDiffers}},
 			}[finding]
 		}},
+		{"pump owes its stop command", func(s *scene, _ []string) {
+			reported := &s.runtime().Reported
+			reported.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "pump", PendingStop: v1alpha1.PendingStopPending}}
+			reported.Stop.Paused = true
+		}},
 		{"operator follows", func(s *scene, _ []string) {
 			step := s.unit.Status.Advice.Next()
 			c := s.send(string(step.Command))

@@ -21,6 +21,9 @@ const (
 	None Debt = iota
 	// Stop: the equipment may still run.
 	Stop
+	// Command: the device has refused both its stop command and its watchdog. The expired watchdog may be all that keeps the equipment
+	// stopped. So the device must accept the command before it gets another watchdog value, whatever the sensors show.
+	Command
 )
 
 // Inherit returns the state and the debt of a device for a runtime that takes over. override is true if a user has taken the device out of
@@ -50,6 +53,13 @@ type Progress struct {
 	Confirmed, Stopped bool
 	// SharesOutput is as in Device.
 	SharesOutput bool
+	// Accepted is true if the device needs no further stop command. Refused is true if it has only refused them, and has a watchdog.
+	Accepted, Refused bool
+	// Starved is true if the device refuses its watchdog, or another write for which the watchdog waits.
+	// Fed is true if it has accepted a watchdog value since its last stop command.
+	Starved, Fed bool
+	// Cleared is true if the equipment has stayed at standstill while CLEAR has let its watchdog run.
+	Cleared bool
 }
 
 // Settle returns what is left of a debt. The first case that applies decides.
@@ -58,7 +68,16 @@ func (d Debt) Settle(p Progress) Debt {
 	case !p.Stopping, p.SharesOutput:
 		// Next has had its chance to make the debt a pending stop, or must never do so.
 		return None
-	case p.SequenceEnded && (p.Confirmed || p.Stopped):
+	case d == None, !p.SequenceEnded:
+		return d
+	case d == Command && (p.Accepted || p.Cleared):
+		return Stop
+	case d == Command, p.Refused && p.Starved:
+		return Command
+	case p.Refused && !p.Fed:
+		// Only the next watchdog value shows whether the refusal is harmless.
+		return Stop
+	case p.Confirmed, p.Stopped:
 		return None
 	default:
 		return d
@@ -87,8 +106,9 @@ type Device struct {
 
 // Next returns the state that the device must have now. The first case that applies decides.
 func (d Device) Next() schedule.ServiceState {
+	undelivered := d.Debt == Command || (d.Debt == Stop && d.Unreachable)
 	switch {
-	case !d.Override && d.InCharge && !d.Stopping && d.Debt != None && d.Unreachable:
+	case !d.Override && d.InCharge && !d.Stopping && undelivered:
 		// An override excuses the confirmation of a stop, and not its delivery.
 		return schedule.AwaitingStop
 	case !d.Override:

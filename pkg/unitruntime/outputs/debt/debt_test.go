@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 )
 
-var debts = []Debt{None, Stop}
+var debts = []Debt{None, Stop, Command}
 
 // eachCell calls check with each combination of the facts.
 func eachCell(facts []*bool, check func()) {
@@ -35,7 +35,7 @@ func TestOnlyDevicesWithoutDebtAreReleased(t *testing.T) {
 				mayRun := d.Debt != None || d.OpenPulse || d.MayRestOnWatchdog
 				pending := decides && d.Override && !d.AwaitsSequence && !d.SharesOutput && mayRun
 				released := d.Override && !pending && (!decides || !d.AwaitsSequence)
-				overridden := d.InCharge && !d.Override && !d.Stopping && d.Debt != None && d.Unreachable
+				overridden := d.InCharge && !d.Override && !d.Stopping && d.Debt != None && (d.Unreachable || d.Debt == Command)
 				require.Equal(t, pending || overridden, d.Next() == schedule.AwaitingStop, "%+v", d)
 				require.Equal(t, released, d.Next() == schedule.Released, "%+v", d)
 			})
@@ -46,11 +46,20 @@ func TestOnlyDevicesWithoutDebtAreReleased(t *testing.T) {
 // Req: E-08
 func TestDebtEndsOnlyWithItsStop(t *testing.T) {
 	var p Progress
-	eachCell([]*bool{&p.Stopping, &p.SequenceEnded, &p.Confirmed, &p.Stopped, &p.SharesOutput}, func() {
-		taken := p.SequenceEnded && (p.Confirmed || p.Stopped)
-		excused := !p.Stopping || p.SharesOutput
-		require.Equal(t, taken || excused, Stop.Settle(p) == None, "%+v", p)
+	facts := []*bool{
+		&p.Stopping, &p.SequenceEnded, &p.Confirmed, &p.Stopped, &p.SharesOutput, &p.Accepted, &p.Refused, &p.Starved, &p.Fed, &p.Cleared,
+	}
+	eachCell(facts, func() {
 		require.Equal(t, None, None.Settle(p), "%+v", p)
+		if excused := !p.Stopping || p.SharesOutput; excused {
+			require.Equal(t, []Debt{None, None}, []Debt{Stop.Settle(p), Command.Settle(p)}, "%+v", p)
+			return
+		}
+		harmless := !p.Refused || (p.Fed && !p.Starved)
+		require.Equal(t, p.SequenceEnded && harmless && (p.Confirmed || p.Stopped), Stop.Settle(p) == None, "%+v", p)
+		require.Equal(t, p.SequenceEnded && p.Refused && p.Starved, Stop.Settle(p) == Command, "%+v", p)
+		require.Equal(t, p.SequenceEnded && (p.Accepted || p.Cleared), Command.Settle(p) == Stop, "%+v", p)
+		require.NotEqual(t, None, Command.Settle(p), "%+v", p)
 	})
 }
 

@@ -37,6 +37,8 @@ type Observation struct {
 	Resists bool
 	// Written is true if no safe value and no end of a pulse is left to write.
 	Written bool
+	// Rests is true for a device in service whose sensors prove a standstill, and whose Outputs have their safe values.
+	Rests bool
 }
 
 // State returns the state for the Unit's status.
@@ -55,7 +57,9 @@ func (s *PendingStop) Observe(o Observation) (shown bool) {
 		taken, failing = s.observeCommands(o)
 	}
 	// Only a device that responds can become overdue. A device that is out of service need not respond.
-	if o.Responds && (failing || o.Resists) {
+	// Equipment that rests without its watchdog is safe, whatever its device refuses.
+	starved := o.HasWatchdog && o.Rests
+	if o.Responds && !starved && (failing || o.Resists) {
 		s.failingSince = cmp.Or(s.failingSince, o.Now)
 	} else {
 		s.failingSince = time.Time{}

@@ -30,7 +30,7 @@ func after(at time.Time, responses []delivery.Response) *PendingStop {
 // Req: E-13
 func TestPendingStopNeedsDeliveryAndEffect(t *testing.T) {
 	var o Observation
-	facts := []*bool{&o.HasCommands, &o.HasWatchdog, &o.Responds, &o.Stopped, &o.Moves, &o.Resists, &o.Written}
+	facts := []*bool{&o.HasCommands, &o.HasWatchdog, &o.Responds, &o.Stopped, &o.Moves, &o.Resists, &o.Written, &o.Rests}
 	for name, row := range map[string]struct {
 		responses []delivery.Response
 		taken     func() bool
@@ -59,7 +59,7 @@ func TestPendingStopNeedsDeliveryAndEffect(t *testing.T) {
 			o.Now = o.Now.Add(safeWithin)
 			s.Observe(o)
 			disobeys := o.Resists || (o.HasCommands && (o.Moves || row.failed))
-			require.Equal(t, o.Responds && disobeys, s.State() == v1alpha1.PendingStopOverdue, "%s: %+v", name, o)
+			require.Equal(t, o.Responds && disobeys && (!o.HasWatchdog || !o.Rests), s.State() == v1alpha1.PendingStopOverdue, "%s: %+v", name, o)
 		})
 	}
 }

@@ -73,7 +73,7 @@ type Link uint8
 // The values of Link.
 const (
 	LinkUp Link = iota
-	// LinkIgnoresStop: the device does not respond to its stop commands.
+	// LinkIgnoresStop: the device does not respond to its stop commands, or has refused both them and its watchdog.
 	LinkIgnoresStop
 	// LinkDown: the device is disconnected, or a device with another identity responds at its address.
 	LinkDown

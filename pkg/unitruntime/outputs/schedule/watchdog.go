@@ -25,6 +25,9 @@ type Watchdog struct {
 	Due time.Time
 	// Failure is the problem that the Unit's status shows. The next accepted value clears it.
 	Failure delivery.Problem
+	// FedAt is the start of the last accepted write. Refused is true if the device has refused a value since then.
+	FedAt   time.Time
+	Refused bool
 	// failingSince is the start of the first failed write since the last accepted value, or zero.
 	failingSince time.Time
 }
@@ -49,9 +52,10 @@ func (dog *Watchdog) Record(started time.Time, period, faultTime time.Duration, 
 	case result.Superseded():
 		// A change of the mode has cancelled the write. Record nothing, so that the value stays due.
 	case result.Response == delivery.Accepted:
-		*dog = Watchdog{Count: dog.Count + 1, Due: started.Add(period)}
+		*dog = Watchdog{Count: dog.Count + 1, Due: started.Add(period), FedAt: started}
 	default:
 		dog.Due = started.Add(min(period, delivery.RetryDelay))
+		dog.Refused = dog.Refused || result.Problem().Refusal
 		dog.failingSince = cmp.Or(dog.failingSince, started)
 		// Report a refusal at once, but missing responses only after faultTime and one more retry. A device that is completely unresponsive
 		// has its own alarm by then. So this report is for a device that responds to other requests, and ignores only the watchdog.
@@ -81,7 +85,7 @@ func Feeds(points []*Point, c Inputs) bool {
 		// accept no other write until their watchdog runs.
 		return true
 	case c.Stop == stopstate.Overdue, c.Link == LinkIgnoresStop:
-		// The equipment has not stopped in time, or the device does not respond to its stop commands. Let the watchdog stop the equipment.
+		// The equipment has not stopped in time, or the device does not take its stop commands. Let the watchdog stop the equipment.
 		return false
 	}
 	// Check the Outputs that must have their safe values now. During a run there are none.

@@ -145,7 +145,8 @@ func TestOverrideKeepsStopOfUnreachableDevice(t *testing.T) {
 		f := factsOf(unitIn(isa88.Stopped), moduleIn("pump", v1alpha1.ModuleFault))
 		f.modules[0].connection = connection{state: connectionLost}
 		f.tagOf = scenarioTag
-		f.runtime.reported.Applied = false
+		f.holdPlan = "plan"
+		f.runtime.reported.BeforeSafeValues = true
 		f.unit.Status.LastCommand = command(v1alpha1.CommandReset)
 		f.unit.Status.LastCommand.Override = true
 		c.change(&f)

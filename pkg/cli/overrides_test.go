@@ -102,3 +102,18 @@ func TestStatusListsAllTimedOverrides(t *testing.T) {
 	s.Clock.SetTime(plugintest.Now().Add(time.Hour))
 	assert.NotRegexp(t, "(?i)bypass|unlock|service", s.RunUnrecorded("status").WantOK(t).Out)
 }
+
+// The device is in service.
+//
+// Req: A-13
+func TestStatusShowsPendingStop(t *testing.T) {
+	owes := func(u *physical.Unit) {
+		u.Status.OutOfService = []physical.DeviceOutOfService{{Name: "pump", PendingStop: physical.PendingStopPending}}
+	}
+	s := newSession(plugintest.Mixer(func(u *physical.Unit) { u.Name = "filler" }),
+		plugintest.Mixer(plugintest.InState(physical.UnitIdle), owes))
+	for _, command := range []string{"status", "status mixer"} {
+		assert.NotContains(t, s.Run(t, strings.Fields(command)...).WantOK(t).Out, "service")
+	}
+	assert.Regexp(t, "(?s)mixer.*stop pending for pump.*filler", s.RunUnrecorded("status").WantOK(t).Out)
+}

@@ -53,13 +53,13 @@ func ActiveOverrides(all []physical.TimedOverride, now time.Time) []physical.Tim
 	return slices.DeleteFunc(slices.Clone(all), func(o physical.TimedOverride) bool { return !o.ActiveAt(now) })
 }
 
-// DescribePendingStops returns a sentence for each device that has missed its stop while it was out of service.
+// DescribePendingStops returns a sentence for each device that has not taken its stop. It may be in service.
 func DescribePendingStops(unit *physical.Unit) []string {
 	var all []string
 	for _, device := range unit.Status.OutOfService {
 		switch device.PendingStop {
 		case physical.PendingStopPending:
-			all = append(all, device.Name+" may still run. The stop is sent when it responds")
+			all = append(all, device.Name+" has not taken its stop, and may run. The stop is sent whenever it responds")
 		case physical.PendingStopOverdue:
 			all = append(all, device.Name+" responds, but does not accept its stop")
 		}

@@ -44,6 +44,8 @@ type destinations struct {
 	// The keys of these two maps also include the written value. atRest has the tags that the runtime writes automatically while the Unit
 	// is at rest, such as in Stopped. inSteps has the other writable tags, which only the step of a sequence or a user writes.
 	atRest, inSteps map[string]string
+	// reaching has the writes of both maps whose IOModule and profile exist.
+	reaching map[string]deviceWrite
 	// unresolved are the tags with a safe value that have no address on their IOModule. The runtime keeps their previous outputs.
 	unresolved []string
 }
@@ -52,6 +54,7 @@ type destinations struct {
 func (r resolver) destinationsOf(controlModule *v1alpha1.ControlModule) destinations {
 	d := destinations{
 		safeValues: map[string]string{}, watchdogs: map[string]string{}, atRest: map[string]string{}, inSteps: map[string]string{},
+		reaching: map[string]deviceWrite{},
 	}
 	for _, declared := range controlModule.Spec.Tags {
 		tag := tagOf(controlModule.Name, &declared)
@@ -59,6 +62,10 @@ func (r resolver) destinationsOf(controlModule *v1alpha1.ControlModule) destinat
 			d.atRest[r.writeKey(&tag, &declared)] = nameOf(&tag)
 		} else if tag.writes() {
 			d.inSteps[r.writeKey(&tag, &declared)] = nameOf(&tag)
+		}
+		if module := r.channelsOf(tag.IOModule).module; tag.writes() && module != nil && module.ProfileRef == nil {
+			always := tag.SafeValue != nil || tag.Pulse != nil
+			d.reaching[tag.IOModule+r.writeKey(&tag, &declared)] = deviceWrite{tag: nameOf(&tag), module: tag.IOModule, always: always}
 		}
 		switch {
 		case tag.Role == v1alpha1.TagRoleWatchdog:
@@ -124,6 +131,7 @@ func (e *Effects) compareOutputs(before, after destinations) {
 	e.Watchdogs = append(e.Watchdogs, onlyIn(after.watchdogs, before.watchdogs)...)
 	e.rewritten = append(e.rewritten, onlyIn(after.atRest, before.atRest)...)
 	e.rewrittenInSteps = append(e.rewrittenInSteps, onlyIn(after.inSteps, before.inSteps)...)
+	e.compareWrites(before.reaching, after.reaching)
 }
 
 // onlyIn returns the sorted names of the tags of a whose destination is not in b.

@@ -47,13 +47,14 @@ type Effects struct {
 	//	rewritten          tags that the runtime writes automatically at rest, for example with a safe value
 	//	rewrittenInSteps   other writable tags, which matter only if the stop or abort sequence writes them
 	rewritten, rewrittenInSteps []string
+	// changedWrites are the writes that the edit removes, adds or changes.
+	changedWrites []deviceWrite
 }
 
 // Rewrites returns the tags for which the edit would make the runtime write another value, or write to another address, although no user
-// has sent a command. An example is a changed safe value in a Stopped Unit. The result is empty for an Idle Unit that has no stop left to
-// deliver.
+// has sent a command. An example is a changed safe value in a Stopped Unit. For an Idle Unit, see ChangedPendingStops.
 func (e *Effects) Rewrites(unit *v1alpha1.Unit) []string {
-	if SendsNoStop(unit) {
+	if unit.Status.State == v1alpha1.UnitIdle {
 		return nil
 	}
 	tags := sets.New(e.rewritten...)

@@ -73,6 +73,10 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			// The direct use is the stronger effect, so its message replaces the message about the line.
 			e.Active = describe(subject, changes, "how the Unit reaches and supervises a device")
 			e.compareOutputs(previous.destinationsOf(user.ControlModule), updated.destinationsOf(user.ControlModule))
+			if edit.deletion {
+				// A deleted Controller changes no address, but nothing reaches its devices.
+				e.compareWrites(previous.destinationsOf(user.ControlModule).reaching, nil)
+			}
 		}
 		edit.addEffectsOnTags(e, user)
 	}

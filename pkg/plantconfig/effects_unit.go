@@ -34,6 +34,7 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 			e.rewritten = append(e.rewritten, write.Tag)
 		}
 	}
+	e.compareWrites(x.stopCommands(before.(*v1alpha1.Unit)), x.stopCommands(after.(*v1alpha1.Unit)))
 	atRest := describe("spec", objectChanges(before, after, harmlessAtRest(updated)...), effect)
 	// These changes concern outputs only if the Unit has a tag that the runtime writes at rest.
 	for _, m := range x.membersOf(keyOf(before)) {

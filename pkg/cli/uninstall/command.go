@@ -24,7 +24,7 @@ import (
 const long = `Remove fieldplane from the cluster: the server, probe and runtime pods, their Secrets, and what the manifests or the
 Helm chart installed. Machines and devices are not changed. Nothing supervises the devices afterwards.
 
-The command refuses while a Unit is active or not safe. If it is interrupted, run it again.
+The command refuses while a Unit is active or not safe, or has a pending stop. If it is interrupted, run it again.
 
 The store, the journal, and the server's namespace with your Secrets are kept. A new installation reuses them. With --delete-data,
 the store, all objects in it, the journal on its volume, and the client certificates for OPC UA servers are deleted too.
@@ -101,7 +101,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 		names := shortlist.Join(active, maxNamed)
 		advice := "Stop them first: kubectl fieldplane stop UNIT -n NAMESPACE"
 		if serverResponds {
-			advice += ". If one cannot become safe, unlock and delete it."
+			advice += ". If one keeps a pending stop or cannot become safe, unlock and delete it."
 		} else {
 			advice += fmt.Sprintf(
 				". If the server is lost, bring the plant to a safe state, delete ConfigMap %s/%s and run the command again.",
@@ -147,8 +147,8 @@ func (u uninstallCommand) installedNamespace(ctx context.Context) (string, error
 	return namespace, err
 }
 
-// unitsNotAtRest returns the Units that are active or not safe. If the server does not respond, the names come from the ConfigMap that the
-// server keeps.
+// unitsNotAtRest returns the Units that are active, not safe, or have a pending stop. If the server does not respond, the names come from
+// the ConfigMap that the server keeps.
 func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, serverResponds bool, err error) {
 	units, err := u.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err == nil {
@@ -157,6 +157,8 @@ func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, 
 				active = append(active, fmt.Sprintf("%s/%s (%s)", unit.Namespace, unit.Name, state))
 			} else if plantconfig.NotSafe(&unit) || plantconfig.AwaitsSafeWhen(&unit) {
 				active = append(active, fmt.Sprintf("%s/%s (%s, not safe)", unit.Namespace, unit.Name, state))
+			} else if len(unit.Status.PendingStops()) > 0 {
+				active = append(active, fmt.Sprintf("%s/%s (%s, stop pending)", unit.Namespace, unit.Name, state))
 			}
 		}
 		return active, true, nil

@@ -240,6 +240,8 @@ func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 	slowing := unit("mixer", physical.UnitStopped)
 	slowing.Spec.SafeWhen = []physical.TagCondition{{Tag: "drive/speed", Below: new(1.)}}
 	slowing.Status.Conditions = []metav1.Condition{{Type: physical.ConditionSafeState, Status: metav1.ConditionUnknown}}
+	owing := unit("mixer", physical.UnitIdle)
+	owing.Status.OutOfService = []physical.DeviceOutOfService{{Name: "pump", PendingStop: physical.PendingStopPending}}
 	away := apierrors.NewServiceUnavailable("no server")
 	for _, tc := range []struct {
 		name   string
@@ -251,6 +253,7 @@ func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 		{name: "running", units: []runtime.Object{unit("mixer", physical.UnitRunning), unit("press", physical.UnitIdle)}},
 		{name: "stopped, but not safe", units: []runtime.Object{notSafe}},
 		{name: "stopped, but not safe yet", units: []runtime.Object{slowing}},
+		{name: "idle, with a pending stop", units: []runtime.Object{owing}},
 		{name: "held, with --delete-data", units: []runtime.Object{unit("mixer", physical.UnitHeld)}, args: []string{"--delete-data"}},
 		{name: "running, and the server is away", away: away, listed: map[string]string{"site": "mixer, press"}},
 		{name: "units that the user may not list", away: apierrors.NewForbidden(schema.GroupResource{Resource: "units"}, "", nil)},

@@ -42,7 +42,7 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 		emphasis = terminal.Warning
 	}
 	inUse := isa88.Active(isa88.State(status.State)) || plantconfig.Monitoring(unit)
-	if urgent && inUse {
+	if urgent && inUse || len(status.PendingStops()) > 0 {
 		// Move the Unit up to RankUnhealthy, unless its state already gives it a more urgent (lower) rank.
 		rank = min(rank, RankUnhealthy)
 	}

@@ -74,3 +74,20 @@ func TestOverrideButtonsNeedTheirPermissions(t *testing.T) {
 		})))
 	}
 }
+
+// A device that is in service can have a pending stop too.
+//
+// Req: U-02
+func TestTileShowsPendingStopInEachState(t *testing.T) {
+	for _, state := range []physical.UnitState{physical.UnitIdle, physical.UnitRunning, physical.UnitStopped} {
+		unit := mixer("mixing", plugintest.InState(state))
+		unit.Status.OutOfService = []physical.DeviceOutOfService{{Name: "pump", PendingStop: physical.PendingStopPending}}
+		s := plantOf(unit, wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleOnline, ""))
+		row := rowOf(s, alarmsOf(s), unit, now)
+		assert.Len(t, row.PendingStops, 1, state)
+		assert.True(t, row.Abnormal, state)
+		assert.False(t, row.NotSafe, state)
+		assert.Empty(t, row.Mark, state)
+		assert.NotContains(t, fmt.Sprint(row), "service", state)
+	}
+}

@@ -57,7 +57,7 @@ type UnitRow struct {
 	Unlocked []string `json:"unlocked,omitempty"`
 	// BypassWarnings has a sentence for each bypassed interlock whose condition is still true.
 	BypassWarnings []string `json:"bypassWarnings,omitempty"`
-	// PendingStops has a sentence for each device that has missed its stop while it was out of service.
+	// PendingStops has a sentence for each device that has not taken its stop.
 	PendingStops []string `json:"pendingStops,omitempty"`
 	// Tolerated has the names of the tripped interlocks that do not hold a manual run.
 	Tolerated []string `json:"tolerated,omitempty"`

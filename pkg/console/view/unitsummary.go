@@ -30,7 +30,7 @@ type UnitSummary struct {
 	ManualUntil int64 `json:"manualUntil,omitempty"`
 	// Mark is F if a device of the Unit has failed, ? if a device or the runtime is unresponsive, and C if a device is out of service.
 	Mark Mark `json:"mark,omitempty"`
-	// Abnormal is true if the Unit has any of these, or is held or aborted.
+	// Abnormal is true if the Unit has any of these or a pending stop, or is held or aborted.
 	Abnormal bool `json:"abnormal,omitempty"`
 }
 
@@ -64,7 +64,7 @@ func unitSummaryOf(s *snapshot.Site, a *alarms, unit *physical.Unit, now time.Ti
 	default:
 		// A normal Unit has only a name and a state: no alarm, no unsafe equipment, no manual run and no mark.
 		normal := UnitSummary{Name: summary.Name, State: summary.State}
-		summary.Abnormal = summary != normal
+		summary.Abnormal = summary != normal || len(unit.Status.PendingStops()) > 0
 	}
 	return summary
 }

@@ -138,3 +138,56 @@ func errorText(err error) string {
 	}
 	return err.Error()
 }
+
+// Req: A-13, S-05
+func TestDeliveredStopAllowsDeletion(t *testing.T) {
+	t.Parallel()
+	s, d := refuseToDropPendingStop(t)
+	d.heal(t)
+	harness.Within(settleLimit).NoError(t, func() error { return s.tryToDeleteNamespace(t) })
+	assert.Zero(t, d.Unit(1).Holding(speedRegister))
+	assert.NoError(t, s.units().Delete(t.Context(), "mixer", metav1.DeleteOptions{}))
+}
+
+// Req: A-13, S-05
+func TestUnlockGivesUpPendingStop(t *testing.T) {
+	t.Parallel()
+	s, _ := refuseToDropPendingStop(t)
+	env.Unlock(t, s.name, "mixer", "")
+	require.NoError(t, s.units().Delete(t.Context(), "mixer", metav1.DeleteOptions{}))
+	harness.Within(settleLimit).NoError(t, func() error { return s.tryToDeleteNamespace(t) })
+}
+
+func (s site) tryToDeleteNamespace(t *testing.T) error {
+	return env.Host().CoreV1().Namespaces().Delete(t.Context(), s.name, metav1.DeleteOptions{DryRun: []string{metav1.DryRunAll}})
+}
+
+// refuseToDropPendingStop brings Unit mixer to Idle while its drive runs without a connection, and checks that all deletions are refused.
+func refuseToDropPendingStop(t *testing.T) (site, device) {
+	s, d := runAtSetpoint(t)
+	ctx := t.Context()
+	d.cut(t, "closed")
+	s.waitForState(t, settleLimit, "mixer", v1alpha1.UnitHeld)
+	_, err := s.modules().Override(ctx, "drive", &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{
+		Type: v1alpha1.OverrideOutOfService, Reason: "broken cable", Duration: &metav1.Duration{Duration: time.Hour},
+	}}, metav1.CreateOptions{})
+	require.NoError(t, err)
+	require.NoError(t, s.command(t, "mixer", v1alpha1.CommandStop))
+	s.waitForState(t, settleLimit, "mixer", v1alpha1.UnitStopped)
+	s.waitForConditions(t, settleLimit, "mixer", "SafeState Unknown NotSupervised")
+	require.NoError(t, s.command(t, "mixer", v1alpha1.CommandReset))
+	require.Equal(t, []string{"drive"}, s.waitForState(t, settleLimit, "mixer", v1alpha1.UnitIdle).Status.PendingStops())
+
+	assert.ErrorContains(t, s.units().Delete(ctx, "mixer", metav1.DeleteOptions{}), "gives up the pending stop")
+	assert.ErrorContains(t, s.client.PhysicalV1alpha1().ControlModules(s.name).Delete(ctx, "mixer", metav1.DeleteOptions{}), "unlock")
+	assert.ErrorContains(t, s.modules().Delete(ctx, "drive", metav1.DeleteOptions{}), "unlock")
+	harness.Within(settleLimit).Until(t, func() string {
+		if text := errorText(s.tryToDeleteNamespace(t)); !strings.Contains(text, "mixer (stop pending)") {
+			return "the policy does not name the pending stop: " + text
+		}
+		return ""
+	})
+	assert.ErrorContains(t, s.tryToDeleteNamespace(t), "unlock and delete it")
+	require.EqualValues(t, 35, d.Unit(1).Holding(speedRegister))
+	return s, d
+}

@@ -88,6 +88,12 @@ func mutants() []mutant {
 		faulty:  `if len(current.effects) == 0 || e.kind == "ControlModule" {`,
 		rule:    `Guarded/edited`,
 	}, {
+		name:    "a deletion drops a pending stop",
+		file:    "pkg/admission/plugin/unitguard/units.go",
+		correct: `case e.deletesUnit() && len(u.Status.PendingStops()) > 0:`,
+		faulty:  `case false:`,
+		rule:    `Owed/forgotten`,
+	}, {
 		name:    "a commit changes what a stopped Unit writes",
 		file:    "pkg/admission/plugin/unitguard/units.go",
 		correct: ` || len(effects.Rewrites(u)) > 0`,

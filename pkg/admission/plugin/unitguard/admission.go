@@ -3,7 +3,7 @@
 //
 //   - While a Unit is active or not safe, each edit that is not known to be harmless needs an unlock: a timed override that names the user.
 //     A permission would not show an intent, because GitOps tools have all permissions.
-//   - While a Unit is at rest, some edits need an unlock or the verb override on units/command.
+//   - While a Unit is at rest, some edits need an unlock or the verb override on units/command. Dropping a pending stop needs an unlock.
 //   - No user may add a second writer to an output of a Unit in use, exceed a Unit's limit of tags, or give a device the address of an MQTT
 //     broker.
 //   - Commands and timed overrides need the verbs start, manual and override.

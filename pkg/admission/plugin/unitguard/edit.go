@@ -163,9 +163,13 @@ func (e *edit) refuseLocked(a admission.Attributes, units []affectedUnit) error 
 		return nil
 	}
 	shellEscapedUser := strings.ReplaceAll(e.user, "'", `'\''`)
+	way := "Bring the Unit to Idle"
+	if units[0].losesStop {
+		way = "Let the device take its stop"
+	}
 	problem := fmt.Errorf("the user needs an unlock to %s\n"+
-		"Bring the Unit to Idle, or run: kubectl fieldplane unlock %s -n %s --editor '%s' --for 15m --reason TEXT",
-		e.action(units), units[0].name, e.key.Namespace, shellEscapedUser)
+		"%s, or run: kubectl fieldplane unlock %s -n %s --editor '%s' --for 15m --reason TEXT",
+		e.action(units), way, units[0].name, e.key.Namespace, shellEscapedUser)
 	refusal := e.forbidden(a, problem)
 	// Drop the library's prefix "<resource> <name> is forbidden", because the problem already names the object.
 	refusal.ErrStatus.Message = problem.Error()

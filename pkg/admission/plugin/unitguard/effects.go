@@ -83,7 +83,11 @@ func (e *edit) groupAndWarn(
 ) (locked, needVerb []affectedUnit) {
 	for _, u := range affected {
 		current := newAffectedUnit(u)
-		current.effects = guardedEffects(u, e, effects[u.Name])
+		current.effects = effectsOnPendingStops(u, e, effects[u.Name])
+		current.losesStop = len(current.effects) > 0
+		if !current.losesStop || inUse(u) {
+			current.effects = append(current.effects, guardedEffects(u, e, effects[u.Name])...)
+		}
 		if len(current.effects) == 0 {
 			// The edit needs no protection in this state. Only warn if the runtime stops writing the safe value of an output.
 			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && !plantconfig.SendsNoStop(u) {
@@ -93,7 +97,7 @@ func (e *edit) groupAndWarn(
 		}
 		// Do not warn about an Idle Unit. A new watchdog tag counts as an effect in every state, so even the first apply of a correct
 		// manifest would print a warning.
-		if current.state != v1alpha1.UnitIdle {
+		if current.state != v1alpha1.UnitIdle || current.losesStop {
 			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
 		}
 		// After a restore of the store, a Unit has the unlocks of the snapshot until the server has processed it and set status.restoreID.
@@ -102,7 +106,7 @@ func (e *edit) groupAndWarn(
 		switch {
 		case u.UnlockAt(e.user, time.Now()) != nil && !fromSnapshot:
 			// The user has an unlock.
-		case needsUnlock(u, effects[u.Name]):
+		case current.losesStop || needsUnlock(u, effects[u.Name]):
 			locked = append(locked, current)
 		default:
 			needVerb = append(needVerb, current)

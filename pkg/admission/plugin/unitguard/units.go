@@ -24,7 +24,9 @@ type affectedUnit struct {
 	notSafe bool
 	// pendingStops are the devices that have not received the Unit's stop yet.
 	pendingStops []string
-	effects      []string
+	// losesStop is true if the edit removes or changes one of these stops.
+	losesStop bool
+	effects   []string
 }
 
 func newAffectedUnit(u *v1alpha1.Unit) affectedUnit {
@@ -66,6 +68,20 @@ func needsUnlock(u *v1alpha1.Unit, effects *plantconfig.Effects) bool {
 		return true
 	}
 	return stopUnconfirmed(u) || len(effects.Rewrites(u)) > 0
+}
+
+// effectsOnPendingStops describes how an edit removes or changes a pending stop. That needs an unlock in every state.
+func effectsOnPendingStops(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []string {
+	switch tags := effects.ChangedPendingStops(u); {
+	case u.DeletionTimestamp != nil:
+		return nil
+	case e.deletesUnit() && len(u.Status.PendingStops()) > 0:
+		return []string{"the deletion gives up the pending stop, and the equipment may keep running"}
+	case len(tags) > 0:
+		return []string{"the edit removes or changes the pending stop of tag " + shortlist.JoinWith(tags, 3, ", ")}
+	default:
+		return nil
+	}
 }
 
 // guardedEffects describes the effects that need an unlock or the override verb in the Unit's current state. If it returns none, the edit

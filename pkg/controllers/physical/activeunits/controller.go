@@ -1,5 +1,5 @@
-// Package activeunits keeps a ConfigMap that lists the namespaces with Units that are active or not safe. The ValidatingAdmissionPolicy
-// that protects these namespaces from deletion reads it (requirement S-05).
+// Package activeunits keeps a ConfigMap that lists the namespaces with Units that are active, not safe, or have a pending stop. The
+// ValidatingAdmissionPolicy that protects these namespaces from deletion reads it (requirement S-05).
 //
 // RBAC in the host cluster: configmaps get, create, update.
 package activeunits
@@ -80,7 +80,7 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 	}
 }
 
-// entryOf returns the entry of a Unit in the ConfigMap, or "" if the Unit is at rest and safe.
+// entryOf returns the entry of a Unit in the ConfigMap, or "" if the Unit is at rest and safe, and has no pending stop.
 func entryOf(object metav1.Object) string {
 	switch unit, _ := object.(*v1alpha1.Unit); {
 	case unit == nil || unit.Status.State == "":
@@ -89,6 +89,8 @@ func entryOf(object metav1.Object) string {
 		return unit.Name
 	case plantconfig.NotSafe(unit):
 		return unit.Name + " (not safe)"
+	case len(unit.Status.PendingStops()) > 0:
+		return unit.Name + " (stop pending)"
 	default:
 		return ""
 	}

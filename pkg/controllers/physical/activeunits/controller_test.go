@@ -71,6 +71,10 @@ func TestTheConfigMapNamesNamespacesWithActiveUnits(t *testing.T) {
 	failed.Status.FailedStop = &v1alpha1.FailedStop{}
 	set(failed)
 	says(map[string]string{"site-a": "mixer (not safe)", "site-b": "press"})
+	owing := unit("site-a", "mixer", v1alpha1.UnitIdle)
+	owing.Status.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "pump", PendingStop: v1alpha1.PendingStopPending}}
+	set(owing)
+	says(map[string]string{"site-a": "mixer (stop pending)", "site-b": "press"})
 	set(unit("site-a", "mixer", v1alpha1.UnitStopped))
 	says(map[string]string{"site-b": "press"})
 	require.NoError(t, configMaps.Delete(ctx, ConfigMapName, metav1.DeleteOptions{}))

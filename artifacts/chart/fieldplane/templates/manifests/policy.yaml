@@ -36,7 +36,8 @@ spec:
   - expression: "has(oldObject.metadata.deletionTimestamp) || !has(params.data) || !(oldObject.metadata.name in params.data)"
     messageExpression: >-
       'namespace ' + oldObject.metadata.name + ' has Units that are not at rest: ' + params.data[oldObject.metadata.name] +
-      '. Stop them first: kubectl fieldplane stop UNIT -n ' + oldObject.metadata.name
+      '. Stop them first: kubectl fieldplane stop UNIT -n ' + oldObject.metadata.name +
+      '. If one keeps a pending stop or cannot become safe, unlock and delete it'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -19,6 +19,8 @@ import (
 // Outcome is what matters at the end of one gap of a story.
 type Outcome struct {
 	State v1alpha1.UnitState
+	// Done is the sequence that the status shows as done.
+	Done v1alpha1.SequenceName
 	// Pump and Mixer are true for equipment that is driven. Started is true if the pump has begun to run in the gap.
 	Pump, Mixer, Started bool
 	// Written has the devices that have got a write in the gap, apart from their watchdog.
@@ -60,6 +62,9 @@ func (o *Outcome) addStatus(h *history.History, gap history.Span) {
 		}
 	}
 	o.State = status.State
+	if s := status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone {
+		o.Done = s.Name
+	}
 	o.Alarms = slices.Sorted(maps.Values(active))
 	o.Pending = status.PendingStops()
 	for _, device := range status.OutOfService {
@@ -171,5 +176,5 @@ func unmet(expected scenario.Expectation, o *Outcome, doubted bool) (problems []
 			problems = append(problems, fact.problem)
 		}
 	}
-	return problems
+	return append(problems, unmetAfterRestore(expected, o)...)
 }

@@ -151,5 +151,12 @@ const (
 	ReasonRestored           = "Restored"
 )
 
+// Further reasons of the condition Restored of a Unit. They precede ReasonRestored.
+const (
+	ReasonRuntimeUnchecked   = "RuntimeUnchecked"
+	ReasonEquipmentUnchecked = "EquipmentUnchecked"
+	ReasonEquipmentRuns      = "EquipmentRuns"
+)
+
 // ReasonManual is the reason of the condition ManualRun of a Unit.
 const ReasonManual = "Manual"

@@ -167,6 +167,8 @@ func unitCases() []ruleCase {
 			"x.state-too-long High <x.runtime-not-ready <x.not-safe <x.reconcile-failed"},
 		{"panic", unit(with("ReconcileFailed", "True", "InternalError", 0)), "x.reconcile-failed High"},
 		{"restored", unit(with("Restored", "True", "Restored", 0)), "x.restored Medium <x.held"},
+		{"restored in Idle", unit(in("Idle"), with("Restored", "True", "EquipmentUnchecked", 0)), ""},
+		{"left running by a restore", unit(in("Idle"), with("Restored", "True", "EquipmentRuns", 0)), "x.restored High <x.held"},
 		{"watchdog", unit(with("WatchdogFailed", "True", "WatchdogRefused", 0)), "x.watchdog-failed Medium†"},
 		{"references", unit(with("ReferencesResolved", "False", "ReferenceNotFound", 0)), "x.references-unresolved Medium†"},
 		{"no node", unit(with("RuntimeDeployed", "False", "RuntimeUnschedulable", 0)),

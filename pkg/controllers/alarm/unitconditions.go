@@ -47,6 +47,9 @@ func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 		return true
 	case unit.DeletionTimestamp != nil:
 		return false
+	case r.reason == v1alpha1.ReasonRestored:
+		c := meta.FindStatusCondition(unit.Status.Conditions, r.condition)
+		return c != nil && c.Reason == v1alpha1.ReasonEquipmentRuns
 	case unit.Status.MonitorOnly:
 		// Such a Unit does its work without being started, so missing or late values matter at rest too.
 		return r.reason == isa18.ReasonRuntimeNotReady || r.reason == v1alpha1.ReasonValuesTooOld
@@ -108,6 +111,11 @@ func (e *evaluation) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c
 		f.wait = 0
 		// If the restore has held the Unit, the Held alarm already reports it.
 		f.causes = []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)}
+		if c.Reason == v1alpha1.ReasonEquipmentRuns {
+			f.priority = v1alpha1.AlarmHigh
+			f.summary = summarize(title(unit), "Equipment of NAME runs after a restore")
+			f.instruction = "No interlock stops it in Idle. Send STOP, or stop it by hand."
+		}
 	case v1alpha1.ReasonStateTooLong:
 		// The delay is dangerous if the equipment is on its way to the safe state.
 		if isa88.Holds(stateOf(unit)) {
@@ -178,7 +186,7 @@ func instructionFor(reason string) string {
 		return "Rename or remove the other object."
 	case v1alpha1.ReasonValuesTooOld:
 		return "Raise the period of tags that no condition or step reads, and spec.probe.period of each IOModule on the line."
-	case v1alpha1.ReasonRestored:
+	case v1alpha1.ReasonRestored, v1alpha1.ReasonRuntimeUnchecked, v1alpha1.ReasonEquipmentUnchecked:
 		return "Check the equipment before you start the Unit."
 	default:
 		return "Watch the equipment, and call an engineer."

@@ -75,6 +75,9 @@ func (p *Processor) applyRestore(unit *v1alpha1.Unit, mark Mark) (message string
 		unit.Status.RestoreID = mark.ID
 		// End all bypasses, because a user may have ended them after the snapshot.
 		unit.Status.TimedOverrides = nil
+		// The runtime may have moved since the snapshot. It would step down if it learned that its predecessor is the active one.
+		unit.Status.RuntimePodName = ""
+		unit.Status.RuntimePodUID = ""
 		setRestoredCondition(unit, mark, previous, message, now)
 	}
 	return message, changed
@@ -88,12 +91,11 @@ func setRestoredCondition(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.Unit
 	case previous != "" && isa88.Active(isa88.State(previous)):
 		message = fmt.Sprintf("%s. The Unit was %s and continues", mark, previous)
 	default:
-		message = fmt.Sprintf("%s. The Unit was %s. "+
-			"If it was started later, its devices have their last values and no runtime controls them: check the equipment",
+		message = fmt.Sprintf("%s. The Unit was %s. It may have been started later: check the equipment",
 			mark, cmp.Or(previous, v1alpha1.UnitIdle))
 	}
 	meta.SetStatusCondition(&unit.Status.Conditions, metav1.Condition{
-		Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonRestored, Message: message,
+		Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonRuntimeUnchecked, Message: message,
 		ObservedGeneration: unit.Generation, LastTransitionTime: now,
 	})
 }

@@ -49,6 +49,8 @@ type DesiredState struct {
 	RunFinishedAt time.Time `json:"runFinishedAt,omitzero"`
 	// Check is a START or RESTART that waits for ReportedState.Permissive, or nil.
 	Check *Check `json:"check,omitempty"`
+	// CheckEquipment asks for ReportedState.EquipmentCheck, after a restore of the store.
+	CheckEquipment bool `json:"checkEquipment,omitempty"`
 	// Bypasses has the end of each bypass, by the name of its interlock or the path of its tag.
 	Bypasses map[string]time.Time `json:"bypasses,omitempty"`
 	// OutOfService is the list in the Unit's status. A new active runtime continues from it.

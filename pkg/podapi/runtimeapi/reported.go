@@ -40,6 +40,8 @@ type ReportedState struct {
 	// IdleActivity describes equipment that may run although the Unit is Idle: an Output without its safe value, or a false safeWhen.
 	// It is set only while an interlock is tripped.
 	IdleActivity string `json:"idleActivity,omitempty"`
+	// EquipmentCheck is the result for DesiredState.CheckEquipment. It is nil until a reading has decided something.
+	EquipmentCheck *EquipmentCheck `json:"equipmentCheck,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
 	// Outlook predicts whether the next command can succeed. It is empty during an automatic run.
@@ -341,4 +343,11 @@ func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
 		Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous,
 		BadQualityTag: trip.BadQualityTag,
 	}
+}
+
+// EquipmentCheck describes the equipment of an Idle Unit that has not stood still since the check began.
+type EquipmentCheck struct {
+	// Activity describes such equipment that was seen running. Done is true if all equipment has stood still.
+	Activity string `json:"activity,omitempty"`
+	Done     bool   `json:"done,omitempty"`
 }

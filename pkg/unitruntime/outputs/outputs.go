@@ -120,6 +120,10 @@ type Outputs struct {
 	result  runResult
 	// permissive is the result of the last check for a command, or nil.
 	permissive *permissive
+	// suspects has the tags that have not shown a standstill since a restore, with their last activity. It is nil without that check.
+	// sawActivity is true if one of them has had an activity.
+	suspects    map[runtimeapi.TagKey]string
+	sawActivity bool
 }
 
 // plan is a config, its devices, and a writer for each IOModule with a tag that is written. It does not change.

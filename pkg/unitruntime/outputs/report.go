@@ -67,6 +67,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	}
 	o.addBlockers(&reported)
 	o.addUnsafeTags(&reported)
+	reported.EquipmentCheck = o.checkEquipment()
 	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
 		if refusal := w.refusal(); refusal != "" {

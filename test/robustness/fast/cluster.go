@@ -39,6 +39,7 @@ type Cluster struct {
 	authority *authority.Authority
 	scheme    *runtime.Scheme
 	store     *store
+	backup    backup
 	database  database
 	host      kubernetes.Interface
 	kubelet   *kubelet

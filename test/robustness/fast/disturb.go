@@ -17,6 +17,12 @@ func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(),
 	switch {
 	case d.Program == history.Server && d.Kind == history.Frozen:
 		return c.server.Load().freeze(), nil
+	case d.Kind == history.BackedUp:
+		c.backup.revisions, _ = c.store.snapshot()
+		return func() {}, nil
+	case d.Kind == history.Restored:
+		c.server.Load().end(true)
+		return c.restore, nil
 	case d.Kind == history.Upgraded:
 		c.server.Load().end(true)
 		c.release.Add(1)

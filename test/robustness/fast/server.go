@@ -79,6 +79,7 @@ func (c *Cluster) startServer() {
 	supervisors := s.supervisors()
 	s.informers.Start(s.ctx.Done())
 	s.hostInformers.Start(s.ctx.Done())
+	s.processRestore()
 	for name, controller := range supervisors {
 		c.running.Go(func() {
 			if err := controller.Run(s.ctx); s.ctx.Err() == nil {

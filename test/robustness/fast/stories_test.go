@@ -34,6 +34,9 @@ func TestOwedStopsAreNeverForgotten(t *testing.T) {
 			alone := tellStory(t, story, scenario.Takeover{}, nil)
 			for name := range strings.FieldsSeq(strings.ReplaceAll(*takeovers, ",", " ")) {
 				require.Contains(t, kinds, name, "-takeovers")
+				if kinds[name] == history.NodeLost && story.Restores() {
+					continue // No runtime would survive until the restore. Other stories expect that.
+				}
 				for after := range len(story.Acts) + 1 {
 					tellStory(t, story, scenario.Takeover{Kind: kinds[name], After: after}, alone)
 				}

@@ -177,6 +177,9 @@ const (
 	Terminated DisturbanceKind = "is terminated"
 	// Upgraded terminates the server. At the end, it starts with new images for probes and runtimes.
 	Upgraded DisturbanceKind = "is upgraded"
+	// BackedUp saves a snapshot of the server's store. Restored terminates the server, which starts with that snapshot at the end.
+	BackedUp DisturbanceKind = "is backed up"
+	Restored DisturbanceKind = "is restored"
 	// Hangs stops the process and leaves its connections open. At the end, it continues or starts again.
 	Hangs DisturbanceKind = "hangs"
 	// Frozen stops a runtime or the server, as SIGSTOP does. At the end it continues. The kinds below do not apply to the server.

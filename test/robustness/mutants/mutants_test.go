@@ -94,6 +94,12 @@ func mutants() []mutant {
 		faulty:  `case false:`,
 		rule:    `Owed/forgotten`,
 	}, {
+		name:    "a restore abandons a run",
+		file:    "pkg/controllers/physical/unit/restore.go",
+		correct: `return run || owesStop`,
+		faulty:  `return run && false || owesStop`,
+		rule:    `Owed/abandoned`,
+	}, {
 		name:    "a commit changes what a stopped Unit writes",
 		file:    "pkg/admission/plugin/unitguard/units.go",
 		correct: ` || len(effects.Rewrites(u)) > 0`,

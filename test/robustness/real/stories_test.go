@@ -17,7 +17,7 @@ import (
 func TestRealProcessesForgetNoOwedStop(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	for _, story := range slices.DeleteFunc(scenario.Stories(), func(s scenario.Story) bool { return !s.Sample }) {
+	for _, story := range slices.DeleteFunc(scenario.Stories(), func(s scenario.Story) bool { return !s.Sample || s.Restores() }) {
 		var none scenario.Takeover
 		s := story.Scenario(none)
 		f := newForm(t, s.Plant)

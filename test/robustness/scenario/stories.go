@@ -73,7 +73,8 @@ func serviceOverride(module string) history.Override {
 
 // Stories returns the table of stories about a stop that is owed.
 func Stories() []Story {
-	return slices.Concat(samples(), missedStops(), confirmedStops(), overriddenStops(), refusedWatchdogs(), twoDevices(), deletedUnits())
+	return slices.Concat(samples(), missedStops(), confirmedStops(), overriddenStops(), refusedWatchdogs(), twoDevices(), deletedUnits(),
+		restoredStores())
 }
 
 // tell returns one story for each plant.

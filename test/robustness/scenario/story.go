@@ -143,6 +143,7 @@ func durationOf(event any) time.Duration {
 	case history.Disturbance:
 		return map[history.DisturbanceKind]time.Duration{
 			history.Killed: 300 * time.Millisecond, history.Hangs: 10 * time.Second, history.NodeLost: time.Hour,
+			history.Restored: 5 * time.Second,
 		}[event.Kind]
 	case history.Override:
 		return event.For

@@ -31,7 +31,7 @@ func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
 	if a.state() != isa88.Idle {
 		return nil
 	}
-	if a.status.FailedStop.Latched() || a.runsDespiteTrip() {
+	if a.status.FailedStop.Latched() || a.runsDespiteTrip() || restoreReason(&a.status) == v1alpha1.ReasonEquipmentRuns {
 		return adviceOf(commandStep(v1alpha1.CommandStop, noRemark))
 	}
 	if !a.blockedBy(v1alpha1.ReasonOutputDiffers) {

@@ -67,6 +67,7 @@ func decide(f facts) decision {
 	b.setOutOfService()
 	b.dropTolerated()
 	// Change the state.
+	b.checkRestore()
 	b.executeNonMovingCommand()
 	b.checkCompletion()
 	b.checkHold()

@@ -40,6 +40,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		RunFinished:   meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRunFinished),
 	}
 	desired.WrittenIncomplete = plantconfig.WritesIncomplete(unit.Status.Writes)
+	desired.CheckEquipment = checksEquipment(&unit.Status)
 	if desired.RunFinished {
 		desired.RunFinishedAt = meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRunFinished).LastTransitionTime.UTC()
 	}

@@ -81,6 +81,9 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 
 // sendDesired sends the desired state for a stored Unit, unless the Unit runs and the server may miss its faults.
 func (c *Controller) sendDesired(key types.NamespacedName, stored *v1alpha1.Unit, f facts) {
+	if restoreReason(&stored.Status) == v1alpha1.ReasonRuntimeUnchecked {
+		return // A desired state would replace what the runtime knows about the time since the backup.
+	}
 	desired := c.cache.desired.next(key, desiredStateOf(stored, f.runtime), f.runtime.reported.Desired)
 	if isa88.Holdable(desired.State) && c.mayMissFault(f) {
 		// Stop sending the desired state, so that the runtime holds the Unit by itself if it loses a device.

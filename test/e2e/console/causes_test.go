@@ -29,7 +29,7 @@ func TestCauseOfUnsafeEquipmentNeedsNoClick(t *testing.T) {
 	}
 	for name, failure := range map[string]struct{ reason, tags, message string }{
 		"moving":  {physical.ReasonNotReached, "compressor", "the equipment does not show its safe state: moving/compressor is not false"},
-		"latched": {physical.ReasonStopFailed, "compressor enable", "the stop has failed. Not safe now: latched/compressor, latched/enable"},
+		"latched": {physical.ReasonStopFailed, "compressor enable", "Not safe now: latched/compressor, latched/enable"},
 		"lost":    {physical.ReasonSafeValuesNotKept, "enable", "safe values are missing: lost/enable of lost (the device reported true)"},
 		"refused": {physical.ReasonSafeValuesRefused, "enable", "safe values are missing: refused/enable of refused (not accepted)"},
 	} {

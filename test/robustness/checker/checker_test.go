@@ -139,6 +139,20 @@ func TestRulesFindOnlyBrokenPromises(t *testing.T) {
 	})
 }
 
+func TestOnlyAnOverrideLeavesAPendingStop(t *testing.T) {
+	// The device misses the hold, and returns at second 70, when the Unit is Idle.
+	reset := func(override bool) *script {
+		s := newScript().fault(49, 70, history.Unresponsive).hold(no).alarm().command(60, v1alpha1.CommandReset)
+		s.Commands[len(s.Commands)-1].Event.Override = override
+		return s.state(60, v1alpha1.UnitIdle, "")
+	}
+	checkScripts(t, map[string]expectation{
+		"safe value":       {reset(true).record(71, devices.Write, 0, 5), ""},
+		"another value":    {reset(true).record(71, devices.Write, 0, 9), "Quiet/written"},
+		"without override": {reset(false).record(71, devices.Write, 0, 5), "Quiet/written"},
+	})
+}
+
 func TestRewritesCountFromTheLocalHold(t *testing.T) {
 	// The server is down until second 50, so the API shows the hold late. The first output never keeps its safe value.
 	written := func(seconds ...float64) *script {

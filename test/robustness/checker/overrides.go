@@ -135,15 +135,18 @@ func (m *moment) mayBeOutOfService(required *module) bool {
 	return required.outOfService.possible(instant(m.now))
 }
 
-// mayGetPendingStop reports whether a device can get a stop at a time because it has missed one, and has then left service.
+// mayGetPendingStop reports whether a device can get a stop at a time because it has missed one. It has then left service, or a user has
+// overridden the Unit's stop.
 func (m *moment) mayGetPendingStop(u *unit, required *module, at time.Time) bool {
-	past := history.Span{From: m.From, To: at}
-	if !required.outOfService.possible(past) || !u.wasInPhase(past, holding) {
-		return false
+	mayMissStop := func(span history.Span) bool {
+		return m.anyDisturbed(span) || happened(m.Faults, span, func(f history.Fault) bool { return m.sameLine(f.Device, required.device) })
 	}
-	repetitions := m.before(at, aftermath+maxRewrites*u.safeWithin())
-	faulted := happened(m.Faults, repetitions, func(f history.Fault) bool { return m.sameLine(f.Device, required.device) })
-	return faulted || m.anyDisturbed(repetitions)
+	overridden := slices.ContainsFunc(m.Commands, func(c history.Request[history.Command]) bool {
+		return c.Event.Override && c.From.Before(at) && mayMissStop(m.before(c.To, aftermath))
+	})
+	past := history.Span{From: m.From, To: at}
+	pending := (overridden || required.outOfService.possible(past)) && u.wasInPhase(past, holding)
+	return pending && mayMissStop(m.before(at, aftermath+maxRewrites*u.safeWithin()))
 }
 
 // serviceChanged reports whether a device has left or entered service during a span.

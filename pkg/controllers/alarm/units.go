@@ -128,7 +128,7 @@ func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
 			e.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
 				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
 				details:     e.describeOverdueStop(unit, device.Name),
-				instruction: plantconfig.MakeSafeLocally + " Then put the device back into service, and send STOP.",
+				instruction: plantconfig.MakeSafeLocally + " Then send STOP, with the device in service.",
 			})
 			return
 		}

@@ -1946,7 +1946,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceOutOfService(ref common.Refe
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service. It survives restarts of the runtime and the server.",
+				Description: "DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service, or has missed a stop. It survives restarts of the runtime and the server.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -7445,7 +7445,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Devices that the Unit writes and that are out of service. A device that has missed a stop stays listed until it gets that stop, even if it is back in service.",
+							Description: "Devices that the Unit writes and that are out of service or have a pending stop. A device that has missed a stop stays listed until it gets that stop, even if it is in service.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{

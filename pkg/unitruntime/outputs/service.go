@@ -189,7 +189,9 @@ func (w *writer) sharesOutput() bool {
 	return len(skipped) > 0 && slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return skipped[p.Tag.TagKey] })
 }
 
-func (w *writer) hasOpenPulse() bool { return slices.ContainsFunc(w.points, (*schedule.Point).HasOpenPulse) }
+func (w *writer) hasOpenPulse() bool {
+	return slices.ContainsFunc(w.points, (*schedule.Point).HasOpenPulse)
+}
 
 func (w *writer) hasWatchdog() bool {
 	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Tag.Role == v1alpha1.TagRoleWatchdog })

@@ -132,7 +132,14 @@ func missedStops() []Story {
 		tell([]StoryPlant{withButtons, withMachine, withOutputWatchdog}, discardStop.and(breakSensor).and(hold), repairSensor),
 		tell([]StoryPlant{withOutput, withMachine},
 			unplug, takeOut, hangRuntime.and(putBack).then(NotSafe), resetWithOverride, takeOut.then(StopPending), plugIn.then(delivered)),
-		tell([]StoryPlant{withOutput, withButtons}, unplug, restartServer, takeOut.then(StopPending), restartServer, plugIn.then(delivered)),
+		tell(
+			[]StoryPlant{withOutput, withButtons},
+			unplug,
+			restartServer,
+			takeOut.then(StopPending),
+			restartServer,
+			plugIn.then(delivered),
+		),
 	)
 }
 
@@ -175,7 +182,12 @@ func overriddenStops() []Story {
 		// A device that responds at the override owes nothing.
 		tell([]StoryPlant{withOutput, withButtons, withMachine},
 			refuseWrites.and(stop), resetWithOverride, takeOut, acceptWrites),
-		tell(startableAfterStop(plantsWithSensor()), breakSensor.and(stop), resetWithOverride.then(NothingPending), startAtPanel.then(Runs)),
+		tell(
+			startableAfterStop(plantsWithSensor()),
+			breakSensor.and(stop),
+			resetWithOverride.then(NothingPending),
+			startAtPanel.then(Runs),
+		),
 		// The way out for a PLC that refuses to stop what stands.
 		tell([]StoryPlant{withButtonsWatchdog},
 			unplug, stop, resetWithOverride, memoryLoss.and(refuseStop).and(plugIn).then(StopPending|NoAlarm|AdvisesClear),

@@ -74,7 +74,10 @@ func (p StoryPlant) unit() Unit {
 		return unit.path(tag)
 	}
 	command := func(name string, point int, pulse time.Duration) string {
-		return declare(&unit.LogicTags, Tag{Name: name, Point: point, Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleCommand, Pulse: pulse})
+		return declare(
+			&unit.LogicTags,
+			Tag{Name: name, Point: point, Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleCommand, Pulse: pulse},
+		)
 	}
 	var start []v1alpha1.Step
 	switchOn := func(name string, device, point int, access v1alpha1.Access) {
@@ -105,7 +108,10 @@ func (p StoryPlant) unit() Unit {
 	unit.Sequences[v1alpha1.SequenceStart] = start
 	unit.Sequences[v1alpha1.SequenceRestart] = start
 	if p.watchdog {
-		declare(&unit.LogicTags, Tag{Name: "watchdog", Point: equipment.Watchdog, Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog})
+		declare(
+			&unit.LogicTags,
+			Tag{Name: "watchdog", Point: equipment.Watchdog, Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},
+		)
 	}
 	flow := declare(&unit.LogicTags, Tag{Name: "flow", Point: equipment.Flow, Access: v1alpha1.AccessRead})
 	if p.machine || p.buttons || p.watchdog {

@@ -9,7 +9,7 @@ import (
 // DeviceOutOfServiceApplyConfiguration represents a declarative configuration of the DeviceOutOfService type for use
 // with apply.
 //
-// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service.
+// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service, or has missed a stop.
 // It survives restarts of the runtime and the server.
 type DeviceOutOfServiceApplyConfiguration struct {
 	// Name of the IOModule.

@@ -64,8 +64,8 @@ type UnitStatusApplyConfiguration struct {
 	// Protections that are suspended for a limited time: sensor bypasses, and at most 16 unlocks for edits. Users change them through
 	// units/override. The server removes those that have ended.
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
-	// Devices that the Unit writes and that are out of service. A device that has missed a stop stays listed until it
-	// gets that stop, even if it is back in service.
+	// Devices that the Unit writes and that are out of service or have a pending stop. A device that has missed a stop stays
+	// listed until it gets that stop, even if it is in service.
 	OutOfService []DeviceOutOfServiceApplyConfiguration `json:"outOfService,omitempty"`
 	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
 	Stop *UnitStopApplyConfiguration `json:"stop,omitempty"`

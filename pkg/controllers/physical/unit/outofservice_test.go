@@ -138,9 +138,11 @@ func TestOverrideKeepsStopOfUnreachableDevice(t *testing.T) {
 	}{
 		"lost":     {func(*facts) {}, true},
 		"responds": {func(f *facts) { f.modules[0].connection.responds = true }, false},
-		"replaced": {func(f *facts) { f.modules[0].connection = connection{responds: true, problem: runtimeapi.DeviceReplaced} }, true},
-		"stopped":  {func(f *facts) { f.unit.Status.Stop = &v1alpha1.UnitStop{State: v1alpha1.StopConfirmed} }, false},
-		"shared":   {func(f *facts) { f.runtime.skipped = []runtimeapi.TagKey{{ControlModule: "pump", Name: "run"}} }, false},
+		"replaced": {func(f *facts) {
+			f.modules[0].connection = connection{responds: true, problem: runtimeapi.DeviceReplaced}
+		}, true},
+		"stopped": {func(f *facts) { f.unit.Status.Stop = &v1alpha1.UnitStop{State: v1alpha1.StopConfirmed} }, false},
+		"shared":  {func(f *facts) { f.runtime.skipped = []runtimeapi.TagKey{{ControlModule: "pump", Name: "run"}} }, false},
 	} {
 		f := factsOf(unitIn(isa88.Stopped), moduleIn("pump", v1alpha1.ModuleFault))
 		f.modules[0].connection = connection{state: connectionLost}

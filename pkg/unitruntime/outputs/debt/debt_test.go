@@ -27,7 +27,16 @@ func eachCell(facts []*bool, check func()) {
 // Req: E-13
 func TestOnlyDevicesWithoutDebtAreReleased(t *testing.T) {
 	var d Device
-	facts := []*bool{&d.Override, &d.InCharge, &d.Stopping, &d.Unreachable, &d.AwaitsSequence, &d.SharesOutput, &d.OpenPulse, &d.MayRestOnWatchdog}
+	facts := []*bool{
+		&d.Override,
+		&d.InCharge,
+		&d.Stopping,
+		&d.Unreachable,
+		&d.AwaitsSequence,
+		&d.SharesOutput,
+		&d.OpenPulse,
+		&d.MayRestOnWatchdog,
+	}
 	for _, d.State = range []schedule.ServiceState{schedule.InService, schedule.AwaitingStop, schedule.Released} {
 		for _, d.Debt = range debts {
 			eachCell(facts, func() {

@@ -59,7 +59,14 @@ func TestPendingStopNeedsDeliveryAndEffect(t *testing.T) {
 			o.Now = o.Now.Add(safeWithin)
 			s.Observe(o)
 			disobeys := o.Resists || (o.HasCommands && (o.Moves || row.failed))
-			require.Equal(t, o.Responds && disobeys && (!o.HasWatchdog || !o.Rests), s.State() == v1alpha1.PendingStopOverdue, "%s: %+v", name, o)
+			require.Equal(
+				t,
+				o.Responds && disobeys && (!o.HasWatchdog || !o.Rests),
+				s.State() == v1alpha1.PendingStopOverdue,
+				"%s: %+v",
+				name,
+				o,
+			)
 		})
 	}
 }

@@ -19,6 +19,7 @@ import (
 //	HOLD, STOP or ABORT      nothing                        no
 //	safe value of an Output  writes to its tag              no
 //	stop value of a Command  writes to its tag, and starts  no
+//	                         at its device
 //	can start equipment      actions                        yes      cancels it if it waits, and is repeated after it
 
 const (
@@ -28,10 +29,10 @@ const (
 	startWriteTimeout = 10 * time.Second
 )
 
-// turn is the place of an action in the order. tag is empty for a command.
+// turn is the place of an action in the order. tag and device are empty for a command.
 type turn struct {
-	site, unit, tag     string
-	canStart, safeValue bool
+	site, unit, tag, device string
+	canStart, safeValue     bool
 	// canceled is set by a later stop.
 	canceled atomic.Bool
 	// finished ends when the action has its result.
@@ -57,6 +58,7 @@ func (s *session) turnOf(action *Action) *turn {
 		tag := site.Declarations(t.unit)[physical.TagReference{Tag: t.tag}]
 		moves := tag.Role == physical.TagRoleOutput || tag.Role == physical.TagRoleCommand
 		write := physical.TagWrite{Tag: t.tag, Value: action.Write.Value}
+		t.device = tag.IOModule
 		t.canStart = !moves || !plantconfig.StartsNothing(write, tag.SafeValue, unit.Spec.Sequences)
 		t.safeValue = !t.canStart && tag.SafeValue != nil
 	}
@@ -66,7 +68,9 @@ func (s *session) turnOf(action *Action) *turn {
 // follows reports whether the action must reach the Unit after an earlier one.
 func (t *turn) follows(other *turn) bool {
 	sameTag := t.tag != "" && t.tag == other.tag
-	return t.site == other.site && t.unit == other.unit && (t.canStart || sameTag || other.canStart && !t.safeValue)
+	otherDevice := t.device != "" && other.device != "" && t.device != other.device
+	undone := other.canStart && !t.safeValue && !otherDevice
+	return t.site == other.site && t.unit == other.unit && (t.canStart || sameTag || undone)
 }
 
 // inOrder gives an action its turn, and returns a function that sends it at that turn. Only the session's goroutine may call inOrder.
@@ -134,7 +138,11 @@ func (t *turn) sendStart(ctx context.Context, timers frontend.Timers, earlier []
 		}
 		return ctx.Err()
 	}
-	return send(sending, timers)
+	result, err := send(sending, timers)
+	if t.canceled.Load() && sending.Err() != nil {
+		return nil, frontend.NewError("Superseded by your later stop command", "")
+	}
+	return result, err
 }
 
 // await waits until the turns have finished, or the context ends.

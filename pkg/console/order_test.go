@@ -60,10 +60,14 @@ func ovenSession(t *testing.T) *session {
 	}
 	part := partOf("oven", tag("heater", "", new("0")), tag("fan", "", new("1")), tag("target", physical.TagRoleSetpoint, nil),
 		tag("start", physical.TagRoleCommand, nil), tag("stop", physical.TagRoleCommand, nil))
+	belt := tag("belt", "", new("0"))
+	belt.IOModuleRef.Name = "drive"
+	part.Spec.Tags = append(part.Spec.Tags, belt)
 	oven := mixer("oven", func(u *physical.Unit) {
 		u.Spec.Sequences = &physical.Sequences{Stop: []physical.Step{{Write: &physical.WriteStep{Tag: "oven/stop", Value: "1"}}}}
 	})
-	user := operatorOf(t.Context(), fake.NewSimpleClientset(oven, part, device("io", physical.ModuleOnline)))
+	cluster := fake.NewSimpleClientset(oven, part, device("io", physical.ModuleOnline), device("drive", physical.ModuleOnline))
+	user := operatorOf(t.Context(), cluster)
 	siteOf(user)
 	return &session{cluster: user, reader: user.follow("site-a"), began: time.Now().Add(-time.Hour)}
 }
@@ -90,6 +94,9 @@ func TestActionsOfAPageKeepTheirOrder(t *testing.T) {
 		},
 		"stop button follows start button": {
 			clicks: []click{{what: "start=1", takes: second}, {what: "stop=1"}}, sent: "start=1 0, stop=1 1",
+		},
+		"stop button passes another device": {
+			clicks: []click{{what: "belt=1", takes: second}, {what: "stop=1"}}, sent: "belt=1 0, stop=1 0.1",
 		},
 		"stop button passes a safe value": {
 			clicks: []click{{what: "heater=0", takes: second}, {what: "stop=1"}}, sent: "heater=0 0, stop=1 0.1",
@@ -140,7 +147,7 @@ func TestActionsOfAPageKeepTheirOrder(t *testing.T) {
 			sent:   "START 0, STOP 0.1, STOP 1",
 		},
 		"stop ends retries": {
-			clicks: []click{{what: "START", errors: []error{unavailable}, reply: "The cluster"}, {what: "HOLD"}},
+			clicks: []click{{what: "START", errors: []error{unavailable}, reply: "Superseded"}, {what: "HOLD"}},
 			sent:   "START 0, HOLD 0.1, HOLD 1",
 		},
 		"stop follows a finished action once": {clicks: []click{{what: "START"}, {what: "HOLD"}}, sent: "START 0, HOLD 0.1"},

@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -62,6 +63,25 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 		assert.Equal(t, "mixing/t09000", page.Rows[snapshot.MaxTagRows-1].Key, "the key value")
 		assert.Equal(t, "mixing/t09999", page.Rows[snapshot.MaxTagRows].Key, "the tag with a safe value")
 		assert.Contains(t, page.Head.(view.UnitHead).TagsProblem, "only 5001 of 10000 tags")
+	})
+}
+
+// Req: R-01
+func TestTileWithManyOutputsSelectsItsTags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		part := partOf("mixing")
+		for i := range 2 * runtimeapi.MaxPatterns {
+			tag := tagOf(fmt.Sprintf("t%03d", i), "io")
+			tag.SafeValue = new("0")
+			part.Spec.Tags = append(part.Spec.Tags, tag)
+		}
+		unit := mixer("mixing", func(u *physical.Unit) {
+			u.Spec.SafeWhen = []physical.TagCondition{{Tag: "mixing/t127", Below: new(1.0)}}
+		})
+		site := siteOf(operatorOf(t.Context(), fake.NewSimpleClientset(unit, part, device("io", physical.ModuleOnline))))
+		tags := site.Excerpt(unit, snapshot.KeyValues)
+		assert.Len(t, tags, runtimeapi.MaxPatterns)
+		assert.Contains(t, tags, physical.TagReference{Tag: "mixing/t127"})
 	})
 }
 

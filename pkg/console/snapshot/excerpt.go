@@ -7,6 +7,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 const (
@@ -14,8 +15,6 @@ const (
 	KeyValues = 4
 	// MaxTagRows is the number of tags that the page of a Unit shows. A Unit with more tags is large.
 	MaxTagRows = 5000
-	// maxTileTags limits the Outputs that a tile follows. Beyond it, the tile follows only those that block START.
-	maxTileTags = 256
 )
 
 // Excerpt selects the count most important tags of a Unit, and adds spec.keyValues, its Outputs and the tags of its conditions. count is
@@ -36,11 +35,6 @@ func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagRef
 	for _, name := range unit.Spec.KeyValues {
 		add(name)
 	}
-	for _, key := range d.excerpts[unit.Name] {
-		if d.tags[unit.Name][key].compared && len(keys) < maxTileTags {
-			add(key.Tag)
-		}
-	}
 	for _, blocker := range unit.Status.Blockers {
 		if blocker.Reason == physical.ReasonOutputDiffers {
 			add(blocker.Object)
@@ -50,6 +44,12 @@ func (d *Dependencies) Excerpt(unit *physical.Unit, count int) []physical.TagRef
 	for _, reference := range plantconfig.LogicOf(&unit.Spec).References() {
 		if reference.Write == nil {
 			add(reference.Tag.Path())
+		}
+	}
+	// With more tags, the stream would carry all tags of the Unit.
+	for _, key := range d.excerpts[unit.Name] {
+		if d.tags[unit.Name][key].compared && len(keys) < runtimeapi.MaxPatterns {
+			add(key.Tag)
 		}
 	}
 	return keys

@@ -96,8 +96,8 @@ func mutants() []mutant {
 	}, {
 		name:    "a restore abandons a run",
 		file:    "pkg/controllers/physical/unit/restore.go",
-		correct: `return run || owesStop`,
-		faulty:  `return run && false || owesStop`,
+		correct: `return run != records.OpenRun(b.unit)`,
+		faulty:  `return run != records.OpenRun(b.unit) && false`,
 		rule:    `Owed/abandoned`,
 	}, {
 		name:    "a commit changes what a stopped Unit writes",

@@ -154,6 +154,7 @@ func confirmedStops() []Story {
 		tell(plants, abort, startAtPanel, takeOut),
 		tell(plantsWithSensor(), stop, switchOff.then(NoAlarm), restartServer.then(NoAlarm), switchOn.then(Stands|NoAlarm)),
 		tell(plantsWithSensor(), stop, refuseWrites.then(NoAlarm), acceptWrites.then(Stands|NoAlarm), start.then(Runs)),
+		tell(plantsWithSensor(), stop, refuseWrites, takeOut.then(NothingPending|NoAlarm), acceptWrites.then(Stands)),
 		tell(plantsWithSensor(), bypassSensor.and(hold), takeOut, startAtPanel.then(LeftToPeople)),
 		tell(startableAfterStop(plantsWithSensor()), bypassSensor.and(stop), switchOff, takeOut, switchOnAndStart),
 		tell(plantsWithSensor(), breakSensor.and(hold), takeOut, startAtPanel),

@@ -71,16 +71,19 @@ func Sentence(text string) string { return prose.Capitalize(text) }
 // namespace of a tenant reports it.
 func Nameplate(identity v1alpha1.DeviceIdentity) *v1alpha1.DeviceIdentity {
 	for _, text := range []*string{&identity.Vendor, &identity.Product, &identity.Serial, &identity.Revision} {
-		*text = Printable(*text, plantconfig.MaxIdentityField)
+		// Stored baselines have no other space than U+0020.
+		*text = filter(*text, plantconfig.MaxIdentityField, unicode.IsPrint)
 	}
 	return &identity
 }
 
 // Printable returns at most limit characters of a text, without control characters.
-func Printable(text string, limit int) string {
+func Printable(text string, limit int) string { return filter(text, limit, unicode.IsGraphic) }
+
+func filter(text string, limit int, allowed func(rune) bool) string {
 	kept := 0
 	return strings.Map(func(r rune) rune {
-		printable := unicode.IsPrint(r) && r != unicode.ReplacementChar
+		printable := allowed(r) && r != unicode.ReplacementChar
 		if !printable || kept == limit {
 			return -1
 		}

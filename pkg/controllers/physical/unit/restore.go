@@ -69,7 +69,10 @@ func (b *statusBuilder) runtimeIsAhead() bool {
 		// The runtime is new, or has only stopped an Idle Unit whose outputs belong to others.
 		return false
 	}
-	run := desired.OpenRun() != "" && desired.OpenRun() != records.OpenRun(b.unit)
+	if run := desired.OpenRun(); run != "" {
+		// The restore holds a run that the backup has. That hold adopts the runtime's pending stops and its latch.
+		return run != records.OpenRun(b.unit)
+	}
 	unconfirmed := isa88.Holds(desired.State) && reported.Stop.State != v1alpha1.StopConfirmed
 	// The reset sequence can move equipment without a run.
 	owesStop := (unconfirmed || desired.State == isa88.Resetting) && !isa88.Holds(b.state())
@@ -77,5 +80,5 @@ func (b *statusBuilder) runtimeIsAhead() bool {
 		return d.PendingStop != "" && !slices.Contains(b.unit.Status.PendingStops(), d.Name)
 	})
 	latch := reported.FailedStop != nil && !b.unit.Status.FailedStop.Latched()
-	return run || owesStop || pending || latch
+	return owesStop || pending || latch
 }

@@ -43,6 +43,7 @@ func TestOnlyFirstReportAfterRestoreAborts(t *testing.T) {
 		"held run":                 {stopped, report{Desired: in(isa88.Held, "new"), Stop: confirmed}, true},
 		"another run":              {held, report{Desired: in(isa88.Running, "new")}, true},
 		"the same run":             {held, report{Desired: in(isa88.Running, "old")}, false},
+		"its pending stop":         {held, report{Desired: in(isa88.Held, "old"), OutOfService: pending}, false},
 		"reset sequence":           {idle, report{Desired: in(isa88.Resetting, "")}, true},
 		"confirmed stop":           {idle, report{Desired: in(isa88.Stopped, ""), Stop: confirmed}, false},
 		"unconfirmed stop":         {idle, report{Desired: in(isa88.Stopped, "")}, true},

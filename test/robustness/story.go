@@ -33,9 +33,9 @@ type Outcome struct {
 }
 
 // Outcomes returns the outcome of each gap of a story. The first is from before the first act.
-func Outcomes(story scenario.Story, h *history.History) (all []Outcome) {
+func Outcomes(story scenario.Story, takeover scenario.Takeover, h *history.History) (all []Outcome) {
 	for acts := range len(story.Acts) + 1 {
-		gap := history.Span{From: h.From.Add(scenario.GapEnd(acts - 1)), To: h.From.Add(scenario.GapEnd(acts) - equipment.Scan)}
+		gap := history.Span{From: h.From.Add(takeover.GapEnd(acts - 1)), To: h.From.Add(takeover.GapEnd(acts) - equipment.Scan)}
 		var o Outcome
 		o.addStatus(h, gap)
 		o.addEquipment(h, gap)
@@ -117,7 +117,12 @@ func CheckStory(story scenario.Story, takeover scenario.Takeover, got, alone []O
 	for n, act := range story.Acts {
 		before, now := &got[n], &got[n+1]
 		doubted = doubted || len(before.Pending) > len(alone[n].Pending)
-		for _, problem := range slices.Concat(brokenRules(act, before, now, &alone[n+1]), unmet(act.Expected, now, doubted)) {
+		problems := slices.Concat(brokenRules(act, before, now, &alone[n+1]), unmet(act.Expected, now, doubted))
+		if story.IsCutBy(takeover) && alone[takeover.After].Pump && n+1 >= takeover.After {
+			// The watchdog has cut the running pump before the standby runtime started, so the rest of the story is another one.
+			problems = unmet(act.Expected&scenario.Stands, now, doubted)
+		}
+		for _, problem := range problems {
 			failures = append(failures, fmt.Sprintf("%s: %s\n\t%+v", story.Tell(takeover, n+1), problem, *now))
 		}
 	}

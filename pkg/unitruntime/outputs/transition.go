@@ -8,9 +8,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
@@ -198,7 +201,16 @@ func (m *mode) inheritPulses(now time.Time) {
 			// Assume the worst case, a start button. The empty epoch is never the current one, so the pulse ends at once. If the Unit
 			// holds, the stop commands are then sent again.
 			p.Pulse = &schedule.Pulse{EndAt: now, StartedIn: &epoch{}, Tracker: delivery.Tracker{Pending: true, Needed: true}}
-			p.Pulse.Precaution = m.Desired.Stop == v1alpha1.StopConfirmed && !w.outOfService()
+			p.Pulse.Precaution = w.needsNoRelease(p.Tag)
 		}
 	}
+}
+
+// needsNoRelease reports whether a device can take its stop without the end of an inherited pulse.
+func (w *writer) needsNoRelease(t *config.Tag) bool {
+	m := &w.current
+	// A PLC that refuses to stop what has stopped may also refuse the release of its stop button. That must not block the way out.
+	stopButton := t.Channel.DataType == driver.Bool && permit.Stops(m.config, t, "true", v1alpha1.SequenceStop)
+	covered := !w.outOfService() || (w.owesCommand() && !w.hasOverride())
+	return stopButton || (covered && m.Desired.Stop == v1alpha1.StopConfirmed)
 }

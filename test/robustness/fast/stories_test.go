@@ -53,7 +53,7 @@ func tellStory(t *testing.T, story scenario.Story, takeover scenario.Takeover, a
 		if *verbose {
 			t.Logf("%s\n%s", story.Tell(takeover, len(story.Acts)), h.Timeline(h.To))
 		}
-		got = robustness.Outcomes(story, h)
+		got = robustness.Outcomes(story, takeover, h)
 	})
 	if alone == nil {
 		alone = got

@@ -30,7 +30,7 @@ func TestRealRestoreAbandonsNoRun(t *testing.T) {
 		f := restorableForm{form: newForm(t, s.Plant), snapshot: filepath.Join(t.TempDir(), "snapshot.db")}
 		h, err := robustness.Run(t.Context(), f, s)
 		require.NoError(t, err, story)
-		outcomes := robustness.Outcomes(story, h)
+		outcomes := robustness.Outcomes(story, none, h)
 		assert.Empty(t, robustness.CheckStory(story, none, outcomes, outcomes), h.Timeline(h.To))
 	}
 }

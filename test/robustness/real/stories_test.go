@@ -23,7 +23,7 @@ func TestRealProcessesForgetNoOwedStop(t *testing.T) {
 		f := newForm(t, s.Plant)
 		running.Go(func() {
 			if h, err := robustness.Run(t.Context(), f, s); assert.NoError(t, err, story) {
-				outcomes := robustness.Outcomes(story, h)
+				outcomes := robustness.Outcomes(story, none, h)
 				assert.Empty(t, robustness.CheckStory(story, none, outcomes, outcomes), h.Timeline(h.To))
 			}
 		})

@@ -59,15 +59,23 @@ type Takeover struct {
 }
 
 const (
-	// gapTime leaves time for a standby runtime after a node failure, and for its first stop.
+	// gapTime leaves time for a takeover, and for the probation of a watchdog.
 	gapTime = 40 * time.Second
+	// standbyDelay is the longest time from a node failure until a standby runtime starts.
+	standbyDelay = 30 * time.Second
 	// takeoverDelay is the time from an act to the takeover. It is longer than a fault time and safeWithin.
 	takeoverDelay = 15 * time.Second
 	eventSpacing  = 500 * time.Millisecond
 )
 
 // GapEnd returns the end of the gap after a number of acts, which is the time of the next act.
-func GapEnd(acts int) time.Duration { return time.Duration(acts+1) * gapTime }
+func (t Takeover) GapEnd(acts int) time.Duration {
+	end := time.Duration(acts+1) * gapTime
+	if t.Kind == history.NodeLost && acts >= t.After {
+		end += standbyDelay
+	}
+	return end
+}
 
 func act(name string, events ...any) Act { return Act{Name: name, events: events} }
 
@@ -87,6 +95,9 @@ func (a Act) then(expected Expectation) Act {
 // Has reports whether the act has an event that matches.
 func (a Act) Has(matches func(event any) bool) bool { return slices.ContainsFunc(a.events, matches) }
 
+// IsCutBy reports whether the plant has a watchdog that expires during a takeover.
+func (s Story) IsCutBy(t Takeover) bool { return s.Plant.watchdog && t.Kind == history.NodeLost }
+
 func (s Story) String() string { return s.Plant.Name + "/" + s.Tell(Takeover{}, len(s.Acts)) }
 
 // Tell returns the names of the first acts, with the takeover in its place.
@@ -105,7 +116,7 @@ func (s Story) Tell(takeover Takeover, acts int) string {
 func (s Story) Scenario(takeover Takeover) Scenario {
 	steps := []Step{{Event: LocalChange{Point: equipment.Valve, Value: 100}}, {Event: Start{Unit: storyUnit}}}
 	for n, a := range s.Acts {
-		at := GapEnd(n)
+		at := takeover.GapEnd(n)
 		for _, event := range a.events {
 			switch event := event.(type) {
 			case time.Duration:
@@ -120,9 +131,9 @@ func (s Story) Scenario(takeover Takeover) Scenario {
 	}
 	if takeover.Kind != "" {
 		event := runtimeEvent(takeover.Kind)
-		steps = append(steps, Step{At: GapEnd(takeover.After-1) + takeoverDelay, For: durationOf(event), Event: event})
+		steps = append(steps, Step{At: takeover.GapEnd(takeover.After-1) + takeoverDelay, For: durationOf(event), Event: event})
 	}
-	return Scenario{Plant: s.Plant.build(), Steps: sorted(steps), Duration: GapEnd(len(s.Acts))}
+	return Scenario{Plant: s.Plant.build(), Steps: sorted(steps), Duration: takeover.GapEnd(len(s.Acts))}
 }
 
 // endLast lets the last step with an event last until a time.

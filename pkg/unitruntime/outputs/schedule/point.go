@@ -110,7 +110,7 @@ type Pulse struct {
 	StartedIn Epoch
 	// Tracker has the attempts to write the 0.
 	delivery.Tracker
-	// Precaution is true if a new runtime releases the button although the stop is confirmed. A failure then casts no doubt on the stop.
+	// Precaution is true if a new runtime releases a button that cannot keep equipment running. A failure then casts no doubt on the stop.
 	Precaution bool
 }
 
@@ -317,7 +317,7 @@ func (p *Point) EndRun(now time.Time) {
 // ResistsStop reports whether the device refuses, ignores or does not keep the write that stops this tag: its safe value or the end of its
 // pulse.
 func (p *Point) ResistsStop() bool {
-	if p.Pulse != nil {
+	if p.HasOpenPulse() {
 		return p.Pulse.Undeliverable(false /* lost */)
 	}
 	rejected := p.Hold.Response == delivery.Refused || p.Hold.MissedResponses >= delivery.FailureThreshold

@@ -56,7 +56,7 @@ func restoredStores() []Story {
 			restore.then(Aborted|Stands|AdvisesClear), clearStop.then(aborted), start.then(Runs)),
 		// It has nothing that the backup lacks.
 		tell(few, backUp, restore.then(NotAborted|Stands), start.then(Runs)),
-		tell(few, backUp, unplug, takeOut, restore.then(NotAborted|StopPending), plugIn.then(Stands|NothingPending), start.then(Runs)),
+		tell(few, backUp, unplug, takeOut, restore.then(NotAborted|NotSafe), plugIn.then(Stands|NothingPending), start.then(Runs)),
 		tell([]StoryPlant{withButtonsWatchdog}, backUp, discardStop.and(hold), obeyStop,
 			restore.then(NotAborted|Stands|AdvisesClear), clearStop.then(Stands|NoAlarm), start.then(Runs)),
 		tell(few, idleBackup, start, stop, restore.then(untouched|NotLeftRunning), startAtPanel.then(untouched|NotLeftRunning)),

@@ -66,10 +66,19 @@ function News({ unit }: { unit: UnitRow }) {
 
 // BriefNews fits into three short lines.
 function BriefNews({ unit }: { unit: UnitRow }) {
-  if (unit.fromAlarm) return <Sentence subject={unit.what} />
+  const pending = unit.pendingStops && !unit.notSafe && <b>Stop pending</b>
+  if (unit.fromAlarm) {
+    return (
+      <>
+        {pending}
+        <Sentence subject={unit.what} />
+      </>
+    )
+  }
   const problem = unit.notSafe ? 'NOT SAFE' : (unit.onInIdle ?? (unit.heldBy && `Cause: ${unit.heldBy}`))
   return (
     <>
+      {unit.priority && pending}
       {problem && <b>{problem}</b>}
       {!unit.priority && <Flags unit={unit} />}
       {!problem && <span class="dim about">{unit.description}</span>}

@@ -124,7 +124,7 @@ func (b *statusBuilder) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha
 		case slices.Contains(pendingStops, m.name):
 			reason = v1alpha1.ReasonStopPending
 			problem = "has a pending stop"
-			wayOut = ". If it refuses that stop, send STOP and then CLEAR"
+			wayOut = " (if it responds but refuses that stop, send STOP and then CLEAR)"
 		default:
 			continue
 		}

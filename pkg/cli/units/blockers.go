@@ -68,7 +68,7 @@ func (c *unitCommand) warnOfOverride(ctx context.Context) error {
 		return err
 	}
 	if c.command == v1alpha1.CommandReset {
-		c.Warn("--override resets %s although its equipment may not be safe. In Idle, only an unreachable device still gets its stop.", c.unit)
+		c.Warn("--override resets %s although its equipment may not be safe. In Idle, only a pending stop is still sent.", c.unit)
 	} else {
 		c.Warn("--override starts %s although required equipment may have a problem.", c.unit)
 	}

@@ -103,7 +103,8 @@ func TestNewRuntimeInheritsEachDebt(t *testing.T) {
 				{Name: "overdue", PendingStop: v1alpha1.PendingStopOverdue},
 			}}
 			for override, unlisted := range map[bool]inherited{false: row.inService, true: row.withOverride} {
-				for module, want := range map[string]inherited{"unlisted": unlisted, "released": released, "pending": pending, "overdue": pending} {
+				wanted := map[string]inherited{"unlisted": unlisted, "released": released, "pending": pending, "overdue": pending}
+				for module, want := range wanted {
 					var got inherited
 					got.state, got.debt = Inherit(desired, module, override)
 					assert.Equal(t, want, got, "%s device in %s, stop %q, override %t", module, state, row.stop, override)

@@ -89,10 +89,10 @@ func mutants() []mutant {
 		rule:    `Guarded/edited`,
 	}, {
 		name:    "a deletion drops a pending stop",
-		file:    "pkg/admission/plugin/unitguard/units.go",
-		correct: `case e.deletesUnit() && len(u.Status.PendingStops()) > 0:`,
-		faulty:  `case false:`,
-		rule:    `Owed/forgotten`,
+		file:    "pkg/admission/plugin/unitguard/effects.go",
+		correct: `current.effects = effectsOnPendingStops(u, e, effects[u.Name])`,
+		faulty:  ``,
+		rule:    `Owed/running`,
 	}, {
 		name:    "a restore abandons a run",
 		file:    "pkg/controllers/physical/unit/restore.go",
@@ -220,9 +220,9 @@ func mutants() []mutant {
 		rule:    `Owed/(doubted|alarm)`,
 	}, {
 		name:    "an override forgives a stop",
-		file:    "pkg/controllers/physical/unit/command.go",
-		correct: `b.keepOwedStops()`,
-		faulty:  ``,
+		file:    "pkg/unitruntime/outputs/debt/debt.go",
+		correct: `(d.Debt == Stop && d.Unreachable)`,
+		faulty:  `false`,
 		rule:    `Owed/(forgotten|running)`,
 	}, {
 		name:    "a refused watchdog resumes before the stop command",

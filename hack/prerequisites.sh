@@ -75,6 +75,7 @@ extended)
 	need socat socat -V
 	need strace strace --version
 	need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
+	need pgbouncer test -x /usr/sbin/pgbouncer
 	# Debian's packages belong to Debian's python3.
 	need "python3-pymodbus python3-serial-asyncio" /usr/bin/python3 -c 'import pymodbus.server'
 	need python3-kubernetes /usr/bin/python3 -c 'import kubernetes'

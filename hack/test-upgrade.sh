@@ -16,4 +16,4 @@ remove
 git worktree add --detach "$source" "$previous"
 mkdir -p "$programs"
 (cd "$source" && GOWORK=off hack/build.sh "$programs/" -ldflags "-s -w" ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime)
-FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run TestUpgradeHoldsNoUnit -v ./test/e2e/units
+FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run '^TestUpgrade' -v ./test/e2e/units

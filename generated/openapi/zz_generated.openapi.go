@@ -7794,6 +7794,11 @@ func schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref common.ReferenceCal
 					},
 				},
 			},
+			VendorExtensible: spec.VendorExtensible{
+				Extensions: spec.Extensions{
+					"x-kubernetes-map-type": "atomic",
+				},
+			},
 		},
 	}
 }
@@ -9098,7 +9103,7 @@ func schema_fieldplane_apis_talos_v1alpha1_DiskRole(ref common.ReferenceCallback
 					},
 					"diskSelector": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Properties of the disk. For a new role, exactly one disk besides the install disk must match. Prefer the serial number or the WWID: if the disk fails, Talos formats another one that matches.",
+							Description: "Properties of the disk. A new role must name its disk by the whole serial number or WWID. If the disk has none of its own, use the bus path.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(talosv1alpha1.DiskSelector{}.OpenAPIModelName()),
 						},
@@ -10938,6 +10943,13 @@ func schema_fieldplane_apis_talos_v1alpha1_ReviewWarning(ref common.ReferenceCal
 						SchemaProps: spec.SchemaProps{
 							Description: "Human-readable description of the problem.",
 							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"volume": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the disk role or volume that does not name its disk, or the device of its entry in machine.disks.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

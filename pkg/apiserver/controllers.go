@@ -42,6 +42,8 @@ type ControllerSettings struct {
 	ProbeImage, RuntimeImage string
 	// PodTemplate has the administrator's settings for their pods.
 	PodTemplate corev1.PodTemplateSpec
+	// PodPriorityClass is their class, unless PodTemplate has one.
+	PodPriorityClass string
 	// Backups has the volume for backups, and defines those of the store.
 	Backups controllers.BackupSettings
 	// Controllers selects the controllers that run.
@@ -188,6 +190,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 			ProbeImage:    settings.ProbeImage,
 			RuntimeImage:  settings.RuntimeImage,
 			Template:      settings.PodTemplate,
+			PriorityClass: settings.PodPriorityClass,
 			EnsureSecrets: ensureSecrets,
 			Credentials:   authority.NewControllerClient(settings.Authority, settings.Clock),
 			Dial:          DialProbe,

@@ -47,7 +47,9 @@ func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.
 	if err := values.Check(); err != nil {
 		return nil, err
 	}
-	approver := frontend.Approver{Target: t}
+	approver := frontend.Approver{Target: t, Advice: frontend.AdviceByCause{
+		talos.ReasonRoleDiskNotFound: "Change the TalosMachine with kubectl or in Git, and review it again.",
+	}}
 	reviewed, err := approver.Review(ctx, machine, values, approval.Review, approval.Renew)
 	switch {
 	case err != nil:

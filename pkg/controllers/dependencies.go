@@ -63,6 +63,8 @@ type BackupSettings struct {
 type PodSettings struct {
 	ProbeImage, RuntimeImage string
 	Template                 corev1.PodTemplateSpec
+	// PriorityClass is the class of probes and runtimes whose Template has none. It may be empty.
+	PriorityClass string
 	// EnsureSecrets creates or renews the Secrets that the pods of a namespace need.
 	EnsureSecrets func(ctx context.Context, namespace string) error
 	Credentials   *authority.ControllerClient

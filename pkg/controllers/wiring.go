@@ -99,6 +99,9 @@ func (s *shared) program(image string, own coreinformers.Interface) hostpods.Dep
 		Host: s.Host, Pods: caches.Of(own.Pods()), ConfigMaps: caches.Of(own.ConfigMaps()),
 		Nodes: s.nodes, Namespaces: caches.Of(s.HostInformers.Core().V1().Namespaces()),
 		Modules: s.modules, Profiles: s.profiles, Clock: s.Clock,
+		PriorityClass: func() string {
+			return hostpods.PriorityClass(s.Pods.PriorityClass, append(s.probes.Pods.All(), s.runtimes.Pods.All()...))
+		},
 	}
 }
 

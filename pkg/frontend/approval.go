@@ -21,6 +21,8 @@ type Approver struct {
 	Target
 	// Advice is added to the objections of the server. It may be nil.
 	Advice AdviceByCause
+	// Tolerated is the reason of the blockers that the caller handles itself.
+	Tolerated string
 }
 
 // ReviewedApproval is an approval that the server has checked.
@@ -79,8 +81,10 @@ func (a Approver) RequestUnblocked(ctx context.Context, wanted *talos.TalosMachi
 	if err != nil {
 		return nil, err
 	}
-	if len(review.Blockers) > 0 {
-		return nil, explainBlocker(review.Blockers[0], a.Advice)
+	for _, blocker := range review.Blockers {
+		if blocker.Reason != a.Tolerated {
+			return nil, explainBlocker(blocker, a.Advice)
+		}
 	}
 	return review, nil
 }

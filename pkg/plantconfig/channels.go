@@ -39,6 +39,9 @@ func ChannelsOf(module *v1alpha1.IOModuleSpec) Channels {
 	return c
 }
 
+// Known reports whether the IOModule and its profile exist.
+func (c Channels) Known() bool { return c.module != nil }
+
 // unindexedChannels returns channels that can be listed, but not looked up. module may be nil.
 func unindexedChannels(module *v1alpha1.IOModuleSpec) Channels {
 	c := Channels{module: module}

@@ -2,6 +2,7 @@ package unitruntime
 
 import (
 	"cmp"
+	"hash/crc32"
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
@@ -12,6 +13,8 @@ func (r *Runtime) newPublisher() *publish.Publisher {
 	o := &r.options
 	return publish.New(publish.Options{
 		Network: o.Brokers, Namespace: o.Namespace, Changes: &r.changes, Clock: o.Clock, Log: o.Log, Registry: o.Registry,
+		// 0 is left out, because runtimes of earlier versions begin with it.
+		FirstBdSeq: uint8(1 + crc32.ChecksumIEEE([]byte(o.BootID))%255),
 		Subscribe: func(tags []*config.Tag, handle func([]values.Change)) func() {
 			return r.store.Subscribe(tags, handle).Cancel
 		},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	. "github.com/fieldplane/fieldplane/pkg/unitruntime/internal/runtimetest"
 )
 
@@ -129,6 +130,27 @@ func TestWaitingConfigStillEndsPublishing(t *testing.T) {
 			s.Refuse(assert.AnError)
 			After(5 * time.Second)
 			assert.Empty(t, consumer.TakeKinds(), "an unusable file must not restore the previous settings")
+		}
+	})
+}
+
+// Otherwise a late NDEATH of one runtime would match the NBIRTH of the next.
+//
+// Req: R-02
+func TestEachRuntimeBeginsWithAnotherBdSeq(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		_, _, history := s.StartBroker()
+		// Earlier versions begin with 0.
+		used := []string{"0 Good"}
+		for i, pod := range []string{"a", "b", "c"} {
+			s.Shutdown()
+			s.Pod = pod
+			s.Boot()
+			s.Configure(PublishingConfig(PublishAll))
+			s.PutDesired(runtimeapi.DesiredState{Revision: int64(1 + i), State: isa88.Idle, ActiveRuntime: pod})
+			After(time.Minute)
+			assert.NotContains(t, used, history.Current("bdSeq"))
+			used = append(used, history.Current("bdSeq"))
 		}
 	})
 }

@@ -68,6 +68,9 @@ func TestChartEqualsTheKustomizations(t *testing.T) {
 			have := byName(t, objects)
 			// Helm creates the namespace.
 			delete(want, "Namespace /"+namespace)
+			// They replace its label.
+			delete(have, "ValidatingAdmissionPolicy /fieldplane-namespace")
+			delete(have, "ValidatingAdmissionPolicyBinding /fieldplane-namespace")
 			a := slices.Sorted(maps.Keys(have))
 			b := slices.Sorted(maps.Keys(want))
 			require.Equal(t, b, a,

@@ -37,7 +37,8 @@ console:
   site: site-a
   idleTimeout: 5m
   tlsSecret: mine
-  oidc: {issuerURL: 'https://login.example.com', clientID: plant, secret: client, caConfigMap: roots, scopes: [openid, email]}
+  oidc: {issuerURL: 'https://login.example.com', clientID: plant, secret: client, caConfigMap: roots, scopes: [openid, email],
+    alwaysPrompts: true}
   service: {type: NodePort, port: 8443, nodePort: 30443, annotations: {a: service}}
   ingress: {enabled: true, className: nginx, annotations: {a: ingress}}
   resources: {limits: {memory: 2Gi}}
@@ -112,7 +113,7 @@ func TestChartValuesReachTheConsole(t *testing.T) {
 		"--listen=:8443", "--url=https://console.example.com",
 		"--tls-cert-file=Secret mine tls.crt", "--tls-private-key-file=Secret mine tls.key",
 		"--api-server-ca-file=ConfigMap kube-root-ca.crt ca.crt", "--site=site-a", "--idle-timeout=5m",
-		"--oidc-issuer-url=https://login.example.com", "--oidc-client-id=plant", "--oidc-scopes=openid,email",
+		"--oidc-issuer-url=https://login.example.com", "--oidc-client-id=plant", "--oidc-scopes=openid,email", "--oidc-always-prompts",
 		"--oidc-client-secret-file=Secret client client-secret", "--oidc-ca-file=ConfigMap roots ca.crt", "--v=2",
 	}, argsWithSources(pod))
 	assert.False(t, has[corev1.Secret](objects), "the chart generates a certificate that is not used")

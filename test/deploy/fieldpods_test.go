@@ -4,12 +4,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
@@ -32,6 +36,32 @@ func TestFieldPodsComponentGivesTheServerItsTemplate(t *testing.T) {
 				return find[corev1.ConfigMap](t, objects, name)
 			})
 		})
+	}
+}
+
+// Req: I-03
+func TestFieldPodsRankBelowTheServer(t *testing.T) {
+	const class = "fieldplane-field-pods"
+	args := func(objects []runtime.Object) []string {
+		return find[appsv1.Deployment](t, objects, name).Spec.Template.Spec.Containers[0].Args
+	}
+	for _, kustomization := range []string{"base", "ha"} {
+		objects := render(t, kustomization)
+		assert.Contains(t, args(objects), "--field-pod-priority-class="+class)
+		preempting := find[schedulingv1.PriorityClass](t, objects, class)
+		assert.Positive(t, preempting.Value)
+		assert.Less(t, preempting.Value, find[schedulingv1.PriorityClass](t, objects, name).Value)
+		assert.Nil(t, preempting.PreemptionPolicy)
+		waiting := find[schedulingv1.PriorityClass](t, objects, class+"-no-preemption")
+		assert.Equal(t, preempting.Value, waiting.Value)
+		assert.Equal(t, corev1.PreemptNever, *waiting.PreemptionPolicy)
+		for _, labels := range []map[string]string{preempting.Labels, waiting.Labels} {
+			assert.Equal(t, "fieldplane", labels["app.kubernetes.io/part-of"], "an uninstall removes what has this label")
+		}
+	}
+	for ofServer, want := range map[string]bool{"": true, name: true, "system-cluster-critical": true, "plant": false} {
+		objects, _ := renderChart(t, fmt.Sprintf("priorityClassName: %q", ofServer))
+		assert.Equal(t, want, slices.Contains(args(objects), "--field-pod-priority-class="+class), ofServer)
 	}
 }
 

@@ -177,7 +177,12 @@ func installOnControlPlane(t *testing.T, _ *modbustest.Device) {
 	// Talos does this for a UserVolumeConfig.
 	require.NoError(t, nodes[0].Run(t.Context(), "mkdir", "-p", "/var/mnt/fieldplane"))
 	loadImages(t)
+	// Helm creates a namespace without this label.
+	kubectl(t, "label namespace fieldplane-system fieldplane.dev/keep-")
 	install(t, chart)
+	output, err = try(t, "kubectl delete namespace fieldplane-system --dry-run=server")
+	require.Error(t, err, "the namespace of the store can be deleted")
+	assert.Contains(t, output, "fieldplane-namespace")
 }
 
 func refuseUninstall(t *testing.T, _ *modbustest.Device) {

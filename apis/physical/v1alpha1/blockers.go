@@ -7,6 +7,7 @@ const MaxBlockers = 32
 const (
 	ReasonModuleNotMeasured = "ModuleNotMeasured"
 	ReasonLogicInvalid      = "LogicInvalid"
+	ReasonLogicUnsafe       = "LogicUnsafe"
 	ReasonRuntimeHolds      = "RuntimeHolds"
 	ReasonStopFailed        = "StopFailed"
 	ReasonStopPending       = "StopPending"

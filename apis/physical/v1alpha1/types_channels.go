@@ -172,6 +172,9 @@ const (
 )
 
 // ValueRange is a range of values in engineering units.
+// ---
+// It is atomic, because server-side apply otherwise removes a "validRange: {}" that replaces a bound.
+// +structType=atomic
 type ValueRange struct {
 	// Lowest value. If absent, there is no lower limit.
 	// +optional

@@ -133,6 +133,10 @@ type ReviewWarning struct {
 	// Human-readable description of the problem.
 	// +required
 	Message string `json:"message" protobuf:"bytes,2,opt,name=message"`
+	// Name of the disk role or volume that does not name its disk, or the device of its entry in machine.disks.
+	// +optional
+	// +k8s:optional
+	Volume string `json:"volume,omitempty" protobuf:"bytes,3,opt,name=volume"`
 }
 
 // Reasons of a ReviewWarning, besides those of conditions.
@@ -143,7 +147,7 @@ const (
 	WarningOtherAddress = "OtherAddress"
 	// WarningAlreadyInstalled: the machine has Talos on a disk, and installs nothing.
 	WarningAlreadyInstalled = "AlreadyInstalled"
-	// WarningRoleMayErase: a new disk role may erase a disk.
+	// WarningRoleMayErase: a new disk role or volume may erase a disk.
 	WarningRoleMayErase = "RoleMayErase"
 	// WarningDisksAlike: the install disk and another disk differ only in their paths.
 	WarningDisksAlike = "DisksAlike"

@@ -315,8 +315,8 @@ type DiskRole struct {
 	// +k8s:format=k8s-short-name
 	// +k8s:maxLength=34
 	Role string `json:"role" protobuf:"bytes,1,opt,name=role"`
-	// Properties of the disk. For a new role, exactly one disk besides the install disk must match. Prefer the serial number or the WWID:
-	// if the disk fails, Talos formats another one that matches.
+	// Properties of the disk. A new role must name its disk by the whole serial number or WWID. If the disk has none of its own, use the
+	// bus path.
 	// +required
 	DiskSelector DiskSelector `json:"diskSelector" protobuf:"bytes,2,opt,name=diskSelector"`
 	// Minimum volume size, for example "10GiB".

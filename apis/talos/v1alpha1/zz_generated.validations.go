@@ -5913,6 +5913,10 @@ func Validate_MachineReview(
 			if earlyReturn {
 				return // do not proceed
 			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ReviewWarning); len(e) != 0 {
+				errs = append(errs, e...)
+			}
 			return
 		}
 		oldVal := safe.Field(oldObj,
@@ -5940,6 +5944,10 @@ func Validate_MachineReview(
 			}
 			if earlyReturn {
 				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ReviewWarning); len(e) != 0 {
+				errs = append(errs, e...)
 			}
 			return
 		}
@@ -5969,6 +5977,8 @@ func Validate_MachineReview(
 			if earlyReturn {
 				return // do not proceed
 			}
+			// call the type's validation function
+			errs = append(errs, Validate_ReviewWarning(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
@@ -7118,6 +7128,46 @@ func Validate_ReviewMark(
 
 	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForReviewMark, nil); len(e) != 0 {
 		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_ReviewWarning validates an instance of ReviewWarning according
+// to declarative validation rules in the API schema.
+func Validate_ReviewWarning(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ReviewWarning) (errs field.ErrorList) {
+
+	// field ReviewWarning.Reason has no validation
+	// field ReviewWarning.Message has no validation
+
+	{ // field ReviewWarning.Volume
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ReviewWarning) *string {
+				return &oldObj.Volume
+			})
+		errs = append(errs, fn(fldPath.Child("volume"), &obj.Volume, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -96,7 +96,8 @@ tolerations:
 - key: node-role.kubernetes.io/control-plane
   operator: Exists
   effect: NoSchedule
-# The default for the server and the console is the chart's PriorityClass fieldplane-apiserver.
+# The default for the server and the console is the chart's PriorityClass fieldplane-apiserver. With your own class, also set a lower one in
+# fieldPods.spec.priorityClassName. Otherwise probes and runtimes have none.
 priorityClassName: ""
 podSecurityContext:
   runAsNonRoot: true
@@ -132,6 +133,8 @@ console:
     # ConfigMap with the key ca.crt, if the provider has no certificate of a public CA.
     caConfigMap: ""
     scopes: [openid, profile, email]
+    # Accept logins without the claim auth_time. Only for a provider that asks for credentials at every login.
+    alwaysPrompts: false
   service:
     # ClusterIP, NodePort or LoadBalancer. ClusterIP needs an Ingress or another proxy.
     type: ClusterIP

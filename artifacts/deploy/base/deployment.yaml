@@ -48,6 +48,7 @@ spec:
         image: registry.invalid/fieldplane/fieldplane-apiserver
         args:
         - --secure-port=8443
+        - --field-pod-priority-class=fieldplane-field-pods
         # A directory inside the volume, so that this user owns it and can set mode 0700.
         - --data-dir=/var/lib/fieldplane/store
         env:

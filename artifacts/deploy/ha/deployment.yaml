@@ -29,6 +29,7 @@ spec:
       - name: fieldplane-apiserver
         args:
         - --secure-port=8443
+        - --field-pod-priority-class=fieldplane-field-pods
         - --etcd-servers=https://etcd.fieldplane-etcd.svc:2379
         - --etcd-cafile=/etc/fieldplane/etcd/ca.crt
         - --etcd-certfile=/etc/fieldplane/etcd/tls.crt

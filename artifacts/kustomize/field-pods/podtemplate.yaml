@@ -16,7 +16,8 @@ template:
     tolerations:
     - key: example.com/plant
       operator: Exists
-    priorityClassName: system-cluster-critical
+    # Replaces the class fieldplane-field-pods. Its value must be below 1000000000, which is that of the server.
+    # priorityClassName: plant
     containers:
     - name: io-probe
       resources:

@@ -40,7 +40,8 @@ type JournalOptions struct {
 func (o *JournalOptions) addDatabaseFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.URL, "journal-url", o.URL, "Journal database: postgres://USER@HOST/NAME without a password, or the "+
 		"absolute path of a SQLite file. Default for the embedded etcd: a file in --data-dir.")
-	flags.StringVar(&o.URLFile, "journal-url-file", o.URLFile, "File with the value of --journal-url. That URL may have a password.")
+	flags.StringVar(&o.URLFile, "journal-url-file", o.URLFile,
+		"File with the value of --journal-url. That URL may have a password. Each new connection reads it again.")
 }
 
 func (o *JournalOptions) addFlags(flags *pflag.FlagSet) {
@@ -102,6 +103,7 @@ func (o *JournalOptions) database(dataDir string) (sqlstore.Options, error) {
 		return settings, errors.New("--journal-url has a password, which other users could read: use --journal-url-file")
 	}
 	settings.URL = address
+	settings.URLFile = o.URLFile
 	return settings, nil
 }
 

@@ -45,6 +45,8 @@ func TestJournalPasswordStaysSecret(t *testing.T) {
 		if validInFile {
 			require.NoError(t, err, address)
 			assert.NoError(t, database.Close())
+			settings, _ := (&JournalOptions{URLFile: file}).database("")
+			assert.Equal(t, settings.URL != "", settings.URLFile == file, "PostgreSQL reads the file again: %s", address)
 			continue
 		}
 		require.Error(t, err, address)

@@ -56,6 +56,8 @@ type Options struct {
 	RuntimeImage string
 	// PodTemplateFile is the path of a core/v1 PodTemplate with settings for the pods of both.
 	PodTemplateFile string
+	// PodPriorityClass is their class, unless the template has one.
+	PodPriorityClass string
 	// Controllers selects the controllers that run.
 	Controllers []string
 	// Identity is this replica's name in the Lease.
@@ -130,6 +132,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	serverFlags.StringVar(&o.PodTemplateFile, "field-pod-template", o.PodTemplateFile,
 		"File with a core/v1 PodTemplate. Its pull secrets, tolerations, priority class, node selector, resources, "+
 			"labels and annotations apply to probe and runtime pods.")
+	serverFlags.StringVar(&o.PodPriorityClass, "field-pod-priority-class", o.PodPriorityClass,
+		"PriorityClass of new probe and runtime pods, unless the template has one. While some lack it, new ones get NAME-no-preemption.")
 	serverFlags.StringSliceVar(&o.Controllers, "controllers", o.Controllers,
 		"Controllers to run. '*' enables all, 'NAME' enables one, '-NAME' disables one. "+
 			"Running Units get no desired state while a controller that supervises them is off. Names: "+

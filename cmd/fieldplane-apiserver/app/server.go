@@ -180,7 +180,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		Authority:  host.credentials.Authority,
 		Namespace:  options.Namespace,
 		ProbeImage: options.ProbeImage, RuntimeImage: options.RuntimeImage,
-		PodTemplate: host.podTemplate,
+		PodTemplate: host.podTemplate, PodPriorityClass: options.PodPriorityClass,
 		Backups:     backups,
 		Controllers: options.Controllers,
 		// The embedded etcd needs no election, because the lock on its data directory already prevents a second server.

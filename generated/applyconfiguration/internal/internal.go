@@ -2113,6 +2113,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: low
       type:
         scalar: numeric
+    elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.WriteStep
   map:
     fields:
@@ -2951,6 +2952,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: volume
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedPatch
   map:
     fields:

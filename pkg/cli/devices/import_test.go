@@ -178,6 +178,21 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 	newSession(meter()).Run(t, "device", "export", "meter").WantRefused(t)
 }
 
+// Req: F-16
+func TestExportAndImportKeepValidRange(t *testing.T) {
+	for _, valid := range []*v1alpha1.ValueRange{nil, {}, {Low: new(0.0)}, {High: new(9.0)}, {Low: new(-1.0), High: new(9.0)}} {
+		module := meter(func(m *v1alpha1.IOModule) {
+			m.Spec.Channels = []v1alpha1.Channel{{Name: "p", Address: "input:0", DataType: v1alpha1.DataTypeInt16, ValidRange: valid}}
+		})
+		list := fileOf(t, "meter.csv", newSession(module).RunUnrecorded("device", "export", "meter").Out)
+		s := newSession().RunUnrecorded("device", "import", list, "--protocol", "modbus", "--endpoint", "tcp://meter")
+		require.Zero(t, s.Code, s.ErrOut)
+		var imported v1alpha1.IOModule
+		require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &imported))
+		assert.Equal(t, module.Spec.Channels, imported.Spec.Channels)
+	}
+}
+
 func TestEndlessListIsRefused(t *testing.T) {
 	_, err := readList("/dev/zero")
 	assert.ErrorContains(t, err, "is too large")

@@ -21,7 +21,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
-	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
@@ -120,10 +119,6 @@ func (a adoptCommand) run(ctx context.Context) error {
 		return a.printManifests(plan)
 	}
 	a.show(a.Preview(a.yes && !a.dryRun), plan, machines)
-	// The patches come from the running configurations, so the machines already have their volumes. The server cannot know that.
-	for _, machine := range plan.Machines {
-		a.OmitWarning(machinerisk.OfVolume(machine))
-	}
 	if err := a.checkOnServer(ctx, plan); err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk
 		return frontend.NewError("the install disk is missing",
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
 	}
-	if problem := diskplan.Of(install, nil, disks, nil).Install.Problem(); problem != "" && len(disks) > 0 {
+	if problem := diskplan.Of(install, disks, nil).Install.Problem(); problem != "" && len(disks) > 0 {
 		return frontend.NewError(frontend.Clean(problem), "Use --install-disk or --install-disk-selector."+listDisks(disks))
 	}
 	return nil

@@ -104,7 +104,7 @@ func printDisks(out io.Writer, disks []v1alpha1.MachineDisk, install *v1alpha1.M
 		fmt.Fprint(out, "\nDisks: unknown. The machine checks the install disk when it is configured.\n")
 		return
 	}
-	plan := diskplan.Of(install, nil, disks, nil)
+	plan := diskplan.Of(install, disks, nil)
 	fmt.Fprint(out, "\nDisks (* is where Talos would be installed):\n")
 	table := &terminal.Table{Header: terminal.Columns("    PATH", "SIZE", "TYPE", "MODEL", "SELECTOR")}
 	for _, disk := range disks {

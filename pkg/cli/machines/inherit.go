@@ -15,8 +15,8 @@ import (
 )
 
 // inherit returns the old machine's spec, adapted to the hardware of the machine that replaces it. It replaces the MAC addresses in the
-// network settings and in inline patches. links and diskRoles are the values of the flags --link and --disk-role.
-func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
+// network settings and in inline patches. links has the values of the flag --link.
+func inherit(old, newMachine *v1alpha1.TalosMachine, links []string) (*v1alpha1.TalosMachineSpec, error) {
 	spec := old.Spec.DeepCopy()
 	newMACs, err := mapLinks(old, frontend.HardwareOf(newMachine).Links, links)
 	if err != nil {
@@ -36,7 +36,7 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 			return cmp.Or(newMACs[strings.ToLower(mac)], mac)
 		})
 	}
-	return spec, mapDiskRoles(spec.DiskRoles, diskRoles)
+	return spec, nil
 }
 
 // choosesInstallDisk reports whether a patch selects the install disk, and has nothing but install settings. Adopting a running
@@ -136,22 +136,4 @@ func linkAdvice(links []v1alpha1.MachineLink) string {
 	var table strings.Builder
 	printLinks(&table, links)
 	return "Add --link OLD-MAC=NAME." + strings.TrimRight(table.String(), "\n")
-}
-
-// mapDiskRoles applies the flags to the roles.
-func mapDiskRoles(roles []v1alpha1.DiskRole, flags []string) error {
-	for _, flag := range flags {
-		name, text, _ := strings.Cut(flag, ":")
-		i := slices.IndexFunc(roles, func(role v1alpha1.DiskRole) bool { return role.Role == name })
-		if i < 0 {
-			return frontend.NewError(fmt.Sprintf("--disk-role: the old machine has no disk role %q", name),
-				"Use the format ROLE:KEY=VALUE,..., with a role from its spec.diskRoles.")
-		}
-		selector, err := parseSelector(text)
-		if err != nil {
-			return frontend.NewError("--disk-role: "+err.Error(), "Use the format ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
-		}
-		roles[i].DiskSelector = *selector
-	}
-	return nil
 }

@@ -28,7 +28,8 @@ command asks for its name. The server removes its etcd member, its Node and its 
 first. The command then only approves the new one.
 
 The new machine inherits the role, labels, taints, host name, addresses, disk roles and patches of the old one. Choose its install
-disk, and give the fingerprint of a control plane, as for "machine approve". If the command is interrupted, run it again.`
+disk, and give the fingerprint of a control plane, as for "machine approve". Choose the disk of each volume with --disk-role. If the
+command is interrupted, run it again.`
 
 const replaceExample = `  # Show the effects, and the values that the new machine would get
   kubectl fieldplane machine replace mixer-1 --with 5d5d5544 --install-disk /dev/sda --dry-run
@@ -59,7 +60,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	forNewMachine.StringArrayVar(&r.links, "link", nil,
 		"Link that gets the settings of an old link, OLD-MAC=NAME or OLD-MAC=MAC; may be repeated")
 	forNewMachine.StringArrayVar(&r.diskRoles, "disk-role", nil,
-		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:wwid=naa.5000c500a1b2c3d4; may be repeated")
+		"Disk for a disk role or a volume in a patch, NAME:PATH or NAME:KEY=VALUE,...; may be repeated")
 	forNewMachine.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without confirmation")
 
 	cmd := newMachineVerb(env, machineVerb{

@@ -71,6 +71,56 @@ func TestReplacePassesSettingsToTheNewMachine(t *testing.T) {
 	assert.Equal(t, spare.Labels, have.Labels)
 }
 
+// Req: L-10, T-22
+func TestReplaceNamesTheDiskOfEachVolume(t *testing.T) {
+	document := func(kind, name, provisioning string) v1alpha1.ConfigPatch {
+		return v1alpha1.ConfigPatch{
+			Inline: "{apiVersion: v1alpha1, kind: " + kind + ", name: " + name + ", provisioning: {" + provisioning + "}}",
+		}
+	}
+	naming := func(kind, name, serial string) v1alpha1.ConfigPatch {
+		return document(kind, name, `diskSelector: {match: 'disk.serial == "`+serial+`"'}`)
+	}
+	const general = "diskSelector: {match: '!system_disk'}, maxSize: 1GiB"
+	cluster := plugintest.PlantCluster()
+	cluster.Spec.ConfigPatches = []v1alpha1.ConfigPatch{
+		document(
+			"UserVolumeConfig",
+			"cache",
+			general,
+		),
+		document("RawVolumeConfig", "new", general),
+		document("SwapVolumeConfig", "off", general),
+	}
+	old := member(func(m *v1alpha1.TalosMachine) {
+		m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeHDD}}}
+		m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{
+			naming("UserVolumeConfig", "cache", "OLD"), document("UserVolumeConfig", "own", general),
+			{Inline: "{apiVersion: v1alpha1, kind: SwapVolumeConfig, name: off, $patch: delete}"},
+		}
+	})
+	s := newSession(old, plugintest.SpareMachine(), cluster).HandleRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, replaced)
+	const command = replaceMixer + "--confirm mixer-1 --yes "
+	wantNothingStored(t, s.Run(t, strings.Fields(command)...))
+
+	s.Run(t, strings.Fields(command+
+		"--disk-role data:type=hdd --disk-role cache:/dev/sdb --disk-role new:type=nvme --disk-role own:serial=S64G")...).WantOK(t)
+	have, err := s.Client.TalosV1alpha1().TalosMachines("site-a").Get(t.Context(), plugintest.SecondUUID, metav1.GetOptions{})
+	require.NoError(t, err)
+	assert.True(t, v1alpha1.SpecApproves(have))
+	assert.Equal(t, v1alpha1.DiskSelector{Serial: "ZC1B"}, have.Spec.DiskRoles[0].DiskSelector)
+	assert.Equal(t, append(old.Spec.ConfigPatches[1:],
+		naming("UserVolumeConfig", "cache", "ZC1B"), naming("UserVolumeConfig", "own", "S64G"), naming("RawVolumeConfig", "new", "S64G"),
+	), have.Spec.ConfigPatches)
+
+	// A run that was interrupted before the approval keeps the chosen disks.
+	replaced(old)
+	spare := plugintest.SpareMachine(func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = have.Spec.ConfigPatches })
+	s = newSession(old, spare, cluster)
+	s.Run(t, strings.Fields(command+"--disk-role data:/dev/sdb")...).WantOK(t)
+	assert.Equal(t, []string{"approval"}, stores(s))
+}
+
 // Req: L-10
 func TestReplaceContinuesWhereItWas(t *testing.T) {
 	for _, test := range []struct {
@@ -124,6 +174,10 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 		"no fingerprint":          {confirmed, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }, same, ""},
 		"another fingerprint":     {confirmed + "--fingerprint " + plugintest.OtherFingerprint, same, same, ""},
 		"unknown disk role":       {confirmed + "--disk-role data:type=ssd", same, same, ""},
+		"path in machine.disks": {confirmed, func(m *v1alpha1.TalosMachine) {
+			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {disks: [{device: /dev/sdb}]}"}}
+		}, same, ""},
+		"ambiguous disk": {confirmed + "--disk-role data:model=*", same, same, ""},
 		"no disk for a role": {confirmed, func(m *v1alpha1.TalosMachine) {
 			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Serial: "OLD"}}}
 		}, same, ""},

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
@@ -35,19 +36,35 @@ func (r *replaceCommand) planReplacement(
 		return nil, err
 	}
 	var err error
-	if values.Inherited, err = inherit(r.machine, stored, r.links, r.diskRoles); err != nil {
+	if values.Inherited, err = inherit(r.machine, stored, r.links); err != nil {
 		return nil, err
 	}
+	choices, err := parseDiskChoices(r.diskRoles, values.ApplyTo(stored))
+	if err != nil {
+		return nil, err
+	}
+	choices.applyToRoles(values.Inherited.DiskRoles, frontend.HardwareOf(stored).Disks)
 	values.Role = r.machine.Spec.Role
 	next := &replacement{stored: stored, wanted: values.ApplyTo(stored), values: values}
 	next.wanted.Spec.ConfigPatches = values.Inherited.ConfigPatches
+	if !r.needsRemovalRequest() {
+		next.wanted.Spec.ConfigPatches = keepOverrides(values.Inherited.ConfigPatches, stored.Spec.ConfigPatches)
+	}
+	mayPatch := len(choices) > 0 || !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches)
+	if err := requirePermissions(ctx, r.Target, r.permissions(stored, mayPatch)); err != nil {
+		return nil, err
+	}
+	if err := r.checkApproval(ctx, next); err != nil {
+		return nil, err
+	}
+	review := ptr.Deref(next.review, v1alpha1.MachineReview{})
+	if err := choices.applyToPatches(next.wanted, &review); err != nil {
+		return nil, err
+	}
 	if !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
 		next.patch = map[string]any{"spec": map[string]any{"configPatches": next.wanted.Spec.ConfigPatches}}
 	}
-	if err := requirePermissions(ctx, r.Target, r.permissions(next)); err != nil {
-		return nil, err
-	}
-	return next, r.checkApproval(ctx, next)
+	return next, requireNamedDisks(next.wanted, &review)
 }
 
 func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
@@ -69,7 +86,7 @@ func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
 }
 
 // permissions returns the permissions for the remaining steps.
-func (r *replaceCommand) permissions(next *replacement) []permission {
+func (r *replaceCommand) permissions(stored *v1alpha1.TalosMachine, patches bool) []permission {
 	var permissions []permission
 	add := func(verb, subresource, machine string) {
 		needed := talosPermission(verb, "talosmachines", subresource, r.Namespace)
@@ -79,10 +96,10 @@ func (r *replaceCommand) permissions(next *replacement) []permission {
 	if r.needsRemovalRequest() {
 		add("create", "replace", r.machine.Name)
 	}
-	add("update", "approval", next.stored.Name)
-	add("approve", "approval", next.stored.Name)
-	if next.patch != nil {
-		add("patch", "", next.stored.Name)
+	add("update", "approval", stored.Name)
+	add("approve", "approval", stored.Name)
+	if patches {
+		add("patch", "", stored.Name)
 	}
 	return permissions
 }
@@ -96,8 +113,7 @@ func (r *replaceCommand) checkApproval(ctx context.Context, next *replacement) e
 	values.Inherited = &v1alpha1.TalosMachineSpec{NodeLabels: values.Inherited.NodeLabels, DiskRoles: values.Inherited.DiskRoles}
 	values.Hostname = ""
 	approver := approveCommand{Target: r.Target}.approver(next.stored)
-	approver.Advice[v1alpha1.ReasonRoleDiskNotFound] = "Choose its disk with --disk-role ROLE:KEY=VALUE, " +
-		"or remove the role from the old TalosMachine." + listDisks(frontend.HardwareOf(next.stored).Disks)
+	approver.Tolerated = v1alpha1.ReasonRoleDiskNotFound // See requireNamedDisks.
 	var err error
 	next.review, err = approver.RequestUnblocked(ctx, values.ApplyTo(next.stored), "")
 	// Ignore duplicates, because an interrupted run may already have copied patches with the old machine's host name or addresses.

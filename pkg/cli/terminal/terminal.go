@@ -66,15 +66,10 @@ func fitted(out io.Writer) io.Writer {
 // Warn prints what a user must know even if the command succeeds.
 func (t Terminal) Warn(format string, args ...any) {
 	text := frontend.Clean(fmt.Sprintf(format, args...))
-	t.OmitWarning(text)
-	fmt.Fprintln(t.ErrOut, "Warning: "+text)
-}
-
-// OmitWarning keeps a warning of the server from being printed.
-func (t Terminal) OmitWarning(text string) {
 	if t.warned != nil {
 		t.warned.Store(text, true)
 	}
+	fmt.Fprintln(t.ErrOut, "Warning: "+text)
 }
 
 // HandleWarningHeader prints a warning of the server, unless it was already printed: for a dry run, or by the command before its question.

@@ -315,3 +315,13 @@ func FuzzValidate(f *testing.F) {
 		assert.Regexp(t, `^(<stdin>:\d+:\d+: (error|warning): .*\n)*(0 errors .*\n)?$`, s.Out)
 	})
 }
+
+// Req: A-14
+func TestFileInWindows1252IsRefused(t *testing.T) {
+	wrong := edit(plant, "spec: {}", "spec:\n  interlocks:\n  - {name: fault, tag: pump/flow, in: [\"St\xf6rung\"]}",
+		"dataType: uint16", "dataType: string, count: 10")
+	s := check(wrong)
+	assert.NotZero(t, s.Code)
+	assert.Regexp(t, `^<stdin>:6:\d+: error: Unit/pump: spec.interlocks\[0\].in\[0\]: .* save the file as UTF-8`, s.Out)
+	assert.Zero(t, check(edit(wrong, "\xf6", "ö")).Code)
+}

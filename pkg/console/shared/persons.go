@@ -96,6 +96,12 @@ func (s *Server) serveCallback(w http.ResponseWriter, r *http.Request) {
 		a.fail(w, http.StatusForbidden, "The identity provider has used an earlier login. Log in again.")
 		return
 	}
+	if errors.Is(err, errNoAuthTime) {
+		a.fail(w, http.StatusForbidden, "The token has no auth_time, so it may belong to the previous user of this screen. "+
+			"An administrator must add that claim at the identity provider. If the provider prompts at every login, they can set "+
+			"--oidc-always-prompts instead (chart value console.oidc.alwaysPrompts).")
+		return
+	}
 	if err != nil {
 		a.fail(w, http.StatusBadGateway, "The console gets no valid token from %s: %s. If that happens again, an administrator must "+
 			"check the client %q and its secret.", s.Provider.Issuer, frontend.FirstLine(err), s.Provider.ClientID)

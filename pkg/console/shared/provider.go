@@ -6,11 +6,14 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/http"
+	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
@@ -18,10 +21,12 @@ import (
 // Provider is an OpenID Connect provider. The console uses the code flow with PKCE.
 type Provider struct {
 	Issuer, ClientID string
-	// ClientSecret is empty for a public client.
-	ClientSecret string
-	Scopes       []string
-	RedirectURL  string
+	// SecretFile has the client secret, and is read for each token request. It is empty for a public client.
+	SecretFile  string
+	Scopes      []string
+	RedirectURL string
+	// AlwaysPrompts accepts a login without auth_time, because the provider asks for credentials each time.
+	AlwaysPrompts bool
 
 	client *http.Client
 	// discovered is nil until the provider has responded once.
@@ -47,8 +52,8 @@ type tokens struct {
 	id, refresh    string
 	subject, nonce string
 	expiry         time.Time
-	// age is the time from the person's authentication to the ID token. It is 0 if the token has no auth_time.
-	age time.Duration
+	// age is the time from the person's authentication to the ID token. It is nil if the token has no auth_time.
+	age *time.Duration
 }
 
 // maxAuthenticationAge is how long ago a person may have authenticated when a login begins.
@@ -56,6 +61,9 @@ const maxAuthenticationAge = time.Minute
 
 // errPreviousSession means that the provider has not asked who logs in. Users can remove prompt=login from the address.
 var errPreviousSession = errors.New("the ID token comes from an earlier authentication")
+
+// errNoAuthTime means that the provider does not report whether it has asked who logs in.
+var errNoAuthTime = errors.New("the ID token has no auth_time")
 
 // attempt is the secret of one attempt to log in. It is the code verifier, and state and nonce are derived from it. So the console stores
 // nothing for a browser that is not logged in.
@@ -79,10 +87,7 @@ func (p *Provider) discover(ctx context.Context) error {
 }
 
 func (p *Provider) config() *oauth2.Config {
-	return &oauth2.Config{
-		ClientID: p.ClientID, ClientSecret: p.ClientSecret, Scopes: p.Scopes, RedirectURL: p.RedirectURL,
-		Endpoint: p.discovered.Load().Endpoint(),
-	}
+	return &oauth2.Config{ClientID: p.ClientID, Scopes: p.Scopes, RedirectURL: p.RedirectURL, Endpoint: p.discovered.Load().Endpoint()}
 }
 
 // loginURL returns the page on which a person logs in. It fails if the provider does not respond now, because the error page of a browser
@@ -93,7 +98,9 @@ func (p *Provider) loginURL(ctx context.Context, a attempt) (string, error) {
 	}
 	// Make the provider ask for credentials. Otherwise it would reuse the session of the last person at this screen.
 	askAgain := oauth2.SetAuthURLParam("prompt", "login")
-	return p.config().AuthCodeURL(a.state(), oidc.Nonce(a.nonce()), oauth2.S256ChallengeOption(string(a)), askAgain), nil
+	// With max_age, OpenID Connect requires auth_time in the token.
+	maxAge := oauth2.SetAuthURLParam("max_age", "0")
+	return p.config().AuthCodeURL(a.state(), oidc.Nonce(a.nonce()), oauth2.S256ChallengeOption(string(a)), askAgain, maxAge), nil
 }
 
 // exchange returns the tokens for the code of an attempt.
@@ -106,7 +113,9 @@ func (p *Provider) exchange(ctx context.Context, a attempt, code string) (tokens
 		return tokens{}, err
 	case issued.nonce != a.nonce():
 		return tokens{}, errors.New("the ID token belongs to another login")
-	case issued.age > maxAuthenticationAge:
+	case issued.age == nil && !p.AlwaysPrompts:
+		return tokens{}, errNoAuthTime
+	case issued.age != nil && *issued.age > maxAuthenticationAge:
 		return tokens{}, errPreviousSession
 	}
 	return issued, nil
@@ -131,7 +140,15 @@ func (p *Provider) request(ctx context.Context, send func(context.Context, *oaut
 			return tokens{}, err
 		}
 	}
-	response, err := send(oidc.ClientContext(ctx, p.client), p.config())
+	config := p.config()
+	if p.SecretFile != "" {
+		secret, err := os.ReadFile(p.SecretFile)
+		if err != nil {
+			return tokens{}, err
+		}
+		config.ClientSecret = strings.TrimSpace(string(secret))
+	}
+	response, err := send(oidc.ClientContext(ctx, p.client), config)
 	if err != nil {
 		return tokens{}, err
 	}
@@ -148,13 +165,14 @@ func (p *Provider) request(ctx context.Context, send func(context.Context, *oaut
 		AuthTime float64 `json:"auth_time"`
 	}
 	if id.Claims(&claims) == nil && claims.AuthTime > 0 {
-		issued.age = id.IssuedAt.Sub(time.Unix(int64(claims.AuthTime), 0))
+		issued.age = ptr.To(id.IssuedAt.Sub(time.Unix(int64(claims.AuthTime), 0)))
 	}
 	return issued, nil
 }
 
-// isEnded reports whether the provider has refused a refresh token, because its session has ended.
+// isEnded reports whether the provider has refused a refresh token, because its session has ended. Dex reports that as
+// invalid_request, so each status 400 counts.
 func isEnded(err error) bool {
 	refusal, ok := errors.AsType[*oauth2.RetrieveError](err)
-	return ok && refusal.ErrorCode == "invalid_grant"
+	return ok && (refusal.ErrorCode == "invalid_grant" || refusal.Response.StatusCode == http.StatusBadRequest)
 }

@@ -23,7 +23,9 @@ import (
 // Req: U-06
 func TestLoginEndsInTime(t *testing.T) {
 	const lifetime, idle = 4 * time.Minute, 15 * time.Minute
-	ended := &oauth2.RetrieveError{ErrorCode: "invalid_grant"}
+	refusal := func(status int, code string) error {
+		return &oauth2.RetrieveError{Response: &http.Response{StatusCode: status}, ErrorCode: code}
+	}
 	for name, test := range map[string]struct {
 		refresh string
 		// failure is the answer of the provider from the start until repaired.
@@ -31,13 +33,19 @@ func TestLoginEndsInTime(t *testing.T) {
 		repaired, touched time.Duration
 		want              time.Duration
 	}{
-		"idle":                 {refresh: "r", want: idle},
-		"touched for an hour":  {refresh: "r", touched: time.Hour, want: time.Hour + idle},
-		"touched for ever":     {refresh: "r", touched: 2 * maxLoginAge, want: maxLoginAge},
-		"no refresh token":     {want: lifetime},
-		"session has ended":    {refresh: "r", failure: ended, repaired: time.Hour, want: lifetime / 2},
-		"provider is down":     {refresh: "r", failure: io.EOF, repaired: time.Hour, want: lifetime},
-		"provider has stalled": {refresh: "r", failure: io.EOF, repaired: lifetime - 5*time.Second, want: idle},
+		"idle":                  {refresh: "r", want: idle},
+		"touched for an hour":   {refresh: "r", touched: time.Hour, want: time.Hour + idle},
+		"touched for ever":      {refresh: "r", touched: 2 * maxLoginAge, want: maxLoginAge},
+		"no refresh token":      {want: lifetime},
+		"session has ended":     {refresh: "r", failure: refusal(400, "invalid_grant"), repaired: time.Hour, want: lifetime / 2},
+		"ended with status 403": {refresh: "r", failure: refusal(403, "invalid_grant"), repaired: time.Hour, want: lifetime / 2},
+		"Dex has revoked it":    {refresh: "r", failure: refusal(400, "invalid_request"), repaired: time.Hour, want: lifetime / 2},
+		"400 without a code":    {refresh: "r", failure: refusal(400, ""), repaired: time.Hour, want: lifetime / 2},
+		"Dex has failed":        {refresh: "r", failure: refusal(500, "invalid_request"), repaired: lifetime - time.Minute, want: idle},
+		"secret is rotated":     {refresh: "r", failure: refusal(401, "invalid_client"), repaired: lifetime - time.Minute, want: idle},
+		"rate limit":            {refresh: "r", failure: refusal(429, ""), repaired: lifetime - time.Minute, want: idle},
+		"provider is down":      {refresh: "r", failure: io.EOF, repaired: time.Hour, want: lifetime},
+		"provider has stalled":  {refresh: "r", failure: io.EOF, repaired: lifetime - 5*time.Second, want: idle},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -24,6 +24,8 @@ const (
 	detectionDelay = 5 * time.Second
 	// startGrace is how long nodes and pods may take to start before a missing response is an alarm.
 	startGrace = time.Minute
+	// brokerGrace is how long an MQTT broker may be away before that is an alarm.
+	brokerGrace = time.Minute
 	// maxFindings bounds tag alarms in one evaluation. Beyond it, each Unit adds only its most urgent ones.
 	maxFindings = 50_000
 	// allTags is the tag of a subject that stands for all tags of a Unit.

@@ -181,6 +181,11 @@ func unitCases() []ruleCase {
 		{"restored while monitoring", unit(monitoring, with("Restored", "True", "Restored", 0)), ""},
 		{"slow line while monitoring", unit(monitoring, with("EquipmentHealthy", "False", "ValuesTooOld", 0)), "x.values-too-old Low†"},
 		{"slow line", unit(with("EquipmentHealthy", "False", "ValuesTooOld", 0)), "x.values-too-old Low†"},
+		{"broker away", unit(with("Publishing", "False", "BrokerUnreachable", 0)), "x.publishing-failed Low† <x.runtime-not-ready"},
+		{"values dropped in Idle", unit(in("Idle"), with("Publishing", "False", "QueueFull", 0)),
+			"x.publishing-failed Low† <x.runtime-not-ready"},
+		{"publishing", unit(with("Publishing", "True", "BrokerConnected", 0)), ""},
+		{"publishing without a runtime", unit(with("Publishing", "Unknown", "RuntimeUnreachable", time.Hour)), "x.publishing-failed?"},
 		{"device with its own alarm", unit(with("EquipmentHealthy", "False", "DeviceHalted", 0)), ""},
 	}
 }

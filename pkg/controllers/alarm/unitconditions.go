@@ -36,6 +36,7 @@ func conditionRules() []conditionRule {
 		{v1alpha1.ConditionRuntimeDeployed, isNot, isa18.ReasonRuntimeNotReady, "The runtime of NAME is not ready"},
 		{v1alpha1.ConditionRuntimeReady, isNot, isa18.ReasonRuntimeNotReady, "The runtime of NAME is not ready"},
 		{v1alpha1.ConditionEquipmentHealthy, isNot, v1alpha1.ReasonValuesTooOld, "NAME gets its values too late"},
+		{v1alpha1.ConditionPublishing, isNot, isa18.ReasonPublishingFailed, "NAME cannot publish its values"},
 	}
 }
 
@@ -47,6 +48,8 @@ func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 		return true
 	case unit.DeletionTimestamp != nil:
 		return false
+	case r.reason == isa18.ReasonPublishingFailed:
+		return true
 	case r.reason == v1alpha1.ReasonRestored:
 		c := meta.FindStatusCondition(unit.Status.Conditions, r.condition)
 		return c != nil && c.Reason == v1alpha1.ReasonEquipmentRuns
@@ -138,6 +141,11 @@ func (e *evaluation) conditionFinding(unit *v1alpha1.Unit, rule conditionRule, c
 	case v1alpha1.ReasonValuesTooOld:
 		f.priority = v1alpha1.AlarmLow
 		f.causes = devices
+	case isa18.ReasonPublishingFailed:
+		f.priority = v1alpha1.AlarmLow
+		f.wait = brokerGrace
+		f.instruction = "Check the MQTT broker and spec.publish. Queued values are lost if the runtime ends. An upgrade waits for an hour."
+		f.causes = []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonRuntimeNotReady)}
 	default:
 		f.causes = devices
 	}

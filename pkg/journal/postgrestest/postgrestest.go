@@ -1,4 +1,4 @@
-// Package postgrestest runs Debian's PostgreSQL for tests.
+// Package postgrestest runs Debian's PostgreSQL and PgBouncer for tests.
 package postgrestest
 
 import (
@@ -32,6 +32,86 @@ type Server struct {
 // Start starts a server, and stops it at the end of the test.
 func Start(t testing.TB) *Server {
 	t.Helper()
+	s := newServer(t)
+	s.run(t, "initdb", "--pgdata=data", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync")
+	// Only the user postgres needs no password.
+	rules := "local all,replication postgres trust\nlocal all all scram-sha-256\n"
+	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "data", "pg_hba.conf"), []byte(rules), 0o600))
+	s.Start(t)
+	return s
+}
+
+// StartStandby starts a standby that replicates this server.
+func (s *Server) StartStandby(t testing.TB) *Server {
+	t.Helper()
+	standby := newServer(t)
+	standby.run(t, "pg_basebackup", "--pgdata=data", "--host="+s.dir, "--username=postgres", "--write-recovery-conf",
+		"--checkpoint=fast", "--no-sync")
+	standby.Start(t)
+	return standby
+}
+
+// Promote makes a standby the primary. It first waits until it has all data of the previous primary.
+func (s *Server) Promote(t testing.TB, previous *Server) {
+	t.Helper()
+	position := previous.SQL(t, "SELECT pg_current_wal_flush_lsn()")
+	testkit.Eventually(t, "the standby has all data", func() bool {
+		return s.SQL(t, "SELECT pg_last_wal_replay_lsn() >= '"+position+"'") == "t"
+	})
+	require.Equal(t, "t", s.SQL(t, "SELECT pg_promote()"))
+}
+
+// Demote restarts a primary as a standby that receives nothing.
+func (s *Server) Demote(t testing.TB) {
+	t.Helper()
+	s.Stop(t)
+	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "data", "standby.signal"), nil, 0o644))
+	s.Start(t)
+}
+
+// Host returns the directory of the server's socket.
+func (s *Server) Host() string { return s.dir }
+
+// SQL runs a statement as the user postgres, and returns its result.
+func (s *Server) SQL(t testing.TB, statement string) string {
+	t.Helper()
+	output, err := s.command("psql", "--no-psqlrc", "--no-align", "--tuples-only", "--host="+s.dir, "--username=postgres",
+		"--command="+statement).CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	return strings.TrimSpace(string(output))
+}
+
+// StartPooler starts PgBouncer in transaction mode for all databases of this server, and returns the directory of its socket.
+func (s *Server) StartPooler(t testing.TB) (host string) {
+	t.Helper()
+	pooler := newServer(t)
+	// With round robin, consecutive transactions of a client use different connections.
+	settings := fmt.Sprintf(`[databases]
+* = host=%s user=postgres
+[pgbouncer]
+unix_socket_dir = %s
+listen_port = 5432
+auth_type = any
+pool_mode = transaction
+default_pool_size = 3
+server_round_robin = 1
+server_login_retry = 1
+`, s.dir, pooler.dir)
+	// PgBouncer may run as another user.
+	require.NoError(t, os.WriteFile(filepath.Join(pooler.dir, "pgbouncer.ini"), []byte(settings), 0o644))
+	pooler.binDir = "/usr/sbin"
+	pooler.process = pooler.command("pgbouncer", "pgbouncer.ini")
+	if err := pooler.process.Start(); err != nil {
+		pooler.process = nil
+		require.NoError(t, err, "PgBouncer is missing: run hack/prerequisites.sh extended")
+	}
+	s.waitUntilReady(t, pooler.dir)
+	return pooler.dir
+}
+
+// newServer prepares the directory and the account of a server, and stops it at the end of the test.
+func newServer(t testing.TB) *Server {
+	t.Helper()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	require.NotEmpty(t, found, "PostgreSQL is missing: run hack/prerequisites.sh extended")
 	// Other users cannot enter t.TempDir, and its path may be too long for a socket.
@@ -50,8 +130,6 @@ func Start(t testing.TB) *Server {
 		s.account = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 		require.NoError(t, os.Chown(dir, uid, gid))
 	}
-	s.run(t, "initdb", "--pgdata=data", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync")
-	s.Start(t)
 	return s
 }
 
@@ -85,10 +163,16 @@ func (s *Server) Load(t testing.TB, statements []byte) string {
 // Start starts a stopped server again.
 func (s *Server) Start(t testing.TB) {
 	t.Helper()
-	s.process = s.command("postgres", "-D", "data", "-k", s.dir, "-c", "listen_addresses=", "-c", "fsync=off")
+	// A pooler keeps connections to each database.
+	s.process = s.command("postgres", "-D", "data", "-k", s.dir, "-c", "listen_addresses=", "-c", "fsync=off", "-c", "max_connections=200")
 	require.NoError(t, s.process.Start())
+	s.waitUntilReady(t, s.dir)
+}
+
+func (s *Server) waitUntilReady(t testing.TB, host string) {
+	t.Helper()
 	testkit.Eventually(t, "PostgreSQL accepts connections", func() bool {
-		return s.command("pg_isready", "--host="+s.dir, "--username=postgres").Run() == nil
+		return s.command("pg_isready", "--host="+host, "--username=postgres").Run() == nil
 	})
 }
 

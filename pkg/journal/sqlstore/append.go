@@ -50,8 +50,6 @@ type inserter struct {
 	now   time.Time
 	// restoring is true for records that already have a number.
 	restoring bool
-	// statement is prepared for the first record. It ends with the transaction.
-	statement *sql.Stmt
 	scopeIDs  map[namespace]int64
 	// added has the sums of the new records by scope ID, and spans their times by span. finish stores both.
 	added map[int64]*scopeSum
@@ -158,14 +156,9 @@ func (in *inserter) insert(ctx context.Context, entry journal.Entry) (bool, erro
 	if err != nil {
 		return false, err
 	}
-	if in.statement == nil {
-		if err := in.prepareStatement(ctx); err != nil {
-			return false, err
-		}
-	}
 	record := entry.JournalRecord
 	number := journal.Number(record)
-	result, err := in.statement.ExecContext(ctx, slices.Concat([]any{number, scopeID}, columnsOf(record), []any{body})...)
+	result, err := in.tx.ExecContext(ctx, in.statement(), slices.Concat([]any{number, scopeID}, columnsOf(record), []any{body})...)
 	if err != nil {
 		return false, err
 	}
@@ -176,16 +169,16 @@ func (in *inserter) insert(ctx context.Context, entry journal.Entry) (bool, erro
 	return true, nil
 }
 
-func (in *inserter) prepareStatement(ctx context.Context) (err error) {
+// statement returns the SQL that inserts a record. Do not prepare it: a connection pooler may share it with other clients.
+func (in *inserter) statement() string {
 	// For a new record, ignore only a duplicate ID: a duplicate number must fail, or the record would be lost silently. In a restore,
 	// ignore both, so that the restore continues.
 	conflict := "(id)"
 	if in.restoring {
 		conflict = ""
 	}
-	in.statement, err = in.tx.PrepareContext(ctx, `INSERT INTO journal_records
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) ON CONFLICT `+conflict+` DO NOTHING`)
-	return err
+	return `INSERT INTO journal_records
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) ON CONFLICT ` + conflict + ` DO NOTHING`
 }
 
 // addToSums adds an inserted record to the size of its scope, and to the times of its span.

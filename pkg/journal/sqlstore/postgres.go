@@ -1,43 +1,80 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
+	"os"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 )
 
-// endIdleTransaction frees the locks of a server whose node is lost during a transaction.
-const endIdleTransaction = `SET LOCAL idle_in_transaction_session_timeout = '10s'; `
+const (
+	// endIdleTransaction frees the locks of a server whose node is lost during a transaction.
+	endIdleTransaction = `SET LOCAL idle_in_transaction_session_timeout = '10s'; `
+	// defaultConnectTimeout applies to each host of a URL, so that a silent host leaves time for the next one.
+	defaultConnectTimeout = 4 * time.Second
+)
 
 type postgresEngine struct {
-	config   *pgx.ConnConfig
-	maxBytes int64
+	url, urlFile string
+	maxBytes     int64
 }
 
-func newPostgres(address string, maxBytes int64) (*postgresEngine, error) {
-	config, err := pgx.ParseConfig(address)
-	if err != nil {
-		// Do not wrap the error, because it may contain the password.
-		return nil, errors.New("the URL of the journal is invalid or names an unreadable file: use postgres://USER:PASSWORD@HOST/NAME")
+func newPostgres(options Options, maxBytes int64) (*postgresEngine, error) {
+	e := &postgresEngine{url: options.URL, urlFile: options.URLFile, maxBytes: maxBytes}
+	return e, e.configure(context.Background(), &pgx.ConnConfig{})
+}
+
+// configure sets the settings of a new connection. It reads all files again, so that a rotated password or certificate applies.
+func (e *postgresEngine) configure(_ context.Context, config *pgx.ConnConfig) error {
+	address := e.url
+	if e.urlFile != "" {
+		content, err := os.ReadFile(e.urlFile)
+		if err != nil {
+			return err
+		}
+		address = strings.TrimSpace(string(content))
 	}
+	parsed, err := pgx.ParseConfig(address)
+	if err != nil || address == "" {
+		// Do not wrap the error, because it may contain the password.
+		return errors.New("the URL of the journal is invalid or names an unreadable file: use postgres://USER:PASSWORD@HOST/NAME")
+	}
+	*config = *parsed
 	// Avoid prepared statements: the best query plan depends on the values, and a connection pooler may not support them.
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec
-	return &postgresEngine{config: config, maxBytes: maxBytes}, nil
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, defaultConnectTimeout)
+	return nil
 }
 
+// open returns a pool. It checks each new connection, unless the URL has its own target_session_attrs.
+func (e *postgresEngine) open(check pgconn.ValidateConnectFunc) *sql.DB {
+	return stdlib.OpenDB(pgx.ConnConfig{}, stdlib.OptionBeforeConnect(func(ctx context.Context, config *pgx.ConnConfig) error {
+		err := e.configure(ctx, config)
+		if config.ValidateConnect == nil {
+			config.ValidateConnect = check
+		}
+		return err
+	}))
+}
+
+// connect avoids a standby, to which the name of the database may lead during a failover. A read-only primary can still be read.
 func (e *postgresEngine) connect(context.Context) (*connections, error) {
-	return newConnections(stdlib.OpenDB(*e.config), stdlib.OpenDB(*e.config)), nil
+	writer := e.open(pgconn.ValidateConnectTargetSessionAttrsReadWrite)
+	return newConnections(writer, e.open(pgconn.ValidateConnectTargetSessionAttrsPrimary)), nil
 }
 
 func (e *postgresEngine) classify(err error) failure {
 	// SQLSTATE codes. The first two characters of a code are its class.
 	const (
 		undefinedTable = "42P01"
+		readOnlyAccess = "25006"
 		dataException  = "22"
 		programLimit   = "54"
 	)
@@ -50,6 +87,8 @@ func (e *postgresEngine) classify(err error) failure {
 		return otherFailure
 	case cause.Code == undefinedTable:
 		return noTables
+	case cause.Code == readOnlyAccess:
+		return demoted
 	case strings.HasPrefix(cause.Code, dataException), strings.HasPrefix(cause.Code, programLimit):
 		return badRecord
 	}

@@ -33,8 +33,8 @@ const (
 type Options struct {
 	// File is the path of a SQLite database. Its directory is created if needed. Several processes on one machine may share it.
 	File string
-	// URL is the address of a PostgreSQL database.
-	URL string
+	// URL is the address of a PostgreSQL database. If it comes from URLFile, each new connection reads that file again.
+	URL, URLFile string
 	// MaxAge limits the time since a record was stored. The default is DefaultMaxAge.
 	MaxAge time.Duration
 	// MaxBytes limits all files of SQLite together. For PostgreSQL it limits an estimate. The default is DefaultMaxBytes.
@@ -96,6 +96,8 @@ const (
 	otherFailure failure = iota
 	noTables
 	damaged
+	// demoted means that a connection leads to a server that is no longer the primary.
+	demoted
 	badRecord
 )
 
@@ -137,7 +139,7 @@ func Open(options Options) (*Store, error) {
 	case options.File != "":
 		s.engine, err = newSQLite(options.File, maxBytes, options.SpareBytes)
 	default:
-		s.engine, err = newPostgres(options.URL, maxBytes)
+		s.engine, err = newPostgres(options, maxBytes)
 	}
 	if err != nil {
 		return nil, err
@@ -191,8 +193,8 @@ func (s *Store) connect(ctx context.Context, broken *connections) (*connections,
 	return s.connections, err
 }
 
-// use runs an operation on the database, and repairs two kinds of failure: it replaces a damaged database by an empty one, and it creates
-// missing tables. After a repair, use runs the operation a second time.
+// use runs an operation on the database, and repairs failures: it replaces a damaged database by an empty one, leaves a demoted server,
+// and creates missing tables. After a repair, use runs the operation a second time.
 func (s *Store) use(ctx context.Context, operation func(*connections) error) error {
 	c, err := s.connect(ctx, nil)
 	if err != nil {
@@ -200,7 +202,7 @@ func (s *Store) use(ctx context.Context, operation func(*connections) error) err
 	}
 	err = operation(c)
 	switch s.engine.classify(err) {
-	case damaged:
+	case damaged, demoted:
 		if c, err = s.connect(ctx, c); err != nil {
 			return err
 		}

@@ -3,7 +3,6 @@ package lint
 import (
 	"math"
 	"strconv"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -13,17 +12,23 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file warns about conditions and steps that are valid, but probably wrong, because they do not fit the unit or range of their tag.
+// This file warns about conditions and steps that are valid, but probably wrong, because they do not fit the range or texts of their tag.
 
 // fixOfTag ends the messages that say "correct it, or ...".
 const fixOfTag = "the tag's range or scaling"
 
 // valuesOf returns the values that the data type and the ranges of a tag allow. A device can report others, so they only justify warnings.
 func valuesOf(channels plantconfig.Channels, r *plantconfig.Resolved) driver.Range {
-	values := driver.Range{Low: math.Inf(-1), High: math.Inf(1)}
+	values := declaredValues(r)
 	if low, high, known := channels.ReadableRange(r); known {
-		values = driver.Range{Low: low, High: high}
+		values = driver.Range{Low: max(values.Low, low), High: min(values.High, high)}
 	}
+	return values
+}
+
+// declaredValues returns the values that the ranges of a tag and its channel allow.
+func declaredValues(r *plantconfig.Resolved) driver.Range {
+	values := driver.Range{Low: math.Inf(-1), High: math.Inf(1)}
 	for _, limit := range r.Limits {
 		declared := limit.In(plantconfig.ScalingOf(r.Scaling))
 		values = driver.Range{Low: max(values.Low, declared.Low), High: min(values.High, declared.High)}
@@ -31,8 +36,8 @@ func valuesOf(channels plantconfig.Channels, r *plantconfig.Resolved) driver.Ran
 	return values
 }
 
-// reference warns if a condition or step disagrees with its tag: it has another engineering unit, a value that the tag does not list, or a
-// limit outside the tag's range.
+// reference warns if a condition or step disagrees with its tag: it has a value that the tag does not list, or a limit outside the
+// tag's range.
 func (c *check) reference(
 	reference plantconfig.Reference, config plantconfig.Config, tags map[runtimeapi.TagKey]*plantconfig.Tag,
 	channelsOf func(string) plantconfig.Channels,
@@ -42,35 +47,14 @@ func (c *check) reference(
 	if problem != nil {
 		return
 	}
-	warnIfUnitDiffers := func(member, name, unit string) {
-		bothHaveUnits := unit != "" && r.EngineeringUnit != ""
-		if bothHaveUnits && !strings.EqualFold(unit, r.EngineeringUnit) {
-			c.warn(reference.Parent.Child(member), name, "is in %q, but tag %s is in %q, and nothing converts it: use one engineeringUnit",
-				unit, tag.Path(), r.EngineeringUnit)
-		}
-	}
-	unitOf := map[string]string{}
-	for _, parameter := range config.Logic.Parameters {
-		unitOf[parameter.Name] = parameter.EngineeringUnit
-	}
-	if reference.Write != nil {
-		warnIfUnitDiffers("valueParameter", reference.Write.ValueParameter, unitOf[reference.Write.ValueParameter])
-		if tag.Role == v1alpha1.TagRoleCommand {
-			c.warnIfNoText(reference.Parent.Child("value"), reference.Write.Value, &r)
-		}
+	if reference.Write != nil && tag.Role == v1alpha1.TagRoleCommand {
+		c.warnIfNoText(reference.Parent.Child("value"), reference.Write.Value, &r)
 	}
 	if reference.Condition == nil {
 		return
 	}
 	// The first comparison is that of this tag. The others come from the field "and", and have their own Reference.
 	comparison := reference.Condition.Comparisons()[0]
-	side := plantconfig.SideOf(comparison)
-	warnIfUnitDiffers(side+"Parameter", comparison.Parameter(), unitOf[comparison.Parameter()])
-	if limit := tags[runtimeapi.ParseTagKey(comparison.LimitTag())]; limit != nil {
-		resolved, _ := channelsOf(limit.IOModule).Resolve(limit)
-		warnIfUnitDiffers(side+"Tag", limit.Path(), resolved.EngineeringUnit)
-	}
-
 	values := valuesOf(channelsOf(tag.IOModule), &r)
 	c.warnAboutListedValues(reference.Parent.Child("in"), comparison.In, &r, values)
 	member, limits := config.Logic.LimitsOf(comparison)

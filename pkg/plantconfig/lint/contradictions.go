@@ -3,23 +3,21 @@ package lint
 import (
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// This file warns about conditions of a Unit that are valid one by one, but cannot work together. For example, if a run completes at a
+// This file finds conditions of a Unit that are valid one by one, but cannot work together. For example, if a run completes at a
 // level above 80, and an interlock trips above 70, then the interlock interrupts every run.
 
 // contradictions compares the conditions of a run with each other. safeWhen shows that the equipment has stopped, completeWhen ends a run,
 // and an interlock trips and holds the Unit when it is true. Each condition is a list of comparisons that must all be true.
 func (c *check) contradictions(logic plantconfig.Logic) {
 	spec := field.NewPath("spec")
-	var safe []v1alpha1.TagComparison
-	for i := range logic.SafeWhen {
-		safe = append(safe, logic.SafeWhen[i].Comparisons()...)
-	}
+	safe := safeComparisons(logic)
 	c.warnIfNeverTrue(spec.Child("safeWhen"), safe)
 	var complete []v1alpha1.TagComparison
 	if logic.CompleteWhen != nil {
@@ -70,15 +68,41 @@ func (c *check) contradictionsInSteps(logic plantconfig.Logic, safe []v1alpha1.T
 	}
 }
 
-// warnIfNeverTrue warns if two comparisons cannot be true together.
+// safeComparisons returns the comparisons of safeWhen, which must all be true.
+func safeComparisons(logic plantconfig.Logic) []v1alpha1.TagComparison {
+	return xslices.FlatMap(logic.SafeWhen, func(c v1alpha1.TagCondition) []v1alpha1.TagComparison { return c.Comparisons() })
+}
+
+const neverTrueRule = "is never true: two comparisons of one tag exclude each other. Correct a limit or a tag"
+
+// neverTrue returns an error for each interlock that cannot trip, and for a completeWhen that cannot end a run, whatever the parameters
+// are. Other impossible conditions only get a warning, because they show as a failed step or stop.
+func neverTrue(logic plantconfig.Logic) (errs field.ErrorList) {
+	for i, interlock := range logic.Interlocks {
+		if impossible(interlock.Comparisons()) {
+			errs = append(errs, field.Invalid(field.NewPath("spec", "interlocks").Index(i), interlock.Name,
+				neverTrueRule+`. For "or", use two interlocks`))
+		}
+	}
+	if logic.CompleteWhen != nil && impossible(logic.CompleteWhen.Comparisons()) {
+		errs = append(errs, field.Invalid(field.NewPath("spec", "completeWhen"), field.OmitValueType{}, neverTrueRule))
+	}
+	return errs
+}
+
 func (c *check) warnIfNeverTrue(path *field.Path, all []v1alpha1.TagComparison) {
+	if impossible(all) {
+		c.warn(path, field.OmitValueType{}, neverTrueRule)
+	}
+}
+
+// impossible reports whether two of the comparisons cannot be true together.
+func impossible(all []v1alpha1.TagComparison) bool {
 	disjoint := func(a, b v1alpha1.TagComparison) bool {
 		bothListValues := len(a.In) > 0 && len(b.In) > 0
 		return bothListValues && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
 	}
-	if excludes(all, all, limitsExclude) || excludes(all, all, disjoint) {
-		c.warn(path, field.OmitValueType{}, "is never true: two comparisons of one tag exclude each other. Correct a limit or a tag")
-	}
+	return excludes(all, all, limitsExclude) || excludes(all, all, disjoint)
 }
 
 // excludes reports whether two lists have comparisons of one tag that are in conflict.

@@ -24,7 +24,7 @@ import (
 type Severity string
 
 const (
-	// Error means that the server refuses the object, or that it cannot become Ready.
+	// Error means that the server refuses the object, or that it cannot become Ready or start.
 	Error Severity = "error"
 	// Warning means that the object works, but probably not as intended.
 	Warning Severity = "warning"

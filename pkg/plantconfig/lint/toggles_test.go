@@ -6,7 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/siderolabs/gen/xslices"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
 const plantWithButtons = `kind: IOModule
@@ -72,7 +75,7 @@ func withSequences(sequences string) string {
 }
 
 // Req: A-14
-func TestOnlyTogglesGetAWarning(t *testing.T) {
+func TestOnlyTogglesAreRefused(t *testing.T) {
 	for sequences, want := range map[string][]string{
 		"start: button; stop: button":                                     {"stop[0]"},
 		"start: button; restart: button; stop: button=1":                  {"stop[0]"},
@@ -116,7 +119,7 @@ func TestOnlyTogglesGetAWarning(t *testing.T) {
 			objects := parse(t, withSequences(sequences))
 			steps := func(findings []Finding) (all []string) {
 				for _, f := range findings {
-					if f.Severity == Warning {
+					if strings.Contains(f.Err.Detail, "toggle") && assert.Equal(t, Error, f.Severity) {
 						all = append(all, strings.TrimSuffix(strings.TrimPrefix(f.Err.Field, "spec.sequences."), ".write.tag"))
 					}
 				}
@@ -129,6 +132,66 @@ func TestOnlyTogglesGetAWarning(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Req: A-14
+func TestCloseButtonHasAWayOut(t *testing.T) {
+	const gate = `kind: ControlModule
+metadata: {name: gate}
+spec:
+  unitRef: {name: line}
+  tags: [{name: close, ioModuleRef: {name: plc}, address: "coil:20", access: ReadWrite, role: Command, pulse: 300ms}]
+---
+`
+	const move, remove = "move its tag to a new ControlModule", "remove it from start"
+	for _, c := range []struct {
+		start, stop, advice string
+		// after are the findings when the user has followed the advice.
+		after []Severity
+	}{
+		{"ack valve", "ack", move, []Severity{Warning}},
+		{"valve ack", "valve=false ack", move, []Severity{Warning}},
+		{"ack fan/start", "fan/stop ack", move, []Severity{Warning}},
+		{"ack wait", "ack", remove, nil},
+		{"speed=5 ack", "ack", remove, nil},
+		{"valve=false ack speed=5", "ack", remove, nil},
+	} {
+		lint := func(start, stop string) []Finding {
+			return All(t.Context(), parse(t, gate+withSequences("start: "+start+"; restart: wait; stop: "+stop)))
+		}
+		findings := slices.DeleteFunc(lint(c.start, c.stop), func(f Finding) bool { return f.Severity != Error })
+		require.Len(t, findings, 1, c)
+		require.Contains(t, findings[0].String(), c.advice, c)
+
+		moved := strings.NewReplacer("ack", "gate/close")
+		findings = lint(moved.Replace(c.start), moved.Replace(c.stop))
+		if c.advice == remove {
+			require.Contains(t, strings.Join(texts(findings), ""), remove, "a move must not admit the only button: %v", c)
+			findings = lint(strings.NewReplacer("valve=false", "valve", "ack", "").Replace(c.start), c.stop)
+		}
+		assert.Equal(t, c.after, xslices.Map(findings, func(f Finding) Severity { return f.Severity }), c)
+	}
+}
+
+// Req: A-14
+func TestToggleErrorNamesTheSequenceToCorrect(t *testing.T) {
+	for sequences, name := range map[string]string{
+		"start: ack; restart: ack":       "start",
+		"start: ack; restart: ack valve": "start",
+		"start: ack valve; restart: ack": "restart",
+		"start: valve; restart: ack":     "restart",
+	} {
+		errs := errorsIn(All(t.Context(), parse(t, withSequences(sequences+"; stop: ack"))))
+		require.Len(t, errs, 1, sequences)
+		assert.Regexp(t, ": "+name+" writes the same value.* remove it from "+name+"$", errs[0], sequences)
+	}
+}
+
+// Req: A-14
+func TestMissingCodeMakesNoToggle(t *testing.T) {
+	findings := All(t.Context(), parse(t, withSequences("start: later/code=1 button; restart: wait; stop: later/code=2 button")))
+	require.Len(t, findings, 1)
+	assert.Equal(t, field.ErrorTypeNotFound, findings[0].Err.Type)
 }
 
 // Req: A-14

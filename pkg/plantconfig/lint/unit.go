@@ -30,6 +30,8 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 			fmt.Sprintf("has %d tags, but a Unit has at most %d: move ControlModules to another Unit", count, plantconfig.MaxUnitTags)))
 	}
 
+	c.fail(Unsafe(config, c.specOf)...)
+
 	channelsOf := c.specOf.Channels()
 	tags := config.FindTags(references, channelsOf)
 	for _, r := range references {
@@ -38,7 +40,10 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 		}
 	}
 	c.warnIfStartIsIneffective(references, tags)
-	c.warnAboutToggles(references, tags)
+	_, suspected := findToggles(config, references, tags)
+	for _, err := range suspected {
+		c.findings = append(c.findings, Finding{c.object, Warning, err})
+	}
 	c.faultTimes(unit, tags)
 	c.boundsOfConditions(unit, tags, channelsOf)
 	// With(nil) replaces each parameter by its default, so that all limits are numbers that can be compared.

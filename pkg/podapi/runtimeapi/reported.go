@@ -218,7 +218,7 @@ const (
 	EquipmentUnobserved EquipmentState = "Unobserved"
 )
 
-// Publishing has the reason and the message of the Unit's condition Publishing. It has no counts, because the controllers store it.
+// Publishing has the reason and the message of the Unit's condition Publishing. It changes rarely, because the controllers store it.
 type Publishing struct {
 	// Broker is the URL in its usual notation. It is empty if the runtime cannot use the settings.
 	Broker  string `json:"broker,omitempty"`

@@ -126,7 +126,7 @@ func (s Main[T, Spec, Status]) ValidateUpdate(ctx context.Context, obj, old runt
 		}
 		errs = slices.DeleteFunc(errs, func(err *field.Error) bool { return known[err.Error()] })
 	}
-	return errs
+	return append(manifest.CheckEncoding(updated, stored), errs...)
 }
 
 // StatusOnly is the strategy of a kind's status subresource. It writes only the status.

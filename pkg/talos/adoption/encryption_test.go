@@ -89,3 +89,15 @@ func TestEncryptionKeepsTheKeyOnAllControlPlanes(t *testing.T) {
 		assert.ErrorContains(t, err, "must not change", name)
 	}
 }
+
+// Req: L-05
+func TestPassphraseOfStateIsAdoptedUnchanged(t *testing.T) {
+	t.Parallel()
+	const patch = document + "VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, static: {passphrase: s3cr3t}}]}"
+	machine := adoptiontest.Machine(t, 14, 1, true, patch)
+	plan := planOf(t, machine)
+	expectAdmitted(t, plan, plan.Machines[0])
+	running, _, err := render.Normalise(machine.Config)
+	require.NoError(t, err)
+	assert.Equal(t, string(running), string(rendered(t, plan, plan.Machines[0])))
+}

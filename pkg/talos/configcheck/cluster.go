@@ -101,7 +101,7 @@ func (c Checker) checkEach(previous, after render.Input, examples, all []*v1alph
 			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}
 		}
 	}
-	c.warnOfFormatting(changes...)
+	c.warnOfUnnamedDisks(changes...)
 	return nil
 }
 

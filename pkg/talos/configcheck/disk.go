@@ -23,7 +23,7 @@ func checkInstallDisk(stored, machine *v1alpha1.TalosMachine) *field.Error {
 		return nil
 	}
 	path := field.NewPath("spec", "install")
-	plan := diskplan.Of(install, nil, hardware.Disks, nil)
+	plan := diskplan.Of(install, hardware.Disks, nil)
 	// Report a missing disk only if the status lists all disks. A list of the maximum length may have been cut off.
 	listsAll := len(hardware.Disks) > 0 && len(hardware.Disks) < inventory.MaxListed
 	if listsAll && len(plan.Install.Matches) == 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/effect"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
 )
 
 // checkEffect refuses changes that a running machine must never get, such as a new host name. It warns of changes that take effect only
@@ -57,8 +58,10 @@ func (c configChange) previousIsOnMachine() bool {
 	if upToDate != nil && upToDate.Reason == v1alpha1.ReasonChangeRefused {
 		return false
 	}
-	// A disk role can be corrected until the machine has it.
-	if stored := c.oldInput.Machine; v1alpha1.MayLackChange(stored) && !slices.Equal(stored.Spec.DiskRoles, machine.Spec.DiskRoles) {
+	// The selector of a volume can be corrected until the machine has the volume.
+	cluster := c.oldInput.Cluster
+	mayLackChange := v1alpha1.MayLackChange(c.oldInput.Machine) || cluster.Status.ObservedGeneration < cluster.Generation
+	if mayLackChange && !slices.Equal(volumeplan.List(c.before.Config), volumeplan.List(c.after.Config)) {
 		return false
 	}
 	return !lacksSecret(c.oldInput) && !lacksSecret(c.newInput)

@@ -54,8 +54,9 @@ func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.Err
 		}
 		change := c.newConfigChange(previous, after)
 		invalid = cmp.Or(change.checkApproved(), change.checkLinks())
-		if invalid == nil {
-			c.warnOfFormatting(change)
+		// The review reports the volumes of a first configuration.
+		if invalid == nil && v1alpha1.KeepsConfiguration(machine) {
+			c.warnOfUnnamedDisks(change)
 		}
 	} else {
 		invalid = c.checkPending(after)
@@ -84,14 +85,29 @@ func (c Checker) checkPending(in render.Input) *field.Error {
 	if spec.Role != "" {
 		roles = []v1alpha1.MachineRole{spec.Role}
 	}
-	var err error
-	for _, role := range roles {
-		spec.Role = role
-		if _, err = render.Preview(in); err == nil {
-			return nil
+	// The approval may add a label. A patch of the machine can complete the patch that this label selects, such as one with a volume.
+	clusters := []*v1alpha1.TalosCluster{in.Cluster}
+	for i, patch := range in.Cluster.Spec.ConfigPatches {
+		if patch.MachineSelector != nil {
+			clusters = append(clusters, in.Cluster.DeepCopy())
+			clusters[len(clusters)-1].Spec.ConfigPatches[i].MachineSelector = nil
 		}
 	}
-	return c.warnIfSecretsMayHelp(in, notRendered(err))
+	var first error
+	for _, cluster := range clusters {
+		in.Cluster = cluster
+		for _, role := range roles {
+			spec.Role = role
+			_, err := render.Preview(in)
+			if err == nil {
+				return nil
+			}
+			if cluster == clusters[0] {
+				first = err
+			}
+		}
+	}
+	return c.warnIfSecretsMayHelp(in, notRendered(first))
 }
 
 // checkLinks checks that a machine has the network links that its own settings newly select by MAC address. It ignores addresses from the

@@ -1,55 +1,44 @@
 package configcheck
 
 import (
-	"github.com/siderolabs/gen/xslices"
-	"k8s.io/apimachinery/pkg/util/sets"
+	"cmp"
+	"fmt"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// warnOfFormatting sends one warning for all approved machines on which an accepted write may format a disk. It compares their
-// configurations, so it does not matter which object or field the write has changed.
-func (c Checker) warnOfFormatting(changes ...configChange) {
-	var machines []*v1alpha1.TalosMachine
+// warnOfUnnamedDisks sends one warning for all machines to which the server will not send a write, because a volume does not name its disk.
+func (c Checker) warnOfUnnamedDisks(changes ...configChange) {
+	const maxNamed = 10
+	var names []string
+	first := ""
 	for _, change := range changes {
-		before := formattingSettings(change.oldInput, change.before.Config)
-		after := formattingSettings(change.newInput, change.after.Config)
-		if !before.IsSuperset(after) {
-			machines = append(machines, change.newInput.Machine)
+		if change.before.Config == nil {
+			continue // It is unknown which volumes are new.
 		}
-	}
-	if len(machines) > 0 {
-		c.Warn(machinerisk.OfVolume(machines...))
-	}
-}
-
-// formattingSettings returns the settings of a machine's patches that can format a disk. config is rendered from in. If it is nil, the
-// texts of the patches count, because the machine gets them as soon as someone repairs a Secret.
-func formattingSettings(in render.Input, config []byte) sets.Set[setting.Setting] {
-	if in.Cluster == nil {
-		return nil
-	}
-	texts := [][]byte{config}
-	if config == nil {
-		for _, patch := range render.PatchesOf(in.Cluster, in.Machine) {
-			texts = append(texts, patch.Text(in.Secrets))
-		}
-	}
-	roles := sets.New(xslices.Map(in.Machine.Spec.DiskRoles, func(role v1alpha1.DiskRole) string { return role.Role })...)
-	found := sets.New[setting.Setting]()
-	for _, text := range texts {
-		settings, _ := setting.List(text) // An unreadable patch reaches no machine.
-		for _, s := range settings {
-			field := s.Field()
-			// Disk roles have their own warning, which names the disk.
-			isRole := field.Kind == "UserVolumeConfig" && roles.Has(field.Name)
-			if field.CanFormat() && !isRole {
-				found.Insert(s)
+		machine := change.newInput.Machine
+		sent := volumeplan.Change{Input: change.newInput, Running: change.before.Config, Wanted: change.after.Config}
+		for _, volume := range sent.Predict() {
+			// The status of a running machine lacks the disks that were connected after its installation.
+			mayHaveDisk := len(volume.Matches) == 0 && v1alpha1.KeepsConfiguration(machine)
+			// A volume that the machine has is on its disk, unless the status reports a failure.
+			exists := volume.Changed && v1alpha1.FindBlocker(machine.Status.Warnings, v1alpha1.ReasonRoleVolumeFailed) == nil
+			if volume.Problem == "" || mayHaveDisk || exists {
+				continue
 			}
+			// The way out would remove a changed volume first. Only the machine knows whether that one has failed.
+			if volume.Changed {
+				volume.Problem = volume.Title(machine) + " does not name its disk. The machine's status will have the way out"
+			}
+			names = append(names, machinename.Of(machine))
+			first = cmp.Or(first, fmt.Sprintf("On %s, %s", names[0], volume.Problem))
+			break
 		}
 	}
-	return found
+	if first != "" {
+		c.Warn(fmt.Sprintf("nothing is sent to %s, unless a disk already has the volume. %s", shortlist.Join(names, maxNamed), first))
+	}
 }

@@ -2,7 +2,6 @@ package diskplan
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -37,17 +36,15 @@ func Alike(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) []v1alpha1.M
 	})
 }
 
-// UniqueProperty returns the key and the value of a disk selector that matches only this one of the disks. The bus path is the last choice,
+// UniqueProperty returns the key and the value of a disk selector that names this one of the disks. The bus path is the last choice,
 // because it does not move with the disk. Both results are empty if only the path selects the disk.
 func UniqueProperty(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) (key, value string) {
 	isUnique := func(selector v1alpha1.DiskSelector) bool { return ptr.Equal(single(selected(selector, disks)), &disk) }
-	switch size := strconv.FormatInt(disk.SizeBytes, 10); {
+	switch {
 	case disk.Serial != "" && isUnique(v1alpha1.DiskSelector{Serial: disk.Serial}):
 		return "serial", disk.Serial
 	case disk.WWID != "" && isUnique(v1alpha1.DiskSelector{WWID: disk.WWID}):
 		return "wwid", disk.WWID
-	case isUnique(v1alpha1.DiskSelector{Capacity: size}):
-		return "capacity", size
 	case disk.BusPath != "" && isUnique(v1alpha1.DiskSelector{BusPath: disk.BusPath}):
 		return "busPath", disk.BusPath
 	}
@@ -64,7 +61,7 @@ func HowToSelect(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) string
 
 // Describe returns the path of a disk, and the properties that identify it. The machine supplies this text, so it is not trusted.
 func Describe(disk v1alpha1.MachineDisk) string {
-	parts := []string{sizeOf(disk)}
+	parts := []string{SizeOf(disk)}
 	for _, property := range []struct{ name, value string }{{"model", disk.Model}, {"serial number", disk.Serial}, {"WWID", disk.WWID}} {
 		if property.value != "" {
 			parts = append(parts, fmt.Sprintf("%s %q", property.name, property.value))
@@ -73,7 +70,8 @@ func Describe(disk v1alpha1.MachineDisk) string {
 	return fmt.Sprintf("%s (%s)", disk.Path, strings.Join(parts, ", "))
 }
 
-func sizeOf(disk v1alpha1.MachineDisk) string { return humanize.Bytes(uint64(max(disk.SizeBytes, 0))) }
+// SizeOf returns the size of a disk for a message.
+func SizeOf(disk v1alpha1.MachineDisk) string { return humanize.Bytes(uint64(max(disk.SizeBytes, 0))) }
 
 // Paths lists disks for a message.
 func Paths(disks []v1alpha1.MachineDisk) string {

@@ -32,8 +32,9 @@ type comparison struct {
 type configuration struct {
 	// Provider has the documents that the machinery knows. Its accessors return the same values for both formats.
 	config.Provider
-	// known has the documents that the machinery knows, and text has all.
-	known, text []byte
+	// text has all documents.
+	text    []byte
+	summary render.Summary
 	// values has the values of each field. Only fields in lists have several.
 	values map[kinds.Field][]value
 	// keys has the cryptographic keys and CAs, by the kind of their document.
@@ -71,6 +72,8 @@ func compare(runningText, desiredText []byte) (*comparison, error) {
 	readMeaning := func() {
 		c.running.keys = keysOf(c.running)
 		c.desired.keys = keysOf(c.desired)
+		c.running.summary = render.Summarize(runningKnown)
+		c.desired.summary = render.Summarize(desiredKnown)
 		c.facts = factsOf(c.running, c.desired)
 	}
 	if panics.Try(readMeaning) != nil {
@@ -101,7 +104,6 @@ func newConfiguration(known, unknown []byte) (*configuration, error) {
 	}
 	c := &configuration{
 		Provider: provider,
-		known:    known,
 		text:     render.WithUnknown(known, unknown),
 		values:   map[kinds.Field][]value{},
 		claims:   render.ClaimsOf(known),

@@ -35,6 +35,9 @@ func (c *comparison) holds(condition kinds.Condition, field kinds.Field) bool {
 		return keepsDocument && c.running.NetworkHostnameConfig().Hostname() == ""
 	case kinds.ChangesKeys:
 		return !reflect.DeepEqual(c.running.keys[field.Kind], c.desired.keys[field.Kind])
+	case kinds.LosesVolumeKeys:
+		volume := render.VolumeID(field.Kind, field.Name)
+		return render.LosesAllKeys(c.running.summary.VolumeKeys[volume], c.desired.summary.VolumeKeys[volume])
 	default:
 		// The other conditions do not depend on the field, so factsOf has evaluated them once.
 		return c.facts[condition]
@@ -48,8 +51,6 @@ func isInvalidQuantity(text string) bool {
 
 // factsOf evaluates the conditions that depend only on the meaning of both configurations.
 func factsOf(running, desired *configuration) map[kinds.Condition]bool {
-	before := render.Summarize(running.known)
-	after := render.Summarize(desired.known)
 	// Removing the settings of the cluster's networks counts as a change of them, because Talos 1.14 has no default.
 	losesNetwork := running.K8sNetworkConfig() != nil && desired.K8sNetworkConfig() == nil
 	kubeSpan := running.NetworkKubeSpanConfig()
@@ -59,7 +60,7 @@ func factsOf(running, desired *configuration) map[kinds.Condition]bool {
 		kinds.ChangesInstallDisk:     render.InstallDiskOf(running) != render.InstallDiskOf(desired),
 		kinds.ChangesAPIServerPort:   running.K8sAPIServerConfig().APIPort() != desired.K8sAPIServerConfig().APIPort(),
 		kinds.ChangesKubePrismPort:   running.kubePrismPort() != 0 && running.kubePrismPort() != desired.kubePrismPort(),
-		kinds.MovesClusterNetwork:    losesNetwork || render.CheckNetwork(before.Network, after.Network) != nil,
+		kinds.MovesClusterNetwork:    losesNetwork || render.CheckNetwork(running.summary.Network, desired.summary.Network) != nil,
 		kinds.RemovesEndpointAddress: running.hasAddress(desired.endpoint()) && !desired.hasAddress(desired.endpoint()),
 		kinds.CutsOffMachine:         running.mayReachEndpoint() && !desired.mayReachEndpoint(),
 		kinds.UsesKubeSpan:           kubeSpan != nil && kubeSpan.Enabled(),

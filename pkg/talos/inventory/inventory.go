@@ -96,10 +96,15 @@ func Describe(read maintenance.Hardware) *v1alpha1.MachineHardware {
 // Disks returns the disks that can hold Talos, by path. An object lists only the first of them.
 func Disks(read maintenance.Hardware) []v1alpha1.MachineDisk { return disksThat(canHoldTalos, read) }
 
-// Plan returns the disks that an install disk and disk roles can erase on a machine.
-func Plan(install *v1alpha1.MachineInstall, roles []v1alpha1.DiskRole, read maintenance.Hardware) diskplan.Plan {
-	isUnusable := func(disk maintenance.Disk) bool { return isWritable(disk) && !canHoldTalos(disk) }
-	return diskplan.Of(install, roles, Disks(read), disksThat(isUnusable, read))
+// Writable returns the disks that can hold Talos, and all others that Talos could write to.
+func Writable(read maintenance.Hardware) (usable, unusable []v1alpha1.MachineDisk) {
+	return Disks(read), disksThat(func(disk maintenance.Disk) bool { return isWritable(disk) && !canHoldTalos(disk) }, read)
+}
+
+// Plan returns the disks of an installation on a machine.
+func Plan(install *v1alpha1.MachineInstall, read maintenance.Hardware) diskplan.Plan {
+	usable, unusable := Writable(read)
+	return diskplan.Of(install, usable, unusable)
 }
 
 func canHoldTalos(disk maintenance.Disk) bool {

@@ -75,7 +75,7 @@ func TestMissingDisksAreReported(t *testing.T) {
 			read.Disks = []maintenance.Disk{{DevPath: disks}}
 		}
 		m := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"}}}
-		mismatch := verifyInstallDisk(m, Plan(m.Spec.Install, nil, read), Disks(read))
+		mismatch := verifyInstallDisk(m, Plan(m.Spec.Install, read), Disks(read))
 		require.NotNil(t, mismatch)
 		assert.Equal(t, v1alpha1.ReasonInstallDiskNotFound, mismatch.Reason)
 		assert.True(t, strings.HasSuffix(mismatch.Message, want), "%q", mismatch.Message)
@@ -87,7 +87,7 @@ func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
 	verify := func(install v1alpha1.MachineInstall, disks ...maintenance.Disk) *Mismatch {
 		machine := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &install}}
 		read := maintenance.Hardware{Disks: disks}
-		return verifyInstallDisk(machine, Plan(&install, nil, read), Disks(read))
+		return verifyInstallDisk(machine, Plan(&install, read), Disks(read))
 	}
 	good := maintenance.Disk{DevPath: "/dev/sdb", SizeBytes: 64e9, Transport: "sata"}
 	anySSD := v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeSSD}}

@@ -21,8 +21,8 @@ type Mismatch struct {
 	Message string
 }
 
-// Verify checks that the machine at an address has the approved identity, fingerprint, install disk and boot medium, has one disk for each
-// disk role, and waits for a configuration. Read the hardware on the connection that then carries the configuration.
+// Verify checks that the machine at an address has the approved identity, fingerprint, install disk and boot medium, and waits for a
+// configuration. Read the hardware on the connection that then carries the configuration.
 func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Hardware, fingerprint string) *Mismatch {
 	if id := Identity(read); !Equal(machine.Spec.Identity, id) {
 		return &Mismatch{
@@ -33,8 +33,7 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	if mismatch := verifyFingerprint(machine.Spec.Trust, address, fingerprint); mismatch != nil {
 		return mismatch
 	}
-	plan := Plan(machine.Spec.Install, machine.Spec.DiskRoles, read)
-	if mismatch := cmp.Or(verifyInstallDisk(machine, plan, Disks(read)), verifyRoles(plan)); mismatch != nil {
+	if mismatch := verifyInstallDisk(machine, Plan(machine.Spec.Install, read), Disks(read)); mismatch != nil {
 		return mismatch
 	}
 	if mismatch := verifyMedium(machine, (*v1alpha1.BootMedium)(read.BootMedium)); mismatch != nil {
@@ -53,8 +52,7 @@ func Predict(machine *v1alpha1.TalosMachine) []*Mismatch {
 	hardware := ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{})
 	var found []*Mismatch
 	if len(hardware.Disks) > 0 {
-		plan := diskplan.Of(machine.Spec.Install, machine.Spec.DiskRoles, hardware.Disks, nil)
-		found = append(found, verifyInstallDisk(machine, plan, hardware.Disks), verifyRoles(plan))
+		found = append(found, verifyInstallDisk(machine, diskplan.Of(machine.Spec.Install, hardware.Disks, nil), hardware.Disks))
 	}
 	if hardware.Fingerprint != "" {
 		found = append(found, verifyFingerprint(machine.Spec.Trust, machine.Spec.Endpoint, hardware.Fingerprint))
@@ -111,13 +109,6 @@ func verifyInstallDisk(machine *v1alpha1.TalosMachine, plan diskplan.Plan, disks
 	}
 	return &Mismatch{v1alpha1.ReasonInstallDiskChanged, fmt.Sprintf("spec.install matches another disk than at the approval: %s, not %s",
 		diskplan.Describe(*disk), diskplan.Describe(*approved))}
-}
-
-func verifyRoles(plan diskplan.Plan) *Mismatch {
-	if problem := plan.RoleProblem(); problem != "" {
-		return &Mismatch{v1alpha1.ReasonRoleDiskNotFound, problem}
-	}
-	return nil
 }
 
 func verifyMedium(machine *v1alpha1.TalosMachine, booted *v1alpha1.BootMedium) *Mismatch {

@@ -53,6 +53,7 @@ const (
 	ChangesHostname        Condition = "the host name changes"
 	ChangesRegistration    Condition = "the Node is registered in another way"
 	ChangesKeys            Condition = "a key or a CA changes"
+	LosesVolumeKeys        Condition = "no key stays unchanged in its slot"
 	ChangesInstallDisk     Condition = "the disk changes"
 	ChangesAPIServerPort   Condition = "the port changes"
 	ChangesKubePrismPort   Condition = "KubePrism is enabled, and loses its port"

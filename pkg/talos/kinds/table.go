@@ -32,14 +32,17 @@ var (
 	// Moved is the rule for a value that stays the same, but moves between the main document and another one.
 	Moved = reboot("the setting moves to another document, and Talos may restart what uses it")
 
-	newNode       = refused("a new name is a new Node, which loses the pods and local volumes of the previous one", fixByReset)
-	newRole       = refused("a machine cannot change its role in the cluster", fixByReset)
-	newKeys       = refused("with other keys, the machine would leave its cluster", "Put the keys that the machine has into the bundle")
-	newNetworks   = refused("a running cluster cannot change its networks", fixByNewCluster)
-	newPort       = refused("the clients of the API server keep its previous port", fixByNewCluster)
-	newDisk       = refused("Talos stays on the disk on which it is installed", "Undo the change")
-	losesStore    = refused("the server keeps its objects in this volume", "Keep the patch that has this document")
-	newVolume     = refused("Talos does not move or format a volume that exists", "Undo the change, and add a volume with another name")
+	newNode     = refused("a new name is a new Node, which loses the pods and local volumes of the previous one", fixByReset)
+	newRole     = refused("a machine cannot change its role in the cluster", fixByReset)
+	newKeys     = refused("with other keys, the machine would leave its cluster", "Put the keys that the machine has into the bundle")
+	newNetworks = refused("a running cluster cannot change its networks", fixByNewCluster)
+	newPort     = refused("the clients of the API server keep its previous port", fixByNewCluster)
+	newDisk     = refused("Talos stays on the disk on which it is installed", "Undo the change")
+	losesStore  = refused("the server keeps its objects in this volume", "Keep the patch that has this document")
+	newVolume   = refused("Talos does not move or format a volume that exists", "Undo the change, and add a volume with another name")
+	locksVolume = refused("no key would open the volume",
+		"Add the new key in another slot, reboot, and then remove the old key. "+
+			"If the present key does not open it, remove the volume, reboot, and add it with the right key")
 	newEndpoint   = reboot("the API server and the kubelet restart with it, and running pods keep their previous tokens and settings")
 	readAtStart   = reboot("Talos and its services read it only at their start")
 	interrupts    = reboot("it can interrupt connections to devices and to the cluster")
@@ -89,6 +92,7 @@ var (
 		Rules:  refused("Talos would not start the program at its next boot", "Use a quantity like 500m or 2Gi").when(SetsInvalidQuantity),
 	}
 	passphraseField = Row{Fields: in("encryption.keys.static.passphrase"), Values: Secret}
+	keyFields       = Row{Fields: in("encryption.keys"), Rules: locksVolume.when(LosesVolumeKeys)}
 	discardsField   = Row{Fields: in("encryption.allowDiscards"), Since: 14, Rules: volumeInUse}
 	cleaningFields  = Row{Fields: in("trim", "scrub"), Since: 14, Rules: background}
 	placeFields     = Row{Fields: in("provisioning.diskSelector", "encryption.provider"), Rules: newVolume.when(KeepsDocument)}
@@ -100,7 +104,7 @@ var (
 )
 
 // mainDocument has the fields that no kind replaces. It has no decisions for all fields, so that each new field needs a row.
-var mainDocument = Entry{Kind: Main, Formats: in("machine.disks"), Except: []Row{
+var mainDocument = Entry{Kind: Main, Formats: in("machine.disks.device", "machine.disks.partitions.size"), Except: []Row{
 	{Fields: in("machine.type"), Rules: newRole, Mark: Access, Values: Public, DecidedBy: Role},
 	{Fields: in("machine.token", "machine.ca.key", "cluster.token", "cluster.etcd.ca.key"), Values: Secret},
 	{
@@ -194,7 +198,7 @@ var diskKinds = []Entry{
 			{"machine.systemDiskEncryption.state", "/STATE.encryption"},
 			{"machine.systemDiskEncryption.ephemeral", "/EPHEMERAL.encryption"},
 		},
-		Rules: volumeInUse, Mark: Disk, Values: Public, Formats: in("provisioning.diskSelector"),
+		Rules: volumeInUse, Mark: Disk, Values: Public, Formats: in("provisioning"),
 		Except: []Row{
 			passphraseField, discardsField, cleaningFields,
 			{Fields: in("filesystem", "mount.disableAccessTime"), Since: 14},
@@ -207,24 +211,25 @@ var diskKinds = []Entry{
 				Names: in("EPHEMERAL", "ETCD", "CRI", "KUBELET", "LOG"), Fields: in("provisioning"),
 				Rules: refused("Talos does not move or shrink a volume that exists", fixByReset),
 			},
+			keyFields,
 		},
 	},
 	{
-		Kind: "UserVolumeConfig", Since: 10, Rules: createsVolume, Mark: Disk, Values: Public, Formats: in("provisioning"),
+		Kind: "UserVolumeConfig", Since: 10, Rules: createsVolume, Mark: Disk, Values: Public, Formats: in("provisioning", "volumeType"),
 		Except: []Row{
 			{Names: in(StoreVolume), Rules: losesStore.when(RemovesDocument)},
-			passphraseField, cleaningFields, placeFields,
+			passphraseField, keyFields, cleaningFields, placeFields,
 			{Fields: in("volumeType", "filesystem.type"), Rules: newVolume.when(KeepsDocument)},
 			{Fields: in("encryption.allowDiscards", "filesystem.xfs"), Since: 14},
 		},
 	},
 	{
 		Kind: "RawVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public, Formats: in("provisioning"),
-		Except: []Row{passphraseField, placeFields, {Fields: in("encryption.allowDiscards"), Since: 14}},
+		Except: []Row{passphraseField, keyFields, placeFields, {Fields: in("encryption.allowDiscards"), Since: 14}},
 	},
 	{
 		Kind: "SwapVolumeConfig", Since: 11, Rules: volumeInUse, Mark: Disk, Values: Public, Formats: in("provisioning"),
-		Except: []Row{passphraseField, discardsField, placeFields},
+		Except: []Row{passphraseField, keyFields, discardsField, placeFields},
 	},
 	{Kind: "ExistingVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public, Except: []Row{cleaningFields}},
 	{Kind: "ExternalVolumeConfig", Since: 13, Rules: createsVolume, Mark: Disk, Values: Public},

@@ -152,8 +152,10 @@ type Status struct {
 	// ControlPlaneImages has the images of kube-apiserver, kube-controller-manager and kube-scheduler by these names, if they run and are
 	// ready. The node updates them every 15 seconds. An image that is configured with a digest may appear without its tag.
 	ControlPlaneImages map[string]string
-	// VolumeErrors has Talos's error for each user volume that it could not provide, by the name of the volume.
+	// VolumeErrors has Talos's error for each volume that it could not provide, by the ID of the volume, such as u-data.
 	VolumeErrors map[string]string
+	// FailedKeySlots has the slots of the configured keys that Talos could not store on an encrypted volume, by the ID of the volume.
+	FailedKeySlots map[string][]int
 }
 
 // IsUp reports whether the node is neither installing nor on its way down.

@@ -66,6 +66,8 @@ func TestIdentityAndStatus(t *testing.T) {
 		Disks: []maintenance.Disk{{DevPath: "/dev/sda", Serial: "S1"}},
 		Stage: "booting", TalosVersion: "v1.13.9",
 	}
+	assert.Equal(t, "S1", hw.DiskSpecs["/dev/sda"].GetSerial())
+	hw.DiskSpecs = nil
 	assert.Equal(t, want, hw)
 
 	have, err = client.Status(t.Context())

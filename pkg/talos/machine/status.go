@@ -59,7 +59,7 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 	if err != nil && !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
-	status.VolumeErrors = s.volumeErrors(ctx)
+	s.readVolumes(ctx, &status)
 	return status, nil
 }
 

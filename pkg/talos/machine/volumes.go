@@ -3,7 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
-	"strings"
+	"fmt"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
@@ -49,23 +49,32 @@ func (s *session) checkEtcdMount(ctx context.Context) error {
 	return err
 }
 
-// volumeErrors returns Status.VolumeErrors. It is empty if the volumes cannot be read, because a data disk must not make a node unhealthy.
-func (s *session) volumeErrors(ctx context.Context) map[string]string {
+// readVolumes adds the problems of volumes to a status. It ignores a failed read, because a data disk must not make a node unhealthy.
+func (s *session) readVolumes(ctx context.Context, status *Status) {
 	volumes, err := safe.StateListAll[*block.VolumeStatus](ctx, s.cosi)
 	if err != nil {
-		return nil
+		return
 	}
-	var failed map[string]string
 	for volume := range volumes.All() {
-		name, isUserVolume := strings.CutPrefix(volume.Metadata().ID(), constants.UserVolumePrefix)
-		if spec := volume.TypedSpec(); isUserVolume && spec.Phase == block.VolumePhaseFailed {
-			if failed == nil {
-				failed = map[string]string{}
+		id := apid.Clean(volume.Metadata().ID())
+		if spec := volume.TypedSpec(); spec.Phase == block.VolumePhaseFailed {
+			if status.VolumeErrors == nil {
+				status.VolumeErrors = map[string]string{}
 			}
-			failed[name] = apid.Clean(spec.ErrorMessage)
+			status.VolumeErrors[id] = apid.Clean(spec.ErrorMessage)
+		}
+		for _, failure := range volume.TypedSpec().EncryptionFailedSyncs {
+			var action string
+			var slot int
+			if _, err := fmt.Sscanf(failure, "error %s key slot %d", &action, &slot); err != nil {
+				continue
+			}
+			if status.FailedKeySlots == nil {
+				status.FailedKeySlots = map[string][]int{}
+			}
+			status.FailedKeySlots[id] = append(status.FailedKeySlots[id], slot)
 		}
 	}
-	return failed
 }
 
 // partition returns the status of a volume, or nil if that is a directory or does not exist.

@@ -97,7 +97,7 @@ func TestUnmountedEtcdPartitionIsNoNewEtcd(t *testing.T) {
 }
 
 // Req: T-22
-func TestStatusHasOnlyFailedUserVolumes(t *testing.T) {
+func TestStatusHasOnlyFailedVolumes(t *testing.T) {
 	n := newNode(t, theCluster())
 	for label, phase := range map[string]block.VolumePhase{
 		"u-history": block.VolumePhaseFailed, "u-logs": block.VolumePhaseWaiting, "u-cache": block.VolumePhaseReady,
@@ -109,5 +109,18 @@ func TestStatusHasOnlyFailedUserVolumes(t *testing.T) {
 	}
 	status, err := n.session(t, Access{Bundle: theCluster(), Role: RoleReader}).Status(t.Context())
 	require.NoError(t, err)
-	assert.Equal(t, map[string]string{"history": "no disks matched"}, status.VolumeErrors)
+	assert.Equal(t, map[string]string{"u-history": "no disks matched", "r-raw": "no disks matched"}, status.VolumeErrors)
+}
+
+// Req: L-10
+func TestStatusHasSlotsOfFailedKeys(t *testing.T) {
+	n := newNode(t, theCluster())
+	encrypted := volume("r-osd", block.VolumeTypePartition, block.VolumePhaseReady, "/dev/sdb1")
+	encrypted.TypedSpec().EncryptionFailedSyncs = []string{
+		"error adding key slot 1 *keys.TPMKeyHandler: no such file", "error updating key slot 12 *keys.KMSKeyHandler: timeout", "other",
+	}
+	n.put(t, encrypted)
+	status, err := n.session(t, Access{Bundle: theCluster(), Role: RoleReader}).Status(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, map[string][]int{"r-osd": {1, 12}}, status.FailedKeySlots)
 }

@@ -2,15 +2,12 @@ package machinerisk
 
 import (
 	"fmt"
-	"slices"
 
-	"github.com/siderolabs/gen/xslices"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
-	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const (
@@ -33,14 +30,6 @@ func OfWithdrawal(machine *talos.TalosMachine) []string {
 		return []string{"the server has begun to send the configuration. The machine may have it, install it and join the cluster."}
 	}
 	return nil
-}
-
-// OfVolume returns the warning about machines that get a new or changed volume from a patch.
-func OfVolume(machines ...*talos.TalosMachine) string {
-	names := xslices.Map(machines, machinename.Of)
-	slices.Sort(names)
-	return "a volume in a patch may erase data: Talos can format any disk that matches its selector. Check the disks of " +
-		shortlist.Join(names, maxNamed)
 }
 
 // HowToRemove returns the advice for users who want to get rid of a configured machine.

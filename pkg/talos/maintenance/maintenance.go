@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"github.com/siderolabs/gen/xslices"
+	blockpb "github.com/siderolabs/talos/pkg/machinery/api/resource/definitions/block"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
@@ -42,6 +43,10 @@ type Hardware struct {
 
 	Links []Link
 	Disks []Disk
+	// DiskSpecs has all properties of the disks by their path, and Volumes the content of disks and partitions. They are the input of
+	// selectors, so their strings are not cleaned.
+	DiskSpecs map[string]*blockpb.DiskSpec
+	Volumes   []*blockpb.DiscoveredVolumeSpec
 
 	// TalosVersion is "" if the node does not report it, as before Talos 1.10.
 	TalosVersion string

@@ -9,7 +9,9 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
+	blockpb "github.com/siderolabs/talos/pkg/machinery/api/resource/definitions/block"
 	"github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/proto"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
@@ -74,11 +76,12 @@ func ReadHardware(ctx context.Context, cosi state.State) (Hardware, error) {
 	reading.Go(func() { linksErr = hw.readLinks(ctx, cosi) })
 	reading.Go(func() { disksErr = hw.readDisks(ctx, cosi) })
 	reading.Go(func() { systemDiskErr = contents.readSystemDisk(ctx, cosi) })
-	reading.Go(func() { mediaErr = contents.readInstallMedia(ctx, cosi) })
+	reading.Go(func() { mediaErr = contents.readVolumes(ctx, cosi) })
 	reading.Go(func() { stageErr = hw.readStage(ctx, cosi) })
 	reading.Go(func() { versionErr = hw.readVersion(ctx, cosi) })
 	reading.Wait()
 	contents.mark(hw.Disks)
+	hw.Volumes = contents.volumes
 	// Report missing system information only if all other reads have succeeded.
 	absent := state.IsNotFoundError(systemErr)
 	if absent {
@@ -126,11 +129,15 @@ func (hw *Hardware) readDisks(ctx context.Context, cosi state.State) error {
 	if err != nil {
 		return ignoreNotProvided(err)
 	}
+	hw.DiskSpecs = map[string]*blockpb.DiskSpec{}
 	return list.ForEachErr(func(disk *block.Disk) error {
-		if len(hw.Disks) < maxDisks {
-			hw.Disks = append(hw.Disks, newDisk(disk))
+		if len(hw.Disks) == maxDisks {
+			return nil
 		}
-		return nil
+		cleaned := newDisk(disk)
+		hw.Disks = append(hw.Disks, cleaned)
+		hw.DiskSpecs[cleaned.DevPath] = &blockpb.DiskSpec{}
+		return proto.ResourceSpecToProto(disk, hw.DiskSpecs[cleaned.DevPath])
 	})
 }
 

@@ -7,15 +7,18 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
+	blockpb "github.com/siderolabs/talos/pkg/machinery/api/resource/definitions/block"
+	"github.com/siderolabs/talos/pkg/machinery/proto"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 )
 
-// diskContents has the paths of the disks with Talos on them.
+// diskContents has the paths of the disks with Talos on them, and what Talos has found on all disks.
 type diskContents struct {
 	systemDisk   string
 	installMedia []string
+	volumes      []*blockpb.DiscoveredVolumeSpec
 }
 
 func (c *diskContents) readSystemDisk(ctx context.Context, cosi state.State) error {
@@ -27,7 +30,7 @@ func (c *diskContents) readSystemDisk(ctx context.Context, cosi state.State) err
 	return nil
 }
 
-func (c *diskContents) readInstallMedia(ctx context.Context, cosi state.State) error {
+func (c *diskContents) readVolumes(ctx context.Context, cosi state.State) error {
 	list, err := safe.StateListAll[*block.DiscoveredVolume](ctx, cosi)
 	if err != nil {
 		return ignoreNotProvided(err)
@@ -39,7 +42,9 @@ func (c *diskContents) readInstallMedia(ctx context.Context, cosi state.State) e
 		if spec.Name == "iso9660" || isCopy {
 			c.installMedia = append(c.installMedia, apid.Clean(spec.DevPath), apid.Clean(spec.ParentDevPath))
 		}
-		return nil
+		converted := &blockpb.DiscoveredVolumeSpec{}
+		c.volumes = append(c.volumes, converted)
+		return proto.ResourceSpecToProto(volume, converted)
 	})
 }
 

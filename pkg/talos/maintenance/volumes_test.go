@@ -20,7 +20,7 @@ func TestDisksAreMarkedByTheirContents(t *testing.T) {
 		"sda1": {DevPath: "/dev/sda1", ParentDevPath: "/dev/sda", Name: "vfat", Label: "EFI"},
 		"sdb":  {DevPath: "/dev/sdb", Name: "iso9660", Label: "TALOS_V1_13_9"},
 		"sdc1": {DevPath: "/dev/sdc1", ParentDevPath: "/dev/sdc", Name: "vfat", Label: "TALOS_V1_13"},
-		"sdd":  {DevPath: "/dev/sdd", Name: "xfs"},
+		"sdd":  {DevPath: "/dev/sdd", Name: "xfs", Label: "Gr\xf6\xdfe"},
 	} {
 		volume := block.NewDiscoveredVolume(block.NamespaceName, id)
 		*volume.TypedSpec() = spec
@@ -33,7 +33,8 @@ func TestDisksAreMarkedByTheirContents(t *testing.T) {
 
 	var contents diskContents
 	require.NoError(t, contents.readSystemDisk(t.Context(), cosi))
-	require.NoError(t, contents.readInstallMedia(t.Context(), cosi))
+	require.NoError(t, contents.readVolumes(t.Context(), cosi))
+	assert.Len(t, contents.volumes, 4, "a label that is not UTF-8 must not fail the read")
 	disks := []Disk{{DevPath: "/dev/sda"}, {DevPath: "/dev/sdb"}, {DevPath: "/dev/sdc"}, {DevPath: "/dev/sdd"}}
 	contents.mark(disks)
 	assert.Equal(t, []Disk{

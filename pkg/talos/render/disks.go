@@ -44,7 +44,7 @@ func addInstall(main document, machine *v1alpha1.TalosMachineSpec, contract *con
 	}
 	// Describe the disk for both formats: as a section with fields for the older one, and as a CEL expression for the newer one.
 	section := document{"wipe": install.Wipe, "disk": install.Disk}
-	match := pathExpression(install.Disk)
+	match := PathExpression(install.Disk)
 	if install.DiskSelector != nil {
 		section = document{"wipe": install.Wipe, "diskSelector": selectorSection(install.DiskSelector)}
 		var err error
@@ -61,8 +61,8 @@ func addInstall(main document, machine *v1alpha1.TalosMachineSpec, contract *con
 	return []document{kind("UnattendedInstallConfig", document{"provisioning": provisioning})}, nil
 }
 
-// pathExpression returns the CEL expression for the disk with a path. Paths in directories such as /dev/disk/by-id are symbolic links.
-func pathExpression(disk string) string {
+// PathExpression returns the CEL expression for the disk with a path. Paths in directories such as /dev/disk/by-id are symbolic links.
+func PathExpression(disk string) string {
 	if path.Dir(disk) == "/dev" {
 		return fmt.Sprintf("disk.dev_path == %q", disk)
 	}
@@ -81,7 +81,7 @@ func InstallDiskOf(provider config.Provider) string {
 	if install.Disk() == "" {
 		return ""
 	}
-	return pathExpression(install.Disk())
+	return PathExpression(install.Disk())
 }
 
 func selectorSection(selector *v1alpha1.DiskSelector) document {

@@ -9,12 +9,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// Effects is what the patches of a machine do to its configuration. It has *** in place of all values from Secrets.
+// Effects is what the patches of a machine do to its configuration. Except in Config, it has *** for all values from Secrets.
 type Effects struct {
 	// ByPatch has the effect of each patch, by its Field. It lacks the patches whose Secret is not available.
 	ByPatch map[string]Effect
 	// Installer is the installer image after all patches.
 	Installer string
+	// Config is the configuration, as in PreviewResult.
+	Config []byte
 }
 
 // Effect is the difference between the configurations before and after one patch.
@@ -36,7 +38,7 @@ func EffectsOf(in Input) (Effects, error) {
 	if err != nil {
 		return Effects{}, err
 	}
-	effects := Effects{ByPatch: map[string]Effect{}, Installer: Summarize(result.config).InstallImage}
+	effects := Effects{ByPatch: map[string]Effect{}, Installer: Summarize(result.config).InstallImage, Config: result.config}
 	hidden := map[setting.Setting]bool{}
 	for i, patch := range result.patches {
 		after, err := setting.Locate(result.steps[i+1])

@@ -56,8 +56,8 @@ func preparePatch(provider config.Provider, loaded configpatcher.StrategicMergeP
 			continue
 		}
 		// Correct the merge only in the format of Talos 1.14. In older formats, machines already run the uncorrected result, which must not
-		// change. A user volume that would lose its disk is corrected in all formats: that result is invalid, so no machine runs it.
-		needsCorrection := newFormat || isVolumeWithoutDisk(document)
+		// change. A volume that would lose its disk or its only size is corrected in all formats: no machine runs that invalid result.
+		needsCorrection := newFormat || isVolumeWithoutDisk(document) || losesOnlySize(current[name], document)
 		if current[name] != nil && needsCorrection {
 			copySelectorsAndSizes(reflect.ValueOf(current[name]), reflect.ValueOf(document))
 		}
@@ -72,6 +72,22 @@ func isVolumeWithoutDisk(document configdocument.Document) bool {
 		return false
 	}
 	return volume.VolumeType == nil && volume.ProvisioningSpec.IsZero()
+}
+
+// losesOnlySize reports whether a patch with only a selector would erase the minSize of a volume that has no maxSize.
+func losesOnlySize(current, patch configdocument.Document) bool {
+	type volume interface {
+		Provisioning() configdocument.VolumeProvisioningConfig
+	}
+	before, wasVolume := current.(volume)
+	after, isVolume := patch.(volume)
+	if !wasVolume || !isVolume || patch.Kind() == block.VolumeConfigKind || !after.Provisioning().DiskSelector().IsPresent() {
+		return false
+	}
+	hasMax := func(v volume) bool {
+		return v.Provisioning().MaxSize().IsPresent() || v.Provisioning().RelativeMaxSize().IsPresent()
+	}
+	return before.Provisioning().MinSize().IsPresent() && !after.Provisioning().MinSize().IsPresent() && !hasMax(before) && !hasMax(after)
 }
 
 // copySelectorsAndSizes walks two documents of the same type. Wherever to, the document of a patch, lacks a CEL selector or a size, it gets

@@ -192,6 +192,12 @@ func finalize(provider config.Provider, in Input, contract *config.VersionContra
 	if err := checkFiles(provider); err != nil {
 		return nil, err
 	}
+	// A machine that already runs cannot change the keys of STATE.
+	if isNew(in.Machine) && !in.Machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) {
+		if err := checkStateKeys(provider); err != nil {
+			return nil, err
+		}
+	}
 	return encodeWithinLimits(provider)
 }
 

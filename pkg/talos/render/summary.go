@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/siderolabs/gen/xslices"
 	configdocument "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
@@ -38,8 +37,8 @@ type Summary struct {
 	WorkerTaints bool
 	// SkipsNode is true if the kubelet registers no Node.
 	SkipsNode bool
-	// UserVolumes are the names of the user volumes. Each disk role is one.
-	UserVolumes []string
+	// VolumeKeys has the keys of encrypted volumes, by VolumeID. It lacks machine.systemDiskEncryption, which cannot lock keys to STATE.
+	VolumeKeys map[string][]VolumeKey
 
 	talosChanges []TalosChange
 }
@@ -65,7 +64,7 @@ func Summarize(config []byte) Summary {
 		Firewall:          firewallOf(provider),
 		Network:           networkOf(provider.K8sNetworkConfig()),
 		SkipsNode:         provider.K8sNodeConfig() != nil && provider.K8sNodeConfig().SkipNodeRegistration(),
-		UserVolumes:       xslices.Map(provider.UserVolumeConfigs(), configdocument.UserVolumeConfig.Name),
+		VolumeKeys:        volumeKeysOf(provider.Documents()),
 	}
 	if install := provider.UnattendedInstallConfig(); install != nil {
 		summary.InstallImage = install.InstallerImage()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
 )
 
 // This file describes what an approval does to the disks. It knows only those that the machine has reported in maintenance mode.
@@ -20,7 +21,7 @@ func reportedDisks(machine *v1alpha1.TalosMachine) []v1alpha1.MachineDisk {
 
 // installPlan returns the plan for spec.install.
 func installPlan(machine *v1alpha1.TalosMachine) diskplan.Plan {
-	return diskplan.Of(machine.Spec.Install, nil, reportedDisks(machine), nil)
+	return diskplan.Of(machine.Spec.Install, reportedDisks(machine), nil)
 }
 
 // erasesDisk reports whether the approval leads to an installation.
@@ -86,21 +87,43 @@ func describeChange(machine *v1alpha1.TalosMachine, disk v1alpha1.MachineDisk) s
 // unknown. stored is the machine before the write.
 func roleWarnings(stored, machine *v1alpha1.TalosMachine, installDisk *v1alpha1.MachineDisk) []v1alpha1.ReviewWarning {
 	disks := reportedDisks(machine)
-	install := machine.Spec.Install
-	if installDisk != nil {
-		install = &v1alpha1.MachineInstall{}
-		if listed := diskplan.Find(*installDisk, disks); listed != nil {
-			install.Disk = listed.Path
+	system := installPlan(machine).Install.Matches
+	switch listed := installPlan(machine).System; {
+	case listed != nil:
+		system = []v1alpha1.MachineDisk{*listed}
+	case installDisk != nil:
+		system = []v1alpha1.MachineDisk{ptr.Deref(diskplan.Find(*installDisk, disks), v1alpha1.MachineDisk{})}
+	}
+	free := xslices.Filter(disks, func(disk v1alpha1.MachineDisk) bool { return !slices.Contains(system, disk) })
+	return xslices.Map(newRoles(stored, machine), func(role v1alpha1.DiskRole) v1alpha1.ReviewWarning {
+		matches := diskplan.Matches(&v1alpha1.MachineInstall{DiskSelector: &role.DiskSelector}, free)
+		disk := cmp.Or(strings.Join(xslices.Map(matches, diskplan.Describe), " or "), "the one disk that matches its selector")
+		return warning(v1alpha1.WarningRoleMayErase, "disk role %s may erase %s", role.Role, escape(disk))
+	})
+}
+
+// checkVolumes adds the volumes of a first configuration that do not name their disk, and the disks that those from patches may erase.
+func checkVolumes(review *v1alpha1.MachineReview, change volumeplan.Change) {
+	machine := change.Machine
+	// The status does not show whether a disk has a volume of an earlier installation. Talos would use that, whatever its selector is.
+	hasRun := v1alpha1.IsConfigured(machine) || v1alpha1.HasLapsed(machine) || installPlan(machine).System != nil
+	for _, volume := range change.Predict() {
+		problem := v1alpha1.ReviewWarning{Reason: v1alpha1.ReasonRoleDiskNotFound, Message: volume.Problem, Volume: escape(volume.Name)}
+		switch {
+		case volume.Problem != "" && hasRun:
+			problem.Message = "unless a disk already has the volume, nothing is sent: " + volume.Problem
+			review.Warnings = append(review.Warnings, problem)
+		case volume.Problem != "":
+			review.Blockers = append(review.Blockers, problem)
+		case !volume.IsRole(machine):
+			// A volume on the disk for Talos, or on an array, takes only free space.
+			disks := xslices.Filter(volume.Matches, func(disk v1alpha1.MachineDisk) bool { return !disk.System && disk.Transport != "" })
+			if len(disks) > 0 {
+				review.Warnings = append(review.Warnings, warning(v1alpha1.WarningRoleMayErase,
+					"%s may erase %s", volume.Title(machine), strings.Join(xslices.Map(disks, diskplan.Describe), " and ")))
+			}
 		}
 	}
-	roles := diskplan.Of(install, newRoles(stored, machine), disks, nil).Roles
-	return xslices.Map(roles, func(role diskplan.Target) v1alpha1.ReviewWarning {
-		disk := cmp.Or(strings.Join(xslices.Map(role.Matches, diskplan.Describe), " or "), "the one disk that matches its selector")
-		if len(role.Matches) > 1 {
-			disk += ". Nothing is sent until only one matches"
-		}
-		return warning(v1alpha1.WarningRoleMayErase, "%s may erase %s", role.Name, escape(disk))
-	})
 }
 
 // newRoles returns the disk roles that a machine may not have yet. It leaves out the stored roles of a machine that is up to date.

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
 )
 
 // Of returns the review of a machine that has the values of its approval. The cluster and the bundle are nil if they are missing.
@@ -72,6 +73,9 @@ func addConfiguration(review *v1alpha1.MachineReview, in render.Input) {
 		if effects, err = render.EffectsOf(in); err != nil {
 			review.Warnings = append(review.Warnings,
 				warning(v1alpha1.ReasonRenderFailed, "the configuration cannot be rendered: %s", render.Explain(err)))
+		}
+		if getsFirstConfiguration(in.Machine) {
+			checkVolumes(review, volumeplan.Change{Input: in, Wanted: effects.Config})
 		}
 	}
 	review.Installer = effects.Installer

@@ -42,6 +42,7 @@ type link struct {
 	// smallPackets is set once a connection has failed after a large message. The broker may have a size limit that it does not announce,
 	// so later connections split their data into small messages. Only the link's goroutine uses this field.
 	smallPackets bool
+	slowdown     slowdown
 }
 
 func (p *Publisher) startLink(t target, delay time.Duration) *link {
@@ -141,7 +142,7 @@ func (l *link) connect(ctx context.Context, accepted *bool) error {
 		abort()
 	})
 	defer unregisterAbort()
-	s := session{format: format, report: l.setReady}
+	s := session{format: format, report: l.setReady, slowdown: &l.slowdown}
 	s.sender = sender{conn: conn, recorder: l.recorder, clock: l.options.Clock, view: view{target: l.target}}
 	err = s.run(ctx)
 	l.smallPackets = l.smallPackets || conn.MayExceedLimit()

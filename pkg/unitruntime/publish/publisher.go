@@ -86,6 +86,8 @@ type Options struct {
 	Network
 	// Namespace is that of the Unit.
 	Namespace string
+	// FirstBdSeq should differ between runtimes. Otherwise a consumer takes a late NDEATH of the previous runtime for one of this runtime.
+	FirstBdSeq uint8
 	// Subscribe is values.Store.Subscribe. It returns the function that ends the subscription.
 	Subscribe func(tags []*config.Tag, handle func([]values.Change)) (cancel func())
 	Unit      func() Unit
@@ -130,7 +132,7 @@ type Publisher struct {
 
 // New returns a publisher that does nothing before Apply.
 func New(o Options) *Publisher {
-	p := &Publisher{options: o, recorder: newRecorder(o.Clock), unsubscribe: func() {}}
+	p := &Publisher{options: o, recorder: newRecorder(o.Clock), unsubscribe: func() {}, nextBdSeq: o.FirstBdSeq}
 	p.selection.Store(&Selection{})
 	p.registerMetrics(o.Registry)
 	return p
@@ -230,6 +232,9 @@ type supervisor struct {
 	// dropped counts the values that a full queue has dropped. droppedAt is when the count last rose.
 	dropped   int64
 	droppedAt time.Time
+	// droppedEarlier is the part of dropped from outages that are over. The status has had the count shown since shownAt.
+	droppedEarlier, shown int64
+	shownAt               time.Time
 }
 
 // updateLink stops a link whose target is no longer wanted. It starts a new link only after the old link has ended. The zero target means
@@ -296,9 +301,20 @@ func (s *supervisor) updateStatus(selection *Selection, u Unit) {
 		s.target = selection.target
 		s.damper.delay = 0
 	}
-	status := statusOf(selection, state, s.dropped > 0 && now.Sub(s.droppedAt) < droppedShownFor)
+	if state == connected && now.Sub(s.droppedAt) >= droppedShownFor {
+		s.droppedEarlier = s.dropped
+	}
+	count := s.dropped - s.droppedEarlier
+	if count > 0 && now.Sub(s.shownAt) < droppedShownFor {
+		count = s.shown
+	}
+	status := statusOf(selection, state, count)
 	if !s.damper.update(status, now) {
 		return
+	}
+	if count != s.shown {
+		s.shown = count
+		s.shownAt = now
 	}
 	if status.Reason == "" {
 		s.status.Store(nil)

@@ -227,6 +227,45 @@ func TestOverflowDropsOldestAndKeepsSequence(t *testing.T) {
 }
 
 // Req: R-02
+func TestDroppedCountChangesOnceAMinute(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.settings.QueueSize = "1Mi"
+		s.consumer = mqtttest.NewConsumer(t, func(mqtttest.Value) {})
+		s.start("pump/text")
+		shown := func() (count int64) {
+			_, text, _ := strings.Cut(s.Status().Message, "at least ")
+			_, _ = fmt.Sscan(text, &count)
+			return count
+		}
+		for outage := range 2 {
+			earlier := s.recorder.counts().Dropped
+			s.broker.Cut(true)
+			var changedAt []time.Time
+			for second := range 300 {
+				before := shown()
+				for i := range 40 {
+					s.set("pump/text", fmt.Sprintf("%500d%500d", second, i))
+				}
+				after(time.Second)
+				if shown() != before {
+					changedAt = append(changedAt, time.Now())
+				}
+			}
+			require.Len(t, changedAt, 5, "outage %d", outage)
+			for i := range changedAt[1:] {
+				assert.GreaterOrEqual(t, changedAt[i+1].Sub(changedAt[i]), time.Minute)
+			}
+			after(5 * time.Minute)
+			assert.Equal(t, s.recorder.counts().Dropped-earlier, shown(), "the count stays until the outage ends")
+			s.broker.Cut(false)
+			after(5 * time.Minute)
+			assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason())
+			assert.Zero(t, shown())
+		}
+	})
+}
+
+// Req: R-02
 func TestDroppedLastChangeIsNotMissed(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.settings.QueueSize = "1Mi"
@@ -440,6 +479,15 @@ func TestFlappingBrokerRarelyChangesTheStatus(t *testing.T) {
 		}
 		assert.Greater(t, changes, 2)
 		assert.Less(t, changes, 30)
+
+		// The alarm of a link that keeps failing must not end.
+		for range 100 {
+			s.broker.DropClients()
+			after(10 * time.Second)
+			require.NotEqual(t, v1alpha1.ReasonBrokerConnected, s.reason())
+		}
+		after(3 * time.Minute)
+		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason())
 	})
 }
 

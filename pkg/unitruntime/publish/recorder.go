@@ -345,9 +345,9 @@ func (r *recorder) outdated(v view) (otherLayout, gap bool) {
 	return v.layout != r.layout, r.queue.Gap()
 }
 
-// next returns the queued changes to send next, with a part of the backlog if replay is true. The changes stay queued until confirm. The
-// batch has no changes if the target or the layout of the view is out of date.
-func (r *recorder) next(v view, replay bool) queue.Batch {
+// next returns the queued changes to send next, with a part of the backlog if replay is true. That part is smaller after halvings. The
+// changes stay queued until confirm. The batch has no changes if the target or the layout of the view is out of date.
+func (r *recorder) next(v view, replay bool, halvings int) queue.Batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// Consume the wake-up signal, because this batch covers the changes that it stands for.
@@ -361,9 +361,10 @@ func (r *recorder) next(v view, replay bool) queue.Batch {
 	case v.layout != r.layout:
 		// Report that more is waiting, so that the session comes back at once and sends the new layout first.
 		return queue.Batch{MoreLive: true, MoreBacklog: true}
-	default:
-		return r.queue.Next(replay)
+	case halvings > 0:
+		r.queue.SplitOldest(max(int64(valuesPerBlock)>>halvings, 1))
 	}
+	return r.queue.Next(replay)
 }
 
 func (r *recorder) confirm(b queue.Batch) {

@@ -34,7 +34,21 @@ const (
 	// subscriber does not take.
 	replayCostPerValue   = time.Second / 20_000
 	replayCostPerMessage = time.Second / 200
+	// valuesPerBlock is the usual size of a replayed block. maxHalvings leaves one value a second. Each recoveryTime undoes one halving.
+	valuesPerBlock = 2500
+	maxHalvings    = 14
+	recoveryTime   = 3 * time.Minute
 )
+
+// slowdown counts how often the size and the rate of the replay were halved, because the broker has refused it.
+type slowdown struct {
+	halvings  int
+	refusedAt time.Time
+}
+
+func (d *slowdown) at(now time.Time) int {
+	return max(d.halvings-int(now.Sub(d.refusedAt)/recoveryTime), 0)
+}
 
 // These are the values for the parameter historical.
 const (
@@ -121,6 +135,8 @@ type session struct {
 	format format
 	// report is called after each batch. ready is false while the consumer is offline, and the changes stay in the queue.
 	report func(ready bool)
+	// slowdown belongs to the link, because a refusal ends the session.
+	slowdown *slowdown
 	// bornAt is the time of the last birth. replayAt is when the next block of the backlog may be sent.
 	bornAt, replayAt time.Time
 
@@ -166,14 +182,18 @@ func (s *session) serve(ctx context.Context) error {
 		ending := ctx.Err() != nil
 		ready, rebirth := s.format.poll()
 		var batch queue.Batch
+		var err error
 		if ready {
-			var err error
-			if batch, err = s.sendNext(rebirth); err != nil {
-				return err
-			}
+			batch, err = s.sendNext(rebirth, ending)
 		}
 		// Remove the batch from the queue only after the broker has confirmed it. After a failure, the next session sends it again.
-		if err := s.conn.Confirm(); err != nil {
+		if err == nil {
+			err = s.conn.Confirm()
+		}
+		if err != nil {
+			if now := s.clock.Now(); len(batch.Replay) > 0 && mqtt.MayBeRateLimit(err) {
+				*s.slowdown = slowdown{halvings: min(s.slowdown.at(now)+1, maxHalvings), refusedAt: now}
+			}
 			return err
 		}
 		s.recorder.confirm(batch)
@@ -210,10 +230,11 @@ func (s *session) await(last queue.Batch) error {
 	return err
 }
 
-// sendNext sends a birth if one is due, the live changes, and the next part of the backlog.
-func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
+// sendNext sends a birth if one is due, the live changes, and the next part of the backlog. A session that is ending cannot wait for
+// rebirthPause.
+func (s *session) sendNext(rebirth, ending bool) (queue.Batch, error) {
 	now := s.clock.Now()
-	if s.birthDue(rebirth, now) {
+	if s.birthDue(rebirth, now) || (rebirth && ending) {
 		s.bornAt = now
 		if sameTarget := s.recorder.snapshot(&s.view); !sameTarget {
 			// An edit has changed the target, so this connection gets nothing more.
@@ -226,9 +247,16 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 		if err := s.format.data(unitGroup, s.recorder.allAlarms(), asLive); err != nil {
 			return queue.Batch{}, err
 		}
+		// Confirm the birth first, so that its refusal does not slow down the replay.
+		if err := s.conn.Confirm(); err != nil {
+			return queue.Batch{}, err
+		}
+	} else if rebirth {
+		// Sparkplug allows no data between a request and its birth.
+		return queue.Batch{}, nil
 	}
 	replayDue := !now.Before(s.replayAt)
-	batch := s.recorder.next(s.view, replayDue)
+	batch := s.recorder.next(s.view, replayDue, s.slowdown.at(now))
 	for _, block := range batch.Live {
 		if err := s.send(block, asLive); err != nil {
 			return batch, err
@@ -267,6 +295,7 @@ func (s *session) replay(block *queue.Block, now time.Time) error {
 	if earliest := now.Add(-batchPeriod); s.replayAt.Before(earliest) {
 		s.replayAt = earliest
 	}
-	s.replayAt = s.replayAt.Add(max(time.Duration(len(s.decoded))*replayCostPerValue, time.Duration(s.messages)*replayCostPerMessage))
+	costPerValue := replayCostPerValue << s.slowdown.at(now)
+	s.replayAt = s.replayAt.Add(max(time.Duration(len(s.decoded))*costPerValue, time.Duration(s.messages)*replayCostPerMessage))
 	return nil
 }

@@ -99,6 +99,31 @@ func TestOnlyRebirthIsAcceptedAndRarely(t *testing.T) {
 	})
 }
 
+// The changes between a request and its birth arrive as history, even if the runtime ends meanwhile.
+//
+// Req: R-02 (tck-id-operational-behavior-data-commands-rebirth-action-1)
+func TestRebirthRequestStopsDataAtOnce(t *testing.T) {
+	for name, end := range map[string]func(*site){
+		"after the pause": func(*site) { after(rebirthPause) },
+		"at a stop":       func(s *site) { s.Stop() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				s.start("pump/speed")
+				s.consumer.TakeKinds()
+				s.broker.Publish(commandTopic, mqtttest.Command(rebirthMetric, true), false)
+				after(0)
+				s.count([]string{"pump/speed"}, 1, 10, 300*time.Millisecond)
+				assert.Empty(t, s.consumer.TakeKinds())
+				end(s)
+				after(0)
+				assert.Equal(t, "NBIRTH", s.consumer.TakeKinds()[0])
+				assert.Equal(t, numbers(0, 10), s.texts("pump/speed"))
+			})
+		})
+	}
+}
+
 func FuzzCommandsCauseNoPanic(f *testing.F) {
 	f.Add(mqtttest.Command(rebirthMetric, true))
 	f.Fuzz(func(t *testing.T, payload []byte) {

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// droppedShownFor is how long the status mentions a dropped value.
+	// droppedShownFor is how long a connected link still reports a dropped value. The count changes at most once in this time.
 	droppedShownFor = time.Minute
 	// maxDamping is the longest delay of a new status.
 	maxDamping = time.Minute
 )
 
 // statusOf returns the status for the state of a link. The zero value means that the Unit does not publish.
-func statusOf(s *Selection, state *mqtt.Error, dropping bool) runtimeapi.Publishing {
+func statusOf(s *Selection, state *mqtt.Error, dropped int64) runtimeapi.Publishing {
 	switch {
 	case s.err != nil:
 		return runtimeapi.Publishing{
@@ -33,8 +33,8 @@ func statusOf(s *Selection, state *mqtt.Error, dropping bool) runtimeapi.Publish
 	if state == connected {
 		status.Message += fmt.Sprintf(" its state and %d tags", len(s.tags))
 	}
-	if dropping {
-		status.Message += "; the queue is full, and the oldest values are dropped"
+	if dropped > 0 {
+		status.Message += fmt.Sprintf("; the queue is full, and the oldest values are dropped: at least %d so far", dropped)
 		if state == connected {
 			status.Reason = v1alpha1.ReasonQueueFull
 		}
@@ -50,6 +50,9 @@ type damper struct {
 	// delay is how long the status must stay before it may change again. The delay doubles with each change, from checkPeriod up to
 	// maxDamping. It returns to checkPeriod if a status has lasted for more than twice maxDamping.
 	delay time.Duration
+	// brokenAt is when the link was last seen without a connection. brief is true if the last reported connection has ended soon.
+	brokenAt time.Time
+	brief    bool
 }
 
 // update offers the present status, and reports whether the reported status has changed. A change away from "connected" is never delayed,
@@ -57,8 +60,17 @@ type damper struct {
 func (d *damper) update(status runtimeapi.Publishing, now time.Time) bool {
 	quiet := now.Sub(d.changedAt)
 	damped := quiet < d.delay && d.status.Reason != v1alpha1.ReasonBrokerConnected
+	if status.Reason != v1alpha1.ReasonBrokerConnected {
+		d.brokenAt = now
+	} else if d.brief && d.delay == maxDamping && now.Sub(d.brokenAt) < maxDamping {
+		// A link that keeps failing counts as connected only when it has lasted. Otherwise its alarm would come and go.
+		damped = true
+	}
 	if status == d.status || damped {
 		return false
+	}
+	if d.status.Reason == v1alpha1.ReasonBrokerConnected {
+		d.brief = quiet < maxDamping
 	}
 	d.delay = min(max(2*d.delay, checkPeriod), maxDamping)
 	if quiet > 2*maxDamping {

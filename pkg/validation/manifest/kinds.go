@@ -54,7 +54,9 @@ func kindOf(obj Object) kind { return kinds[reflect.TypeOf(obj).Elem().Name()] }
 func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // CheckRules checks a new object of one of these kinds against the rules that markers on the types cannot express.
-func CheckRules(obj Object) field.ErrorList { return kindOf(obj).check(obj) }
+func CheckRules(obj Object) field.ErrorList {
+	return append(CheckEncoding(obj, nil), kindOf(obj).check(obj)...)
+}
 
 // WithoutRepeats removes an error without an explanation if another error explains the same problem. The generated validation
 // causes such repeats. It also removes the errors that only follow from an unsupported value.

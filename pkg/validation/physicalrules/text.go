@@ -43,6 +43,14 @@ func validateCharacters(path *field.Path, text string, maximum int, allowed func
 	return nil
 }
 
+// ValidateEncoding refuses a text with U+FFFD. kubectl sends that character for the bytes of a file that are not UTF-8.
+func ValidateEncoding(path *field.Path, text string) field.ErrorList {
+	if !strings.ContainsRune(text, utf8.RuneError) {
+		return nil
+	}
+	return field.ErrorList{field.Invalid(path, Cut(text), "has lost a character (U+FFFD): restore it, and save the file as UTF-8")}
+}
+
 // Cut truncates a string for an error message.
 func Cut(text string) string {
 	const maximum = 64

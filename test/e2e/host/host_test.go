@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/deploy"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 	"github.com/fieldplane/fieldplane/test/framework/installation"
@@ -80,6 +81,7 @@ func TestInstallationOnOlderHostWithoutStorage(t *testing.T) {
 	}{
 		{"Helm and install.sh refuse missing storage", checkStorage},
 		{"a server that cannot start blocks no namespace", applyWithoutStorage},
+		{"the chart protects its namespace", protectNamespace},
 		{"the claim gets the local volume", addLocalVolume},
 		{"the server needs no flags", startServer},
 		{"an upgrade keeps the certificate of the console", upgradeConsole},
@@ -118,6 +120,40 @@ func applyWithoutStorage(t *testing.T, env *harness.Env) {
 	env.MustKubectl(t, "", "create", "namespace", "other")
 	env.MustKubectl(t, "", "delete", "namespace", "other", "--timeout=2m")
 	expectChart(t, env, "", "no default StorageClass")
+}
+
+// protectNamespace applies the chart's policy for a namespace without labels, as `helm install --create-namespace` creates it.
+func protectNamespace(t *testing.T, env *harness.Env) {
+	const name = "fieldplane-namespace"
+	objects, _, err := deploy.RenderChart(repo+"/artifacts/chart/fieldplane", "release", nil)
+	require.NoError(t, err)
+	for _, object := range objects {
+		if object.(metav1.Object).GetName() == name {
+			document, err := yaml.Marshal(object)
+			require.NoError(t, err)
+			env.MustKubectl(t, string(document), "create", "-f", "-")
+		}
+	}
+	expectDeletion := func(namespace string, allowed bool) {
+		harness.Within(time.Minute).Until(t, func() string {
+			output, err := env.Kubectl(t, "", "delete", "namespace", namespace, "--dry-run=server")
+			refused := err != nil && strings.Contains(output, "set the label fieldplane.dev/keep=false")
+			return testkit.Unless((allowed && err == nil) || (!allowed && refused), "%s: %s", namespace, output)
+		})
+	}
+	env.MustKubectl(t, "", "create", "namespace", "release")
+	env.MustKubectl(t, "", "create", "namespace", "neighbour")
+	expectDeletion("release", false)
+	expectDeletion("neighbour", true)
+	env.MustKubectl(t, "", "label", "namespace", "release", "fieldplane.dev/keep=false")
+	expectDeletion("release", true)
+	env.MustKubectl(t, "", "label", "namespace", "release", "fieldplane.dev/keep-")
+	expectDeletion("release", false)
+
+	// An uninstall selects the policy and its binding by this label.
+	env.MustKubectl(t, "", "delete", "validatingadmissionpolicies,validatingadmissionpolicybindings",
+		"--selector=app.kubernetes.io/part-of=fieldplane", "--field-selector=metadata.name="+name)
+	expectDeletion("release", true)
 }
 
 func addLocalVolume(t *testing.T, env *harness.Env) {

@@ -21,7 +21,7 @@ const (
 )
 
 // maxParallel lets all tests run at once. They mostly wait.
-const maxParallel = "9"
+const maxParallel = "11"
 
 // env is the cluster that all tests share.
 var env *harness.Env

@@ -118,7 +118,7 @@ func newEmptySite(t *testing.T) *site {
 	return s
 }
 
-// startMachine returns the address of the machine.
+// startMachine returns the address of the machine. The disks in options are its data disks.
 func (s *site) startMachine(name string, options talosnode.Options) string {
 	number := lastMachine.Add(1)
 	address := fmt.Sprintf("127.0.126.%d", number)
@@ -128,7 +128,8 @@ func (s *site) startMachine(name string, options talosnode.Options) string {
 		UUID: fmt.Sprintf("7c9e6679-7425-40de-944b-%012x", number), Serial: fmt.Sprintf("LIFE%04d", number),
 		Manufacturer: "Example", Product: "Box",
 		Links: []talosnode.Link{{Name: "eth0", MAC: fmt.Sprintf("c4:00:ad:7e:00:%02x", number), Driver: "igb"}},
-		Disks: []talosnode.Disk{{Path: installDisk, SizeBytes: 512e9, Serial: fmt.Sprintf("DISK%04d", number), Transport: "sata"}},
+		Disks: append([]talosnode.Disk{{Path: installDisk, SizeBytes: 512e9, Serial: fmt.Sprintf("DISK%04d", number), Transport: "sata"}},
+			options.Hardware.Disks...),
 	}
 	node, err := talosnode.Start(options)
 	require.NoError(s, err)

@@ -69,6 +69,51 @@ func TestUpgradeHoldsNoUnit(t *testing.T) {
 	}
 }
 
+// The runtime of the previous version keeps its queue during the upgrade, and delivers it when Mosquitto is back.
+//
+// Req: I-05, R-02
+func TestUpgradeKeepsTheQueueForMosquitto(t *testing.T) {
+	t.Cleanup(func() { startVersion(t, "") })
+	startVersion(t, cmp.Or(os.Getenv("FIELDPLANE_PREVIOUS"), "previous"))
+	broker := newMosquitto(t)
+	stop := broker.start()
+	s := newSite(t)
+	d := newDevice(t, 1)
+	s.addModule(t, "io", d, 1)
+	publish := &v1alpha1.UnitPublish{Broker: "mqtt://" + broker.address, Format: v1alpha1.PublishJSON, Tags: []string{"mixing/*"}}
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{Publish: publish}, outputTag("speed", "io", speed, "0"))
+	s.ready(t, "mixing")
+	runtime := s.waitForConditions(t, contactLimit, "mixing", "Publishing True BrokerConnected").Status.RuntimePodUID
+	// Mosquitto stores the session of this subscriber, and keeps messages for it. The replay of the first connection is over.
+	subscriber := []string{"-t", "fieldplane/+/mixing/history/mixing", "-q", "1", "-c", "-i", "historian"}
+	broker.subscribe(append(subscriber, "-E")...)
+
+	stop()
+	s.waitForConditions(t, contactLimit, "mixing", "Publishing False BrokerUnreachable")
+	startVersion(t, "")
+	const name = "mixing.publishing-failed"
+	harness.Within(time.Minute+contactLimit).NoError(t, func() error {
+		_, err := s.alarms().Get(t.Context(), name, metav1.GetOptions{})
+		return err
+	})
+	assert.Equal(t, v1alpha1.AlarmLow, s.waitForAlarm(t, name, v1alpha1.AlarmUnacknowledged).Status.Priority)
+	s.ready(t, "mixing")
+	s.run(t, "mixing", v1alpha1.CommandStart)
+	s.set(t, "mixing", "speed", "41")
+	harness.Within(contactLimit).For(t, "the reading", func() bool {
+		value, err := s.tag(t, "mixing", "speed")
+		return err == nil && ptr.Deref(value.Value, "") == "41"
+	})
+
+	broker.start()
+	s.waitForConditions(t, 2*contactLimit, "mixing", "Publishing True BrokerConnected")
+	s.waitForAlarm(t, name, v1alpha1.AlarmReturned)
+	assert.Contains(t, broker.subscribe(append(subscriber, "-C", "1", "-W", "60")...), `"tag":"speed","value":41`)
+	unit := s.unit(t, "mixing")
+	assert.Equal(t, v1alpha1.UnitRunning, unit.Status.State)
+	assert.Equal(t, runtime, unit.Status.RuntimePodUID)
+}
+
 // startVersion restarts the server in a version, with its images. "" is the version under test.
 func startVersion(t *testing.T, version string) {
 	t.Helper()

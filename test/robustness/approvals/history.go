@@ -162,6 +162,8 @@ func (r Received) String() string {
 type Volume struct {
 	Role    string
 	Matches []Disk
+	// General is true if the selector would match one of the disks with other identifiers too.
+	General bool
 }
 
 // Reconfigured is a later configuration that a machine has received.

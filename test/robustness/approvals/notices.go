@@ -76,6 +76,7 @@ func (c *checker) checkInstallNotice(disk Disk, read notice) {
 func (c *checker) checkVolumes(volumes []Volume) {
 	for _, volume := range volumes {
 		c.require(len(volume.Matches) == 1, "Single", "the new disk role %s matches %v", volume.Role, volume.Matches)
+		c.require(!volume.General, "Single", "the new disk role %s would match another disk of the same model", volume.Role)
 		read := c.roleNotices[volume.Role]
 		told := read.says(func(warning string) bool { return strings.Contains(warning, "disk role "+volume.Role+" may erase") })
 		c.require(told,

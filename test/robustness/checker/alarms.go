@@ -41,6 +41,23 @@ func unsafeUnitsHaveAlarms(m *moment, u *unit, report suspect) {
 	report(bound, "%s is not safe, but has no Alarm for that", u)
 }
 
+const publishingFailed = "PublishingFailed"
+
+func absentBrokersHaveAlarms(m *moment, u *unit, report suspect) {
+	exists := u.phase != deleted && u.DeletionTimestamp == nil
+	fails := meta.IsStatusConditionFalse(u.Status.Conditions, v1alpha1.ConditionPublishing)
+	if exists && fails && !m.serverDown() && !m.hasAlarm(u, publishingFailed) {
+		report(brokerTime+alarmTime, "%s does not publish, but has no Alarm for that", u)
+	}
+}
+
+func publishingAlarmsNeedFailures(m *moment, u *unit, report suspect) {
+	healthy := u.Spec.Publish == nil || meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionPublishing)
+	if healthy && u.phase != deleted && !m.serverDown() && m.hasAlarm(u, publishingFailed) {
+		report(alarmTime, "%s has an Alarm for its broker, but misses none", u)
+	}
+}
+
 // problems returns the times of all that the test has done to the plant, except for the excursions of tags with alarms.
 func (a audit) problems() (all []history.Span) {
 	all = slices.Concat(spansOf(a.Faults), spansOf(a.Disturbances), spansOf(a.Incidents))
@@ -103,7 +120,7 @@ func (a audit) countAlarms(span history.Span, report finding) {
 	}
 }
 
-// countsFor reports whether an Alarm belongs to the Unit or its devices. Excursions and bypasses are problems of their own.
+// countsFor reports whether an Alarm belongs to the Unit or its devices. Excursions, bypasses and brokers are problems of their own.
 func (a audit) countsFor(alarm *v1alpha1.Alarm, span history.Span) bool {
 	source := alarm.Spec
 	// A spoilt batch outlasts the repair. Held suppresses AmountUncertain, but a Completing Unit has no Held alarm.
@@ -114,6 +131,7 @@ func (a audit) countsFor(alarm *v1alpha1.Alarm, span history.Span) bool {
 		return false // a slow line is a problem of its own
 	}
 	required := slices.ContainsFunc(a.plan.modules, func(m *module) bool { return m.name == source.Name })
-	own := slices.Contains([]string{v1alpha1.ReasonOutsideLimits, v1alpha1.ReasonAbnormalState, "InterlockBypassed"}, source.Reason)
+	ownProblems := []string{v1alpha1.ReasonOutsideLimits, v1alpha1.ReasonAbnormalState, "InterlockBypassed", publishingFailed}
+	own := slices.Contains(ownProblems, source.Reason)
 	return alarm.Namespace == a.unit.Namespace && (source.Name == a.unit.Name || required) && !own && !spoilt
 }

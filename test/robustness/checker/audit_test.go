@@ -300,3 +300,23 @@ func TestRulesFindFloodsAndMissingAlarms(t *testing.T) {
 		"no NotSafe": {newScript().fault(49, 100, history.PowerOff).hold(no), "Complete/alarmed"},
 	})
 }
+
+// Req: R-02
+func TestRulesFindWrongAlarmsForBrokers(t *testing.T) {
+	publishing := func(status metav1.ConditionStatus) *script {
+		s := newScript().with(func(spec *v1alpha1.UnitSpec) { spec.Publish = &v1alpha1.UnitPublish{} })
+		s.state(1, v1alpha1.UnitRunning, no)
+		unit := s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit)
+		unit.Status.Conditions[0] = metav1.Condition{Type: v1alpha1.ConditionPublishing, Status: status}
+		return s
+	}
+	checkScripts(t, map[string]expectation{
+		"alarmed":          {publishing(no).raises(61, publishingFailed), ""},
+		"late":             {publishing(no).raises(80, publishingFailed), "Complete/published"},
+		"connected":        {publishing(yes).raises(61, publishingFailed), "Quiet/published"},
+		"does not publish": {newScript().raises(61, publishingFailed), "Quiet/published"},
+	})
+	checkAudits(t, map[string]expectation{
+		"own problem": {newScript().fault(20, 40, history.PowerOff).raises(25, "NotOnline", "Held", "NotSafe", publishingFailed), ""},
+	})
+}

@@ -72,6 +72,8 @@ const (
 	deliveryTime = 10 * time.Second
 	// alarmTime is how long a problem must last for some Alarms.
 	alarmTime = 10 * time.Second
+	// brokerTime is how long a Unit may fail to publish without an Alarm.
+	brokerTime = time.Minute
 	// maxAlarms is the number of Alarms that one problem may raise for one Unit.
 	maxAlarms = 3
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.

@@ -41,10 +41,12 @@ func commonRules() []rule {
 		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
 		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
 		{"Complete/alarmed", eachUnit(unsafeUnitsHaveAlarms)},
+		{"Complete/published", eachUnit(absentBrokersHaveAlarms)},
 		{"Awake/output", eachUnit(lostOutputsHold)},
 		{"Awake/unproven", eachUnit(startsWaitAfterClear)},
 		{"Quiet/started", eachUnit(startsNeedCommands)},
 		{"Quiet/latched", eachUnit(latchesNeedCauses)},
+		{"Quiet/published", eachUnit(publishingAlarmsNeedFailures)},
 		{"Quiet/tolerated", eachUnit(toleratedEventsHoldNothing)},
 		{"Guarded/edited", eachUnit(lockedUnitsKeepTheirPlans)},
 	}

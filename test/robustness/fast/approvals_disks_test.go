@@ -88,17 +88,16 @@ func (s *story) addDiskRole() {
 	s.wait(sweepTime)
 }
 
-// correctDiskRoles follows the advice for a role that does not match exactly one disk: select one, or remove the role.
+// correctDiskRoles follows the advice for a role that does not name its disk: name one that matches, or remove the role.
 func (s *story) correctDiskRoles(spec *approvals.Spec) {
 	disks := s.dataDisks(spec)
 	for i, role := range spec.DiskRoles {
-		if role == (approvals.Choice{}) || len(role.Matches(disks)) == 1 {
-			continue
-		}
 		spec.DiskRoles[i] = approvals.Choice{}
 		for _, disk := range role.Matches(disks) {
-			if exact := (approvals.Choice{Nameplate: disk.Nameplate}); len(exact.Matches(disks)) == 1 {
-				spec.DiskRoles[i] = exact
+			for _, identifier := range []approvals.Nameplate{{Serial: disk.Serial}, {WWID: disk.WWID}} {
+				if exact := (approvals.Choice{Nameplate: identifier}); len(exact.Matches(s.console().Disks)) == 1 {
+					spec.DiskRoles[i] = exact
+				}
 			}
 		}
 	}

@@ -209,18 +209,20 @@ func (c *computer) newVolumes(existing []documents.UserVolumeConfig, provider co
 	for _, volume := range provider.UserVolumeConfigs() {
 		selector, selects := volume.Provisioning().DiskSelector().Get()
 		if selects && !slices.ContainsFunc(existing, func(other documents.UserVolumeConfig) bool { return other.Name() == volume.Name() }) {
-			volumes = append(volumes, approvals.Volume{Role: volume.Name(), Matches: c.matches(selector)})
+			volumes = append(volumes, approvals.Volume{
+				Role: volume.Name(), Matches: c.matches(selector, ""), General: len(c.matches(selector, "another")) > 0,
+			})
 		}
 	}
 	return volumes
 }
 
-// matches evaluates a selector as Talos does.
-func (c *computer) matches(selector cel.Expression) (disks []approvals.Disk) {
+// matches evaluates a selector as Talos does. A suffix gives each disk other identifiers.
+func (c *computer) matches(selector cel.Expression, suffix string) (disks []approvals.Disk) {
 	for i, disk := range c.report().Disks {
 		spec := &blockpb.DiskSpec{
-			DevPath: disk.DevPath, BusPath: disk.BusPath, Size: disk.SizeBytes, Serial: disk.Serial, Wwid: disk.WWID, Model: disk.Model,
-			Transport: disk.Transport, Rotational: disk.Rotational,
+			DevPath: disk.DevPath, BusPath: disk.BusPath, Size: disk.SizeBytes, Serial: disk.Serial + suffix, Wwid: disk.WWID + suffix,
+			Model: disk.Model, Transport: disk.Transport, Rotational: disk.Rotational,
 		}
 		if must(selector.EvalBool(celenv.DiskLocator(), map[string]any{"disk": spec, "system_disk": disk.System})) {
 			disks = append(disks, c.Disks[i])
@@ -241,7 +243,7 @@ func (c *computer) installation(provider config.Provider) (disk approvals.Disk, 
 	}
 	disks := approvals.Choice{Path: install.Disk()}.Matches(c.Disks)
 	if selector != nil {
-		disks = c.matches(*selector)
+		disks = c.matches(*selector, "")
 	}
 	return cmp.Or(c.System(), cmp.Or(disks...)), image
 }

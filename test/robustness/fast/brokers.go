@@ -17,7 +17,11 @@ func (c *Cluster) startBrokers() {
 	stalled := must(c.network.Listen("tcp", scenario.StalledBroker))
 	listener := must(c.network.Listen("tcp", scenario.FlakyBroker))
 	flaky := mqtttest.Serve(c.t, listener, mqtttest.Options{Receive: func(*packets.Publish) {}})
+	late := mqtttest.Serve(c.t, must(c.network.Listen("tcp", scenario.LateBroker)), mqtttest.Options{Receive: func(*packets.Publish) {}})
+	late.Cut(true)
+	starts := time.AfterFunc(scenario.LateBrokerDelay, func() { late.Cut(false) })
 	c.running.Go(func() {
+		defer starts.Stop()
 		defer stalled.Close()
 		for cut := false; c.ctx.Err() == nil; cut = !cut {
 			flaky.Cut(cut)

@@ -44,7 +44,8 @@ func TestOnlyApprovedDisksAreErased(t *testing.T) {
 		{name: "ambiguous disk role", run: pc.matchTwoDisks},
 		{name: "installation", run: pc.install, writes: []*qemu.Disk{pc.system, pc.empty}},
 		{name: "Talos upgrade", run: pc.upgrade, writes: []*qemu.Disk{pc.system, pc.empty}},
-		{name: "volume in a cluster's patch", run: pc.patchVolume, writes: []*qemu.Disk{pc.system, pc.empty, pc.data}},
+		{name: "volume in a cluster's patch", run: pc.patchVolume, writes: []*qemu.Disk{pc.system, pc.empty}},
+		{name: "named disk", run: pc.nameDataDisk, writes: []*qemu.Disk{pc.system, pc.empty, pc.data}},
 		{name: "role on a full disk", run: pc.selectFullDisk, writes: []*qemu.Disk{pc.system, pc.empty, pc.data}},
 		{name: "another disk", run: pc.leaveFullDisk, writes: []*qemu.Disk{pc.system, pc.empty, pc.data, pc.large}},
 		{name: "exchanged disk", run: pc.exchangeDisk, writes: []*qemu.Disk{pc.system, pc.empty, pc.data, pc.large}},
@@ -174,7 +175,7 @@ func (p *pc) installByWWID() string { return "{diskSelector: {wwid: " + p.system
 
 // install follows the advice, and selects the empty disk by its WWID.
 func (p *pc) install(t *testing.T) {
-	warnings := p.apply(t, p.installByWWID(), roles(roleOn("history", p.empty)))
+	warnings := p.apply(t, p.installByWWID(), roles(p.roleOn(t, "history", p.empty)))
 	assert.Contains(t, warnings, "erases "+p.pathOf(t, p.system)+" (")
 	assert.Contains(t, warnings, "may erase "+p.pathOf(t, p.empty)+" (")
 	assert.Contains(t, warnings, p.empty.WWID())
@@ -287,7 +288,14 @@ func (p *pc) post(t *testing.T, path, request string) {
 }
 
 // expectBlocked waits for a blocker, and returns its message. If the server sends the configuration, it waits for the damage instead.
-func (p *pc) expectBlocked(t *testing.T, reason string, endangered *qemu.Disk) (message string) {
+func (p *pc) expectBlocked(t *testing.T, reason string, endangered *qemu.Disk) string {
+	message := p.awaitBlocker(t, reason, endangered)
+	time.Sleep(blockedTime)
+	p.expectNoConfiguration(t)
+	return message
+}
+
+func (p *pc) awaitBlocker(t *testing.T, reason string, endangered *qemu.Disk) (message string) {
 	p.awaitStatus(t, func(status talos.TalosMachineStatus) string {
 		require.Empty(t, partitionNames(t, endangered), "Talos has formatted the %s disk", endangered.Name)
 		i := slices.IndexFunc(status.Blockers, func(blocker talos.Blocker) bool { return blocker.Reason == reason })
@@ -297,8 +305,6 @@ func (p *pc) expectBlocked(t *testing.T, reason string, endangered *qemu.Disk) (
 		message = status.Blockers[i].Message
 		return ""
 	})
-	time.Sleep(blockedTime)
-	p.expectNoConfiguration(t)
 	return message
 }
 

@@ -5,6 +5,7 @@ package acceptance
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ name: cache
 provisioning: {diskSelector: {match: "!system_disk"}, minSize: 1GiB}
 `
 
-// patchVolume adds a volume to the patches of the cluster. Talos formats the data disk for it.
+// patchVolume adds a volume to the patches of the cluster. Talos would format the data disk for it.
 func (p *pc) patchVolume(t *testing.T) {
 	patch := fmt.Sprintf(`[{"op":"add","path":"/spec/configPatches/-","value":{"role":"worker","inline":%q}}]`, usualVolume)
 	for _, dryRun := range []string{"server", "none"} {
@@ -39,25 +40,42 @@ func (p *pc) patchVolume(t *testing.T) {
 		_, warnings, err := p.tryWithWarnings(t, "kubectl patch taloscluster plant --type=json --dry-run="+dryRun+" -p", patch)
 		require.NoError(t, err)
 		t.Logf("$ kubectl patch taloscluster plant --dry-run=%s\n%s", dryRun, warnings)
-		assert.Contains(t, warnings, "may erase data")
+		assert.Contains(t, warnings, "nothing is sent to")
 		assert.Contains(t, warnings, p.worker.hostname)
 		assert.NotContains(t, warnings, p.controlPlanes[0].hostname)
 	}
+	p.awaitBlocker(t, talos.ReasonRoleDiskNotFound, p.data)
+	time.Sleep(blockedTime)
+	assert.NotContains(t, p.run(t, talosctlOn(p.worker)+"get volumestatus"), "u-cache")
+}
+
+// nameDataDisk gives the machine the patch that its status prints, with the selector for the data disk.
+func (p *pc) nameDataDisk(t *testing.T) {
+	message := p.awaitBlocker(t, talos.ReasonRoleDiskNotFound, p.data)
+	t.Log(message)
+	template := regexp.MustCompile(`\{apiVersion: .*SELECTOR\}\}\}`).FindString(message)
+	selector := regexp.MustCompile(`'[^']*` + p.data.WWID() + `"'`).FindString(message)
+	patch := fmt.Sprintf(`{"spec":{"configPatches":[{"inline":%q}]}}`, strings.Replace(template, "SELECTOR", selector, 1))
+	p.run(t, "kubectl patch "+pcName+" --type=merge -p", patch)
 	p.awaitVolume(t, "cache", "ready")
+	p.await(t, func() error {
+		_, err := p.try(t, talosctlOn(p.worker)+"get mountstatus u-cache")
+		return err
+	})
 	assert.Equal(t, []string{"u-cache"}, partitionNames(t, p.data))
 	p.awaitCondition(t, talos.ConditionUpToDate)
 }
 
 // selectFullDisk adds a role for which Talos finds no space.
 func (p *pc) selectFullDisk(t *testing.T) {
-	p.apply(t, p.installByWWID(), roles(roleOn("history", p.empty), roleOn("logs", p.full)))
+	p.apply(t, p.installByWWID(), roles(p.roleOn(t, "history", p.empty), p.roleOn(t, "logs", p.full)))
 	p.expectFailedRole(t, "logs", "1 have not enough space")
 }
 
 // leaveFullDisk follows the advice for a role that has no volume.
 func (p *pc) leaveFullDisk(t *testing.T) {
-	history := roleOn("history", p.empty)
-	p.moveRoles(t, roles(history), roles(history, roleOn("logs", p.large)))
+	history := p.roleOn(t, "history", p.empty)
+	p.moveRoles(t, roles(history), roles(history, p.roleOn(t, "logs", p.large)))
 	p.awaitVolume(t, "logs", "ready")
 	assert.Equal(t, []string{"u-logs"}, partitionNames(t, p.large))
 }
@@ -71,7 +89,7 @@ func (p *pc) exchangeDisk(t *testing.T) {
 	p.expectFailedRole(t, "history", "no disks matched selector")
 
 	logs := p.large.Partitions(t)["u-logs"]
-	p.moveRoles(t, roles(), roles(roleOn("history", p.spare), roleOn("logs", p.small)))
+	p.moveRoles(t, roles(), roles(p.roleOn(t, "history", p.spare), p.roleOn(t, "logs", p.small)))
 	p.awaitVolume(t, "history", "ready")
 	require.Equal(t, []string{historyPartition}, partitionNames(t, p.spare))
 	p.history = p.spare.Partitions(t)[historyPartition]
@@ -143,9 +161,12 @@ func (p *pc) awaitVolume(t *testing.T, name, phase string) volumeStatus {
 	return volume.Spec
 }
 
-// roleOn returns an entry of spec.diskRoles. It has the capacity too, because two disks share their WWID.
-func roleOn(role string, disk *qemu.Disk) string {
-	return fmt.Sprintf(`{role: %s, diskSelector: {wwid: %s, capacity: "%d"}}`, role, disk.WWID(), disk.SizeBytes)
+// roleOn returns an entry of spec.diskRoles. Two disks share their WWID, so only their bus paths name them.
+func (p *pc) roleOn(t *testing.T, role string, disk *qemu.Disk) string {
+	if disk == p.small || disk == p.large {
+		return fmt.Sprintf(`{role: %s, diskSelector: {busPath: %q}}`, role, reportOf(t, p.status(t), disk).BusPath)
+	}
+	return fmt.Sprintf(`{role: %s, diskSelector: {wwid: %s}}`, role, disk.WWID())
 }
 
 func roles(entries ...string) string { return "[" + strings.Join(entries, ", ") + "]" }

@@ -72,6 +72,9 @@ spec:
         - {{ print "--oidc-client-id=" $oidc.clientID | quote }}
         - {{ print "--oidc-scopes=" (join "," $oidc.scopes) | quote }}
         {{- end }}
+        {{- if $oidc.alwaysPrompts }}
+        - --oidc-always-prompts
+        {{- end }}
         {{- if $oidc.secret }}
         - --oidc-client-secret-file=/etc/fieldplane/oidc-client/client-secret
         {{- end }}

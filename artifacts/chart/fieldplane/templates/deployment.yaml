@@ -81,6 +81,10 @@ spec:
         image: {{ include "fieldplane.image" (list . "fieldplane-apiserver") }}
         args:
         - --secure-port=8443
+        {{- /* Probes and runtimes could preempt a server whose class has an unknown value. */}}
+        {{- if regexMatch "^(system-.*|fieldplane-apiserver)?$" (.Values.priorityClassName | default "") }}
+        - --field-pod-priority-class=fieldplane-field-pods
+        {{- end }}
         {{- if $external }}
         - --etcd-servers={{ join "," .Values.etcd.servers }}
         - --etcd-cafile=/etc/fieldplane/etcd/ca.crt

@@ -6,6 +6,8 @@ package v1alpha1
 // with apply.
 //
 // ValueRange is a range of values in engineering units.
+// ---
+// It is atomic, because server-side apply otherwise removes a "validRange: {}" that replaces a bound.
 type ValueRangeApplyConfiguration struct {
 	// Lowest value. If absent, there is no lower limit.
 	Low *float64 `json:"low,omitempty"`

@@ -9,8 +9,8 @@ package v1alpha1
 type DiskRoleApplyConfiguration struct {
 	// Name of the purpose and of the user volume.
 	Role *string `json:"role,omitempty"`
-	// Properties of the disk. For a new role, exactly one disk besides the install disk must match. Prefer the serial number or the WWID:
-	// if the disk fails, Talos formats another one that matches.
+	// Properties of the disk. A new role must name its disk by the whole serial number or WWID. If the disk has none of its own, use the
+	// bus path.
 	DiskSelector *DiskSelectorApplyConfiguration `json:"diskSelector,omitempty"`
 	// Minimum volume size, for example "10GiB".
 	MinSize *string `json:"minSize,omitempty"`

@@ -11,6 +11,8 @@ type ReviewWarningApplyConfiguration struct {
 	Reason *string `json:"reason,omitempty"`
 	// Human-readable description of the problem.
 	Message *string `json:"message,omitempty"`
+	// Name of the disk role or volume that does not name its disk, or the device of its entry in machine.disks.
+	Volume *string `json:"volume,omitempty"`
 }
 
 // ReviewWarningApplyConfiguration constructs a declarative configuration of the ReviewWarning type for use with
@@ -32,5 +34,13 @@ func (b *ReviewWarningApplyConfiguration) WithReason(value string) *ReviewWarnin
 // If called multiple times, the Message field is set to the value of the last call.
 func (b *ReviewWarningApplyConfiguration) WithMessage(value string) *ReviewWarningApplyConfiguration {
 	b.Message = &value
+	return b
+}
+
+// WithVolume sets the Volume field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Volume field is set to the value of the last call.
+func (b *ReviewWarningApplyConfiguration) WithVolume(value string) *ReviewWarningApplyConfiguration {
+	b.Volume = &value
 	return b
 }

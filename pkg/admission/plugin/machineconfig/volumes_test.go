@@ -1,9 +1,6 @@
 package machineconfig
 
 import (
-	"fmt"
-	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -26,19 +22,26 @@ const (
 	both = "twin.a.example, worker"
 )
 
-func document(kind, name, fields string) string {
-	return fmt.Sprintf("{apiVersion: v1alpha1, kind: %s, name: %s, %s}", kind, name, fields)
+// newDiskPlant returns a plant whose machines have a data disk.
+func newDiskPlant(t *testing.T) *configPlant {
+	p := newConfigPlant(t)
+	for _, machine := range []*v1alpha1.TalosMachine{p.control, p.worker} {
+		machine.Status.Hardware.Disks = []v1alpha1.MachineDisk{
+			{Path: "/dev/sda", WWID: "naa.0", Transport: "sata"}, {Path: "/dev/sdb", WWID: "naa." + machine.Name, Transport: "sata"},
+		}
+	}
+	return p
 }
 
-// warnedMachines returns the machines that the warning about erased data names, or "" without that warning.
+// warnedMachines returns the machines that get nothing because of a volume, or "" without that warning.
 func (p *configPlant) warnedMachines(t *testing.T) string {
 	t.Helper()
-	found := xslices.Filter(p.warnings, func(text string) bool { return strings.Contains(text, "may erase data") })
+	found := xslices.Filter(p.warnings, func(text string) bool { return strings.HasPrefix(text, "nothing is sent to ") })
 	if len(found) == 0 {
 		return ""
 	}
 	require.Len(t, found, 1)
-	_, names, _ := strings.Cut(found[0], "Check the disks of ")
+	names, _, _ := strings.Cut(strings.TrimPrefix(found[0], "nothing is sent to "), ", unless")
 	return names
 }
 
@@ -70,14 +73,6 @@ func volumeWrites() map[string]volumeWrite {
 	forRole := func(role v1alpha1.MachineRole) []v1alpha1.ConfigPatch {
 		return []v1alpha1.ConfigPatch{{Inline: dataVolume, Role: role}}
 	}
-	// approveAgain writes the worker over a stored version that has no valid approval.
-	approveAgain := func(void func(*v1alpha1.TalosMachine)) func(*testing.T, *configPlant) error {
-		return receive(volume, func(t *testing.T, p *configPlant) error {
-			approved := p.worker.DeepCopy()
-			void(p.worker)
-			return p.write(t, p.worker, approved)
-		})
-	}
 	return map[string]volumeWrite{
 		"cluster patch":               {both, change(nil, volume)},
 		"edited cluster patch":        {both, change(inline("machine: {env: {A: b}}"), volume)},
@@ -94,7 +89,6 @@ func volumeWrites() map[string]volumeWrite {
 				spec.ConfigPatches = append(spec.ConfigPatches, volume...)
 			})
 		}},
-		"new cluster": {both, receive(volume, func(t *testing.T, p *configPlant) error { return p.write(t, nil, p.cluster) })},
 		"machine patch": {"worker", func(t *testing.T, p *configPlant) error {
 			return p.patchMachine(t, p.worker, slices.Concat(p.worker.Spec.ConfigPatches, volume))
 		}},
@@ -104,152 +98,73 @@ func volumeWrites() map[string]volumeWrite {
 		"node label": {"worker", receive(forLine(volume), func(t *testing.T, p *configPlant) error {
 			return p.editWorker(t, func(spec *v1alpha1.TalosMachineSpec) { spec.NodeLabels = map[string]string{"line": "a"} })
 		})},
-		"role of the machine": {"worker", receive(forRole(v1alpha1.RoleControlPlane), func(t *testing.T, p *configPlant) error {
-			p.worker.Status.Configuration = nil
-			return p.editWorker(t, func(spec *v1alpha1.TalosMachineSpec) { spec.Role = v1alpha1.RoleControlPlane })
-		})},
-		"approval": {"pending", receive(volume, func(t *testing.T, p *configPlant) error {
-			return p.approve(t, func(*v1alpha1.TalosMachineSpec) {})
-		})},
-		"approval after a withdrawal": {"worker", approveAgain(func(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) })},
-		"renewal of a lapsed approval": {"worker", approveAgain(func(m *v1alpha1.TalosMachine) {
-			m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionApprovalLapsed, Status: metav1.ConditionTrue}}
-		})},
-		"second installation": {"worker", receive(volume, func(t *testing.T, p *configPlant) error {
-			renewed := p.worker.DeepCopy()
-			renewed.Status.Configuration = nil
-			return p.write(t, p.worker, renewed)
-		})},
-		"new approved machine": {"worker", receive(volume, func(t *testing.T, p *configPlant) error { return p.write(t, nil, p.worker) })},
-	}
-}
-
-// plantStates returns states in which admission cannot tell what the worker runs.
-func plantStates() map[string]func(*configPlant) {
-	return map[string]func(*configPlant){
-		"drifted":       func(p *configPlant) { p.worker.Status.Drift = "0123" },
-		"not installed": func(p *configPlant) { p.worker.Status.Configuration = nil },
-		"wiped": func(p *configPlant) {
-			p.worker.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
-		},
-		"refused change": func(p *configPlant) {
-			p.worker.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionUpToDate, Reason: v1alpha1.ReasonChangeRefused}}
-		},
-		"paused":         func(p *configPlant) { p.cluster.Spec.Paused = true },
-		"missing Secret": func(p *configPlant) { p.cluster.Spec.ConfigPatches = fromSecret("absent", "good") },
 	}
 }
 
 // Req: T-22
-func TestEachWriteThatAddsAVolumeWarns(t *testing.T) {
+func TestEachWriteOfAGeneralSelectorWarns(t *testing.T) {
 	for name, write := range volumeWrites() {
-		p := newConfigPlant(t)
+		p := newDiskPlant(t)
 		require.NoError(t, write.run(t, p), name)
 		assert.Equal(t, write.machines, p.warnedMachines(t), name)
 	}
 }
 
-// Req: T-22
-func TestVolumeWarnsInEachState(t *testing.T) {
-	writes := volumeWrites()
-	states := plantStates()
-	names := slices.Sorted(maps.Keys(writes))
-	random := rand.New(rand.NewPCG(1, 2))
-	for _, state := range slices.Sorted(maps.Keys(states)) {
-		for _, i := range random.Perm(len(names))[:testkit.Cases(2, len(names))] {
-			p := newConfigPlant(t)
-			states[state](p)
-			write := writes[names[i]]
-			if state == "not installed" && names[i] == "second installation" {
-				continue // That write would change nothing.
-			}
-			require.NoError(t, write.run(t, p), "%s: %s", state, names[i])
-			assert.Equal(t, write.machines, p.warnedMachines(t), "%s: %s", state, names[i])
-		}
-	}
-}
+const namedDisk = `{apiVersion: v1alpha1, kind: UserVolumeConfig, name: data, ` +
+	`provisioning: {diskSelector: {match: 'disk.wwid == "naa.worker"'}}}`
 
-// The machine gets the volume when someone repairs the Secret, which admission does not see.
-//
 // Req: T-22
-func TestVolumeWarnsWhileRenderingFails(t *testing.T) {
-	p := newConfigPlant(t)
-	p.worker.Spec.ConfigPatches = fromSecret("own", "bad")
-	require.NoError(t, p.patchCluster(t, inline(dataVolume)))
-	assert.Equal(t, both, p.warnedMachines(t))
+func TestWarningHasAPatchThatIsAccepted(t *testing.T) {
+	p := newDiskPlant(t)
+	patches := []v1alpha1.ConfigPatch{{Inline: dataVolume, Role: v1alpha1.RoleWorker}}
+	require.NoError(t, p.patchCluster(t, patches))
 	golden.Record(t, strings.Join(p.warnings, "\n"))
+	p.cluster.Spec.ConfigPatches = patches
+	assert.ErrorContains(t, p.patchMachine(t, p.worker, inline(namedDisk)), "another name", "the machine seems to have the volume")
 
 	p.warnings = nil
-	p.cluster.Spec.ConfigPatches = inline(dataVolume)
-	require.NoError(t, p.patchCluster(t, inline(dataVolume, "machine: {env: {A: b}}")))
-	assert.Empty(t, p.warnedMachines(t))
+	p.cluster.Generation++
+	require.NoError(t, p.patchMachine(t, p.worker, inline(namedDisk)), "the controller has not seen the volume")
+	p.cluster.Status.ObservedGeneration = p.cluster.Generation
+	p.worker.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionUpToDate, Status: metav1.ConditionFalse}}
+	require.NoError(t, p.patchMachine(t, p.worker, inline(namedDisk)), "the machine is blocked")
+	assert.Empty(t, p.warnings)
+}
+
+// The way out removes the volume first. That advice must not be given for a volume that works.
+//
+// Req: T-22
+func TestChangedVolumeWarnsOnlyIfItHasFailed(t *testing.T) {
+	for reason, want := range map[string]string{v1alpha1.ReasonSeveralNodes: "", v1alpha1.ReasonRoleVolumeFailed: "worker"} {
+		p := newDiskPlant(t)
+		p.worker.Spec.ConfigPatches = inline(strings.Replace(dataVolume, "1GiB", "3TB", 1))
+		p.worker.Status.Warnings = []v1alpha1.Blocker{{Reason: reason}}
+		require.NoError(t, p.patchMachine(t, p.worker, inline(dataVolume)))
+		assert.Equal(t, want, p.warnedMachines(t))
+		assert.NotContains(t, strings.Join(p.warnings, " "), "delete")
+	}
 }
 
 // Req: T-22
-func TestOnlySettingsThatFormatWarn(t *testing.T) {
-	const (
-		anyVolume  = `provisioning: {volumeSelector: {match: disk.rotational}}`
-		hardDisk   = "provisioning: {diskSelector: {match: disk.rotational}}"
-		encryption = "encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}"
-		oldDisk    = "machine: {disks: [{device: /dev/sdb, partitions: [{mountpoint: /var/mnt/a}]}]}"
-	)
-	data := func(fields string) []string {
-		return []string{dataVolume, document("UserVolumeConfig", "data", fields)}
-	}
-	user := func(name, fields string) []string { return []string{document("UserVolumeConfig", name, fields)} }
-	for name, test := range map[string]struct {
-		before, after []string
-		warns         bool
-	}{
-		"whole disk":       {after: user("data", "volumeType: disk, "+hardDisk), warns: true},
-		"raw volume":       {after: []string{document("RawVolumeConfig", "raw", anyDisk)}, warns: true},
-		"swap":             {after: []string{document("SwapVolumeConfig", "swap", anyDisk)}, warns: true},
-		"moved EPHEMERAL":  {after: []string{document("VolumeConfig", "EPHEMERAL", anyDisk)}, warns: true},
-		"image cache":      {after: []string{document("VolumeConfig", "IMAGECACHE", anyDisk)}, warns: true},
-		"RAID":             {after: []string{document("RAIDArrayConfig", "mirror", "level: raid1, "+anyVolume)}, warns: true},
-		"LVM":              {after: []string{document("LVMVolumeGroupConfig", "pool", anyVolume)}, warns: true},
-		"machine.disks":    {after: []string{oldDisk}, warns: true},
-		"second volume":    {before: user("data", anyDisk), after: append(user("data", anyDisk), user("more", anyDisk)...), warns: true},
-		"another name":     {before: user("data", anyDisk), after: user("more", anyDisk), warns: true},
-		"another selector": {before: user("data", anyDisk), after: data(hardDisk), warns: true},
-		"smaller minSize":  {before: user("data", anyDisk), after: data("provisioning: {minSize: 200MiB}"), warns: true},
-		"former directory": {before: user("data", "volumeType: directory"), after: user("data", anyDisk), warns: true},
+func TestPendingMachineMayNameDiskBeforeItsLabel(t *testing.T) {
+	p := newDiskPlant(t)
+	assert.ErrorContains(t, p.patchMachine(t, p.pending, inline(namedDisk)), "size")
+	p.cluster.Spec.ConfigPatches = forLine(inline(dataVolume))
+	assert.NoError(t, p.patchMachine(t, p.pending, inline(namedDisk)))
+}
 
-		"directory":         {after: user("data", "volumeType: directory")},
-		"trim and scrub":    {before: user("data", anyDisk), after: data("trim: {enabled: true}, scrub: {enabled: true}")},
-		"removal":           {before: []string{dataVolume, oldDisk}},
-		"deletion":          {before: user("data", anyDisk), after: []string{dataVolume, noVolume}},
-		"other spelling":    {before: user("data", anyDisk), after: []string{"# The same.\n" + strings.ReplaceAll(dataVolume, `"`, "'")}},
-		"another setting":   {before: []string{dataVolume, oldDisk}, after: []string{"machine: {env: {A: b}}", oldDisk, dataVolume}},
-		"encrypted role":    {after: user("history", encryption)},
-		"encrypted system":  {after: []string{document("VolumeConfig", "EPHEMERAL", encryption)}},
-		"smaller EPHEMERAL": {after: []string{document("VolumeConfig", "EPHEMERAL", "provisioning: {maxSize: 10GiB}")}},
-		"existing volume": {
-			after: []string{document("ExistingVolumeConfig", "old", "discovery: {volumeSelector: {match: disk.rotational}}")},
-		},
+// Req: T-22
+func TestWritesWithoutGeneralNewVolumeDoNotWarn(t *testing.T) {
+	for name, test := range map[string]struct{ before, after []string }{
+		"volume that stays":             {[]string{dataVolume}, []string{dataVolume, "machine: {env: {A: b}}"}},
+		"named disk":                    {nil, []string{dataVolume, namedDisk}},
+		"disk that the status may lack": {nil, []string{dataVolume, strings.Replace(namedDisk, "worker", "new", 1)}},
 	} {
-		p := newUpgradedPlant(t)
-		raise(&p.cluster.Spec)
-		p.worker.Status.Configuration = nil // A machine that has run refuses some of these changes.
+		p := newDiskPlant(t)
 		p.worker.Spec.ConfigPatches = inline(test.before...)
-		require.NoError(t, p.editWorker(t, func(spec *v1alpha1.TalosMachineSpec) {
-			spec.ConfigPatches = inline(test.after...)
-			spec.DiskRoles = historyOn("naa.1") // A role has its own warning.
-		}), name)
-		assert.Equal(t, test.warns, p.warnedMachines(t) != "", name)
+		require.NoError(t, p.patchMachine(t, p.worker, inline(test.after...)), name)
+		assert.Empty(t, p.warnings, name)
 	}
-}
-
-// Req: T-22
-func TestWritesWithoutNewVolumeDoNotWarn(t *testing.T) {
-	p := newUpgradedPlant(t)
-	p.cluster.Spec.ConfigPatches = inline(dataVolume,
-		"machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}}}")
-	require.NoError(t, p.editCluster(t, raise))
-	require.NoError(t, p.write(t, p.cluster, p.cluster))
-	require.NoError(t, p.patchMachine(t, p.pending, inline(document("UserVolumeConfig", "more", anyDisk))))
-	require.Error(t, p.patchCluster(t, inline(document("UserVolumeConfig", "more", anyDisk))), "the encryption cannot be removed")
-	assert.Empty(t, p.warnedMachines(t))
 }
 
 func historyOn(wwid string) []v1alpha1.DiskRole {

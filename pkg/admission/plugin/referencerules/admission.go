@@ -3,6 +3,7 @@
 //   - an IOModule with an unsuitable Controller, probe placement, profile or heartbeat
 //   - tags with an address or value that their IOModule does not support
 //   - Units and command parameters that misuse a tag, for example by writing 1.5 to an integer
+//   - Units and ControlModules that make logic unsafe, as lint.Unsafe defines it
 package referencerules
 
 import (

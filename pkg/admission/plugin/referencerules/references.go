@@ -16,13 +16,14 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // validateReferences checks how a new or changed Unit uses the tags of its ControlModules. For example, it refuses a sequence that writes
 // 1.5 to an integer tag, or that starts a pump which no sequence stops.
 //
-// It tolerates two kinds of errors, which the Unit's condition ReferencesResolved reports instead:
+// It tolerates two kinds of errors, which the Unit's status reports instead:
 //   - A reference to an object that does not exist yet, because users may apply manifests in any order.
 //   - An error that the stored Unit already has, because this write has not caused it.
 func (r *Plugin) validateReferences(ctx context.Context, a admission.Attributes) error {
@@ -60,7 +61,7 @@ func (r *Plugin) validateReferences(ctx context.Context, a admission.Attributes)
 
 func checkReferences(unit *v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup) field.ErrorList {
 	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: controlModules})
-	return config.CheckReferences(plantconfig.ReferencesOf(&unit.Spec), specOf)
+	return append(config.CheckReferences(plantconfig.ReferencesOf(&unit.Spec), specOf), lint.Unsafe(config, specOf)...)
 }
 
 // controlModulesOf reads the ControlModules of a Unit. Those that are being deleted count as missing, because the user may be about to
@@ -80,34 +81,35 @@ func (r *Plugin) controlModulesOf(ctx context.Context, namespace, unit string) (
 	return found, nil
 }
 
-// validateUnitCanStop refuses a new ControlModule if its Unit could start equipment with the new tags, but could not stop that equipment
-// again. For example, the start sequence sends a Command to a pump, and the stop sequences send none.
+// validateEffectOnUnit refuses a new ControlModule that makes its Unit unsafe. For example, the start sequence sends a Command to a pump,
+// and the stop sequences send none. validateReferences normally finds such a mistake in the Unit. But it cannot if the Unit is applied
+// first, because the tags are then unknown.
 //
-// validateReferences normally finds this mistake in the Unit. But it cannot if the Unit is applied first, because the tags are then
-// unknown. Updates of a ControlModule are not checked, because the user's next request may adapt the Unit.
-func (r *Plugin) validateUnitCanStop(ctx context.Context, modules *moduleReader, created *v1alpha1.ControlModule) error {
-	// If a read fails, admit the ControlModule. The Unit's condition ReferencesResolved still reports any errors.
-	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, created.Spec.UnitRef.Name, metav1.GetOptions{})
-	refersToCreated := func(r plantconfig.Reference) bool { return r.Tag.ControlModule == created.Name }
-	if err != nil || !slices.ContainsFunc(plantconfig.LogicOf(&unit.Spec).References(), refersToCreated) {
+// An update is refused only if it hides a wire break. Other errors may end with the user's next request, which adapts the Unit. stored is
+// nil for a new ControlModule.
+func (r *Plugin) validateEffectOnUnit(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) error {
+	// If a read fails, admit the ControlModule. Any errors still block START.
+	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, updated.Spec.UnitRef.Name, metav1.GetOptions{})
+	refersToIt := func(r plantconfig.Reference) bool { return r.Tag.ControlModule == updated.Name }
+	if err != nil || !slices.ContainsFunc(plantconfig.LogicOf(&unit.Spec).References(), refersToIt) {
 		return nil
 	}
-	var others []*v1alpha1.ControlModule
-	// Sequences and safeWhen can combine the tags of several ControlModules, so their check needs the other ControlModules too. For a Unit
-	// with neither, save that read.
-	if unit.Spec.Sequences != nil || len(unit.Spec.SafeWhen) > 0 {
-		if others, err = r.controlModulesOf(ctx, modules.namespace, unit.Name); err != nil {
-			return nil
-		}
-		others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == created.Name })
+	others, err := r.controlModulesOf(ctx, modules.namespace, unit.Name)
+	if err != nil {
+		return nil
 	}
-	before := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: others})
-	after := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: append(others, created)})
-	// Blame the new ControlModule only for errors that the Unit does not have without it.
-	errorsBefore := before.CheckStop(modules.lookup(ctx))
-	errorsAfter := after.CheckStop(modules.lookup(ctx))
-	if unsafe := addedErrors(errorsBefore, errorsAfter); len(unsafe) > 0 {
-		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), created.Name, field.ErrorList{field.Invalid(
+	others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == updated.Name })
+	errorsWith := func(version *v1alpha1.ControlModule) field.ErrorList {
+		members := slices.DeleteFunc(append(slices.Clone(others), version), func(m *v1alpha1.ControlModule) bool { return m == nil })
+		config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: members})
+		if stored != nil {
+			return lint.WireBreaks(config, modules.lookup(ctx).Channels())
+		}
+		return append(config.CheckStop(modules.lookup(ctx)), lint.Unsafe(config, modules.lookup(ctx))...)
+	}
+	// Blame the ControlModule only for errors that the Unit does not have without this write.
+	if unsafe := addedErrors(errorsWith(stored), errorsWith(updated)); len(unsafe) > 0 {
+		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), updated.Name, field.ErrorList{field.Invalid(
 			field.NewPath("spec", "unitRef", "name"), unit.Name,
 			"correct the tags, or first this Unit: "+shortlist.JoinWith(plantconfig.Messages(unsafe), 3, "; "))})
 	}

@@ -23,16 +23,14 @@ func (r *Plugin) validateControlModule(ctx context.Context, a admission.Attribut
 	modules := r.newModuleReader(a.GetNamespace())
 	// Check the tags only if the write changes them. Stored tags can become invalid when their IOModule changes, and that must not block
 	// other writes, such as the removal of a finalizer.
-	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec.Tags, updated.Spec.Tags) {
-		if err := validateTags(ctx, modules, updated); err != nil {
-			return err
-		}
-	}
-	if stored != nil {
+	sameTags := stored != nil && equality.Semantic.DeepEqual(stored.Spec.Tags, updated.Spec.Tags)
+	if sameTags {
 		return nil
 	}
-	// The ControlModule is new: check that its Unit can stop its equipment with these tags.
-	return r.validateUnitCanStop(ctx, modules, updated)
+	if err := validateTags(ctx, modules, updated); err != nil {
+		return err
+	}
+	return r.validateEffectOnUnit(ctx, modules, stored, updated)
 }
 
 // validateTags refuses tags that can never be read, or whose range or safe value is outside the range of their channel. If the IOModule

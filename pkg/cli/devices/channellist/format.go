@@ -41,7 +41,12 @@ var formats = []struct {
 	{columnUnit, func(c *v1alpha1.Channel) string { return c.EngineeringUnit }},
 	{columnMin, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.Range).Low) }},
 	{columnMax, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.Range).High) }},
-	{columnValidLow, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.ValidRange).Low) }},
+	{columnValidLow, func(c *v1alpha1.Channel) string {
+		if ptr.Equal(c.ValidRange, &v1alpha1.ValueRange{}) {
+			return noBounds
+		}
+		return numberCell(boundsOf(c.ValidRange).Low)
+	}},
 	{columnValidHigh, func(c *v1alpha1.Channel) string { return numberCell(boundsOf(c.ValidRange).High) }},
 	{columnNoValue, func(c *v1alpha1.Channel) string { return noValueCell(c.NoValue) }},
 	{columnScaleFrom, func(c *v1alpha1.Channel) string { return c.ScaleFrom }},

@@ -28,10 +28,17 @@ func (e *entry) readLimits() {
 	e.setRange(limits)
 }
 
+// noBounds in the column validLow means "validRange: {}".
+const noBounds = "{}"
+
 // readValidRange sets validRange only from its own columns. A vendor's "valid range" usually limits writes, and must not stop a plant.
 func (e *entry) readValidRange() {
-	valid := v1alpha1.ValueRange{Low: e.number(columnValidLow), High: e.number(columnValidHigh)}
-	if valid.Low != nil || valid.High != nil {
+	valid := v1alpha1.ValueRange{High: e.number(columnValidHigh)}
+	explicit := e.cell(columnValidLow) == noBounds
+	if !explicit {
+		valid.Low = e.number(columnValidLow)
+	}
+	if explicit || valid.Low != nil || valid.High != nil {
 		e.channel.ValidRange = &valid
 	}
 }

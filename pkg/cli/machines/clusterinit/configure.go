@@ -187,6 +187,9 @@ func (r *run) send(ctx context.Context, newRecord record) (string, error) {
 			return "", err
 		}
 	}
+	if err := planned.checkVolumes(config, observed); err != nil {
+		return "", err
+	}
 
 	previousRecord := r.record
 	newRecord.ConfigHash = render.HashOf(config)

@@ -9,7 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
 )
 
 // confirm shows and checks the machine, and asks the user. It returns what the user has confirmed.
@@ -40,6 +42,10 @@ func (r *run) confirm(ctx context.Context, observed maintenance.Hardware) (recor
 	if err := p.validate(ctx); err != nil {
 		return record{}, err
 	}
+	preview, _ := render.Preview(p.input()) // validate has reported its error.
+	if err := p.checkVolumes(preview.Config, observed); err != nil {
+		return record{}, err
+	}
 	if err := p.checkInstaller(reviewed.ErasesDisk); err != nil {
 		return record{}, err
 	}
@@ -54,6 +60,14 @@ func (r *run) confirm(ctx context.Context, observed maintenance.Hardware) (recor
 		LinkMAC:     linkMAC,
 		Fingerprint: observed.Fingerprint,
 	}, nil
+}
+
+// checkVolumes refuses a configuration with a volume that does not name its disk.
+func (p plan) checkVolumes(config []byte, observed maintenance.Hardware) error {
+	if problem := (volumeplan.Change{Input: p.input(), Wanted: config}).Check(observed); problem != "" {
+		return frontend.NewError(frontend.Clean(problem), "Give a patch of the TalosMachine with --machine-patch. "+nothingSent)
+	}
+	return nil
 }
 
 // checkIdentity refuses a machine with a weak identity, such as one without a serial number or without a MAC address.

@@ -87,3 +87,19 @@ func TestDocumentedPatchesHardenTheFirstMachine(t *testing.T) {
 		assert.True(t, onEphemeral || volume.Encryption() != nil, "%s is not encrypted", volume.Name())
 	}
 }
+
+// Req: L-13
+func TestInitRefusesPassphraseForState(t *testing.T) {
+	for key, refused := range map[string]bool{"static: {passphrase: s3cr3t}": true, "nodeID: {}": false} {
+		r := newWorld(t).request
+		r.TalosVersion = ""
+		patch := "{apiVersion: v1alpha1, kind: VolumeConfig, name: STATE, encryption: {provider: luks2, keys: [{slot: 0, " + key + "}]}}"
+		r.Patches = [][]byte{[]byte(patch)}
+		err := newPlan(r, v1alpha1.MachineIdentity{UUID: otherUUID}, "", rendertest.PlainMedium("v1.14.1")).validate(t.Context())
+		if refused {
+			assert.ErrorContains(t, err, "STATE must not have a static key")
+		} else {
+			assert.NoError(t, err)
+		}
+	}
+}

@@ -277,6 +277,7 @@ export const MarkDisk: ReviewMark = 'Disk'
 export interface ReviewWarning {
   reason: string
   message: string
+  volume?: string
 }
 export const WarningMarkedSettings = 'MarkedSettings'
 export const WarningOtherAddress = 'OtherAddress'

@@ -173,11 +173,11 @@ func Running(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil
 }
 
-// Unschedulable reports whether the scheduler found no node for the pod.
+// Unschedulable reports whether the scheduler found no node for the pod. A pod that waits for preempted pods has a nominated node.
 func Unschedulable(pod *corev1.Pod) bool {
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodScheduled {
-			return c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable
+			return c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable && pod.Status.NominatedNodeName == ""
 		}
 	}
 	return false

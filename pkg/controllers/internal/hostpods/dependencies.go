@@ -16,6 +16,8 @@ type Dependencies struct {
 	Image string
 	// Template has the administrator's settings for the pods.
 	Template corev1.PodTemplateSpec
+	// PriorityClass returns the class of a new probe or runtime whose Template has none.
+	PriorityClass func() string
 	// Host is the client of the host cluster.
 	Host kubernetes.Interface
 	// Pods and ConfigMaps cover all namespaces. They may select by the label of the program.

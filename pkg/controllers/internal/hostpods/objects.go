@@ -29,6 +29,8 @@ type Objects struct {
 	Ours func(metav1.Object) bool
 	// Program is the name in the log, such as "probe".
 	Program string
+	// PriorityClass returns the class of a new pod that has none. It may be nil. It is not in the spec hash, so it replaces no pod.
+	PriorityClass func() string
 }
 
 // ownedByInstallation reports whether this installation made the object.
@@ -115,6 +117,9 @@ func (o Objects) CreatePod(ctx context.Context, want *corev1.Pod) (unowned *core
 		return nil, err
 	}
 	metav1.SetMetaDataLabel(&want.ObjectMeta, podspec.InstallationLabel, installation)
+	if want.Spec.PriorityClassName == "" && o.PriorityClass != nil {
+		want.Spec.PriorityClassName = o.PriorityClass()
+	}
 	client := o.Host.CoreV1().Pods(want.Namespace)
 	created, err := client.Create(ctx, want, metav1.CreateOptions{})
 	switch {

@@ -77,8 +77,10 @@ func New(o Options) *Controller {
 	c := &Controller{
 		Options: o,
 		events:  hostpods.NewEvents(o.Recorder, o.Clock),
-		objects: hostpods.Objects{Host: o.Host, Installation: o.Installation, Ours: podspec.IsProbe, Program: "probe"},
-		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
+		objects: hostpods.Objects{
+			Host: o.Host, Installation: o.Installation, Ours: podspec.IsProbe, Program: "probe", PriorityClass: o.PriorityClass,
+		},
+		queue: work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.sizer = hostpods.NewSizer(c.objects, o.Template, o.Clock)
 	c.sources = []work.Source{

@@ -74,6 +74,18 @@ func TestProbeGrowsOnlyIfUnitsCanSpareIt(t *testing.T) {
 	assert.Equal(t, "xs", p.size())
 }
 
+// Req: P-10
+func TestProbeKeepsItsSizeWhileItPreempts(t *testing.T) {
+	p := outgrown(t)
+	p.check("edge-1", corev1.PodSucceeded)
+	pod := p.pod(BaseName)
+	pod.Status.NominatedNodeName = "edge-1"
+	p.update(pod)
+	p.findNoCapacity()
+	assert.Equal(t, pod.UID, p.pod(BaseName).UID)
+	assert.Equal(t, "m", p.size())
+}
+
 // Req: P-10, P-11
 func TestProbeWithoutCapacityIsReplacedOnce(t *testing.T) {
 	for refusals, want := range []string{"m", "s", "xs", "xs"} {

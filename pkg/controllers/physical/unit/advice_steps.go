@@ -84,7 +84,8 @@ func outOfServiceStep(device string) *v1alpha1.AdviceStep {
 
 // manualFallback returns the manual form of the next command as a fallback, or nil if it is blocked.
 func (a advisor) manualFallback() *v1alpha1.AdviceStep {
-	if !a.acceptsManual(a.command) {
+	// A manual run is accepted despite unsafe logic, but has the same blind interlock or toggle.
+	if !a.acceptsManual(a.command) || findBlocker(a.blocked, v1alpha1.ReasonLogicUnsafe) != nil {
 		return nil
 	}
 	fallback := onlyIf("that is not possible", manualStep(a.command))

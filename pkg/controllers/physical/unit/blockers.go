@@ -59,6 +59,10 @@ func (b *statusBuilder) blockers(c *v1alpha1.UnitCommandRecord, fromReadings []v
 		// b.outages has the blockers for operations of machines, and b.invalid those for errors in the configuration.
 		all = slices.Concat(all, b.unitBlockers(), b.outages, devices, b.runtimeBlockers(), b.invalid, fromReadings)
 	}
+	if c.Command != v1alpha1.CommandStart || c.ManualFor != nil {
+		// Operators must be able to finish a run, and to empty the equipment, before an engineer corrects the manifests.
+		all = slices.DeleteFunc(all, func(blocker v1alpha1.UnitBlocker) bool { return blocker.Reason == v1alpha1.ReasonLogicUnsafe })
+	}
 	return overridableLast(all)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 )
 
 // This file finds the errors in a Unit's configuration that refuse START, RESTART and RESET. The search is expensive, so it runs only in
@@ -36,7 +37,7 @@ func (f facts) stopPending() bool {
 	return c != nil && c.Command.Stops()
 }
 
-// findConfigErrors returns a blocker for each tag, condition and step of a Unit that cannot work.
+// findConfigErrors returns a blocker for each tag, condition and step of a Unit that cannot work, or is unsafe.
 // members are the Unit's ControlModules.
 func (c *Controller) findConfigErrors(
 	unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup,
@@ -75,6 +76,9 @@ func (c *Controller) findConfigErrors(
 	}
 	for _, err := range errs {
 		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicInvalid, Message: err.Error()})
+	}
+	for _, err := range lint.Unsafe(config, specOf) {
+		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicUnsafe, Message: err.Field + ": " + lint.Problem(err)})
 	}
 	return all
 }

@@ -3,6 +3,7 @@ package unit
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -103,5 +104,38 @@ func sharedOutputRefusesStart(t *testing.T, address string) {
 			assert.Equal(t, v1alpha1.CommandRefused, c.Outcome, name)
 			assert.Contains(t, c.Message, "tag press/speed writes the same output as tag mixer/speed", name)
 		}
+	})
+}
+
+// Req: A-14
+func TestStoredUnsafeLogicBlocksStartUntilCorrected(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.module("flow", v1alpha1.ModuleOnline)
+		p.unit("mixer", isa88.Idle)
+		meter := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "mixer"}}
+		meter.Spec.UnitRef.Name = "mixer"
+		meter.Spec.Tags = []v1alpha1.Tag{{
+			Name: "total", IOModuleRef: v1alpha1.IOModuleReference{Name: "flow"}, Address: "input:0", DataType: "uint16",
+			EngineeringUnit: "m3",
+		}}
+		p.store(moduleOfTags, meter)
+		unit := p.get("mixer").DeepCopy()
+		unit.Spec.Parameters = []v1alpha1.UnitParameter{{Name: "size", Default: new(60.0), EngineeringUnit: "l"}}
+		unit.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: "mixer/total", AboveParameter: "size"}}
+		p.store(v1alpha1.SchemeGroupVersion.WithResource("units"), unit)
+		p.lead()
+		p.want("mixer", isa88.Idle)
+		p.send("mixer", v1alpha1.CommandStart, true)
+		refused := p.want("mixer", isa88.Idle).Status.LastCommand
+		assert.Equal(t, v1alpha1.CommandRefused, refused.Outcome)
+		assert.NotNil(t, findBlocker(refused.Blockers, v1alpha1.ReasonLogicUnsafe))
+		assert.Nil(t, findBlocker(refused.Blockers, v1alpha1.ReasonLogicInvalid))
+
+		meter = meter.DeepCopy()
+		meter.Generation++
+		meter.Spec.Tags[0].EngineeringUnit = "l"
+		p.store(moduleOfTags, meter)
+		time.Sleep(2 * blockerPause)
+		assert.Nil(t, findBlocker(p.want("mixer", isa88.Idle).Status.Blockers, v1alpha1.ReasonLogicUnsafe))
 	})
 }

@@ -91,6 +91,9 @@ func logicEvents() []phrase[eventFunc] {
 		{"tag of the interlock missing", func(s *scene, _ []string) {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicInvalid, Message: "tank/level does not exist"}}
 		}},
+		{"logic unsafe", func(s *scene, _ []string) {
+			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicUnsafe, Message: "give the tag a validRange"}}
+		}},
 		{"completeWhen true", func(s *scene, _ []string) {
 			s.activeRuntime().Reported.LocalDecision = &runtimeapi.LocalDecision{ID: "decision", Completion: "tank/level is 93, above 90"}
 		}},

@@ -40,6 +40,9 @@ const (
 	reconcileTimeout = 30 * time.Second
 	// batchWindow delays a reconcile, so that many edits, as when a user applies a whole plant, cause only one new configuration.
 	batchWindow = 100 * time.Millisecond
+	// maxBrokerWait is how long an upgrade waits for an MQTT broker. replayTime is enough to send a full queue of the default size.
+	maxBrokerWait = time.Hour
+	replayTime    = 3 * time.Minute
 
 	// The delay after a failed reconcile grows from firstRetry to lastRetry.
 	firstRetry = 100 * time.Millisecond
@@ -77,6 +80,7 @@ type Controller struct {
 	events       *hostpods.Events
 	certificates *certificates
 	podsByUnit   func(types.NamespacedName) []*corev1.Pod
+	startedAt    time.Time
 
 	// quota limits how often a standby runtime starts after only a few seconds without a response.
 	quota   quota
@@ -91,12 +95,13 @@ func New(o Options) *Controller {
 	c := &Controller{
 		Options: o,
 		objects: hostpods.Objects{
-			Host: o.Host, Installation: o.Installation, Program: "runtime",
+			Host: o.Host, Installation: o.Installation, Program: "runtime", PriorityClass: o.PriorityClass,
 			Ours: func(object metav1.Object) bool { return podspec.IsOurs(object, podspec.Unit) },
 		},
 		events:       hostpods.NewEvents(o.Recorder, o.Clock),
 		certificates: &certificates{renew: o.EnsureCertificate, clock: o.Clock, checkedAt: map[string]time.Time{}},
 		podsByUnit:   hostpods.PodsByUnit(o.Pods),
+		startedAt:    o.Clock.Now(),
 		queue:        work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.sizer = hostpods.NewSizer(c.objects, o.Template, o.Clock)
@@ -145,6 +150,7 @@ func (c *Controller) enqueue(units ...types.NamespacedName) {
 type relevantStatus struct {
 	runtimePod   types.UID
 	runtimeReady bool
+	publishing   *metav1.Condition
 	active       bool
 	// planNeeds decides whether an edit of the outputs must be postponed. See holdplan.go.
 	planNeeds planNeeds
@@ -156,6 +162,7 @@ func relevantStatusOf(unit *v1alpha1.Unit) relevantStatus {
 	return relevantStatus{
 		runtimePod:   unit.Status.RuntimePodUID,
 		runtimeReady: meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady),
+		publishing:   meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionPublishing),
 		active:       isActive(unit),
 		planNeeds:    planNeedsOf(unit),
 		resolved:     meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReferencesResolved),

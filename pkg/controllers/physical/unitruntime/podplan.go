@@ -9,6 +9,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -28,7 +30,7 @@ import (
 type podPlan struct {
 	failover.PodPlan
 	pods map[types.UID]*observedPod
-	// updatePostponed is true if the pod has an outdated spec, but must stay for now because no rollout slot is free.
+	// updatePostponed is true if the pod has an outdated spec, but must stay for now: it waits for a rollout slot or for its broker.
 	updatePostponed bool
 	// twoRuntimes is true if more than one runtime may be connected to the devices.
 	twoRuntimes bool
@@ -78,13 +80,13 @@ func (c *Controller) planPods(ctx context.Context, unit *v1alpha1.Unit, pods []*
 	plan := podPlan{pods: map[types.UID]*observedPod{}}
 	// An update can begin or be complete only while there is exactly one pod. With more pods, a replacement is in progress.
 	if len(pods) == 1 {
-		plan.updatePostponed = c.updateSlot(unit, pods[0], want)
+		plan.after = c.updateSlot(unit, pods[0], want)
+		plan.updatePostponed = plan.after > 0
 	}
 	if plan.updatePostponed {
 		// Postpone the update: give want the spec hash of the existing pod, so that the pod counts as up to date below.
 		want = want.DeepCopy()
 		hostpods.KeepSpec(pods[0], want)
-		plan.after = hostpods.SlotCheck
 	}
 	described := make([]failover.Pod, len(pods))
 	for i, pod := range pods {
@@ -105,17 +107,43 @@ func (c *Controller) planPods(ctx context.Context, unit *v1alpha1.Unit, pods []*
 	return plan, nil
 }
 
-// updateSlot releases the slot of a Unit whose only pod has completed its move, and acquires one if that pod is outdated. It returns true
-// if the pod is outdated and no slot is free.
-func (c *Controller) updateSlot(unit *v1alpha1.Unit, onlyPod, want *corev1.Pod) (mustWait bool) {
+// updateSlot releases the slot of a Unit whose only pod has completed its move, and acquires one if that pod is outdated. If the update
+// has to wait, it returns the time until the next attempt, and otherwise 0.
+func (c *Controller) updateSlot(unit *v1alpha1.Unit, onlyPod, want *corev1.Pod) (retryAfter time.Duration) {
 	if hostpods.Updated(onlyPod, want) && !hostpods.Draining(c.Nodes, onlyPod) {
 		c.releaseSlot(unit)
 	}
 	if !hostpods.Outdated(onlyPod, want) {
-		return false
+		return 0
 	}
-	acquired := c.tryAcquireSlot(unit)
-	return !acquired
+	if wait := c.brokerWait(unit, onlyPod, want); wait > 0 {
+		c.releaseSlot(unit)
+		return wait
+	}
+	if acquired := c.tryAcquireSlot(unit); !acquired {
+		return hostpods.SlotCheck
+	}
+	return 0
+}
+
+// brokerWait returns how long an outdated pod should stay, because its queue of MQTT values would end with it. Only a move for a new image
+// waits. That image came with the start of this controller, so the wait counts from then.
+func (c *Controller) brokerWait(unit *v1alpha1.Unit, pod, want *corev1.Pod) time.Duration {
+	status := relevantStatusOf(unit)
+	newImage := pod.Spec.Containers[0].Image != want.Spec.Containers[0].Image
+	mayStay := labels.SelectorFromSet(want.Spec.NodeSelector).Matches(labels.Set(pod.Spec.NodeSelector)) && !hostpods.Draining(c.Nodes, pod)
+	left := maxBrokerWait - c.Clock.Since(c.startedAt)
+	switch publishing := status.publishing; {
+	case !newImage || !mayStay || publishing == nil || publishing.Status == metav1.ConditionUnknown:
+		return 0
+	case !status.runtimeReady || publishing.Reason == v1alpha1.ReasonRuntimeConfigRefused:
+		// The new image may be the remedy.
+		return 0
+	case publishing.Status == metav1.ConditionTrue:
+		return min(left, replayTime-c.Clock.Since(publishing.LastTransitionTime.Time))
+	default:
+		return left
+	}
 }
 
 // planMove sets pod.moveReason if the pod must move now. If a move has to wait, it returns the time until the next attempt, and otherwise

@@ -173,6 +173,9 @@ func (s *sweep) read(ctx context.Context, addr netip.Addr) (maintenance.Hardware
 	}
 	defer client.Close()
 	hardware, err := client.Identity(ctx)
+	// Keep nothing of unlimited size from an anonymous peer.
+	hardware.DiskSpecs = nil
+	hardware.Volumes = nil
 	return hardware, classOf(err)
 }
 

@@ -148,6 +148,27 @@ func TestPatchInSecretReachesTheMachine(t *testing.T) {
 	})
 }
 
+// Admission sees neither a later edit of the Secret, nor the medium of a machine that is approved before its discovery.
+//
+// Req: L-13
+func TestPassphraseForStateIsNotSent(t *testing.T) {
+	data := bundleYAML(t)
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode()
+		withPatch := secret(data, func(s *corev1.Secret) {
+			s.Data["patch"] = []byte("machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{static: {passphrase: hunter2}}]}}}")
+		})
+		w := start(t, n, cluster(), withPatch, machine(func(m *v1alpha1.TalosMachine) {
+			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{SecretRef: &v1alpha1.SecretKeyReference{Name: withPatch.Name, Key: "patch"}}}
+		}))
+		w.pass(10 * time.Minute)
+		w.expect(v1alpha1.ReasonRenderFailed)
+		w.expectSends(0)
+		failed := meta.FindStatusCondition(w.machine().Status.Conditions, v1alpha1.ConditionRenderFailed)
+		assert.Contains(t, failed.Message, "STATE must not have a static key")
+	})
+}
+
 // Req: T-11
 func TestMissingRoleCausesRenderFailed(t *testing.T) {
 	data := bundleYAML(t)
@@ -273,9 +294,9 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 			m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: approvedDisk}
 		}, func(n *node) { n.hardware.Disks[0].SizeBytes *= 2 }, v1alpha1.ReasonInstallDiskChanged},
 		{"two disks for a role", func(m *v1alpha1.TalosMachine) {
-			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeSSD}}}
+			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: v1alpha1.DiskSelector{Serial: "S-B"}}}
 		}, func(n *node) {
-			n.hardware.Disks = append(n.hardware.Disks, maintenance.Disk{DevPath: "/dev/sdc", Transport: "usb", InstallMedium: true})
+			n.hardware.Disks = append(n.hardware.Disks, maintenance.Disk{DevPath: "/dev/sdc", Serial: "S-B", Transport: "usb"})
 		}, v1alpha1.ReasonRoleDiskNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
 )
 
 // The server may crash, or lose the response, after it has sent the first configuration. So it first stores its intent in
@@ -133,6 +134,9 @@ func (c *Controller) connect(ctx context.Context, a *attempt) (maintenance.Clien
 	if problem := a.renderForBootMedium(hardware); problem != nil {
 		return closeAndRefuse(problem.reason, problem.message)
 	}
+	if problem := (volumeplan.Change{Input: a.input, Wanted: a.config}).Check(hardware); problem != "" {
+		return closeAndRefuse(v1alpha1.ReasonRoleDiskNotFound, problem+". Nothing was sent")
+	}
 	// Do not send again too early, because a machine that took the earlier configuration needs a moment to leave maintenance mode.
 	if perhapsSent(a.machine) && c.Clock.Since(a.machine.Status.Configuration.IntendedAt.Time) < resendDelay {
 		return closeAndRefuse(v1alpha1.ReasonMachineBusy, "the machine is still in maintenance mode after its configuration")
@@ -157,7 +161,7 @@ func (a *attempt) notSent(reason, message string) *attemptResult {
 func (a *attempt) renderForBootMedium(hardware maintenance.Hardware) *attemptProblem {
 	medium := v1alpha1.BootMedium(ptr.Deref(hardware.BootMedium, maintenance.BootMedium{}))
 	// Talos runs the installer only if the machine has no system disk yet.
-	installs := inventory.Plan(a.machine.Spec.Install, nil, hardware).System == nil
+	installs := inventory.Plan(a.machine.Spec.Install, hardware).System == nil
 	installer, err := render.CheckInstaller(a.input, medium, installs)
 	if err == nil {
 		err = a.render(&medium)

@@ -99,6 +99,8 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 		if !m.responds() {
 			add(v1alpha1.ReasonUnreachable,
 				"the machine does not respond. If it is permanently gone: "+s.command("machine replace "+m.title()))
+		} else if loss := s.whyResetLocksVolumes(m); loss != "" {
+			add(v1alpha1.ReasonOperationUnsafe, loss)
 		}
 	} else if uncertainty := s.whyNotOff(m); uncertainty != "" {
 		// This is a replacement, which needs a machine that is off. A reset needs one that responds.

@@ -2,14 +2,11 @@ package taloscluster
 
 import (
 	"fmt"
-	"slices"
-
-	"github.com/siderolabs/gen/xslices"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
 )
 
 // These checks decide whether a running machine may get a changed configuration.
@@ -34,9 +31,10 @@ func changeChecks() []changeCheck {
 		{reason: v1alpha1.ReasonEndpointInvalid, check: checkAtEndpoint, needsUser: true},
 		{reason: v1alpha1.ReasonMachineBusy, check: checkConfigReadable},
 		{reason: v1alpha1.ReasonNoControlPlane, check: checkOwnsKeys, needsUser: true},
-		{reason: v1alpha1.ReasonRoleDiskNotFound, check: checkRolesHaveDisks, needsUser: true},
+		{reason: v1alpha1.ReasonRoleDiskNotFound, check: checkVolumesNameDisks, needsUser: true},
 		{reason: v1alpha1.ReasonChangeRefused, check: checkSameNetworks, needsUser: true},
 		{reason: v1alpha1.ReasonChangeRefused, check: checkServicesStayOpen, needsUser: true},
+		{reason: v1alpha1.ReasonChangeRefused, check: checkStoredKeyStays, needsUser: true},
 		{reason: v1alpha1.ReasonWaitingForUpgrade, check: checkVersionsAllowed, needsUser: true},
 	}
 }
@@ -71,11 +69,9 @@ func checkOwnsKeys(_ *observedState, m *member) string {
 			"Another machine responds, or it was installed as a worker: reinstall it", m.address)
 }
 
-// checkRolesHaveDisks checks only the roles that the running configuration lacks, so that a dead data disk blocks no other change.
-func checkRolesHaveDisks(s *observedState, m *member) string {
-	isNew := func(role v1alpha1.DiskRole) bool { return !slices.Contains(m.running.summary.UserVolumes, role.Role) }
-	// Do not pass spec.install. The machine reports its system disk, and the path in spec.install may have passed to another disk.
-	cause := inventory.Plan(nil, xslices.Filter(m.Spec.DiskRoles, isNew), m.hardware).RoleProblem()
+func checkVolumesNameDisks(s *observedState, m *member) string {
+	in := render.Input{Cluster: s.cluster, Machine: m.TalosMachine}
+	cause := volumeplan.Change{Input: in, Running: m.running.config, Wanted: m.desired.config}.Check(m.hardware)
 	if cause == "" {
 		return ""
 	}

@@ -1,7 +1,6 @@
 package taloscluster
 
 import (
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -11,6 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/volumeplan"
 )
 
 const (
@@ -81,13 +82,10 @@ func (m *member) warn(reason, message string) {
 	}
 }
 
-// warnOfFailedRoles reports the disk roles whose volume Talos could not provide. They block nothing, so that a dead data disk holds up no
-// upgrade.
-func (d *decision) warnOfFailedRoles(m *member) {
-	for _, role := range m.Spec.DiskRoles {
-		if cause, failed := m.reported.VolumeErrors[role.Role]; failed {
-			message := fmt.Sprintf("Talos cannot provide the volume of the disk role %s: %s. %s", role.Role, cause, v1alpha1.HowToMoveRole)
-			m.warn(v1alpha1.ReasonRoleVolumeFailed, notice.Redacted(message, d.bundle))
-		}
+// warnOfFailedVolumes reports the volumes that Talos could not provide. They block nothing, so that a dead data disk holds up no upgrade.
+func (d *decision) warnOfFailedVolumes(m *member) {
+	in := render.Input{Cluster: d.cluster, Machine: m.TalosMachine}
+	for _, message := range volumeplan.Failures(in, m.desired.config, m.reported.VolumeErrors) {
+		m.warn(v1alpha1.ReasonRoleVolumeFailed, notice.Redacted(message, d.bundle))
 	}
 }

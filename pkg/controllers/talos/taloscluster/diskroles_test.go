@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -35,9 +36,10 @@ func (s *site) setRole(n int, selector v1alpha1.DiskSelector) {
 var anyHDD = v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeHDD}
 
 // Req: T-22
-func TestNewRoleWaitsForExactlyOneDisk(t *testing.T) {
+func TestNewRoleWaitsUntilItNamesADisk(t *testing.T) {
 	for title, wwids := range map[string][]string{
 		"no disk":                       {"system"},
+		"one disk":                      {"system", "data"},
 		"two disks":                     {"system", "data", "empty"},
 		"a disk and the medium":         {"system", "empty", "medium"},
 		"data disk at the install path": {"data", "system", "empty"},
@@ -61,11 +63,46 @@ func TestNewRoleWaitsForExactlyOneDisk(t *testing.T) {
 	}
 }
 
+func volume(kind, selector string) string {
+	return fmt.Sprintf(
+		"{apiVersion: v1alpha1, kind: %s, name: data, provisioning: {diskSelector: {match: %q}, maxSize: 9GiB}}",
+		kind,
+		selector,
+	)
+}
+
+// A user volume is a live change. Swap needs a reboot, which must not bring it to the machine either.
+//
+// Req: T-22
+func TestSharedVolumeReachesOnlyMachinesThatNameADisk(t *testing.T) {
+	for _, kind := range []string{"UserVolumeConfig", "SwapVolumeConfig"} {
+		t.Run(kind, func(t *testing.T) {
+			scenario(t, 1, 1, func(t *testing.T, s *site) {
+				s.connectDisks(1, "system", "data")
+				s.connectDisks(2, "system", "empty")
+				s.patch(volume(kind, "!system_disk"))
+				s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) {
+					spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: volume(kind, `disk.wwid == "empty"`)}}
+				})
+				for n := 1; n <= 2; n++ {
+					s.pass(5 * time.Minute)
+					s.request(n, v1alpha1.OperationReboot)
+				}
+				s.pass(30 * time.Minute)
+				assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), `'disk.wwid == "data"' for /dev/sdb`)
+				assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "True")
+				active, staged := s.node(1).Configuration()
+				assert.NotContains(t, string(active)+string(staged), kind)
+			})
+		})
+	}
+}
+
 // Req: T-22
 func TestDeadDataDiskBlocksNoOtherChange(t *testing.T) {
 	scenario(t, 1, 0, func(_ *testing.T, s *site) {
 		s.connectDisks(1, "system", "empty")
-		s.setRole(1, anyHDD)
+		s.setRole(1, v1alpha1.DiskSelector{WWID: "empty"})
 		s.untilUpToDate()
 
 		s.connectDisks(1, "system")
@@ -79,11 +116,11 @@ func TestWaitingRoleNoticesAnotherDisk(t *testing.T) {
 	scenario(t, 1, 2, func(t *testing.T, s *site) {
 		s.setNodeReady(3, false)
 		s.connectDisks(2, "system", "empty")
-		s.setRole(2, anyHDD)
+		s.setRole(2, v1alpha1.DiskSelector{WWID: "empty"})
 		s.pass(time.Minute)
 		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False WaitingForHealth")
 
-		s.connectDisks(2, "system", "data", "empty")
+		s.connectDisks(2, "system", "empty", "empty")
 		s.setNodeReady(3, true)
 		s.pass(10 * time.Minute)
 		assert.Empty(t, s.changes())
@@ -92,11 +129,13 @@ func TestWaitingRoleNoticesAnotherDisk(t *testing.T) {
 }
 
 // Req: T-22
-func TestFailedRoleIsReportedAndBlocksNothing(t *testing.T) {
+func TestFailedVolumeIsReportedAndBlocksNothing(t *testing.T) {
 	scenario(t, 1, 1, func(t *testing.T, s *site) {
 		s.connectDisks(2, "system", "full")
 		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) {
-			spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: anyHDD}, {Role: "logs", DiskSelector: anyHDD}}
+			full := v1alpha1.DiskSelector{WWID: "full"}
+			spec.DiskRoles = []v1alpha1.DiskRole{{Role: "history", DiskSelector: full}}
+			spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: volume("UserVolumeConfig", `disk.wwid == "full"`)}}
 		})
 		s.untilUpToDate()
 		report := func(volumeErrors map[string]string) []string {
@@ -105,11 +144,13 @@ func TestFailedRoleIsReportedAndBlocksNothing(t *testing.T) {
 			return v1alpha1.Messages(s.machine(2).Status.Warnings)
 		}
 
-		warnings := report(map[string]string{"history": "1 have not enough space", "from-a-patch": "no disks matched"})
+		warnings := report(map[string]string{"u-history": "1 have not enough space"})
 		require.Len(t, warnings, 1)
 		assert.Contains(t, warnings[0], "history: 1 have not enough space. "+v1alpha1.HowToMoveRole)
-		assert.Len(t, report(map[string]string{"history": "1 have not enough space", "logs": "no disks matched"}), 2)
-		assert.Equal(t, 2, strings.Count(strings.Join(s.events.Lines(), " "), v1alpha1.ReasonRoleVolumeFailed), "one Event for each role")
+		warnings = report(map[string]string{"u-history": "1 have not enough space", "u-data": "no disks matched"})
+		require.Len(t, warnings, 2)
+		assert.Contains(t, warnings, "Talos cannot provide the volume of the UserVolumeConfig data: no disks matched")
+		assert.Equal(t, 2, strings.Count(strings.Join(s.events.Lines(), " "), v1alpha1.ReasonRoleVolumeFailed), "one Event for each volume")
 		assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), "True")
 
 		s.upgrade()

@@ -131,7 +131,10 @@ func (i *Inspector) CheckRemoval(
 			"all of /var, with images, logs and the local data of pods (partitions EPHEMERAL and, if present, ETCD, CRI, KUBELET, LOG)",
 			"user volumes of the type directory, because they are in /var",
 		}
-		out.Kept = []string{"Talos, its boot loader and the firmware", "disk role volumes, all other partitions, and disconnected disks"}
+		out.Kept = []string{
+			"Talos, its boot loader and the firmware",
+			"disk role volumes, all other partitions, and disconnected disks, unless all their encryption keys have lockToState",
+		}
 	} else {
 		out.Kept = []string{"all data on the machine's disks, with the cluster's keys"}
 	}

@@ -44,7 +44,7 @@ func plan(observed *observedState) *decision {
 		m.Status.Warnings = nil
 		d.bindNode(m)
 		d.setReadiness(m)
-		d.warnOfFailedRoles(m)
+		d.warnOfFailedVolumes(m)
 	}
 	if d.pausedBy != nil {
 		d.reportPause()

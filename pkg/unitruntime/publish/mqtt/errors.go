@@ -97,6 +97,12 @@ func linkError(err error) error {
 	}
 }
 
+// MayBeRateLimit reports whether the broker has refused something, or has closed the connection. ThingsBoard does that without a reason.
+func MayBeRateLimit(err error) bool {
+	failure, ok := errors.AsType[*Error](err)
+	return ok && (failure.Reason == v1alpha1.ReasonBrokerRefused || failure == errClosed || failure == errClosed311)
+}
+
 func is[E error](err error) bool {
 	_, ok := errors.AsType[E](err)
 	return ok

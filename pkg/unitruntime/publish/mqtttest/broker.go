@@ -24,6 +24,8 @@ type Options struct {
 	// NoRetain ends a connection with a retained will or message. RetainCode is the reason code for such a will, or 0 for no CONNACK.
 	NoRetain   bool
 	RetainCode byte
+	// Allow may refuse a message, which ends its connection.
+	Allow func(*packets.Publish) bool
 	// Receive gets all messages of clients in order, including wills.
 	Receive func(*packets.Publish)
 }
@@ -176,7 +178,7 @@ func (b *Broker) handle(c *client, packet packets.Packet) {
 			b.end(c)
 			return
 		}
-		if p.Retain && b.options.NoRetain {
+		if (p.Retain && b.options.NoRetain) || (b.options.Allow != nil && !b.options.Allow(p)) {
 			b.end(c)
 			return
 		}

@@ -127,6 +127,23 @@ func (q *Queue) Next(replay bool) Batch {
 	return b
 }
 
+// SplitOldest divides the oldest block of the backlog, so that Next returns at most count of its entries.
+func (q *Queue) SplitOldest(count int64) {
+	if len(q.backlog) == 0 || q.backlog[0].count <= count {
+		return
+	}
+	var head, tail Block
+	q.backlog[0].Each(func(e *Entry) {
+		if head.count < count {
+			head.add(e)
+		} else {
+			tail.add(e)
+		}
+	})
+	q.counts.Bytes += head.size() + tail.size() - q.backlog[0].size()
+	q.backlog = slices.Replace(q.backlog, 0, 1, &head, &tail)
+}
+
 // Confirm removes the blocks of a batch that were not dropped meanwhile.
 func (q *Queue) Confirm(b Batch) {
 	q.confirm(&q.live, b.Live)

@@ -65,6 +65,9 @@ func TestQueueKeepsOrCountsEveryEntry(t *testing.T) {
 				b := q.Next(r.IntN(2) == 0)
 				add()
 				send(b)
+			case 3:
+				q.SplitOldest(1 + r.Int64N(100))
+				send(q.Next(true))
 			}
 			c := q.Counts()
 			require.LessOrEqual(t, c.Bytes, limit+2048)

@@ -288,6 +288,7 @@ func (n *Node) startMaintenanceLocked() error {
 
 // eraseStateLocked removes the configuration. The installation stays, so the next configuration installs nothing.
 func (n *Node) eraseStateLocked() {
+	n.salt++
 	n.active = configuration{}
 	n.persistent = configuration{}
 	n.announceLocked()

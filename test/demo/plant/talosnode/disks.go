@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -17,8 +18,10 @@ func (n *Node) diskResourcesLocked() []resource.Resource {
 	var out []resource.Resource
 
 	for _, d := range n.hardware.Disks {
-		out = append(out, d.resource())
+		out = append(out, d.resource(), volumeOn(d.resource(), n.formatOfLocked(d), ""))
 	}
+
+	out = append(out, n.partitionResourcesLocked()...)
 
 	root := Disk{Path: "/dev/loop0", SizeBytes: 83e6}.resource()
 	root.TypedSpec().Readonly = true
@@ -66,7 +69,55 @@ func (d Disk) resource() *block.Disk {
 		disk.TypedSpec().WWID = cmp.Or(d.WWID, fmt.Sprintf("naa.5000c500%08x", crc32.ChecksumIEEE([]byte(d.Serial))))
 	}
 
+	spec := disk.TypedSpec()
+	spec.BusPath = "/pci0000:00/" + path.Base(d.Path)
+	spec.Symlinks = []string{"/dev/disk/by-path/pci-0000:00-" + path.Base(d.Path)}
+
+	if id := cmp.Or(spec.WWID, spec.Serial); id != "" {
+		spec.Symlinks = append(spec.Symlinks, "/dev/disk/by-id/"+d.Transport+"-"+id)
+	}
+
 	return disk
+}
+
+// formatOfLocked returns what Talos recognizes on a disk. It does not recognize an MBR.
+func (n *Node) formatOfLocked(d Disk) string {
+	switch partitioned, _ := n.usageLocked(d.Path); {
+	case partitioned, d.Content == ContentFullGPT:
+		return "gpt"
+	case d.Content == ContentFileSystem:
+		return "ext4"
+	}
+
+	return ""
+}
+
+// partitionResourcesLocked returns the partitions of the connected disks. Talos lists them in maintenance mode too.
+func (n *Node) partitionResourcesLocked() []resource.Resource {
+	var out []resource.Resource
+
+	add := func(label, disk string) {
+		volume := block.NewDiscoveredVolume(block.NamespaceName, fmt.Sprint(path.Base(disk), "p", len(out)+1))
+		volume.TypedSpec().DevPath = "/dev/" + volume.Metadata().ID()
+		volume.TypedSpec().Type = "partition"
+		volume.TypedSpec().ParentDevPath = disk
+		volume.TypedSpec().PartitionLabel = label
+		out = append(out, volume)
+	}
+
+	for _, label := range slices.Sorted(maps.Keys(n.partitions)) {
+		if disk := n.partitions[label].disk; n.hasDiskLocked(disk) {
+			add(label, disk)
+		}
+	}
+
+	for _, p := range n.unlocated {
+		if i := slices.IndexFunc(n.hardware.Disks, func(d Disk) bool { return d.withoutPath() == p.device }); i >= 0 {
+			add(p.id, n.hardware.Disks[i].Path)
+		}
+	}
+
+	return out
 }
 
 // volumeOn returns a file system that fills a disk.

@@ -184,6 +184,8 @@ type Node struct {
 	// partitions are those of the volumes, by label. etcdHome is the label of the one with etcd's data.
 	partitions map[string]partition
 	etcdHome   string
+	// salt stands for the random value in STATE that keys with lockToState need. It changes when STATE is erased.
+	salt int
 	// unlocated are the user volumes on disconnected disks, and those whose label an earlier disk has too.
 	unlocated []userPartition
 	// running is the release on the system disk, or else that of the boot medium.

@@ -179,6 +179,7 @@ func TestIdentityIsReadInMaintenanceMode(t *testing.T) {
 
 		assert.Contains(t, hw.Disks, maintenance.Disk{
 			DevPath: "/dev/nvme0n1", SizeBytes: 512_110_190_592, Model: "SAMSUNG MZVL2512", Serial: "S64KNX0", Transport: "nvme",
+			BusPath: "/pci0000:00/nvme0n1",
 		})
 		assert.Len(t, hw.Links, 4)
 

@@ -14,6 +14,8 @@ type system struct {
 	now time.Time
 	// started is true after Options.Boot, and mounted when all system volumes are ready. With both, the node is booted.
 	started, mounted, booted bool
+	// failedSyncs has an entry for each encrypted user volume that is open, with the errors of the keys that could not be stored.
+	failedSyncs map[string][]string
 	// volumeErrors has the volumes that have failed.
 	volumeErrors map[string]error
 	// saved is true if the node has saved a configuration since its boot. Only then does Talos show the persistent one.

@@ -51,6 +51,10 @@ func (n *Node) provisionUserVolumesLocked() {
 		if _, exists := n.partitions[id]; !exists && typeOf(volume) != block.VolumeTypeDirectory {
 			n.system.volumeErrors[id] = n.provisionUserVolumeLocked(id, volume)
 		}
+
+		if _, exists := n.partitions[id]; exists {
+			n.system.volumeErrors[id] = n.openUserVolumeLocked(id, volume.Encryption())
+		}
 	}
 }
 

@@ -31,6 +31,8 @@ type partition struct {
 	disk      string
 	device    Disk
 	encrypted bool
+	// slots has the secret in each key slot of an encrypted user volume.
+	slots map[int]string
 	// fills is true if the partition takes the rest of its disk.
 	fills bool
 }
@@ -76,6 +78,7 @@ func (n *Node) mountVolumesLocked() {
 	}
 
 	n.system.volumeErrors = map[string]error{}
+	n.system.failedSyncs = map[string][]string{}
 	n.forgetUserVolumesLocked()
 	n.locateUserVolumesLocked()
 
@@ -184,16 +187,24 @@ func (n *Node) matchingDisksLocked(selector cel.Expression) ([]Disk, error) {
 // enrollLocked creates the keys of a new encrypted partition.
 func (n *Node) enrollLocked(encryption config.EncryptionConfig) error {
 	for _, key := range encryption.Keys() {
-		switch tpm := key.TPM(); {
-		case tpm == nil:
-		case tpm.CheckSecurebootOnEnroll() && !n.options.SecureBoot:
-			return errors.New("failed to enroll the TPM2 key, as SecureBoot is disabled (and checkSecurebootOnEnroll is enabled)")
-		case n.hardware.NoTPM:
-			return errors.New("open /dev/tpmrm0: no such file or directory")
-		case !n.running.signed:
-			// Only a signed image has the key for the policy of the TPM.
-			return fmt.Errorf("open %s: no such file or directory", constants.PCRPublicKey)
+		if err := n.enrollKeyLocked(key); err != nil {
+			return err
 		}
+	}
+
+	return nil
+}
+
+func (n *Node) enrollKeyLocked(key config.EncryptionKey) error {
+	switch tpm := key.TPM(); {
+	case tpm == nil:
+	case tpm.CheckSecurebootOnEnroll() && !n.options.SecureBoot:
+		return errors.New("failed to enroll the TPM2 key, as SecureBoot is disabled (and checkSecurebootOnEnroll is enabled)")
+	case n.hardware.NoTPM:
+		return errors.New("open /dev/tpmrm0: no such file or directory")
+	case !n.running.signed:
+		// Only a signed image has the key for the policy of the TPM.
+		return fmt.Errorf("open %s: no such file or directory", constants.PCRPublicKey)
 	}
 
 	return nil
@@ -255,6 +266,7 @@ func (n *Node) volumeStatusLocked(id string, index int) block.VolumeStatusSpec {
 		if p.encrypted {
 			spec.EncryptionProvider = block.EncryptionProviderLUKS2
 			spec.MountLocation = "/dev/mapper/luks2-" + id
+			spec.EncryptionFailedSyncs = n.system.failedSyncs[id]
 		}
 	}
 

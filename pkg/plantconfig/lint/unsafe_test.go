@@ -1,0 +1,221 @@
+package lint
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+)
+
+// loop is a transmitter that maps 4000 to 20000 µA to 0 to 10 bar.
+const loop = "scaling: {factor: 0.000625, offset: -2.5}, range: {low: 0, high: 10}"
+
+// loopPlant returns a plant whose channel p is read by the tags m/a and m/copy, and by all/p of a tagsFrom. m/b is another input.
+func loopPlant(t *testing.T, channel, tag, unit string) []metav1.Object {
+	return parse(t, fmt.Sprintf(`kind: DeviceProfile
+metadata: {name: input}
+spec:
+  protocol: modbus
+  channels: [{name: p, address: "holding:0", dataType: int16, %s}]
+---
+kind: IOModule
+metadata: {name: plc}
+spec: {%s, profileRef: {name: input}}
+---
+kind: ControlModule
+metadata: {name: m}
+spec:
+  unitRef: {name: u}
+  tags:
+  - {name: a, ioModuleRef: {name: plc}, channel: p, %s}
+  - {name: b, ioModuleRef: {name: plc}, address: "holding:1", dataType: int16, engineeringUnit: bar, range: {low: 1, high: 9}}
+  - {name: copy, ioModuleRef: {name: plc}, channel: p, scaling: {factor: 0.000625, offset: -2.5}, validRange: {low: -0.2}}
+  - {name: text, ioModuleRef: {name: plc}, address: "holding:10", dataType: string, count: 10, access: ReadWrite, safeValue: "Aus"}
+---
+kind: ControlModule
+metadata: {name: all}
+spec: {unitRef: {name: u}, tagsFrom: [{ioModuleRef: {name: plc}, channels: [p]}]}
+---
+kind: Unit
+metadata: {name: u}
+spec: {parameters: [{name: limit, default: 5, range: {low: 1, high: 9}, engineeringUnit: bar}], %s}
+`, channel, modbusDevice, tag, unit))
+}
+
+func errorsIn(findings []Finding) []string {
+	return texts(slices.DeleteFunc(findings, func(f Finding) bool { return f.Severity != Error }))
+}
+
+func interlocks(conditions ...string) string {
+	for i := range conditions {
+		conditions[i] = fmt.Sprintf("{name: i%d, %s}", i, conditions[i])
+	}
+	return "interlocks: [" + strings.Join(conditions, ", ") + "]"
+}
+
+// Req: F-16
+func TestWireBreakMustNotGoUnnoticed(t *testing.T) {
+	const (
+		high     = "tag: m/a, above: 9"
+		reversed = "scaling: {factor: -0.000625, offset: 12.5}, range: {low: 0, high: 10}"
+		low      = "low: -0.24"
+	)
+	advice := regexp.MustCompile(`give (the tag|its channel) "(validRange: \{(.*?)\})"`)
+	// bounds are those that the error advises. They are empty for a correct plant.
+	for _, c := range []struct{ name, channel, tag, unit, bounds string }{
+		{"high limit", "", loop, interlocks(high), low},
+		{"inherited scaling", loop, "", interlocks(high), low},
+		{"tagsFrom", loop, "", interlocks("tag: all/p, above: 9"), low},
+		{"parameter", loop, "", interlocks("tag: m/a, aboveParameter: limit"), low},
+		{"limit tag", loop, "", interlocks("tag: m/a, aboveTag: m/b"), low},
+		{"in and", loop, "", interlocks("tag: m/b, below: 5, and: [{" + high + "}]"), low},
+		{"band", loop, "", interlocks("tag: m/a, below: 5, and: [{tag: m/a, above: 2}]"), low},
+		{"listed value", loop, "", interlocks(`tag: m/a, in: ["10"]`), low},
+		{"another input trips", loop, "", interlocks(high, "tag: m/b, below: 2"), low},
+		{"safeWhen", loop, "", "safeWhen: [{tag: m/a, below: 1}]", low},
+		{"safeWhen, although it trips", loop, "", interlocks("tag: m/a, below: 1") + ", safeWhen: [{tag: m/a, below: 2}]", low},
+		{"reversed", reversed, "", interlocks("tag: m/a, below: 1"), "high: 10.24"},
+		{"reversed, parameter", reversed, "", interlocks("tag: m/a, belowParameter: limit"), "high: 10.24"},
+		{"other bound", loop + ", validRange: {high: 10.6}", "", interlocks(high), low + ", high: 10.6"},
+		{"bound too far out", loop + ", validRange: {low: -3}", "", interlocks(high), low},
+		{"other marker", loop + `, noValue: ["32767"]`, "", interlocks(high), low},
+		{"open range", "scaling: {factor: 0.000625, offset: -2.5}, range: {low: 0}", "", interlocks(high), "low: -1.25"},
+		{"small offset", "scaling: {factor: 0.001, offset: -0.1}, range: {low: 0, high: 10}", "", interlocks(high), "low: -0.05"},
+		{"never complete", loop, "", "completeWhen: {" + high + "}", low},
+		{"complete early", loop, "", "completeWhen: {tag: m/a, below: 1}", low},
+		{"complete at a parameter", loop, "", "completeWhen: {tag: m/a, aboveParameter: limit}", low},
+		{"complete in and", loop, "", "completeWhen: {tag: m/b, above: 5, and: [{" + high + "}]}", low},
+		{"complete, another input trips", loop, "", interlocks("tag: m/b, below: 2") + ", completeWhen: {" + high + "}", low},
+
+		{"complete, but it trips", loop, "", interlocks("tag: m/a, below: 1") + ", completeWhen: {" + high + "}", ""},
+		{"complete, but an interlock is Bad", loop, "", interlocks("tag: m/copy, above: 9.5") + ", completeWhen: {" + high + "}", ""},
+		{"second tag in completeWhen", loop, "", "completeWhen: {" + high + ", and: [{tag: m/copy, above: 1}]}", ""},
+		{"counter", loop, "", "completeWhen: {" + high + ", counter: Total}", ""},
+		{"no condition", loop, "", "keyValues: [m/a]", ""},
+		{"no offset", "scaling: {factor: 0.001}, range: {low: 1, high: 10}", "", interlocks(high), ""},
+		{"no range", "scaling: {factor: 0.000625, offset: -2.5}", "", interlocks(high), ""},
+		{"raw 0 in the range", "scaling: {factor: 0.01, offset: -40}, range: {low: -40, high: 80}", "", interlocks(high), ""},
+		{"writable", loop, "access: ReadWrite, role: Setpoint", interlocks(high), ""},
+		{"marker", loop + `, noValue: ["0"]`, "", interlocks(high), ""},
+		{"marker in bits", loop, `noValue: ["0x0000"]`, interlocks(high), ""},
+		{"low limit", loop, "", interlocks("tag: m/a, below: 1"), ""},
+		{"low parameter", loop, "", interlocks(high, "tag: m/a, belowParameter: limit"), ""},
+		{"low limit in and", loop, "", interlocks(high, "tag: m/b, above: 2, and: [{tag: m/a, below: 1}]"), ""},
+		{"second tag is Bad", loop, "", interlocks(high, "tag: m/copy, above: 9"), ""},
+		{"only a limit", loop, "", interlocks("tag: m/b, aboveTag: m/a"), ""},
+		{"safeWhen is false", loop, "", "safeWhen: [{tag: m/a, below: 5}, {tag: m/a, above: 1}]", ""},
+		{"second tag in safeWhen", loop, "", "safeWhen: [{tag: m/a, below: 1}, {tag: m/copy, below: 1}]", ""},
+		{"the profile opts out", loop + ", validRange: {}", "", interlocks(high), ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			objects := loopPlant(t, c.channel, c.tag, c.unit)
+			errs := errorsIn(All(t.Context(), objects))
+			for i, last := range objects {
+				findings := newServer().apply(t, append(slices.Delete(slices.Clone(objects), i, i+1), last)...)
+				// Without an error in the whole plant, no part of it has one.
+				if isAbout := func(text string) bool { return strings.Contains(text, "wire break") }; c.bounds == "" {
+					assert.False(t, slices.ContainsFunc(texts(findings), isAbout), "%s last", last.GetName())
+				} else {
+					assert.Subset(t, texts(findings), errs, "%s last", last.GetName())
+				}
+			}
+			if c.bounds == "" {
+				require.Empty(t, errs)
+				return
+			}
+			require.Len(t, errs, 1)
+			golden.Record(t, errs[0])
+			advised := advice.FindStringSubmatch(errs[0])
+			require.Equal(t, c.bounds, advised[3])
+			for _, validRange := range []string{advised[2], "validRange: {}"} {
+				channel, tag := c.channel, strings.TrimPrefix(c.tag+", "+validRange, ", ")
+				if advised[1] == "its channel" {
+					channel, tag = c.channel+", "+validRange, c.tag
+				}
+				assert.Empty(t, errorsIn(All(t.Context(), loopPlant(t, channel, tag, c.unit))), validRange)
+			}
+		})
+	}
+}
+
+// Req: A-14
+func TestEngineeringUnitsMustBeAlike(t *testing.T) {
+	uses := []string{
+		"completeWhen: {tag: m/a, aboveParameter: limit}",
+		interlocks("tag: m/a, belowParameter: limit"),
+		interlocks("tag: m/a, aboveTag: m/b"),
+		interlocks("tag: m/b, above: 2, and: [{tag: m/a, belowTag: m/b}]"),
+		"sequences: {reset: [{write: {tag: m/a, valueParameter: limit}}]}",
+		"sequences: {reset: [{until: {tag: m/a, aboveParameter: limit, timeout: 5s}}]}",
+	}
+	for _, c := range []struct {
+		own, other string
+		errors     int
+	}{
+		{"m3", "l", 1}, {"l", "liter", 1}, {"m³", "m²", 1},
+		{"m³", "m3", 0}, {"℃", "°C", 0}, {"\u00b5S", "\u03bcS", 0}, {"L", "l", 0}, {"ℓ", "l", 0}, {"", "l", 0}, {"l", "", 0},
+	} {
+		for _, use := range uses {
+			objects := loopPlant(t, fmt.Sprintf("engineeringUnit: %q", c.own), "access: ReadWrite, role: Setpoint", use)
+			objects[2].(*v1alpha1.ControlModule).Spec.Tags[1].EngineeringUnit = c.other
+			objects[4].(*v1alpha1.Unit).Spec.Parameters[0].EngineeringUnit = c.other
+			assert.Len(t, errorsIn(All(t.Context(), objects)), c.errors, "%v, %s", c, use)
+		}
+	}
+}
+
+// Req: A-14
+func TestGarbledValuesAreErrors(t *testing.T) {
+	for unit, want := range map[string]int{
+		interlocks(`tag: m/text, in: [Aus, "St\uFFFDrung"]`):                    1,
+		`sequences: {complete: [{write: {tag: m/text, value: "\uFFFDffnen"}}]}`: 1,
+		interlocks(`tag: m/text, in: [Störung], instruction: "Pr\uFFFDfen"`):    0,
+		`description: "K\uFFFDhlung"`:                                           0,
+	} {
+		assert.Len(t, errorsIn(All(t.Context(), loopPlant(t, "", "", unit))), want, unit)
+	}
+	objects := loopPlant(t, "", "", "")
+	objects[2].(*v1alpha1.ControlModule).Spec.Tags[3].SafeValue = new("Zur\uFFFDck")
+	golden.Record(t, strings.Join(errorsIn(All(t.Context(), objects)), "\n"))
+}
+
+// Req: A-14
+func TestOnlySilentContradictionsAreErrors(t *testing.T) {
+	const never = "tag: m/a, above: 8, and: [{tag: m/a, below: 2}]"
+	for unit, want := range map[string]Severity{
+		interlocks(never):                                                          Error,
+		"completeWhen: {" + never + "}":                                            Error,
+		"safeWhen: [{" + never + "}]":                                              Warning,
+		"sequences: {reset: [{until: {" + never + ", timeout: 5s}}]}":              Warning,
+		interlocks("tag: m/a, aboveParameter: limit, and: [{tag: m/a, below: 2}]"): Warning,
+	} {
+		findings := All(t.Context(), loopPlant(t, "", "", unit))
+		require.Len(t, findings, 1, unit)
+		assert.Equal(t, want, findings[0].Severity, unit)
+	}
+}
+
+// Req: A-14
+func TestUnreachableLimitIsAnError(t *testing.T) {
+	const never = "tag: m/a, above: 16000"
+	inAnd := interlocks("tag: m/b, above: 2, and: [{" + never + "}]")
+	for _, unit := range []string{interlocks(never), "completeWhen: {" + never + "}", inAnd} {
+		for channel, want := range map[string]Severity{
+			"scaling: {factor: 0.000625}":                           Error,
+			"scaling: {factor: 0.000625}, range: {low: 0, high: 9}": Error,
+			"range: {low: 0, high: 16000}":                          Warning,
+		} {
+			findings := All(t.Context(), loopPlant(t, channel, "", unit))
+			require.Len(t, findings, 1, "%s, %s: %v", channel, unit, texts(findings))
+			assert.Equal(t, want, findings[0].Severity, "%s, %s", channel, unit)
+		}
+	}
+}

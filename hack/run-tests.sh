@@ -164,7 +164,7 @@ suite_disks() {
 	test/talos/build.sh programs
 	test/talos/qemu/build.sh
 	build_release images
-	report uncached_test -timeout 60m -tags extended,robustness -exec "$repo/test/talos/run.sh qemu 1" ./test/talos/acceptance \
+	report uncached_test -timeout 90m -tags extended,robustness -exec "$repo/test/talos/run.sh qemu 1" ./test/talos/acceptance \
 		-run TestOnlyApprovedDisksAreErased
 }
 

@@ -97,10 +97,11 @@ type Action struct {
 		Unit string   `json:"unit"`
 		Tags []string `json:"tags"`
 	} `json:"trends,omitempty"`
-	// Manifest returns a ControlModule with a tag for each of the channels.
+	// Manifest returns a ControlModule with a tag for each channel that matches the filter.
 	Manifest *struct {
-		Module   string   `json:"module"`
-		Channels []string `json:"channels"`
+		Module string `json:"module"`
+		Filter string `json:"filter,omitempty"`
+		Unit   string `json:"unit"`
 	} `json:"manifest,omitempty"`
 }
 
@@ -183,18 +184,13 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 		_, err := frontend.Override(ctx, t, o.Name, spec)
 		return nil, err
 	case a.Channels != nil:
-		channels, err := frontend.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
-		if err != nil {
-			return nil, frontend.ExplainChannels(err, t.Namespace, a.Channels.Module)
-		}
-		view.ExplainChannels(channels.Items)
-		return channels, nil
+		return listChannels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
 	case a.Add != nil:
 		return add(ctx, frontend.Addition{Target: t, Scan: a.Add.Scan, Devices: []string{a.Add.Device}}, a.Add.Create)
 	case a.Trends != nil:
 		return readTrends(ctx, t, a.Trends.Unit, a.Trends.Tags)
 	case a.Manifest != nil:
-		return controlModule(ctx, t, a.Manifest.Module, a.Manifest.Channels)
+		return controlModule(ctx, t, a.Manifest.Module, a.Manifest.Filter, a.Manifest.Unit)
 	default:
 		return nil, frontend.NewError("the page is newer than the console", "Reload the page.")
 	}

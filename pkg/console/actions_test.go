@@ -141,9 +141,9 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 	target := frontend.Target{Client: server, Namespace: "site-a"}
 
 	shown := []view.Occurrence{{Name: "again", ID: "1"}, {Name: "gone", ID: "2"}, {Name: "hot", ID: "3"}}
-	begunAgain, err := acknowledge(t.Context(), target, shown, "seen")
+	missed, err := acknowledge(t.Context(), target, shown, "seen")
 	require.NoError(t, err)
-	assert.Equal(t, 1, begunAgain)
+	assert.Equal(t, Missed{BegunAgain: 1, Gone: 1}, missed)
 	assert.Equal(t, []string{"again 1 seen", "gone 2 seen", "hot 3 seen"}, sent)
 
 	_, err = acknowledge(t.Context(), target, []view.Occurrence{{Name: "secret", ID: "4"}}, "")

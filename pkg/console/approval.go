@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -25,6 +26,8 @@ type Approval struct {
 	// AcceptShared accepts hardware that another machine has too. Renew accepts the renewal of an earlier approval.
 	AcceptShared bool `json:"acceptShared"`
 	Renew        bool `json:"renew,omitempty"`
+	// KeepUnverified keeps the declared trust mode Unverified. A fingerprint is then compared, but not stored.
+	KeepUnverified bool `json:"keepUnverified,omitempty"`
 }
 
 // approve is called twice for each approval. Without approval.Review, it only returns the review: what the approval would do to the
@@ -39,17 +42,20 @@ func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.
 		return nil, err
 	}
 	values := frontend.ApprovalValues{
-		Role: approval.Role, Hostname: approval.Hostname, Fingerprint: fingerprint, AcceptShared: approval.AcceptShared,
+		Role: approval.Role, Hostname: strings.TrimSpace(approval.Hostname), Fingerprint: fingerprint, AcceptShared: approval.AcceptShared,
 	}
-	if approval.Disk != "" {
+	if approval.KeepUnverified {
+		values.Fingerprint = ""
+		values.AcceptUnverified = true
+	}
+	// Keep a selector that names the chosen disk. A path in its place would make the server refuse the machine's manifest.
+	if approval.Disk != "" && approval.Disk != view.DeclaredDisk(machine) {
 		values.Install = &talos.MachineInstall{Disk: approval.Disk}
 	}
 	if err := values.Check(); err != nil {
 		return nil, err
 	}
-	approver := frontend.Approver{Target: t, Advice: frontend.AdviceByCause{
-		talos.ReasonRoleDiskNotFound: "Change the TalosMachine with kubectl or in Git, and review it again.",
-	}}
+	approver := frontend.Approver{Target: t}
 	reviewed, err := approver.Review(ctx, machine, values, approval.Review, approval.Renew)
 	switch {
 	case err != nil:
@@ -57,8 +63,8 @@ func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.
 	case approval.Review == "":
 		return reviewed.Review, nil
 	case reviewed.Review.Renewal != nil && !approval.Renew:
-		return nil, frontend.NewError("the approval needs a renewal, which erases the install disk unless Talos is still on it",
-			"Accept the renewal.")
+		return nil, frontend.NewError("the approval needs a renewal, which erases the install disk unless Talos is still on it. "+
+			"Review it again", "")
 	}
 	return reviewed.Review, approver.Write(ctx, reviewed)
 }
@@ -71,14 +77,13 @@ func verifiedFingerprint(machine *talos.TalosMachine, approval Approval) (string
 	case typed == "" && approval.Role == talos.RoleWorker:
 		return "", nil
 	case len(typed) < fingerprintStart:
-		return "", frontend.NewError(fmt.Sprintf("the first %d characters of the fingerprint are missing", fingerprintStart),
-			"Read them on the machine's own screen.")
+		return "", frontend.NewError(fmt.Sprintf("type the first %d characters of the fingerprint", fingerprintStart), "")
 	case reported == "":
-		return "", frontend.NewError("the fingerprint of the machine is not known yet", "Wait for the next search.")
+		return "", frontend.NewError("the fingerprint of the machine is not known yet. Wait for the next search", "")
 	case !strings.HasPrefix(reported, typed):
-		return "", frontend.NewError("DO NOT APPROVE: the machine at this address has another fingerprint than its screen shows",
+		return "", frontend.NewError("DO NOT APPROVE: the machine at this address has another fingerprint than its screen shows. "+
 			"Read the last line \"server certificate issued\" again, and wait a minute for the next search. "+
-				"If they still differ, find out which machine responds.")
+			"If they still differ, find out which machine responds", "")
 	}
 	return reported, nil
 }

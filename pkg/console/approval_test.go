@@ -98,3 +98,37 @@ func TestWorkerNeedsNoFingerprint(t *testing.T) {
 	require.NoError(t, err)
 	assert.Nil(t, s.Approval(t).Object.(*talos.TalosMachine).Spec.Trust, "no user has verified the fingerprint")
 }
+
+// Req: U-03
+func TestApprovalKeepsWhatIsDeclared(t *testing.T) {
+	for name, install := range map[string]*talos.MachineInstall{
+		"path":     {Disk: "/dev/nvme0n1", Wipe: true},
+		"selector": {DiskSelector: &talos.DiskSelector{Serial: "S64G"}, Wipe: true},
+	} {
+		for _, trust := range []*talos.MachineTrust{talos.NewFingerprintTrust(plugintest.Fingerprint), {Mode: talos.TrustUnverified}} {
+			machine := plugintest.PendingMachine()
+			machine.Spec.Role, machine.Spec.Install, machine.Spec.Trust = talos.RoleWorker, install, trust
+			machine.Spec.Network = &talos.MachineNetwork{Hostname: "mixer-1"}
+			machine.Spec.AcceptSharedHardware = true
+			approved := func(disk string) talos.TalosMachineSpec {
+				s := plugintest.NewSession(nil, machine, plugintest.PlantCluster())
+				target := frontend.Target{Client: s.Client, Namespace: "site-a"}
+				approval := Approval{
+					Machine: machine.Name, Role: talos.RoleWorker, Disk: disk, Hostname: "mixer-1", Fingerprint: plugintest.Fingerprint[:8],
+					AcceptShared: true, KeepUnverified: trust.Mode == talos.TrustUnverified,
+				}
+				review, err := approve(t.Context(), target, approval)
+				require.NoError(t, err)
+				approval.Review = review.Hash
+				_, err = approve(t.Context(), target, approval)
+				require.NoError(t, err)
+				return s.Approval(t).Object.(*talos.TalosMachine).Spec
+			}
+			want := machine.Spec
+			want.Approved = new(true)
+			assert.Equal(t, want, approved("/dev/nvme0n1"), name)
+			want.Install = &talos.MachineInstall{Disk: "/dev/sda"}
+			assert.Equal(t, want, approved("/dev/sda"), name)
+		}
+	}
+}

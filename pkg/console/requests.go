@@ -4,15 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"sigs.k8s.io/yaml"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -71,10 +69,16 @@ func execute(ctx context.Context, c frontend.Command) error {
 	}
 }
 
-// acknowledge acknowledges occurrences of alarms. It returns the number of alarms that have begun again, and so still wait for a user.
-// It sends one request at a time, so that a HOLD does not queue behind a flood.
-func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence, reason string) (int, error) {
-	begunAgain := 0
+// Missed counts the alarms that an acknowledgement has not reached.
+type Missed struct {
+	// BegunAgain still wait for a user. Gone have ended, and another user has acknowledged them.
+	BegunAgain int `json:"begunAgain"`
+	Gone       int `json:"gone"`
+}
+
+// acknowledge acknowledges occurrences of alarms. It sends one request at a time, so that a HOLD does not queue behind a flood.
+func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence, reason string) (Missed, error) {
+	var missed Missed
 	for _, occurrence := range seen {
 		request := &physical.AlarmAcknowledgeRequest{
 			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: reason},
@@ -84,14 +88,14 @@ func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence,
 		cancel()
 		switch {
 		case apierrors.IsConflict(err):
-			begunAgain++
+			missed.BegunAgain++
 		case frontend.NotFound(err, occurrence.Name):
-			// Nothing is left to do: the alarm has ended, and another user has acknowledged it.
+			missed.Gone++
 		case err != nil:
-			return 0, err
+			return missed, err
 		}
 	}
-	return begunAgain, nil
+	return missed, nil
 }
 
 // shelve shelves an alarm. Without a duration, it unshelves the alarm.
@@ -103,6 +107,9 @@ func shelve(ctx context.Context, t frontend.Target, alarm, reason string, durati
 	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, alarm, request, metav1.CreateOptions{})
+	if frontend.NotFound(err, alarm) {
+		return frontend.NewError("the alarm has returned to normal, and is acknowledged. Nothing was recorded", "")
+	}
 	return err
 }
 
@@ -113,6 +120,9 @@ func reject(ctx context.Context, t frontend.Target, name, reason string) error {
 	machine, err := frontend.GetMachine(ctx, t, name)
 	if err != nil {
 		return err
+	}
+	if talos.SpecApproves(machine) {
+		return frontend.NewError("the machine is approved, so it cannot be rejected. Nothing was recorded", "")
 	}
 	return frontend.Reject(ctx, t, machine, reason)
 }
@@ -133,61 +143,6 @@ func reboot(ctx context.Context, t frontend.Target, name string) error {
 	}
 	_, err = frontend.RequestReboot(ctx, t, machine, acceptQuorumLoss)
 	return err
-}
-
-// add creates the objects for a found device. Without create, it returns their manifests.
-func add(ctx context.Context, addition frontend.Addition, create bool) (string, error) {
-	objects, err := addition.Plan(ctx)
-	if err != nil {
-		return "", err
-	}
-	if !create {
-		text, err := manifestsOf(objects...)
-		return strings.TrimSpace(text), err
-	}
-	for _, object := range objects {
-		if err := addition.Create(ctx, object); err != nil {
-			return "", err
-		}
-	}
-	return "", nil
-}
-
-// controlModule returns the manifest of a ControlModule with a tag for each of these channels.
-func controlModule(ctx context.Context, t frontend.Target, module string, channels []string) (string, error) {
-	const withValues = false
-	all, err := frontend.Channels(ctx, t, module, "", withValues)
-	if err != nil {
-		return "", frontend.ExplainChannels(err, t.Namespace, module)
-	}
-	var tags []physical.Tag
-	for _, channel := range all.Items {
-		if frontend.IsReadable(channel) && slices.Contains(channels, channel.Name) {
-			tags = append(tags, frontend.TagOf(module, channel))
-		}
-	}
-	object, err := frontend.NewControlModule(t.Namespace, module, "", tags, len(channels))
-	if err != nil {
-		return "", err
-	}
-	return manifestsOf(object)
-}
-
-// manifestsOf returns objects as documents in YAML.
-func manifestsOf(objects ...runtime.Object) (string, error) {
-	manifests, err := frontend.Manifests(objects...)
-	if err != nil {
-		return "", err
-	}
-	var documents []string
-	for _, manifest := range manifests {
-		text, err := yaml.Marshal(manifest)
-		if err != nil {
-			return "", err
-		}
-		documents = append(documents, string(text))
-	}
-	return strings.Join(documents, "---\n"), nil
 }
 
 // recoverUnit sends a RESTART and waits for the end of its sequence, so that the page can then restart the next Unit.

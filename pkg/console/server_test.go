@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -209,7 +210,7 @@ func TestChangesAreSentOnce(t *testing.T) {
 }
 
 func TestPageIsSmallAndComplete(t *testing.T) {
-	const limit = 80_000
+	const limit = 85_000
 	var packed bytes.Buffer
 	compressor := gzip.NewWriter(&packed)
 	require.NoError(t, fs.WalkDir(page, "page", func(path string, entry fs.DirEntry, err error) error {
@@ -235,12 +236,19 @@ func TestErrorsAreExplainedForThePage(t *testing.T) {
 			Causes: []metav1.StatusCause{{Message: `Invalid value: "5000": must be in the range of the tag: 0 to 1500`}},
 		}},
 	}
+	refused := &url.Error{Op: "Get", URL: "https://192.0.2.1/apis", Err: errors.New("connection refused")}
 	for want, err := range map[string]error{
 		`"5000" must be in the range of the tag: 0 to 1500.`: &frontend.Error{Problem: "the server refuses: long", Cause: invalid},
 		"RESTART is refused: pump is Fault.": apierrors.NewConflict(unit, "mixing",
 			errors.New("RESTART is refused: pump is Fault")),
-		"The cluster does not respond.": context.DeadlineExceeded,
-		"The role is missing.":          frontend.NewError("the role is missing", "Add --role worker"),
+		"The cluster does not respond.":                     context.DeadlineExceeded,
+		"The cluster does not respond: connection refused.": frontend.Explain(refused, "read the Unit", ""),
+		"The cluster does not respond: connection refused. The result is unknown. Check the state before you try again.": &frontend.Error{
+			Problem: "it is unknown: " + refused.Error(), Cause: refused, Unfinished: true,
+		},
+		"The fieldplane server does not respond.": apierrors.NewGenericServerResponse(503, "get", unit, "mixing", "", 0, true),
+		"The Unit has no runtime.":                apierrors.NewServiceUnavailable("the Unit has no runtime"),
+		"The role is missing.":                    frontend.NewError("the role is missing", "Add --role worker"),
 	} {
 		assert.Equal(t, want, snapshot.ExplainError(err))
 	}

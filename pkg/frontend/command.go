@@ -138,9 +138,11 @@ func (c Command) unknownOutcome(cause string, err error) error {
 	if err != nil {
 		cause += ": " + Clean(err.Error())
 	}
-	return NewUnfinished(fmt.Sprintf("it is unknown whether %s was executed: %s", c.Spec.Command, cause),
-		fmt.Sprintf("Check: kubectl -n %s get unit %s -o yaml. To try again without executing it twice, add --id %s",
-			c.Namespace, c.Unit, c.Spec.ID))
+	return &Error{
+		Problem: fmt.Sprintf("it is unknown whether %s was executed: %s", c.Spec.Command, cause), Cause: err, Unfinished: true,
+		Advice: fmt.Sprintf("Check: kubectl -n %s get unit %s -o yaml. To try again without executing it twice, add --id %s",
+			c.Namespace, c.Unit, c.Spec.ID),
+	}
 }
 
 // NotExecuted returns the error for a command that was accepted and then not executed.

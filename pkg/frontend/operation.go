@@ -30,7 +30,7 @@ type Operation struct {
 	AwaitsConsent bool
 	// Command is the next command for an operation that has failed or waits for consent.
 	Command string
-	// Advice is what to do after a failure. It ends with Command.
+	// Advice is what to do after a failure, or instead of consent. After a failure, it ends with Command.
 	Advice string
 	Since  *metav1.Time
 }
@@ -69,6 +69,9 @@ func (o *Operation) setNextStep(machine *talos.TalosMachine) {
 	case o.AwaitsConsent:
 		// Never add --skip-drain, which is a last resort. The command explains it.
 		o.Command = prose.PluginCommand(machine.Namespace, "machine consent", machinename.Of(machine))
+		if machine.Status.Operation.BlockedBy(talos.ReasonUnitNeedsMachine) {
+			o.Advice = "Let the Units finish, or stop them: the operation then continues. With consent it begins at once, and holds them."
+		}
 	case o.Failed():
 		o.Advice, o.Command = machinestate.AfterFailure(machine)
 	}

@@ -55,14 +55,14 @@ func DescribeCompletion(unit *physical.Unit) string {
 	}
 }
 
-// DescribeParameters returns the parameters of a Unit's run, such as "size = 40 l, speed = 30 %", or "" without a run.
-func DescribeParameters(unit *physical.Unit) string {
+// DescribeParameters returns the parameters of a Unit's run, such as "size = 40 l" with the separator " = ", or "" without a run.
+func DescribeParameters(unit *physical.Unit, separator string) string {
 	if unit.Status.Run == nil {
 		return ""
 	}
 	var texts []string
 	for i, value := range Parameters(unit) {
-		texts = append(texts, value.Name+" = "+plantconfig.DescribeParameter(unit.Spec.Parameters[i], value.Value))
+		texts = append(texts, value.Name+separator+plantconfig.DescribeParameter(unit.Spec.Parameters[i], value.Value))
 	}
 	return strings.Join(texts, ", ")
 }

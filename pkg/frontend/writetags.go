@@ -26,7 +26,8 @@ func WriteTags(ctx context.Context, t Target, unit, reason string, writes []phys
 	case err == nil:
 		return nil
 	case writeOutcomeUnknown(err):
-		return NewUnfinished("it is unknown whether all values were written: "+Clean(err.Error()), seeRecords)
+		problem := "it is unknown whether all values were written: " + Clean(err.Error())
+		return &Error{Problem: problem, Advice: seeRecords, Cause: err, Unfinished: true}
 	case apierrors.IsConflict(err):
 		// Some values may have been written.
 		return &Error{Problem: "the server refuses: " + Refusal(err, nil), Advice: seeRecords, Cause: err}

@@ -51,12 +51,15 @@ func End(s v1alpha1.AlarmStatus, at time.Time) v1alpha1.AlarmStatus {
 	return s
 }
 
-// Acknowledge returns the status after a user has seen the alarm. It changes only an alarm that waits for that.
+// Acknowledge returns the status after a user has seen the alarm. Without a note, it changes only an alarm that waits for that.
 func Acknowledge(s v1alpha1.AlarmStatus, actor, note string, at time.Time) v1alpha1.AlarmStatus {
-	if s.State != v1alpha1.AlarmUnacknowledged && s.State != v1alpha1.AlarmReturned {
+	switch earlier := s.Acknowledgement; {
+	case s.State == v1alpha1.AlarmUnacknowledged || s.State == v1alpha1.AlarmReturned:
+		s.State = v1alpha1.AlarmAcknowledged
+	case note == "" || earlier != nil && earlier.Actor == actor && earlier.Reason == note:
 		return s
 	}
-	s.State = v1alpha1.AlarmAcknowledged
+	// Store a new note even if another user was first, so that it reaches the journal.
 	s.Acknowledgement = &v1alpha1.AlarmAcknowledgement{Actor: actor, AcknowledgedAt: *stored(at), Reason: note}
 	return s
 }

@@ -65,7 +65,9 @@ func TestEveryCellOfTheStateTable(t *testing.T) {
 		}
 		assert.Equal(t, row.to, strings.Join(got, " "), "from %s", describe(row.from))
 	}
-	assert.Equal(t, acknowledged, Acknowledge(acknowledged, "bob", "again", until), "the first acknowledgement stays")
+	assert.Equal(t, acknowledged, Acknowledge(acknowledged, "bob", "", until), "the first acknowledgement stays")
+	assert.Equal(t, acknowledged, Acknowledge(acknowledged, "alice", "seen", until), "a repeated request changes nothing")
+	assert.Equal(t, "again", Acknowledge(acknowledged, "bob", "again", until).Acknowledgement.Reason, "a new note is stored")
 	assert.EqualValues(t, 2, Begin(End(raised, now), "next", now).Count)
 	assert.EqualValues(t, 1, Begin(End(acknowledged, now), "next", now).Count)
 }

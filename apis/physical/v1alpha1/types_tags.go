@@ -127,7 +127,7 @@ type TagValue struct {
 	// +k8s:optional
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,7,opt,name=engineeringUnit"`
 	// Time of the value: the device's own timestamp if it has one, else the time of the read.
-	// A watch does not report later reads with the same result.
+	// A watch does not report later reads with the same result. While the device is halted, an unchanged value keeps its time.
 	// +optional
 	// +k8s:optional
 	SourceTimestamp *metav1.MicroTime `json:"sourceTimestamp,omitempty" protobuf:"bytes,8,opt,name=sourceTimestamp"`

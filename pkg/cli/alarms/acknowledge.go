@@ -108,6 +108,8 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 		// it.
 		gone := err != nil && isUnknownAlarm(err, alarm.Name)
 		switch {
+		case gone && c.reason != "" && len(alarms) == 1:
+			return unknownAlarm(alarm.Name, c.Namespace) // The note is not recorded.
 		case err == nil || gone:
 			acknowledged = append(acknowledged, alarm.Name)
 		case apierrors.IsConflict(err):
@@ -128,7 +130,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 	}
 }
 
-// choose reads the alarms that the user means and that wait for an acknowledgement.
+// choose reads the alarms that the user means and that wait for an acknowledgement. A named alarm always gets its note.
 func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, error) {
 	alarms, err := list(ctx, c.Target, c.unit)
 	if err != nil {
@@ -144,8 +146,10 @@ func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, erro
 		}
 	}
 	return slices.DeleteFunc(alarms, func(alarm v1alpha1.Alarm) bool {
-		chosen := len(c.names) == 0 || slices.Contains(c.names, alarm.Name)
-		return !chosen || !alarm.AwaitsAcknowledgement()
+		named := slices.Contains(c.names, alarm.Name)
+		chosen := len(c.names) == 0 || named
+		getsNote := named && c.reason != ""
+		return !getsNote && (!chosen || !alarm.AwaitsAcknowledgement())
 	}), nil
 }
 

@@ -115,7 +115,7 @@ func TestAcknowledgeSendsWhatItPrints(t *testing.T) {
 	for args, want := range map[string][]string{
 		"--all":                               {"mixer.c.new.high", "filler.a.low.high", "mixer.a.ended.high"},
 		"--unit mixer":                        {"mixer.c.new.high", "mixer.a.ended.high"},
-		"filler.a.low.high mixer.b.seen.high": {"filler.a.low.high"},
+		"filler.a.low.high mixer.b.seen.high": {"mixer.b.seen.high", "filler.a.low.high"},
 	} {
 		t.Run(args, func(t *testing.T) {
 			s := run(t, newSession(), "acknowledge --reason seen "+args).WantOK(t)

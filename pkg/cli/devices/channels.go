@@ -26,7 +26,8 @@ channels: select them with --filter. With -w, it reads them again every 2 second
 
 With -o controlmodule, print a ControlModule with a read-only tag for each channel. Apply it to make the values tags of a Unit. If the
 Unit does not exist yet, the command prints it too. --safe-value makes a tag writable and sets its safe value.
-HOLD writes the values in the order of the flags.`
+HOLD writes the values in the order of the flags. The ControlModule gets the name of the IOModule, or NAME-2 if an existing one would lose
+a setting.`
 
 const channelsExample = `  # List the channels of a device
   kubectl fieldplane device channels mixer

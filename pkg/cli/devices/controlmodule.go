@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
@@ -16,7 +16,7 @@ import (
 )
 
 // printControlModule prints a ControlModule with a tag for each channel that a tag can read or that has a safe value. It also prints the
-// Unit, unless that exists: applying an empty Unit would remove its settings.
+// Unit, unless that exists.
 func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.IOModuleChannels) error {
 	tags, skipped, err := c.tagsOf(all.Items)
 	if err != nil {
@@ -26,7 +26,7 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	if err != nil {
 		return err
 	}
-	if err := c.checkReplacement(ctx, tags); err != nil {
+	if controlModule.Name, err = c.nameFor(ctx, controlModule); err != nil {
 		return err
 	}
 	if err := printManifests(c.Out, c.output, append(c.missingUnit(ctx), controlModule)...); err != nil {
@@ -41,32 +41,41 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	return nil
 }
 
-// checkReplacement refuses tags that would remove safe values of the existing ControlModule, or take it from another Unit.
-// A manifest without a Unit cannot be applied, so it replaces nothing.
-func (c channelsCommand) checkReplacement(ctx context.Context, tags []v1alpha1.Tag) error {
-	if c.unit == "" {
-		return nil
-	}
-	const rename = "For a second ControlModule, leave out --unit, and edit the name and the Unit in the manifest."
+// nameFor returns the name for a new ControlModule. It is that of the IOModule, unless an existing ControlModule would lose something.
+func (c channelsCommand) nameFor(ctx context.Context, printed *v1alpha1.ControlModule) (string, error) {
 	existing, err := c.Client.PhysicalV1alpha1().ControlModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
 	switch {
-	case apierrors.IsNotFound(err):
-		return nil
 	case err != nil:
-		fmt.Fprintf(c.ErrOut, "The manifest may replace an existing ControlModule: %s\n", frontend.Clean(err.Error()))
-		return nil
-	case existing.Spec.UnitRef.Name != c.unit:
-		return frontend.NewError(fmt.Sprintf("ControlModule %s belongs to Unit %s", existing.Name, existing.Spec.UnitRef.Name), rename)
+	case extends(printed, existing):
+		return c.module, nil
+	case c.unit != "" && len(c.safeValues) > 0:
+		// A second ControlModule could give an output two safe values.
+		return "", frontend.NewError(
+			fmt.Sprintf("the manifest would remove settings of ControlModule %s of Unit %s", existing.Name, existing.Spec.UnitRef.Name),
+			"Repeat each --safe-value, or edit that ControlModule. For a second one, leave out --unit, and set the Unit in the manifest.")
 	}
+	return frontend.UnusedName(ctx, c.Target, c.module)
+}
+
+// extends reports whether a ControlModule has all settings of an existing one, apart from the safe values that it sets.
+func extends(printed, existing *v1alpha1.ControlModule) bool {
+	printed, existing = printed.DeepCopy(), existing.DeepCopy()
+	v1alpha1.SetObjectDefaults_ControlModule(printed)
+	v1alpha1.SetObjectDefaults_ControlModule(existing)
 	for _, previous := range existing.Spec.Tags {
-		kept := slices.ContainsFunc(tags, func(tag v1alpha1.Tag) bool { return tag.Name == previous.Name && tag.SafeValue != nil })
-		if previous.SafeValue != nil && !kept {
-			return frontend.NewError(
-				fmt.Sprintf("the manifest would remove the safe value of %s/%s", existing.Name, frontend.Clean(previous.Name)),
-				"Repeat each --safe-value. "+rename)
+		keeps := func(tag v1alpha1.Tag) bool {
+			previous := previous
+			if tag.SafeValue != nil {
+				previous.SafeValue, previous.Access, previous.DataType = tag.SafeValue, tag.Access, cmp.Or(previous.DataType, tag.DataType)
+			}
+			return equality.Semantic.DeepEqual(tag, previous)
+		}
+		if !slices.ContainsFunc(printed.Spec.Tags, keeps) {
+			return false
 		}
 	}
-	return nil
+	existing.Spec.Tags = printed.Spec.Tags
+	return equality.Semantic.DeepEqual(printed.Spec, existing.Spec)
 }
 
 // missingUnit returns the Unit of the tags if it does not exist.
@@ -75,16 +84,11 @@ func (c channelsCommand) missingUnit(ctx context.Context) []runtime.Object {
 		fmt.Fprintln(c.ErrOut, "Before you apply it, set spec.unitRef.name to the Unit, or add --unit UNIT.")
 		return nil
 	}
-	_, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).Get(ctx, c.unit, metav1.GetOptions{})
-	switch {
-	case apierrors.IsNotFound(err):
-		return []runtime.Object{
-			&v1alpha1.Unit{TypeMeta: frontend.TypeMeta("Unit"), ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.unit}},
-		}
-	case err != nil:
+	missing, err := frontend.MissingUnit(ctx, c.Target, c.unit)
+	if err != nil {
 		fmt.Fprintf(c.ErrOut, "The Unit is not printed, because it may exist: %s\n", frontend.Clean(err.Error()))
 	}
-	return nil
+	return missing
 }
 
 // tagsOf returns the tags for channels, and the names of channels without one. The outputs come first, in the order of the safe values,

@@ -44,15 +44,32 @@ func TestOnlyMissingUnitIsPrinted(t *testing.T) {
 }
 
 // Req: F-07, S-16
-func TestSecondManifestRemovesNoSafeValue(t *testing.T) {
-	var existing v1alpha1.ControlModule
-	first := printTags(t, newSession(plugintest.Mixer()), "--safe-value", "pump=false").WantOK(t)
-	require.NoError(t, yaml.UnmarshalStrict([]byte(first.Out), &existing))
+func TestSecondManifestRemovesNoSetting(t *testing.T) {
+	printedBy := func(s *plugintest.Session) (printed v1alpha1.ControlModule) {
+		require.NoError(t, yaml.UnmarshalStrict([]byte(s.WantOK(t).Out), &printed))
+		return printed
+	}
+	first := printedBy(printTags(t, newSession(plugintest.Mixer()), "--safe-value", "pump=false"))
+	v1alpha1.SetObjectDefaults_ControlModule(&first)
+	again := func(existing *v1alpha1.ControlModule, flags ...string) *plugintest.Session {
+		return printTags(t, newSession(plugintest.Mixer(), existing), flags...)
+	}
+	assert.Equal(t, "dosing", printedBy(again(&first, "--safe-value", "pump=true", "--safe-value", "discharge=0")).Name)
+	assert.Equal(t, "dosing-2", printedBy(again(&first)).Name)
+	assert.Equal(t, "dosing-2", printedBy(again(&first, "--unit=", "--safe-value", "pump=false")).Name)
+	again(&first, "--safe-value", "discharge=0").WantRefused(t)
 
-	printTags(t, newSession(&existing)).WantRefused(t)
-	printTags(t, newSession(&existing), "--unit", "other").WantRefused(t)
-	printTags(t, newSession(&existing), "--safe-value", "pump=true", "--safe-value", "discharge=0").WantOK(t)
-	printTags(t, newSession(&existing), "--unit=").WantOK(t)
+	for _, edit := range []func(*v1alpha1.ControlModuleSpec){
+		func(spec *v1alpha1.ControlModuleSpec) { spec.UnitRef.Name = "other" },
+		func(spec *v1alpha1.ControlModuleSpec) { spec.Description = "Dosing" },
+		func(spec *v1alpha1.ControlModuleSpec) { spec.TagsFrom = []v1alpha1.TagSource{{}} },
+		func(spec *v1alpha1.ControlModuleSpec) { spec.Tags[1].Alarm = &v1alpha1.TagAlarm{} },
+		func(spec *v1alpha1.ControlModuleSpec) { spec.Tags = append(spec.Tags, v1alpha1.Tag{Name: "watchdog"}) },
+	} {
+		existing := first.DeepCopy()
+		edit(&existing.Spec)
+		again(existing, "--safe-value", "pump=false").WantRefused(t)
+	}
 }
 
 // Req: F-07, S-14

@@ -108,8 +108,12 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	for _, machine := range detailed {
 		fmt.Fprintln(u.Out)
 		printOperation(u.Out, machine)
-		if command := frontend.OperationOf(machine).Command; command != "" {
-			printCommand(u.Out, command)
+		operation := frontend.OperationOf(machine)
+		if operation.AwaitsConsent && operation.Advice != "" {
+			printItems(u.Out, operation.Advice)
+		}
+		if operation.Command != "" {
+			printCommand(u.Out, operation.Command)
 		}
 	}
 }

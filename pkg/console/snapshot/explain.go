@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
@@ -12,17 +13,37 @@ import (
 
 // ExplainError returns an error for the page. The advice of the plugin's commands names other commands, so it is left out.
 func ExplainError(err error) string {
-	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return "The cluster does not respond."
-	case apierrors.IsUnauthorized(err):
+	failed, explained := errors.AsType[*frontend.Error](err)
+	unfinished := explained && failed.Unfinished
+	switch outage := describeOutage(err); {
+	case outage != "" && unfinished:
+		return outage + " The result is unknown. Check the state before you try again."
+	case outage != "":
+		return outage
+	case apierrors.IsUnauthorized(err) && !unfinished:
 		return "The cluster no longer accepts your credentials."
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
 		return prose.Sentence(frontend.Refusal(err, nil))
-	case !frontend.Responded(err):
-		if _, explained := errors.AsType[*frontend.Error](err); !explained {
-			return "The cluster does not respond: " + frontend.FirstLine(err)
-		}
+	default:
+		return prose.Sentence(frontend.FirstLine(err))
 	}
-	return prose.Sentence(frontend.FirstLine(err))
+}
+
+// describeOutage returns a sentence without the URL of the request if the fieldplane server was not reached, or "".
+func describeOutage(err error) string {
+	cause := err
+	for errors.Unwrap(cause) != nil {
+		cause = errors.Unwrap(cause)
+	}
+	_, explained := errors.AsType[*frontend.Error](cause)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return "The cluster does not respond."
+	case frontend.Unavailable(err) && apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse):
+		return "The fieldplane server does not respond."
+	case frontend.Responded(err) || explained:
+		return ""
+	default:
+		return prose.WithFullStop("The cluster does not respond: " + frontend.FirstLine(cause))
+	}
 }

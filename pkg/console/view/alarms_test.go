@@ -137,6 +137,8 @@ func TestOnlyNewUnacknowledgedAlarmsSound(t *testing.T) {
 		{"an alarm begins", false, []metav1.Object{hot()}, "1 [1 0 0] [1 0 0]"},
 		{"another one begins during the click", true, []metav1.Object{hot(), slow}, "3 [1 0 1] [1 0 1]"},
 		{"both are silenced", true, []metav1.Object{hot(), slow}, "0 [1 0 1] [1 0 1]"},
+		{"one becomes more urgent", false, []metav1.Object{hot(), raised("slow", "Unit/b", medium)}, "2 [1 1 0] [1 1 0]"},
+		{"it becomes less urgent", true, []metav1.Object{hot(), slow}, "0 [1 0 1] [1 0 1]"},
 		{"one ends", false, []metav1.Object{hot(returned), slow}, "0 [0 0 1] [0 0 1]"},
 		{"it begins again", false, []metav1.Object{hot(again)}, "1 [1 0 0] [1 0 0]"},
 		{"it is shelved", true, []metav1.Object{hot(again, shelved)}, "0 [0 0 0] [0 0 0]"},

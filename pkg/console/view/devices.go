@@ -12,9 +12,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/console/access"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/device/explain"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
+
+// DevicesHead is what the page of devices shows besides its rows. Units has the names of all Units.
+type DevicesHead struct {
+	Scans []ScanRow `json:"scans"`
+	Units []string  `json:"units,omitempty"`
+}
 
 // DeviceRow is an IOModule.
 type DeviceRow struct {
@@ -24,9 +31,12 @@ type DeviceRow struct {
 	Mark        Mark   `json:"mark,omitempty"`
 	What        string `json:"what,omitempty"`
 	Todo        string `json:"todo,omitempty"`
-	Since       int64  `json:"since,omitempty"`
-	Endpoint    string `json:"endpoint,omitempty"`
-	Protocol    string `json:"protocol,omitempty"`
+	// Thumbprint is that of a certificate that needs trust. Command is the command of the plugin that solves the problem.
+	Thumbprint string `json:"thumbprint,omitempty"`
+	Command    string `json:"command,omitempty"`
+	Since      int64  `json:"since,omitempty"`
+	Endpoint   string `json:"endpoint,omitempty"`
+	Protocol   string `json:"protocol,omitempty"`
 	// Product is the vendor and the product that the device reports.
 	Product   string   `json:"product,omitempty"`
 	Channels  int32    `json:"channels,omitempty"`
@@ -71,13 +81,28 @@ func deviceRowOf(s *snapshot.Site, module *physical.IOModule, now time.Time) Dev
 		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."
 		row.Todo = explanation.Todo
+		row.addCertificateStep(module)
 	case module.DeviceReplaced() != nil:
 		row.What = "was replaced."
 		row.Todo = module.DeviceReplaced().Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
 		row.What = prose.Sentence(cmp.Or(status.Message, status.Reason))
+		if explain.Reason(status.Reason).Todo != "" {
+			row.Todo = explain.Module(module).Todo
+		}
 	}
 	return row
+}
+
+// addCertificateStep adds what a user needs if an OPC UA server and its client do not trust each other.
+func (row *DeviceRow) addCertificateStep(module *physical.IOModule) {
+	switch presented := module.Status.ServerCertificate; {
+	case module.Status.Reason == string(driver.ReasonCertificateUntrusted) && presented != nil:
+		row.Thumbprint = presented.Thumbprint
+		row.Command = prose.PluginCommand(module.Namespace, "device trust", module.Name)
+	case module.Status.Reason == string(driver.ReasonClientCertificateRejected):
+		row.Command = prose.PluginCommand(module.Namespace, "device client-certificate")
+	}
 }
 
 // Mark shows the state of a device. It is empty for a normal device.

@@ -33,12 +33,13 @@ type Account struct {
 	Person  string `json:"person,omitempty"`
 }
 
-// Annunciation is what every page shows and sounds of the alarms. Shelved alarms are not part of it.
+// Annunciation is what every page shows and sounds of the alarms. It only counts the shelved ones.
 type Annunciation struct {
 	// Active and Returned count the alarms of each priority. Unacknowledged counts the active ones that wait for an operator.
 	Active         [priorities]int `json:"active"`
 	Returned       [priorities]int `json:"returned"`
 	Unacknowledged [priorities]int `json:"unacknowledged"`
+	Shelved        int             `json:"shelved,omitempty"`
 	// Sound is the priority that the page sounds, or 0.
 	Sound int `json:"sound,omitempty"`
 	// Newest is the newest unacknowledged alarm. Screen readers announce it.

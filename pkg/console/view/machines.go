@@ -5,10 +5,13 @@ import (
 	"maps"
 	"slices"
 
+	"k8s.io/utils/ptr"
+
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/access"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
@@ -52,11 +55,27 @@ type MachineRow struct {
 	MayAct bool `json:"mayAct,omitempty"`
 
 	// The rest is only for a machine that waits for approval.
+	Disks     []Disk   `json:"disks,omitempty"`
+	Declared  Declared `json:"declared"`
+	Shared    string   `json:"shared,omitempty"`
+	Renewal   bool     `json:"renewal,omitempty"`
+	MayReject bool     `json:"mayReject,omitempty"`
+}
+
+// Declared has the fields of the approval form as the spec of a machine sets them.
+type Declared struct {
+	Role     string `json:"role,omitempty"`
 	Hostname string `json:"hostname,omitempty"`
-	Disks    []Disk `json:"disks,omitempty"`
-	Disk     string `json:"disk,omitempty"`
-	Shared   string `json:"shared,omitempty"`
-	Renewal  bool   `json:"renewal,omitempty"`
+	// Disk is the path of the disk that spec.install selects. NoDisk is true if it selects none, or several.
+	Disk           string `json:"disk,omitempty"`
+	NoDisk         bool   `json:"noDisk,omitempty"`
+	AcceptShared   bool   `json:"acceptShared,omitempty"`
+	KeepUnverified bool   `json:"keepUnverified,omitempty"`
+}
+
+// DeclaredDisk returns the path of the one disk that spec.install selects, or "".
+func DeclaredDisk(machine *talos.TalosMachine) string {
+	return ptr.Deref(diskplan.Only(machine.Spec.Install, frontend.HardwareOf(machine).Disks), talos.MachineDisk{}).Path
 }
 
 // Disk is a disk on which an approver can install Talos.
@@ -134,10 +153,12 @@ func machineRowOf(s *snapshot.Site, machine *talos.TalosMachine) MachineRow {
 		for _, disk := range frontend.HardwareOf(machine).Disks {
 			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk), HasTalos: disk.System})
 		}
-		if machine.Spec.Install != nil {
-			row.Disk = machine.Spec.Install.Disk
+		row.MayReject = !talos.SpecApproves(machine)
+		disk := DeclaredDisk(machine)
+		row.Declared = Declared{
+			Role: row.Role, Hostname: frontend.Hostname(machine), Disk: disk, NoDisk: machine.Spec.Install != nil && disk == "",
+			AcceptShared: machine.Spec.AcceptSharedHardware, KeepUnverified: machine.Spec.Trust.HasMode(talos.TrustUnverified),
 		}
-		row.Hostname = frontend.Hostname(machine)
 	}
 	return row
 }

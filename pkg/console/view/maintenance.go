@@ -47,6 +47,8 @@ type Operation struct {
 	Failed  bool   `json:"failed,omitempty"`
 	// Effects are sentences about Units and the cluster.
 	Effects []string `json:"effects,omitempty"`
+	// Todo is the way that needs no consent.
+	Todo string `json:"todo,omitempty"`
 	// Command lets an operation continue that has failed or waits for consent.
 	Command string `json:"command,omitempty"`
 }
@@ -61,6 +63,7 @@ func operationOf(operation *frontend.Operation) *Operation {
 	}
 	if operation.AwaitsConsent {
 		row.State = operation.Title + ": Waits for consent"
+		row.Todo = operation.Advice
 	}
 	return row
 }

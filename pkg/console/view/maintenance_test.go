@@ -45,6 +45,7 @@ func TestMachinesShowUpgradeAndWhatItWaitsFor(t *testing.T) {
 			"Unit site-a/mixing is Running.",
 			"These Units move to other nodes without a hold: site-a/filling.",
 		},
+		Todo:    "Let the Units finish, or stop them: the operation then continues. With consent it begins at once, and holds them.",
 		Command: "kubectl fieldplane -n site-a machine consent mixer-1",
 	}, rows[0].Operation)
 	assert.Empty(t, clusterRows(plantOf(plugintest.PlantCluster())))

@@ -49,6 +49,8 @@ type UnitRow struct {
 	OtherAlarms int  `json:"otherAlarms,omitempty"`
 	// HeldBy is the first cause of a hold in a few words, for small tiles.
 	HeldBy string `json:"heldBy,omitempty"`
+	// MarkText explains the Mark in a few words.
+	MarkText string `json:"markText,omitempty"`
 	// OnInIdle names the values that differ from the safe state while the Unit is Idle.
 	OnInIdle string `json:"onInIdle,omitempty"`
 	// Step is a sentence about the step that runs. Bypassed has the bypassed interlocks and tags, and Unlocked the users who may edit.
@@ -61,7 +63,7 @@ type UnitRow struct {
 	PendingStops []string `json:"pendingStops,omitempty"`
 	// Tolerated has the names of the tripped interlocks that do not hold a manual run.
 	Tolerated []string `json:"tolerated,omitempty"`
-	// RunParameters is a text such as "size = 40 l".
+	// RunParameters is a sentence such as "Run with size 40 l."
 	RunParameters string `json:"runParameters,omitempty"`
 	// Command is the next command for the Unit, such as HOLD or RESTART. It is empty if the user may not send it.
 	Command string     `json:"command,omitempty"`
@@ -79,10 +81,11 @@ func rowOf(s *snapshot.Site, a *alarms, unit *physical.Unit, now time.Time) Unit
 		UnitSummary: unitSummaryOf(s, a, unit, now), Area: unit.Spec.Area, Since: milliseconds(unit.Status.LastTransitionTime),
 		Command:     offeredCommand(s, unit),
 		Recoverable: recoverableOf(s, unit),
-		Description: unit.Spec.Description, RunParameters: frontend.DescribeParameters(unit), Unlocked: frontend.UnlockedFor(unit, now),
+		Description: unit.Spec.Description, RunParameters: describeRun(unit), Unlocked: frontend.UnlockedFor(unit, now),
 		Bypassed: unit.BypassedAt(now), BypassWarnings: frontend.BypassWarnings(unit, now),
 		PendingStops: frontend.DescribePendingStops(unit),
 	}
+	row.MarkText = markTextOf(s, unit, row.Mark, now)
 	if cause := firstHoldCause(unit); cause != nil {
 		shown := *cause
 		shown.Object = userLabel(cause.Object) // The user name of a station is too long for a tile.
@@ -103,6 +106,14 @@ func rowOf(s *snapshot.Site, a *alarms, unit *physical.Unit, now time.Time) Unit
 	}
 	row.setStatusLine(s, a, unit, now)
 	return row
+}
+
+// describeRun returns a sentence about the parameters of a Unit's run, or "".
+func describeRun(unit *physical.Unit) string {
+	if parameters := frontend.DescribeParameters(unit, " "); parameters != "" {
+		return "Run with " + parameters + "."
+	}
+	return ""
 }
 
 // setStatusLine sets the sentence that explains the state of the Unit.

@@ -227,3 +227,59 @@ func TestMonitoringUnitOffersNoCommand(t *testing.T) {
 	assert.Empty(t, head.Command)
 	assert.Empty(t, head.Commands)
 }
+
+// Req: U-02
+func TestTileNamesLastCommandThatStopped(t *testing.T) {
+	done := func(actor string, command physical.UnitCommandName, reason string) physical.UnitCommandRecord {
+		return physical.UnitCommandRecord{Actor: actor, Command: command, Reason: reason, Outcome: physical.CommandDone}
+	}
+	refused := physical.UnitCommandRecord{Actor: "eve", Command: physical.CommandStop, Reason: "late", Outcome: physical.CommandRefused}
+	abort := done("ada", physical.CommandAbort, "belt torn")
+	for _, c := range []struct {
+		state physical.UnitState
+		// commands follow a HOLD of bob, the newest first.
+		commands []physical.UnitCommandRecord
+		want     string
+	}{
+		{physical.UnitAborting, []physical.UnitCommandRecord{abort}, "ada aborted it: belt torn."},
+		{physical.UnitAborted, []physical.UnitCommandRecord{abort}, "ada aborted it: belt torn."},
+		{physical.UnitAborted, []physical.UnitCommandRecord{refused, abort}, "ada aborted it: belt torn."},
+		{physical.UnitAborted, []physical.UnitCommandRecord{done("eve", physical.CommandClear, ""), abort}, "ada aborted it: belt torn."},
+		{physical.UnitStopped, []physical.UnitCommandRecord{done("ada", physical.CommandStop, "break")}, "ada stopped it: break."},
+		{physical.UnitStopped, []physical.UnitCommandRecord{done("ada", physical.CommandStop, "")}, " hot."},
+		{physical.UnitHeld, []physical.UnitCommandRecord{done("ada", physical.CommandHold, "leak")}, "ada held it: leak."},
+		{physical.UnitRestarting, []physical.UnitCommandRecord{done("ada", physical.CommandRestart, "dry")}, " hot."},
+		{physical.UnitAborted, []physical.UnitCommandRecord{done("ada", physical.CommandRestart, "dry")}, " hot."},
+	} {
+		unit := mixer("a", heldByOperator, plugintest.InState(c.state))
+		unit.Status.RecentCommands = append(c.commands[1:], *unit.Status.LastCommand)
+		unit.Status.LastCommand = &c.commands[0]
+		// The bypass is older and more urgent than the other alarm.
+		s := plantOf(unit, raised("bypass", "Unit/a", high, because(isa18.ReasonInterlockBypassed)), raised("hot", "Unit/a", low))
+		row := rowOf(s, sortedAlarms(s), unit, now)
+		assert.Equal(t, c.want, row.Subject+" "+row.What, c.state)
+	}
+}
+
+// Req: U-02, S-19
+func TestHaltedDeviceIsNotOutOfService(t *testing.T) {
+	halted := func(m *physical.IOModule) { m.Status.Health = physical.HealthFunctionCheck }
+	for want, module := range map[string]*physical.IOModule{
+		"program stopped":    device("plc", "192.0.2.1:502", physical.ModuleOnline, "ProgramStopped", halted),
+		"device not running": device("plc", "192.0.2.1:502", physical.ModuleOnline, "ServerNotRunning", halted),
+		"out of service":     device("plc", "192.0.2.1:502", physical.ModuleOnline, "ProgramStopped", halted, plugintest.OutOfService),
+		"device failed":      device("plc", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
+		"":                   device("plc", "192.0.2.1:502", physical.ModuleOnline, "Connected"),
+	} {
+		s := plantOf(mixer("a"), wire("a", "plc"), module)
+		assert.Equal(t, want, rowOf(s, sortedAlarms(s), s.Units["a"], now).MarkText)
+	}
+}
+
+// Req: U-02
+func TestUntrustedDeviceShowsThumbprintAndCommand(t *testing.T) {
+	module := device("plc", "192.0.2.1:502", physical.ModuleFault, "CertificateUntrusted")
+	module.Status.ServerCertificate = &physical.ServerCertificate{Thumbprint: "c18c"}
+	row := deviceRowOf(plantOf(module), module, now)
+	assert.Equal(t, "c18c kubectl fieldplane -n site-a device trust plc", row.Thumbprint+" "+row.Command)
+}

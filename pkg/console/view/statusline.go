@@ -22,10 +22,10 @@ import (
 )
 
 // leadingAlarm returns the index of the alarm that a Unit shows first, or -1. alarms are sorted by urgency. An unrelated alarm must hide
-// neither unsafe equipment nor the cause of a hold.
+// neither unsafe equipment, nor the cause of a hold, nor the reason for which a user has stopped the Unit.
 func leadingAlarm(alarms []*Alarm, unit *physical.Unit, notSafe bool) int {
 	held := physical.AlarmSpec{Kind: isa18.KindUnit, Name: unit.Name, Reason: isa18.ReasonHeld}
-	return slices.IndexFunc(alarms, func(alarm *Alarm) bool {
+	leads := func(alarm *Alarm) bool {
 		switch {
 		case alarm.stage() != stageActive:
 			return false
@@ -35,9 +35,33 @@ func leadingAlarm(alarms []*Alarm, unit *physical.Unit, notSafe bool) int {
 			// The alarm of a failed device lists the hold as its consequence. TooManyAlarms lists holds too, but has not caused them.
 			return alarm.source.Spec.Reason != physical.ReasonTooManyAlarms && slices.Contains(frontend.AlarmSources(alarm.source), held)
 		default:
-			return true
+			return strings.TrimSpace(stoppingCommand(unit).Reason) == ""
 		}
-	})
+	}
+	// The alarm of a bypass lasts for hours, and has a flag on the tile. So it leads only if no other alarm does.
+	bypasses := []string{isa18.ReasonInterlockBypassed, isa18.ReasonSafeWhenBypassed}
+	if i := slices.IndexFunc(alarms, func(a *Alarm) bool { return leads(a) && !slices.Contains(bypasses, a.source.Spec.Reason) }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(alarms, leads)
+}
+
+// stoppingCommand returns the last HOLD, STOP or ABORT that has kept a Unit in its state. It is empty for a hold that a fault has begun.
+func stoppingCommand(unit *physical.Unit) physical.UnitCommandRecord {
+	status := &unit.Status
+	stopped := slices.Contains(
+		[]physical.UnitState{physical.UnitStopping, physical.UnitStopped, physical.UnitAborting, physical.UnitAborted}, status.State)
+	heldByOperator := firstHoldCause(unit) != nil && status.Hold.Cause() == physical.HoldCauseOperator
+	if (stopped || heldByOperator) && status.LastCommand != nil {
+		commands := slices.Concat([]physical.UnitCommandRecord{*status.LastCommand}, status.RecentCommands)
+		i := slices.IndexFunc(commands, func(c physical.UnitCommandRecord) bool {
+			return c.Outcome == physical.CommandDone && c.Command != physical.CommandClear
+		})
+		if i >= 0 && commands[i].Command.Stops() {
+			return commands[i]
+		}
+	}
+	return physical.UnitCommandRecord{}
 }
 
 // firstHoldCause returns why a Unit is Holding or Held, or nil.
@@ -50,14 +74,17 @@ func firstHoldCause(unit *physical.Unit) *physical.UnitHoldCause {
 	return &status.Hold.Causes[0]
 }
 
-// textWithoutAlarm returns the status line of a Unit that has no leading alarm. It reports the first that applies: the cause of a hold,
-// an unavailable device, or the state of the Unit.
+// textWithoutAlarm returns the status line of a Unit that has no leading alarm. It reports the first that applies: the command that has
+// stopped it, the cause of a hold, an unavailable device, or the state of the Unit.
 //
 // The page joins the two results into one sentence, for example "ada" and "held it: filter change." If subject is empty, rest is a
 // whole sentence.
 func textWithoutAlarm(s *snapshot.Site, unit *physical.Unit, now time.Time) (subject, rest string) {
-	if operator := holdingOperator(unit.Status.Hold); operator != "" {
-		return userLabel(operator), "held it" + reasonOf(unit, physical.CommandHold)
+	if command := stoppingCommand(unit); command.Actor != "" {
+		verbs := map[physical.UnitCommandName]string{
+			physical.CommandHold: "held it", physical.CommandStop: "stopped it", physical.CommandAbort: "aborted it",
+		}
+		return userLabel(command.Actor), prose.WithFullStop(frontend.JoinParts(verbs[command.Command], strings.TrimSpace(command.Reason)))
 	}
 	if cause := firstHoldCause(unit); cause != nil && cause.Message != "" {
 		return "", "Cause – " + prose.WithFullStop(cause.Message)
@@ -65,22 +92,7 @@ func textWithoutAlarm(s *snapshot.Site, unit *physical.Unit, now time.Time) (sub
 	if module, text := unavailableDevice(s, unit, now); module != "" {
 		return module, text
 	}
-	return describeState(unit)
-}
-
-// holdingOperator returns the user who has interrupted a run with HOLD, or "". hold may be nil.
-func holdingOperator(hold *physical.UnitHold) string {
-	byOperator := hold != nil && hold.Cause() == physical.HoldCauseOperator
-	// A hold that began in the state Idle has interrupted no run.
-	if !byOperator || hold.PreviousState == physical.UnitIdle {
-		return ""
-	}
-	for _, cause := range hold.Causes {
-		if cause.Cause == physical.HoldCauseOperator && cause.Object != "" {
-			return cause.Object
-		}
-	}
-	return ""
+	return "", describeState(unit)
 }
 
 // unavailableDevice describes the first IOModule of a Unit that is out of service or not Online. Without one, the results are empty.
@@ -109,34 +121,25 @@ func unavailableDevice(s *snapshot.Site, unit *physical.Unit, now time.Time) (su
 	return "", ""
 }
 
-// describeState returns why a Unit is in its state, or whether it is ready to start.
-func describeState(unit *physical.Unit) (subject, rest string) {
+// describeState returns whether a Unit is ready to start, or has ended its run.
+func describeState(unit *physical.Unit) string {
 	status := &unit.Status
 	switch status.State {
 	case physical.UnitIdle:
 		if len(status.Blockers) > 0 {
-			return "", "Not ready – " + firstBlocker(unit)
+			return "Not ready – " + firstBlocker(unit)
 		}
 		if !meta.IsStatusConditionTrue(status.Conditions, physical.ConditionReady) {
-			return "", "Not ready yet."
+			return "Not ready yet."
 		}
 		// A Unit that only monitors its devices needs no START, so it gets no text.
 		if !status.MonitorOnly {
-			return "", "Ready to start."
+			return "Ready to start."
 		}
 	case physical.UnitComplete:
-		return "", "The run has ended."
-	case physical.UnitStopped, physical.UnitAborted:
-		last := status.LastCommand
-		if last == nil || last.Actor == "" {
-			return "", ""
-		}
-		if last.Command == physical.CommandStop || last.Command == physical.CommandAbort {
-			// For example "ada" and "stopped it: end of shift."
-			return userLabel(last.Actor), strings.ToLower(string(status.State)) + " it" + reasonOf(unit, last.Command)
-		}
+		return "The run has ended."
 	}
-	return "", ""
+	return ""
 }
 
 // describeOnInIdle returns a sentence about the values of an Idle Unit that differ from its safe state, or "". The tags must be current.
@@ -184,16 +187,6 @@ func isFalse(when physical.TagCondition, value string) bool {
 func firstBlocker(unit *physical.Unit) string {
 	first := strings.TrimSuffix(unit.Status.Blockers[0].Message, ".")
 	return shortlist.AndMore(first, int(unit.Status.BlockerCount)-1) + "."
-}
-
-// reasonOf returns the end of a sentence: ": REASON." if the Unit's last command is the given one and has a reason, otherwise ".".
-func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
-	last := unit.Status.LastCommand
-	hasReason := last != nil && strings.TrimSpace(last.Reason) != ""
-	if hasReason && last.Command == command {
-		return ": " + prose.WithFullStop(last.Reason)
-	}
-	return "."
 }
 
 // unknownHoldAfter returns how long a device may be Unknown before the Unit is held. It returns 0 if no such hold will occur.

@@ -59,7 +59,7 @@ func TestManualAndClearNeedTheirVerbs(t *testing.T) {
 func TestPageShowsParametersOfTheRun(t *testing.T) {
 	page := pageOf(nil, plugintest.WithSize, plugintest.InRunOfSize(40))
 	assert.Equal(t, []Parameter{{Name: "size", Unit: "l", Value: 40, Default: 60, Low: new(10.0), High: new(80.0)}}, page.Parameters)
-	assert.Equal(t, "size = 40 l", page.RunParameters)
+	assert.Equal(t, "Run with size 40 l.", page.RunParameters)
 	assert.Equal(t, "pump-3/dosed is above 40", page.Completion.Condition)
 }
 

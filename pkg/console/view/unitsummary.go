@@ -10,6 +10,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
@@ -28,7 +29,8 @@ type UnitSummary struct {
 	NotSafe bool `json:"notSafe,omitempty"`
 	// ManualUntil is the end of the manual run, or 0.
 	ManualUntil int64 `json:"manualUntil,omitempty"`
-	// Mark is F if a device of the Unit has failed, ? if a device or the runtime is unresponsive, and C if a device is out of service.
+	// Mark is F if a device of the Unit has failed, ? if a device or the runtime is unresponsive, and C if a device is halted or out
+	// of service.
 	Mark Mark `json:"mark,omitempty"`
 	// Abnormal is true if the Unit has any of these or a pending stop, or is held or aborted.
 	Abnormal bool `json:"abnormal,omitempty"`
@@ -87,6 +89,22 @@ func markOfUnit(s *snapshot.Site, unit *physical.Unit, now time.Time) Mark {
 		}
 	}
 	return ""
+}
+
+// markTextOf explains the mark of a Unit. C has several causes, and a device that has stopped by itself comes first.
+func markTextOf(s *snapshot.Site, unit *physical.Unit, mark Mark, now time.Time) string {
+	for _, name := range s.Needs[unit.Name] {
+		const outOfService = false
+		module := s.Modules[name]
+		if mark != MarkFunctionCheck || module == nil || module.OutOfServiceAt(now) != nil || markOf(module, outOfService) != mark {
+			continue
+		}
+		if module.Status.Reason == string(driver.ReasonProgramStopped) {
+			return "program stopped"
+		}
+		return "device not running"
+	}
+	return map[Mark]string{MarkFailure: "device failed", MarkUnknown: "no contact", MarkFunctionCheck: "out of service"}[mark]
 }
 
 // AbnormalUnitsOf puts unsafe Units first, and then those with the most urgent alarms, in the order of the list of alarms.

@@ -121,7 +121,8 @@ func Machines(s *snapshot.Site) View {
 
 // Devices returns the page of devices.
 func Devices(s *snapshot.Site, now time.Time) View {
-	return viewOf(scanRows(s), deviceRows(s, now), func(row DeviceRow) string { return row.Name })
+	head := DevicesHead{Scans: scanRows(s), Units: slices.Sorted(maps.Keys(s.Units))}
+	return viewOf(head, deviceRows(s, now), func(row DeviceRow) string { return row.Name })
 }
 
 // milliseconds returns a time for the page, or 0.

@@ -61,7 +61,7 @@ func (c Change) alarm() []*record {
 		r.Actor = shelf.Actor
 		r.Reason = shelf.Reason
 		r.Until = until(shelf.Until)
-	case acknowledgement != nil && old.Status.Acknowledgement == nil:
+	case acknowledgement != nil && !equality.Semantic.DeepEqual(acknowledgement, old.Status.Acknowledgement):
 		r := add(physical.ActionAcknowledged, alarm)
 		r.Actor = acknowledgement.Actor
 		r.Reason = acknowledgement.Reason

@@ -24,6 +24,12 @@ func Unsafe(config plantconfig.Config, specOf plantconfig.SpecLookup) field.Erro
 		garbledValues(config, references), neverTrue(config.Logic))
 }
 
+// sameUnit compares engineering units without case, except where case separates milli from mega, as in mW and MW.
+func sameUnit(a, b string) bool {
+	milliAndMega := a[0] != b[0] && strings.ContainsAny(a[:1], "mM") && a[1:] == b[1:] && a[1:] != strings.ToLower(a[1:])
+	return strings.EqualFold(a, b) && !milliAndMega
+}
+
 // differentUnits returns an error for each parameter and limit tag with another engineering unit than the tag that it applies to.
 func differentUnits(
 	logic plantconfig.Logic, references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag,
@@ -41,7 +47,7 @@ func differentUnits(
 	for _, r := range references {
 		compare := func(member, name string) {
 			own, other := unitOf[r.Tag.Path()], unitOf[name]
-			if own != "" && other != "" && !strings.EqualFold(norm.NFKC.String(own), norm.NFKC.String(other)) {
+			if own != "" && other != "" && !sameUnit(norm.NFKC.String(own), norm.NFKC.String(other)) {
 				errs = append(errs, field.Invalid(r.Parent.Child(member), name, fmt.Sprintf(
 					"is in %q, but tag %s is in %q: if they mean the same, spell them alike. Otherwise scale the tag to %[1]q",
 					other, r.Tag.Path(), own)))

@@ -160,7 +160,7 @@ func TestEngineeringUnitsMustBeAlike(t *testing.T) {
 		own, other string
 		errors     int
 	}{
-		{"m3", "l", 1}, {"l", "liter", 1}, {"m³", "m²", 1},
+		{"m3", "l", 1}, {"l", "liter", 1}, {"m³", "m²", 1}, {"mW", "MW", 1}, {"MPa", "mPa", 1}, {"m3", "M3", 0}, {"kW", "KW", 0},
 		{"m³", "m3", 0}, {"℃", "°C", 0}, {"\u00b5S", "\u03bcS", 0}, {"L", "l", 0}, {"ℓ", "l", 0}, {"", "l", 0}, {"l", "", 0},
 	} {
 		for _, use := range uses {

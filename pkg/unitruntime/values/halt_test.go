@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
 // plc is a simulator that can halt.
@@ -123,6 +124,19 @@ func TestHaltIsNoticedWithinOnePeriod(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Req: S-19
+func TestValueOfHaltedDeviceKeepsItsTime(t *testing.T) {
+	onEachPLC(t, time.Second, func(t *testing.T, u *unit, device plc) {
+		read := func() runtimeapi.TagValue { return u.store.List([]*config.Tag{u.store.cells[0].tag})[0] }
+		device.halt(true)
+		within(t, 2*time.Second, "halted", u.halted)
+		last := read().SourceTime
+		require.NotZero(t, last)
+		time.Sleep(time.Minute)
+		assert.Equal(t, last, read().SourceTime)
+	})
 }
 
 // Req: S-19

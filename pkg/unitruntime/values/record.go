@@ -123,12 +123,17 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 		// The cell keeps its last usable value.
 		return value, change
 	}
+	// A halted device repeats its last value, which keeps its time.
+	frozen := c.source.halt != "" && value == c.value
 	if value != c.value {
 		change = max(change, valueChanged)
 	}
 	c.value = value
 	c.raw = sample.Value
 	c.valueAt = at.moment
+	if frozen {
+		return value, change
+	}
 	c.sourceTime = sample.SourceTime
 	c.hasDeviceTime = !c.sourceTime.IsZero()
 	if !c.hasDeviceTime {

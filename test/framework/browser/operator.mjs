@@ -75,6 +75,7 @@ await run(async page => {
   await page.getByLabel('Read values').check()
   await page.locator('.channel', { hasText: 'temperature' }).getByText('215').waitFor()
   await page.getByRole('button', { name: 'Make a tag' }).click()
+  await page.getByLabel('Unit of the tags').fill('mixing')
   await page.getByText('kind: ControlModule').waitFor()
   await picture(page, 'channels')
   await accessible(page, 'the channels of a device')

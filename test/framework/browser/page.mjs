@@ -182,3 +182,13 @@ export async function check(page, name) {
   await accessible(page, name)
   await page.setViewportSize(before)
 }
+
+// pictures takes a picture on a telephone, a tablet and a laptop.
+export async function pictures(page, name) {
+  const before = page.viewportSize()
+  for (const width of [390, 820, 1440]) {
+    await complete(page, name, [width])
+    await picture(page, `${name}-${width}`)
+  }
+  await page.setViewportSize(before)
+}

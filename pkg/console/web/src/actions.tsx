@@ -3,8 +3,8 @@ import { type Signal, signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { act } from './connection'
-import type { Alarm } from './model'
-import { Act, Field, Next } from './parts'
+import type { Alarm, Missed } from './model'
+import { Act, Failure, Field, Next, useFailure } from './parts'
 import { counted } from './text'
 
 // alarmsPerRequest keeps a request below the size that the plugin accepts.
@@ -24,11 +24,16 @@ export const Question = () => <>{question.value}</>
 
 async function acknowledge(alarms: Alarm[], reason = '') {
   let begunAgain = 0
+  let gone = 0
   for (let first = 0; first < alarms.length; first += alarmsPerRequest) {
     const seen = alarms.slice(first, first + alarmsPerRequest).map(({ name, id }) => ({ name, id }))
-    begunAgain += await act<number>({ acknowledge: { alarms: seen, reason } })
+    const missed = await act<Missed>({ acknowledge: { alarms: seen, reason } })
+    begunAgain += missed.begunAgain
+    gone += missed.gone
   }
   if (begunAgain) throw new Error(`Still unacknowledged: ${counted(begunAgain, 'alarm')} began again. Look at the list again.`)
+  if (reason.trim() && gone === alarms.length)
+    throw new Error('Your note is not recorded: another user was first, and the alarm has returned to normal.')
 }
 
 export const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')
@@ -131,8 +136,8 @@ type FormProps = {
 export function Form({ verb, what, title = `${verb} ${what}`, once, run, children }: FormProps) {
   const form = useRef<HTMLFormElement>(null)
   const busy = useSignal(false)
-  const problem = useSignal('')
-  const ended = once && problem.value !== ''
+  const failure = useFailure()
+  const ended = useSignal(false)
   useEffect(() => {
     const opener = document.activeElement as HTMLElement | null
     form.current?.querySelector<HTMLElement>('[tabindex], input, select, button[type=button]')?.focus()
@@ -140,7 +145,7 @@ export function Form({ verb, what, title = `${verb} ${what}`, once, run, childre
   }, [])
   const send = async (event: Event) => {
     event.preventDefault()
-    if (busy.value || ended) return
+    if (busy.value || ended.value) return
     const asked = question.value
     const isOpen = () => question.value === asked
     busy.value = true
@@ -148,7 +153,8 @@ export function Form({ verb, what, title = `${verb} ${what}`, once, run, childre
       await run(isOpen)
       if (isOpen()) close()
     } catch (error) {
-      problem.value = (error as Error).message
+      failure.value = error as Error
+      ended.value = Boolean(once)
     }
     busy.value = false
   }
@@ -164,19 +170,15 @@ export function Form({ verb, what, title = `${verb} ${what}`, once, run, childre
     >
       <h2 id="question">{title}?</h2>
       {children}
-      {problem.value && (
-        <p class="problem" role="alert">
-          {problem.value}
-        </p>
-      )}
+      {failure.value && <Failure of={failure} />}
       <div class="buttons">
-        {!ended && (
+        {!ended.value && (
           <button type="submit" class="main" aria-busy={busy.value}>
             {verb}
           </button>
         )}
         <button type="button" onClick={close}>
-          {ended ? 'Close' : 'Cancel'}
+          {ended.value ? 'Close' : 'Cancel'}
         </button>
       </div>
     </form>

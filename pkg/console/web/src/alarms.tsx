@@ -5,16 +5,20 @@ import { List, useStableOrder } from './list'
 import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
 import { Cause, lookOf, Next, Priority, Search, Sentence, Sign, State } from './parts'
 import { addressOf, route, to } from './route'
-import { clock, counted, isLengthy, since } from './text'
+import { clock, counted, isLengthy, lastKnown, since } from './text'
 
 export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
+
+// quiet is the text for a site without an alarm that needs an operator.
+const quiet = ({ site, shelved }: Frame) =>
+  shelved ? `${counted(shelved, 'alarm')} shelved. No other alarm is active in ${site}.` : `No alarm is active in ${site}.`
 
 // Counts are the numbers of alarms, on each page. A priority without an active alarm shows its returned ones, in words only: an empty
 // square would look like a checkbox. The signs have no number, because it would look like a count.
 export const Counts = ({ of }: { of: Frame }) => (
   <a class="counts" href={to(of.site, 'alarms')}>
     {known(of) ? (
-      <span class="hidden">{[...of.active, ...of.returned].some(count => count) ? 'Alarms:' : 'No alarms'}</span>
+      <span class="hidden">{[...of.active, ...of.returned].some(count => count) ? 'Alarms:' : quiet(of)}</span>
     ) : (
       <span class="flag">alarms not known</span>
     )}
@@ -55,7 +59,7 @@ export function Banner({ of }: { of: Frame }) {
           </p>
         )}
       </div>
-      {known(of) && (of.banner ? <First alarm={of.banner} site={of.site} /> : <p class="first dim">No alarm is active in {of.site}.</p>)}
+      {known(of) && (of.banner ? <First alarm={of.banner} site={of.site} /> : <p class="first dim">{quiet(of)}</p>)}
       <Abnormal of={of} />
     </aside>
   )
@@ -131,6 +135,7 @@ export function Alarms() {
   const listed = found.filter(alarm => alarm.state !== 'Shelved')
   const shelved = found.filter(alarm => alarm.state === 'Shelved')
   const { suppressed } = head.value as AlarmsHead
+  const none = shelved.length ? 'There are only shelved alarms.' : text ? 'No alarm matches.' : `There are no alarms in ${now.site}.`
 
   const lines = new Map<string, preact.JSX.Element>()
   for (const [name, members] of groupsOf(listed)) {
@@ -158,11 +163,7 @@ export function Alarms() {
           <Search of={wanted} label="Search alarms" />
           <AcknowledgeMany alarms={listed}>{text ? 'Acknowledge these' : 'Acknowledge all'}</AcknowledgeMany>
         </div>
-        {!listed.length && (
-          <p class="empty">
-            {!known(now) ? 'The alarms are not known.' : text ? 'No alarm matches.' : `There are no alarms in ${now.site}.`}
-          </p>
-        )}
+        {!listed.length && <p class="empty">{known(now) ? none : 'The alarms are not known.'}</p>}
         <List keys={[...lines.keys()]} size={() => 46} label="Alarms, the most urgent first">
           {key => lines.get(key)}
         </List>
@@ -228,7 +229,7 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
           details={[alarm.details, ...consequences, unlisted ? `and ${unlisted} more` : '']}
         />
         <small>
-          {stateOf(alarm)}
+          {lastKnown(stateOf(alarm))}
           {alarm.since && ` · ${returned ? `${clock(alarm.since)} to ${clock(returned)}` : `since ${clock(alarm.since)}`}`}
           {count > 1 && ` · ${count} times`}
         </small>

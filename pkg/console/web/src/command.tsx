@@ -2,9 +2,9 @@ import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { sendCommand } from './connection'
 import { Planned } from './logic'
-import type { AllowedCommand, Blocker, Parameter, UnitHead } from './model'
-import { Act, Field, Mark, Sentence } from './parts'
-import { openIfStillHere, to } from './route'
+import type { Blocker, Parameter, UnitHead } from './model'
+import { Act, Failure, Field, Mark, Sentence, useFailure } from './parts'
+import { closeReview } from './route'
 
 const manualMinutes: Parameter = { name: 'Manual run duration', unit: 'min', value: 15, default: 15, low: 1, high: 480 }
 
@@ -12,30 +12,43 @@ const manualMinutes: Parameter = { name: 'Manual run duration', unit: 'min', val
 function numberOf(parameter: Parameter, text: string) {
   const number = text.trim() === '' ? NaN : Number(text)
   if (number >= (parameter.low ?? -Infinity) && number <= (parameter.high ?? Infinity)) return number
-  throw new Error(`Nothing was sent. ${parameter.name} must be a number from ${parameter.low} to ${parameter.high}.`)
+  throw new Error(
+    `Nothing was sent. ${parameter.description ?? parameter.name} must be a number from ${parameter.low} to ${parameter.high}.`,
+  )
 }
 
-// Review shows what a command does, and the problems that prevent it, before it is sent.
-export function Review({ unit, command, site }: { unit: UnitHead; command: AllowedCommand; site: string }) {
+// Review shows what a command does, and the problems that prevent it, before it is sent. If the Unit no longer allows the command, it
+// closes, unless it has input or a result to show.
+export function Review({ unit, label }: { unit: UnitHead; label: string }) {
   const reason = useSignal('')
   const batch = useSignal('')
   // typed has the text of each number that the user has changed.
   const typed = useSignal<Map<string, string>>(new Map())
   const title = useRef<HTMLHeadingElement>(null)
   useEffect(() => title.current?.focus(), [])
-  const { label, blocked: refused } = command
+  const failure = useFailure()
+  const sending = useSignal(false)
+  const opened = useRef(location.hash).current
+  const close = () => closeReview(opened)
+  const allowed = unit.commands?.find(command => command.label === label)
+  const last = useRef(allowed)
+  const command = (last.current = allowed ?? last.current)
+  const keep = allowed || sending.value || failure.value || reason.value || batch.value || typed.value.size > 0
+  useEffect(() => (keep ? undefined : close()), [keep])
+  if (!keep || !command) return null
+  const refused = command.blocked
+  const impossible = !allowed && !sending.value
   const manualRun = command.manual && command.to === 'Running'
   // The blockers are those of the automatic command. A manual one is listed only if none of the final ones concerns it.
   const blockers = unit.blockers?.filter(found => found.overridable || !command.manual) ?? []
   const parameters = command.to === 'Running' ? (unit.parameters ?? []) : []
   const fields = manualRun ? [manualMinutes, ...parameters] : parameters
   const textOf = (field: Parameter) => typed.value.get(field.name) ?? String(command.name === 'START' ? field.default : field.value)
-  const close = openIfStillHere(to(site, 'unit', unit.name))
   const send = async (override: boolean) => {
     const numbers = parameters.map(parameter => [parameter, numberOf(parameter, textOf(parameter))] as const)
     // RESTART refuses to set a parameter that only the start sequence writes.
     const set = numbers.filter(([parameter, number]) => command.name === 'START' || number !== parameter.value)
-    await sendCommand({
+    const sent = sendCommand({
       unit: unit.name,
       name: command.name,
       reason: reason.value,
@@ -45,7 +58,8 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
       manual: command.manual,
       manualMinutes: manualRun ? Math.floor(numberOf(manualMinutes, textOf(manualMinutes))) : undefined,
     })
-    close()
+    sending.value = true
+    await sent.then(close).finally(() => (sending.value = false))
   }
   const unsafe = command.name === 'RESET' && unit.safeState?.open
   const bypassWarnings = command.to === 'Running' ? unit.bypassWarnings : undefined
@@ -62,7 +76,15 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
       <h2 id="review" ref={title} tabIndex={-1}>
         {manualRun ? `Begin a manual run of ${unit.name}?` : `${label} ${unit.name}?`}
       </h2>
-      <p>
+      {impossible && (
+        <p class="warning" role="status">
+          <b>
+            {label} is no longer possible: {unit.missing ? 'the Unit is deleted' : `the Unit is ${unit.state}`}.
+          </b>{' '}
+          {!failure.value && 'Your entries were not sent.'}
+        </p>
+      )}
+      <p hidden={impossible}>
         {unit.state} → <b>{command.to}</b>.{command.manual && !manualRun && ' The reset sequence does not run, so nothing moves.'}
         {manualRun && ' No sequence runs: you switch the Outputs and Commands. At the end of the time, the Unit is held.'}
         {(command.name === 'STOP' || command.name === 'ABORT') &&
@@ -112,26 +134,29 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
           {command.name === 'START' && <Field of={batch} label="Batch id (optional)" most={64} />}
         </>
       )}
-      {!refused && <Field of={reason} label="Reason (optional)" />}
+      {(!refused || (reason.value && !overridable)) && <Field of={reason} label="Reason (optional)" />}
       {overridable && (
         <details>
           <summary>Ignore these problems</summary>
           <Field of={reason} label="Why is that safe? The reason is recorded." />
-          {reason.value.trim() && (
+          {reason.value.trim() && !impossible && (
             <p>
-              <Act run={() => send(true)}>{label} anyway</Act>
+              <Act reportTo={failure} run={() => send(true)}>
+                {label} anyway
+              </Act>
             </p>
           )}
         </details>
       )}
+      {failure.value && <Failure of={failure} />}
       <div class="buttons">
-        {!refused && (
-          <Act main={!bypassWarnings} run={() => send(false)}>
+        {!refused && !impossible && (
+          <Act reportTo={failure} main={!bypassWarnings} run={() => send(false)}>
             {bypassWarnings ? `${label} anyway` : label}
           </Act>
         )}
         <button type="button" onClick={close}>
-          {refused ? 'Close' : 'Cancel'}
+          {refused || impossible ? 'Close' : 'Cancel'}
         </button>
       </div>
     </section>

@@ -42,6 +42,9 @@ export const outage = computed(() => {
   return frame.value?.outage ?? null
 })
 
+// away is true during an outage. Unlike outage, it changes only at its beginning and its end.
+export const away = computed(() => outage.value !== null)
+
 // cluster is in the address, because another cluster is another page.
 const cluster = new URLSearchParams(location.search).get('cluster') ?? undefined
 
@@ -55,6 +58,9 @@ const pendingActions = new Map<number, { resolve: (result: unknown) => void; rej
 
 // HarmlessRefusal is the refusal of HOLD, STOP or ABORT by a Unit that needs no stop.
 class HarmlessRefusal extends Error {}
+
+// UnconfirmedStop is any other failure of such a command.
+export class UnconfirmedStop extends Error {}
 
 function send(message: Request) {
   if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message))
@@ -216,6 +222,6 @@ export function sendCommand(command: NonNullable<Action['command']>): Promise<vo
   )
   return Promise.race([sent, timeout]).catch((error: Error) => {
     if (error instanceof HarmlessRefusal) throw error
-    throw new Error(`${error.message} ${stopLocally}`)
+    throw new UnconfirmedStop(`${error.message} ${stopLocally}`)
   })
 }

@@ -1,5 +1,6 @@
 // The ways to write a tag. The server decides whether a value is allowed.
 import { type Signal, useSignal } from '@preact/signals'
+import { useEffect, useRef } from 'preact/hooks'
 import { Ask, Form } from './actions'
 import { act } from './connection'
 import { isBool } from './curve'
@@ -7,7 +8,7 @@ import type { TagValue, UnitHead } from './model'
 import { Act, Field } from './parts'
 import { numberOf } from './trends'
 
-type Props = { tag: TagValue; unit: UnitHead }
+type Props = { tag: TagValue; unit: UnitHead; failure?: Signal<Error | null> }
 
 // latest is the last write, until it has its result. A double click sends it only once.
 let latest: { key: string; result: Promise<void> } | undefined
@@ -46,11 +47,11 @@ export function Control(props: Props) {
   const { tag, unit } = props
   if (tag.pulse && isBool(tag))
     return (
-      <Act repeats label={`Press ${tag.name}`} run={() => write(props, 'true')}>
+      <Act repeats reportTo={props.failure} label={`Press ${tag.name}`} run={() => write(props, 'true')}>
         Press
       </Act>
     )
-  if (unit.manualUntil) return isBool(tag) ? <Switch {...props} /> : <Setter key={commandedOf(props)} {...props} />
+  if (unit.manualUntil) return isBool(tag) ? <Switch {...props} /> : <Setter {...props} />
   return (
     <Ask label={`Write ${tag.name}`} form={() => <WriteForm key={Symbol()} {...props} />}>
       Write…
@@ -64,6 +65,7 @@ const Switch = (props: Props) => (
     {['false', 'true'].map((value, position) => (
       <Act
         repeats
+        reportTo={props.failure}
         pressed={numberOf(commandedOf(props)) === position}
         disabled={Boolean(forbiddenBy(props)) && numberOf(props.tag.safeValue) !== position}
         run={() => write(props, value)}
@@ -74,14 +76,27 @@ const Switch = (props: Props) => (
   </span>
 )
 
-// Setter is a field that begins with the commanded value.
+// Setter is a field that follows the commanded value, unless the user has typed another one.
 function Setter(props: Props) {
-  const typed = useSignal(commandedOf(props) ?? props.tag.value)
+  const commanded = commandedOf(props)
+  const typed = useSignal(commanded ?? props.tag.value)
+  const untouched = useRef(typed.value)
+  useEffect(() => {
+    if (typed.value === untouched.current) typed.value = commanded ?? typed.value
+    untouched.current = commanded ?? untouched.current
+  }, [commanded])
   const forbidden = Boolean(forbiddenBy(props)) && numberOf(typed.value) !== numberOf(props.tag.safeValue)
   return (
     <form class="setter" onSubmit={event => event.preventDefault()}>
       <Entry tag={props.tag} of={typed} />
-      <Act submits repeats label={`Set ${props.tag.name}`} disabled={forbidden} run={() => write(props, typed.value)}>
+      <Act
+        submits
+        repeats
+        reportTo={props.failure}
+        label={`Set ${props.tag.name}`}
+        disabled={forbidden}
+        run={() => write(props, typed.value)}
+      >
         Set
       </Act>
     </form>

@@ -85,6 +85,9 @@ export function formatValue(tag: TagValue, value: number) {
 export function spanOf(tag: TagValue, pieces: Piece[]) {
   const low = formatValue(tag, Math.min(...pieces.map(piece => piece.min)))
   const high = formatValue(tag, Math.max(...pieces.map(piece => piece.max)))
+  // States have no order, so "Off to On" would read as a change.
+  if (low !== high && isBool(tag)) return `both ${low} and ${high}`
+  if (low !== high && [low, high].some(text => Number.isNaN(Number(text)))) return 'several values'
   const span = low === high ? low : `${low} to ${high}`
   return tag.unit && !isBool(tag) ? `${span} ${tag.unit}` : span
 }

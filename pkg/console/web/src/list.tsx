@@ -1,6 +1,7 @@
 import { computed, signal, useSignalEffect } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import { pointed } from './pointer'
 
 const top = signal(0)
 export const screen = signal({ width: innerWidth, height: innerHeight })
@@ -15,15 +16,6 @@ addEventListener(
 )
 addEventListener('resize', () => {
   screen.value = { width: innerWidth, height: innerHeight }
-})
-
-// pointed is true while the pointer is on the buttons of a row.
-const pointed = signal(false)
-addEventListener('pointerover', event => {
-  pointed.value = (event.target as Element).closest('.do') !== null
-})
-addEventListener('pointerout', event => {
-  if (!event.relatedTarget) pointed.value = false
 })
 
 // useStableOrder keeps the order of rows while the pointer is on a button, and adds new rows at the end. Otherwise a click could reach
@@ -63,14 +55,14 @@ export function List({ keys, size, sight, label, children }: Props) {
     locate()
     const items = [...(box.current?.children ?? [])] as HTMLElement[]
     // A button must not move away under the pointer, so the rows above it wait. New rows and a new width cannot wait.
-    const pointed = items.findIndex(item => item.querySelector(':is(button, .button):hover'))
+    const hovered = items.findIndex(item => item.querySelector(':is(button, .button):hover'))
     const heights = new Map(grown.value)
     let changed = false
     const known = placed.current.width === innerWidth ? placed.current.keys : new Set<string>()
     placed.current = { width: innerWidth, keys: new Set(items.map(item => item.dataset.key!)) }
     for (const [index, item] of items.entries()) {
       const key = item.dataset.key!
-      if (index < pointed && known.has(key)) continue
+      if (index < hovered && known.has(key)) continue
       if (item.offsetHeight > input.value.size(key)) heights.set(key, item.offsetHeight)
       else heights.delete(key)
       changed ||= heights.get(key) !== grown.value.get(key)

@@ -1,11 +1,10 @@
-import { useSignal } from '@preact/signals'
+import { Approve } from './approval'
 import { act, frame, head, order, row } from './connection'
 import { Clusters, OperationDetails } from './maintenance'
-import type { MachineReview, MachineRow, MachinesHead } from './model'
-import { Act, Choice, Field, reveal } from './parts'
-import { Review } from './review'
-import { openIfStillHere, route, to } from './route'
-import { clock, since } from './text'
+import type { MachineRow, MachinesHead } from './model'
+import { Act, reveal } from './parts'
+import { route, to } from './route'
+import { clock, lastKnown, since } from './text'
 
 export function Machines() {
   const { site } = frame.value!
@@ -22,6 +21,7 @@ export function Machines() {
     <div class={chosen ? 'columns' : ''}>
       <section class="panel">
         <h1>Machines</h1>
+        {route.value.item && !chosen && <p class="warning">The machine {route.value.item} does not exist, or was deleted.</p>}
         <Clusters />
         <table class="wide">
           <thead>
@@ -44,7 +44,7 @@ export function Machines() {
         </table>
         <Sweeps />
       </section>
-      {chosen && <Details key={chosen.name} machine={chosen} site={site} />}
+      {chosen && <Details key={chosen.name} machine={chosen} />}
     </div>
   )
 }
@@ -83,7 +83,7 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
       <td class="time">{machine.address}</td>
       <td>{machine.hardware}</td>
       <td>
-        {machine.needsUser ? <b>{machine.state}</b> : machine.state}
+        {machine.needsUser ? <b>{lastKnown(machine.state)}</b> : lastKnown(machine.state)}
         {machine.operation && <small class="dim long">{machine.operation.message}</small>}
         {machine.finding && <small>{machine.finding}</small>}
         {machine.problem && machine.phase && machine.state !== 'Pending' && <small class="dim">{machine.problem}</small>}
@@ -100,7 +100,7 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
   )
 }
 
-function Details({ machine, site }: { machine: MachineRow; site: string }) {
+function Details({ machine }: { machine: MachineRow }) {
   const facts = {
     'Serial number': machine.serial || 'unknown',
     Endpoint: machine.address,
@@ -126,12 +126,7 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
           <Act run={() => act({ reboot: { machine: machine.name } })}>Reboot now</Act>
         </>
       )}
-      {machine.waitsFor === 'approval' &&
-        (machine.mayAct ? (
-          <Approve machine={machine} site={site} />
-        ) : (
-          <p class="dim">You do not have permission to approve this machine.</p>
-        ))}
+      <Approve machine={machine} />
     </section>
   )
 }
@@ -150,125 +145,5 @@ function Progress({ phase, node }: { phase: string; node?: string }) {
         </li>
       ))}
     </ol>
-  )
-}
-
-// missingChoice returns what the user must do before the review, or ''.
-function missingChoice(role: string, disk: string, fingerprint: string) {
-  if (!role) return 'Choose the role.'
-  if (!disk) return 'Choose the install disk.'
-  if (!fingerprint) return role === 'worker' ? '' : 'A control plane needs the fingerprint.'
-  return fingerprint.length < 8 ? 'Type 8 characters of the fingerprint.' : ''
-}
-
-function Approve({ machine, site }: { machine: MachineRow; site: string }) {
-  const role = useSignal(machine.role ?? '')
-  const disk = useSignal(machine.disk ?? '')
-  const hostname = useSignal(machine.hostname ?? '')
-  const fingerprint = useSignal('')
-  const shared = useSignal(false)
-  const rejects = useSignal(false)
-  const reason = useSignal('')
-  const missing = missingChoice(role.value, disk.value, fingerprint.value.trim())
-  const approval = {
-    machine: machine.name,
-    role: role.value,
-    disk: disk.value,
-    hostname: hostname.value,
-    fingerprint: fingerprint.value,
-    acceptShared: shared.value,
-  }
-  // A review is valid only for the choices with which it was requested.
-  const choices = JSON.stringify(approval)
-  const reviewed = useSignal<{ choices: string; review: MachineReview } | null>(null)
-  const review = reviewed.value?.choices === choices ? reviewed.value.review : null
-  const requestReview = async () => {
-    reviewed.value = { choices, review: await act<MachineReview>({ approve: approval }) }
-  }
-  const approve = () => act({ approve: { ...approval, review: review?.hash, renew: Boolean(review?.renewal) } })
-  const back = openIfStillHere(to(site, 'machines'))
-  return (
-    <form class="fields" onSubmit={event => event.preventDefault()}>
-      <h3>{machine.renewal ? 'Approve this machine again' : 'Approve this machine'}</h3>
-      <fieldset>
-        <legend>Role</legend>
-        {[
-          ['worker', 'worker'],
-          ['controlplane', 'control plane'],
-        ].map(([value, text]) => (
-          <Choice key={value} group="role" checked={role.value === value} choose={() => (role.value = value!)}>
-            {text}
-          </Choice>
-        ))}
-      </fieldset>
-      <fieldset>
-        <legend>Install disk</legend>
-        {machine.disks?.length
-          ? machine.disks.map(one => (
-              <Choice key={one.path} group="disk" checked={disk.value === one.path} choose={() => (disk.value = one.path)}>
-                {one.text}
-              </Choice>
-            ))
-          : 'The disks are not known yet.'}
-      </fieldset>
-      {disk.value && !machine.disks?.some(one => one.hasTalos) && (
-        <p class="erased">
-          <b>Everything on {disk.value} will be erased.</b>
-        </p>
-      )}
-      {machine.shared && (
-        <Choice checked={shared.value} choose={checked => (shared.value = checked)}>
-          {machine.shared} I compared both machines.
-        </Choice>
-      )}
-      <label>
-        Fingerprint{role.value === 'worker' && ' (optional)'}
-        <small class="dim">
-          Type the first 8 characters. They are on the machine's own screen, in the last line “server certificate issued”.
-        </small>
-        <input
-          type="text"
-          class="code"
-          autocomplete="off"
-          spellcheck={false}
-          value={fingerprint.value}
-          onInput={event => (fingerprint.value = event.currentTarget.value)}
-        />
-      </label>
-      <label>
-        Host name <input type="text" class="code" value={hostname.value} onInput={event => (hostname.value = event.currentTarget.value)} />
-      </label>
-      {review && !rejects.value && <Review of={review} />}
-      {rejects.value && <Field of={reason} label="Rejection reason" />}
-      <div class="buttons">
-        {!rejects.value ? (
-          <>
-            <Act main={!review} disabled={Boolean(missing)} run={requestReview}>
-              {review ? 'Review again' : 'Review'}
-            </Act>
-            {review && (
-              <Act main run={approve}>
-                Approve
-              </Act>
-            )}
-            <button type="button" onClick={() => (rejects.value = true)}>
-              Reject…
-            </button>
-            <span class="dim" role="status">
-              {missing}
-            </span>
-          </>
-        ) : (
-          <>
-            {reason.value.trim() && (
-              <Act run={() => act({ reject: { machine: machine.name, reason: reason.value } }).then(back)}>Reject</Act>
-            )}
-            <button type="button" onClick={() => (rejects.value = false)}>
-              Cancel
-            </button>
-          </>
-        )}
-      </div>
-    </form>
   )
 }

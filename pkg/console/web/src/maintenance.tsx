@@ -1,7 +1,6 @@
-import { useSignal } from '@preact/signals'
 import { head } from './connection'
 import type { Backup, MachinesHead, Operation, Upgrade } from './model'
-import { Act } from './parts'
+import { Command } from './parts'
 import { clock, since } from './text'
 
 // Clusters shows the upgrades and the last backup of each cluster.
@@ -55,21 +54,7 @@ export const OperationDetails = ({ of }: { of: Operation }) => (
         ))}
       </ul>
     )}
+    {of.todo && <p>{of.todo}</p>}
     {of.command && <Command text={of.command} />}
   </div>
 )
-
-// Command is a command for a terminal, with a button that copies it.
-function Command({ text }: { text: string }) {
-  const copied = useSignal('')
-  const copy = async () => {
-    await navigator.clipboard.writeText(text)
-    copied.value = text
-  }
-  return (
-    <div class="copy">
-      <code>{text}</code>
-      <Act run={copy}>{copied.value === text ? 'Copied' : 'Copy'}</Act>
-    </div>
-  )
-}

@@ -67,7 +67,8 @@ export interface Action {
   }
   manifest?: {
     module: string
-    channels: string[]
+    filter?: string
+    unit: string
   }
 }
 
@@ -92,6 +93,7 @@ export interface Approval {
   fingerprint: string
   acceptShared: boolean
   renew?: boolean
+  keepUnverified?: boolean
 }
 
 //////////
@@ -99,6 +101,15 @@ export interface Approval {
 
 //////////
 // source: contexts.go
+
+//////////
+// source: devices.go
+
+export interface ChannelList {
+  items?: ModuleChannel[]
+  tags: number /* int */
+  more?: boolean
+}
 
 //////////
 // source: journal.go
@@ -109,6 +120,10 @@ export interface Approval {
 //////////
 // source: requests.go
 
+export interface Missed {
+  begunAgain: number /* int */
+  gone: number /* int */
+}
 export type Interval = number /* float64 */[]
 
 //////////
@@ -362,6 +377,10 @@ export interface SomeAlarms {
 //////////
 // source: devices.go
 
+export interface DevicesHead {
+  scans: ScanRow[]
+  units?: string[]
+}
 export interface DeviceRow extends Overrides {
   name: string
   description?: string
@@ -369,6 +388,8 @@ export interface DeviceRow extends Overrides {
   mark?: Mark
   what?: string
   todo?: string
+  thumbprint?: string
+  command?: string
   since?: number /* int64 */
   endpoint?: string
   protocol?: string
@@ -412,6 +433,7 @@ export interface Annunciation {
   active: number /* int */[]
   returned: number /* int */[]
   unacknowledged: number /* int */[]
+  shelved?: number /* int */
   sound?: number /* int */
   newest?: string
   banner?: Alarm
@@ -516,11 +538,19 @@ export interface MachineRow {
   finding?: string
   operation?: Operation
   mayAct?: boolean
-  hostname?: string
   disks?: Disk[]
-  disk?: string
+  declared: Declared
   shared?: string
   renewal?: boolean
+  mayReject?: boolean
+}
+export interface Declared {
+  role?: string
+  hostname?: string
+  disk?: string
+  noDisk?: boolean
+  acceptShared?: boolean
+  keepUnverified?: boolean
 }
 export interface Disk {
   path: string
@@ -557,6 +587,7 @@ export interface Operation {
   message?: string
   failed?: boolean
   effects?: string[]
+  todo?: string
   command?: string
 }
 
@@ -628,6 +659,7 @@ export interface UnitRow extends UnitSummary {
   fromAlarm?: boolean
   otherAlarms?: number /* int */
   heldBy?: string
+  markText?: string
   onInIdle?: string
   step?: string
   bypassed?: string[]

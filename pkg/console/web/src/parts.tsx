@@ -1,6 +1,7 @@
 import { type Signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
-import { frame, sendCommand } from './connection'
+import { useEffect } from 'preact/hooks'
+import { away, frame, sendCommand, UnconfirmedStop } from './connection'
 import type { Mark as MarkLetter, UnitSummary } from './model'
 import { to } from './route'
 
@@ -149,30 +150,53 @@ export const Next = ({ unit, command, main }: { unit: string; command: string; m
 
 const revealed = new WeakSet<Element>()
 
-// reveal scrolls to details that begin below the screen, as on a telephone.
+// reveal scrolls to details that begin above the screen or low on it.
 export function reveal(details: HTMLElement | null) {
   if (!details || revealed.has(details)) return
   revealed.add(details)
-  if (details.getBoundingClientRect().top > innerHeight * 0.6) details.scrollIntoView()
+  const { top } = details.getBoundingClientRect()
+  if (top < 60 || top > innerHeight * 0.6) details.scrollIntoView()
 }
 
-type ActProps = { run: () => Promise<unknown>; children: ComponentChildren; label?: string } & Partial<
+export const useFailure = () => useSignal<Error | null>(null)
+
+// Failure shows what went wrong, until the user closes it or a lost connection returns. A stop that is not confirmed stays.
+export function Failure({ of }: { of: Signal<Error | null> }) {
+  useEffect(() => {
+    if (!away.value) return
+    return () => {
+      if (away.peek()) return
+      of.value = of.value instanceof UnconfirmedStop ? new UnconfirmedStop('The stop was not confirmed. Send it again.') : null
+    }
+  }, [away.value])
+  return (
+    <span class="problem" role="alert">
+      {of.value?.message}
+      <button type="button" class="plain" aria-label="Close the message" onClick={() => (of.value = null)}>
+        ×
+      </button>
+    </span>
+  )
+}
+
+type ActProps = { run: () => Promise<unknown>; children: ComponentChildren; label?: string; reportTo?: Signal<Error | null> } & Partial<
   Record<'main' | 'pressed' | 'disabled' | 'submits' | 'repeats', boolean>
 >
 
-// Act is a button that does something. It shows that it is busy, and then what went wrong. While it is busy, it ignores clicks.
-// With repeats it does not, because the last of several values must win.
-export function Act({ run, children, main, label, pressed, disabled, submits, repeats }: ActProps) {
+// Act is a button that does something. It shows that it is busy, and then what went wrong, unless the caller does that with reportTo.
+// While it is busy, it ignores clicks. With repeats it does not, because the last of several values must win.
+export function Act({ run, children, main, label, pressed, disabled, submits, repeats, reportTo }: ActProps) {
   const running = useSignal(0)
-  const problem = useSignal('')
+  const own = useFailure()
+  const failure = reportTo ?? own
   const click = async () => {
     if (running.value && !repeats) return
     running.value++
-    problem.value = ''
+    failure.value = null
     try {
       await run()
     } catch (error) {
-      problem.value = (error as Error).message
+      failure.value = error as Error
     }
     running.value--
   }
@@ -189,14 +213,34 @@ export function Act({ run, children, main, label, pressed, disabled, submits, re
       >
         {children}
       </button>
-      {problem.value && (
-        <span class="problem" role="alert">
-          {problem.value}
-          <button type="button" class="plain" aria-label="Close" onClick={() => (problem.value = '')}>
-            ×
-          </button>
-        </span>
-      )}
+      {own.value && <Failure of={own} />}
     </span>
   )
 }
+
+// Copy is a button that copies a text.
+export function Copy({ text }: { text: string }) {
+  const copied = useSignal('')
+  const copy = async () => {
+    await navigator.clipboard.writeText(text)
+    copied.value = text
+  }
+  return <Act run={copy}>{copied.value === text ? 'Copied' : 'Copy'}</Act>
+}
+
+// Command is a command for a terminal.
+export const Command = ({ text }: { text: string }) => (
+  <div class="copy">
+    <code>{text}</code>
+    <Copy text={text} />
+  </div>
+)
+
+export const Manifest = ({ text, label }: { text: string; label: string }) => (
+  <div class="manifest">
+    <pre tabIndex={0} aria-label={label}>
+      {text}
+    </pre>
+    <Copy text={text} />
+  </div>
+)

@@ -42,12 +42,12 @@ export const addressOf = (site: string, target: string) => {
   return to(site, view, item.join('/'))
 }
 
-// openIfStillHere returns a function that opens another address. It does nothing if the user has opened another page meanwhile.
-export const openIfStillHere = (address: string) => {
-  const here = location.hash
-  return () => {
-    if (location.hash === here) location.hash = address
-  }
+// closeReview takes the command out of the address, so that neither a later state nor Back opens its review again. It does nothing if
+// the user has opened another page than this one.
+export function closeReview(opened: string) {
+  if (location.hash !== opened) return
+  history.replaceState(null, '', opened.split('?')[0])
+  route.value = read()
 }
 
 export function follow() {

@@ -1,7 +1,8 @@
 import { useSignal } from '@preact/signals'
+import { useEffect } from 'preact/hooks'
 import { act } from './connection'
 import type { FoundDevice, ScanRow } from './model'
-import { Act } from './parts'
+import { Act, Manifest } from './parts'
 import { to } from './route'
 import { clock } from './text'
 
@@ -33,17 +34,19 @@ export function Scans({ scans, site }: { scans: ScanRow[]; site: string }) {
 function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; site: string }) {
   const manifest = useSignal('')
   const created = useSignal(false)
+  // The scan names the new IOModule a moment later, and from then on shows whether it exists.
+  useEffect(() => void (created.value = false), [device.module])
   const add = (create: boolean) => act<string>({ add: { scan: scan.name, device: device.name, create } })
   return (
     <li>
       <span class="name">
         {device.name}
         <small class="dim">
-          {[device.protocol, device.product, device.profile && `profile ${device.profile}`].filter(part => part).join(' · ')}
+          {[device.protocol, device.product, device.profile ? `profile ${device.profile}` : 'no profile'].filter(part => part).join(' · ')}
         </small>
       </span>
       {device.module ? (
-        <a href={to(site, 'devices', device.module)}>{device.module}</a>
+        <a href={to(site, 'devices', device.module)}>Open {device.module}</a>
       ) : created.value ? (
         <span class="dim">IOModule created</span>
       ) : (
@@ -64,11 +67,7 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
           )}
         </span>
       )}
-      {manifest.value && !device.module && (
-        <pre tabIndex={0} aria-label={`Manifest for ${device.name}`}>
-          {manifest.value}
-        </pre>
-      )}
+      {manifest.value && !device.module && <Manifest text={manifest.value} label={`Manifest for ${device.name}`} />}
     </li>
   )
 }

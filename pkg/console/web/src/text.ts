@@ -1,4 +1,4 @@
-import { now } from './connection'
+import { away, now } from './connection'
 import type { TagValue } from './model'
 
 // age returns a time span as people say it.
@@ -22,6 +22,9 @@ export const isLengthy = (instruction = '') => instruction.length > 100
 
 // shortName returns the name of a tag without its ControlModule.
 export const shortName = ({ name }: TagValue) => name.slice(name.indexOf('/') + 1)
+
+// lastKnown puts a state into the past while the page cannot confirm it.
+export const lastKnown = (state: string) => (away.value ? `was ${state}` : state)
 
 export const since = (at?: number) => (at ? age(now.value - at) : '')
 

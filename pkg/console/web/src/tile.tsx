@@ -6,8 +6,6 @@ import { to } from './route'
 import { clock, counted, isLengthy, since } from './text'
 import { BriefValue, KeyValue, Value } from './value'
 
-const markWords = { F: 'device failed', '?': 'no contact', C: 'out of service', S: '', M: '' }
-
 // Tile is a Unit in the plant. Each part has its own place, so an alarm moves nothing. A vacant tile shows only the name.
 export function Tile({ name, layout: { size, values }, vacant }: { name: string; layout: Layout; vacant: boolean }) {
   const unit = row<UnitRow>(name)?.value
@@ -75,7 +73,8 @@ function BriefNews({ unit }: { unit: UnitRow }) {
       </>
     )
   }
-  const problem = unit.notSafe ? 'NOT SAFE' : (unit.onInIdle ?? (unit.heldBy && `Cause: ${unit.heldBy}`))
+  const stoppedBy = unit.subject && /^(Stopp|Abort)/.test(unit.state) && `${unit.subject} ${unit.what}`
+  const problem = unit.notSafe ? 'NOT SAFE' : (unit.onInIdle ?? (unit.heldBy ? `Cause: ${unit.heldBy}` : stoppedBy))
   return (
     <>
       {unit.priority && pending}
@@ -88,7 +87,7 @@ function BriefNews({ unit }: { unit: UnitRow }) {
 
 // Doing is why a Unit is held, what it does, or what it waits for.
 const Doing = ({ unit }: { unit: UnitRow }) => (
-  <div class={unit.heldBy ? '' : 'dim'}>
+  <div class={unit.heldBy || unit.subject ? '' : 'dim'}>
     <Sentence subject={unit.subject} what={unit.what} />
     {unit.manualUntil && (
       <div>
@@ -107,7 +106,7 @@ const Doing = ({ unit }: { unit: UnitRow }) => (
 // Flags have a colour only if they report a problem that the sign of the tile does not show.
 function Flags({ unit }: { unit: UnitRow }) {
   const problems = [
-    unit.mark && markWords[unit.mark],
+    unit.markText,
     unit.bypassed && (unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`),
     unit.pendingStops && 'stop pending',
   ]

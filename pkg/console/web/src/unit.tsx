@@ -1,5 +1,5 @@
-import { useSignal } from '@preact/signals'
-import { useRef } from 'preact/hooks'
+import { type Signal, useSignal } from '@preact/signals'
+import { useEffect, useRef } from 'preact/hooks'
 import { NextSteps, withoutAdvice } from './advice'
 import { AlarmsInBrief, known } from './alarms'
 import { Review } from './command'
@@ -10,9 +10,9 @@ import { List } from './list'
 import { Progress, Rules } from './logic'
 import type { DeviceChain, AllowedCommand, TagValue, UnitHead } from './model'
 import { ActiveOverrides, OverrideButton } from './overrides'
-import { Act, Cause, Mark, Search, Sentence, State } from './parts'
+import { Act, Cause, Failure, Mark, Search, Sentence, State, useFailure } from './parts'
 import { route, to, toJournal } from './route'
-import { age, clock, counted, shortName, since } from './text'
+import { age, clock, counted, lastKnown, shortName, since } from './text'
 import { Chart, mostCurves, Periods, SmallTrend, type TrendProps } from './trend'
 import { read } from './trends'
 import { BriefValue, KeyValue, Value } from './value'
@@ -20,49 +20,58 @@ import { BriefValue, KeyValue, Value } from './value'
 export function Unit() {
   const unit = head.value as UnitHead
   const { site } = frame.value!
-  const name = route.value.item
-  if (unit.missing)
-    return (
-      <p class="empty">
-        There is no Unit {name} in {site}.
-      </p>
-    )
-  const chosen = unit.commands?.find(command => command.label === route.value.command)
-  const unsafeFor = since(unsafeAlarm(unit)?.since)
+  const { item, command } = route.value
   return (
     <>
-      <header class={`panel title ${unit.notSafe ? 'unsafe' : unit.manualUntil ? 'by-hand' : ''}`}>
-        <div class="name">
-          <h1>{unit.name}</h1>
-          <span class="dim">{unit.description}</span>
-        </div>
-        <div class="state">
-          <State of={unit} />
-          <small>
-            {unit.since ? <>for {since(unit.since)}</> : null}
-            {unit.notSafe && <b> · NOT SAFE{unsafeFor && ` for ${unsafeFor}`}</b>}
-            {unit.run && (
-              <>
-                {' · '}
-                <a href={toJournal(site, { run: unit.run })}>{unit.batch ? `Batch ${unit.batch}` : 'Run report'}</a>
-              </>
-            )}
-          </small>
-        </div>
-        <div class="commands">
-          {unit.commands
-            ?.filter(command => !['CLEAR', 'MANUAL RESET'].includes(command.label) && !command.blocked)
-            .map(command => (
-              <span key={command.label} class={command.label}>
-                <Send unit={unit} command={command} site={site} />
-              </span>
-            ))}
-        </div>
-        {unit.manualUntil && <Watched key={unit.name} unit={unit} />}
-      </header>
-      {chosen && <Review key={chosen.label} unit={unit} command={chosen} site={site} />}
-      <Desk key={unit.name} unit={unit} site={site} />
+      {unit.missing ? (
+        <p class="empty">
+          There is no Unit {item} in {site}.
+        </p>
+      ) : (
+        <Title unit={unit} site={site} />
+      )}
+      {command && <Review key={command} unit={unit} label={command} />}
+      {!unit.missing && <Desk key={unit.name} unit={unit} site={site} />}
     </>
+  )
+}
+
+function Title({ unit, site }: { unit: UnitHead; site: string }) {
+  const unsafeFor = since(unsafeAlarm(unit)?.since)
+  const failure = useFailure()
+  // The failure of a HOLD ends when the Unit changes its state.
+  useEffect(() => void (failure.value = null), [unit.state])
+  return (
+    <header class={`panel title ${unit.notSafe ? 'unsafe' : unit.manualUntil ? 'by-hand' : ''}`}>
+      <div class="name">
+        <h1>{unit.name}</h1>
+        <span class="dim">{unit.description}</span>
+      </div>
+      <div class="state">
+        <State of={unit} />
+        <small>
+          {unit.since ? <>for {since(unit.since)}</> : null}
+          {unit.notSafe && <b> · NOT SAFE{unsafeFor && ` for ${unsafeFor}`}</b>}
+          {unit.run && (
+            <>
+              {' · '}
+              <a href={toJournal(site, { run: unit.run })}>{unit.batch ? `Batch ${unit.batch}` : 'Run report'}</a>
+            </>
+          )}
+        </small>
+      </div>
+      <div class="commands">
+        {unit.commands
+          ?.filter(command => !['CLEAR', 'MANUAL RESET'].includes(command.label) && !command.blocked)
+          .map(command => (
+            <span key={command.label} class={command.label}>
+              <Send unit={unit} command={command} site={site} failure={failure} />
+            </span>
+          ))}
+      </div>
+      {unit.manualUntil && <Watched key={unit.name} unit={unit} />}
+      {failure.value && <Failure of={failure} />}
+    </header>
   )
 }
 
@@ -138,6 +147,11 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
       {unit.notSafe && <WhyNotSafe unit={unit} />}
       {unit.onInIdle && <b class="warning">{unit.onInIdle} Interlocks do not stop equipment in Idle.</b>}
       <NextSteps unit={unit} site={site} />
+      {unit.pendingStops?.map(text => (
+        <p class="override" key={text}>
+          <b>Pending stop:</b> {text}.
+        </p>
+      ))}
       {unit.failedStop && (
         <p class="warning">
           <b>The stop needs attention.</b> {unit.failedStop}
@@ -165,11 +179,6 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
         </div>
       ))}
       <ActiveOverrides of={unit} />
-      {unit.pendingStops?.map(text => (
-        <p class="override" key={text}>
-          <b>Pending stop:</b> {text}.
-        </p>
-      ))}
       {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
     </section>
   )
@@ -193,10 +202,10 @@ function WhyNotSafe({ unit }: { unit: UnitHead }) {
 }
 
 // Send is a button for a command. Only HOLD is sent at once. It is emphasized, as is the command that makes the Unit safe.
-function Send({ unit, command, site }: { unit: UnitHead; command: AllowedCommand; site: string }) {
+function Send({ unit, command, site, failure }: { unit: UnitHead; command: AllowedCommand; site: string; failure: Signal<Error | null> }) {
   if (command.name === 'HOLD')
     return (
-      <Act main run={() => sendCommand({ unit: unit.name, name: 'HOLD' })}>
+      <Act main reportTo={failure} run={() => sendCommand({ unit: unit.name, name: 'HOLD' })}>
         HOLD
       </Act>
     )
@@ -219,8 +228,8 @@ function Devices({ devices, site }: { devices: DeviceChain[]; site: string }) {
               <a href={to(site, 'devices', device.name)}>
                 <b>{device.name}</b>
               </a>{' '}
-              <span class="dim">{device.state}</span>
-              <small>{device.what}</small>
+              <span class="dim">{lastKnown(device.state)}</span>
+              {device.timedOverrides ? <ActiveOverrides of={device} /> : <small>{device.what}</small>}
               <small class="dim">
                 {[
                   device.description,
@@ -305,6 +314,7 @@ const TimeLeft = ({ since, until }: { since: number; until: number }) => (
 type RowProps = { name: string; unit: UnitHead; charted: boolean; trends: TrendProps }
 
 function TagRow({ name, unit, charted, trends }: RowProps) {
+  const failure = useFailure()
   const tag = row<TagValue>(name)?.value
   if (!tag) return null
   const writes = mayWrite({ tag, unit })
@@ -323,8 +333,9 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
       {remark ? <span class="remark">{remark}</span> : hasTrend && <SmallTrend tag={tag} chosen={charted} {...trends} />}
       <Value tag={tag} old={!unit.tagsCurrent} />
       {tag.role && tag.role !== 'Watchdog' && (
-        <div class="control">{writes ? <Control tag={tag} unit={unit} /> : <small class="dim">{tag.role}</small>}</div>
+        <div class="control">{writes ? <Control tag={tag} unit={unit} failure={failure} /> : <small class="dim">{tag.role}</small>}</div>
       )}
+      {failure.value && <Failure of={failure} />}
     </div>
   )
 }

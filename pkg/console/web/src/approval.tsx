@@ -1,0 +1,145 @@
+// The approval and the rejection of a machine.
+import { useSignal } from '@preact/signals'
+import { Ask, Form } from './actions'
+import { act } from './connection'
+import type { Approval, MachineReview, MachineRow } from './model'
+import { Act, Choice, Field } from './parts'
+import { Review } from './review'
+
+// missingChoice returns what the user must do before the review, or ''.
+function missingChoice({ role, disk, fingerprint }: Approval) {
+  if (!role) return 'Choose the role.'
+  if (!disk) return 'Choose the install disk.'
+  if (!fingerprint.trim()) return role === 'worker' ? '' : 'A control plane needs the fingerprint.'
+  return fingerprint.trim().length < 8 ? 'Type 8 characters of the fingerprint.' : ''
+}
+
+// Approve is the form. A field has its declared value until the user changes it.
+export function Approve({ machine }: { machine: MachineRow }) {
+  const chosen = useSignal<Partial<Approval> | null>(null)
+  const choose = (choice: Partial<Approval>) => (chosen.value = { ...chosen.value, ...choice })
+  // A review is valid only for the choices with which it was requested.
+  const reviewed = useSignal<{ choices: string; review: MachineReview } | null>(null)
+  const sending = useSignal(false)
+  if (machine.waitsFor !== 'approval')
+    return chosen.value && !sending.value ? (
+      <p class="warning">The machine no longer waits for approval. Your choices were not sent.</p>
+    ) : null
+  if (!machine.mayAct) return <p class="dim">You do not have permission to approve this machine.</p>
+  const { noDisk, ...declared } = machine.declared
+  // Only the approver can accept hardware that another machine has now.
+  const acceptShared = Boolean(declared.acceptShared) && !machine.shared
+  const approval: Approval = {
+    machine: machine.name,
+    role: '',
+    disk: '',
+    hostname: '',
+    fingerprint: '',
+    ...declared,
+    acceptShared,
+    ...chosen.value,
+  }
+  const changed = (Object.keys(declared) as (keyof typeof declared)[]).some(
+    field => (chosen.value?.[field] ?? declared[field]) !== declared[field],
+  )
+  const missing = missingChoice(approval)
+  const choices = JSON.stringify(approval)
+  const review = reviewed.value?.choices === choices ? reviewed.value.review : null
+  const requestReview = async () => {
+    reviewed.value = { choices, review: await act<MachineReview>({ approve: approval }) }
+  }
+  const approve = async () => {
+    sending.value = true
+    await act({ approve: { ...approval, review: review?.hash, renew: Boolean(review?.renewal) } })
+      .then(() => (chosen.value = reviewed.value = null))
+      .finally(() => (sending.value = false))
+  }
+  const mark = (isDeclared: boolean) => isDeclared && <b> (declared)</b>
+  return (
+    <form class="fields" onSubmit={event => event.preventDefault()}>
+      <h3>{machine.renewal ? 'Approve this machine again' : 'Approve this machine'}</h3>
+      <fieldset>
+        <legend>Role</legend>
+        {Object.entries({ worker: 'worker', controlplane: 'control plane' }).map(([role, text]) => (
+          <Choice key={role} group="role" checked={approval.role === role} choose={() => choose({ role })}>
+            {text}
+            {mark(role === declared.role)}
+          </Choice>
+        ))}
+      </fieldset>
+      <fieldset>
+        <legend>Install disk</legend>
+        {machine.disks?.map(({ path, text }) => (
+          <Choice key={path} group="disk" checked={approval.disk === path} choose={() => choose({ disk: path })}>
+            {text}
+            {mark(path === declared.disk)}
+          </Choice>
+        ))}
+        {machine.disks ? noDisk && 'The declared disk matches none of these, or several.' : 'The disks are not known yet.'}
+      </fieldset>
+      {approval.disk && !machine.disks?.some(one => one.hasTalos) && (
+        <p class="erased">
+          <b>Everything on {approval.disk} will be erased.</b>
+        </p>
+      )}
+      {(machine.shared || declared.acceptShared) && (
+        <Choice checked={approval.acceptShared} choose={acceptShared => choose({ acceptShared })}>
+          {machine.shared ? `${machine.shared} I compared both machines.` : 'Accept hardware that another machine has too'}
+          {mark(Boolean(declared.acceptShared))}
+        </Choice>
+      )}
+      <label>
+        Fingerprint{approval.role === 'worker' && ' (optional)'}
+        <small class="dim">
+          Type the first 8 characters. They are on the machine's own screen, in the last line “server certificate issued”.
+        </small>
+        <input
+          type="text"
+          class="code"
+          autocomplete="off"
+          spellcheck={false}
+          value={approval.fingerprint}
+          onInput={event => choose({ fingerprint: event.currentTarget.value })}
+        />
+      </label>
+      {declared.keepUnverified && (
+        <Choice checked={Boolean(approval.keepUnverified)} choose={keepUnverified => choose({ keepUnverified })}>
+          Trust any certificate at this address{mark(true)}
+        </Choice>
+      )}
+      <label>
+        Host name{mark(approval.hostname === declared.hostname)}
+        <input type="text" class="code" value={approval.hostname} onInput={event => choose({ hostname: event.currentTarget.value })} />
+      </label>
+      {(changed || (noDisk && approval.disk)) && (
+        <p class="warning">You have changed a declared value. If the machine is in Git, change it there too.</p>
+      )}
+      {review && <Review of={review} />}
+      <div class="buttons">
+        <Act main={!review} disabled={Boolean(missing)} run={requestReview}>
+          {review ? 'Review again' : 'Review'}
+        </Act>
+        {review && (
+          <Act main run={approve}>
+            Approve
+          </Act>
+        )}
+        {machine.mayReject && (
+          <Ask form={() => <Reject key={Symbol()} machine={machine} done={() => (chosen.value = null)} />}>Reject…</Ask>
+        )}
+        <span class="dim" role="status">
+          {missing}
+        </span>
+      </div>
+    </form>
+  )
+}
+
+function Reject({ machine, done }: { machine: MachineRow; done: () => void }) {
+  const reason = useSignal('')
+  return (
+    <Form verb="Reject" what={machine.title} run={() => act({ reject: { machine: machine.name, reason: reason.value } }).then(done)}>
+      <Field of={reason} label="Rejection reason" />
+    </Form>
+  )
+}

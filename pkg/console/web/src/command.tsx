@@ -116,7 +116,7 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
             {unit.unlistedBlockers && <p>The Unit has {unit.unlistedBlockers} more problems.</p>}
           </>
         ) : (
-          !unsafe && !bypassWarnings && <p>Check the equipment first.</p>
+          !unsafe && !bypassWarnings && !impossible && <p>Check the equipment first.</p>
         ))}
       {(!refused || overridable) && (
         <>

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -181,15 +180,14 @@ func (e *evaluation) addBypasses(unit *v1alpha1.Unit) {
 			e.raise(source, finding{
 				priority: priority, instruction: "Watch the equipment, and end the bypass when the work is done.",
 				summary: summarize(title(unit), "The "+i.Name+" interlock of NAME is bypassed", "An interlock of NAME is bypassed"),
-				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, bypass.Until.UTC().Format(time.RFC3339), bypass.Reason),
+				details: fmt.Sprintf("%s is bypassed: %s", i.Name, bypass.Reason),
 			})
 		}
 	}
 	var sensors []string
 	for _, tag := range plantconfig.BypassedSensors(unit, e.now) {
-		until := unit.BypassAt(tag, e.now).Until
-		e.recheckIn(until.Sub(e.now))
-		sensors = append(sensors, tag+" is bypassed until "+until.UTC().Format(time.RFC3339))
+		e.recheckIn(unit.BypassAt(tag, e.now).Until.Sub(e.now))
+		sensors = append(sensors, tag+" is bypassed")
 	}
 	if len(sensors) > 0 {
 		e.raise(ofUnit(unit, isa18.ReasonSafeWhenBypassed), finding{

@@ -3,7 +3,6 @@ package restored
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -144,7 +143,7 @@ func explainLapse(m *v1alpha1.TalosMachine, mark Mark) string {
 	}
 	whichApproval := "the approval"
 	if approval := m.Status.Approval; approval != nil && approval.User != "" {
-		whichApproval = fmt.Sprintf("the approval of %s (%s)", approval.User, approval.ApprovedAt.UTC().Format(time.RFC3339))
+		whichApproval = "the approval of " + approval.User
 	}
 	return fmt.Sprintf("%s and %s. So %s is void. Check the machine. %s", mark, notSent, whichApproval, v1alpha1.HowToRenew)
 }

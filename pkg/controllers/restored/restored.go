@@ -55,10 +55,7 @@ type Mark struct {
 
 // String returns the text for users.
 func (m Mark) String() string {
-	if m.RestoredAt.IsZero() {
-		return fmt.Sprintf("the store was restored from a snapshot (%s)", m.ID)
-	}
-	return fmt.Sprintf("the store was restored from a snapshot at %s (%s)", m.RestoredAt.UTC().Format(time.RFC3339), m.ID)
+	return fmt.Sprintf("the store was restored from a snapshot (%s)", m.ID)
 }
 
 // cameBefore reports whether the restore came before a change of an object. It returns false if that is not certain.

@@ -36,7 +36,7 @@ var (
 	mark    = Mark{ID: "restore-1", RestoredAt: now.Add(-5 * time.Second), Revision: 1000}
 )
 
-const explained = "the store was restored from a snapshot at 2026-03-01T12:00:00Z (restore-1)"
+const explained = "the store was restored from a snapshot (restore-1)"
 
 // marks stores one mark in memory.
 type marks struct {

@@ -160,7 +160,7 @@ func TestRecordsOfARun(t *testing.T) {
 			{Cause: physical.HoldCauseInterlock, Object: "full", BadQualityTag: "tank/level", DetectedAt: after(0)},
 		}}
 	},
-		"Hold Began Interlock(door) run=B7 id=e1 msg=open; since 2026-03-01T11:00:00Z",
+		"Hold Began Interlock(door) run=B7 id=e1 msg=open; detected 60m earlier",
 		"Hold CauseAdded Device(pump) run=B7 id=e1",
 		"Hold CauseAdded NoValue(tank/level) run=B7 id=e1",
 		"State Holding status.state:Running→Holding run=B7 id=e1")
@@ -445,10 +445,10 @@ func TestRunBeginsWithItsRules(t *testing.T) {
 	assert.Equal(t, &physical.RecordObject{Kind: "Batch", Name: "B7"}, found[0].Object)
 	assert.Equal(t, []physical.RecordChange{
 		{Field: "interlock overfill", To: "tank/level is above 90"},
-		{Field: "interlock dry", To: "tank/level is above 90; only while Running; BYPASSED until 2026-03-01T13:00:00Z (repair)"},
+		{Field: "interlock dry", To: "tank/level is above 90; only while Running; BYPASSED for another 60m (repair)"},
 		{Field: "unlock for ada", To: "until 2026-03-01T13:00:00Z (repair)"},
 		{Field: "complete when", To: "pump/dosed is above parameter size"},
-		{Field: "device plc", To: "out of service until 2026-03-01T13:00:00Z (repair)"},
+		{Field: "device plc", To: "out of service for another 60m (repair)"},
 		{Field: "start step 1", To: "write true to pump/on"},
 		{Field: "safe value of tank/valve", To: "0"},
 		{Field: "alarm of tank/level", To: "high 80, delay 10s"},

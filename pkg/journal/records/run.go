@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/duration"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
@@ -55,18 +55,18 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	add := func(name, text string) { rules = append(rules, physical.RecordChange{Field: name, To: text}) }
 	spec := &unit.Spec
 	for _, interlock := range spec.Interlocks {
-		add("interlock "+interlock.Name, describeInterlock(&interlock, unit.BypassAt(interlock.Name, c.Time)))
+		add("interlock "+interlock.Name, c.describeInterlock(&interlock, unit.BypassAt(interlock.Name, c.Time)))
 	}
 	for _, o := range unit.Status.TimedOverrides {
 		if o.Type == physical.OverrideUnlock && o.ActiveAt(c.Time) {
-			add("unlock for "+o.Subject, describeOverride(&o))
+			add("unlock for "+o.Subject, c.describeOverride(&o))
 		}
 	}
 	if spec.CompleteWhen != nil {
 		add("complete when", spec.CompleteWhen.Describe())
 	}
 	for _, condition := range spec.SafeWhen {
-		add("safe when", condition.Describe()+describeBypass(unit.BypassAt(condition.Tag, c.Time)))
+		add("safe when", condition.Describe()+c.describeBypass(unit.BypassAt(condition.Tag, c.Time)))
 	}
 	if spec.SafeWithin != nil {
 		add("safe within", spec.SafeWithin.Duration.String())
@@ -77,7 +77,7 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	controlModules, modules := c.Declarations(unit.Name)
 	for _, module := range modules {
 		if out := module.OutOfServiceAt(c.Time); out != nil {
-			add("device "+module.Name, "out of service "+describeOverride(out))
+			add("device "+module.Name, "out of service "+c.describeOverride(out))
 		}
 	}
 	for _, name := range physical.SequenceNames() {
@@ -99,7 +99,7 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	return rules
 }
 
-func describeInterlock(interlock *physical.Interlock, bypass *physical.TimedOverride) string {
+func (c Change) describeInterlock(interlock *physical.Interlock, bypass *physical.TimedOverride) string {
 	text := interlock.Describe()
 	if interlock.Armed == physical.ArmedRunning {
 		text += "; only while Running"
@@ -110,19 +110,19 @@ func describeInterlock(interlock *physical.Interlock, bypass *physical.TimedOver
 	if interlock.Manual == physical.ManualIgnore {
 		text += "; ignored in a manual run"
 	}
-	return text + describeBypass(bypass)
+	return text + c.describeBypass(bypass)
 }
 
 // describeBypass returns the end of the sentence about a condition. The bypass may be nil.
-func describeBypass(bypass *physical.TimedOverride) string {
+func (c Change) describeBypass(bypass *physical.TimedOverride) string {
 	if bypass == nil {
 		return ""
 	}
-	return "; BYPASSED " + describeOverride(bypass)
+	return "; BYPASSED " + c.describeOverride(bypass)
 }
 
-func describeOverride(o *physical.TimedOverride) string {
-	return fmt.Sprintf("until %s (%s)", o.Until.UTC().Format(time.RFC3339), o.Reason)
+func (c Change) describeOverride(o *physical.TimedOverride) string {
+	return fmt.Sprintf("for another %s (%s)", duration.HumanDuration(o.Until.Sub(c.Time)), o.Reason)
 }
 
 // describeAlarm returns the settings of an alarm without its strings, such as "high 80, delay 10s, priority Low".

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
@@ -212,7 +213,7 @@ func (c Change) addDetectionTime(r *record, detectedAt, holdStart *metav1.Time) 
 		// the hold never appears before the event that caused it, but use no time after this change.
 		r.OccurredAt = metav1.NewMicroTime(times.Earlier(c.Time, detectedAt.Add(time.Second)))
 	} else if c.predatesChange(detectedAt) {
-		// The cause can be days older than the hold, so put its time into the message and do not backdate the record.
-		r.Message += "; since " + detectedAt.UTC().Format(time.RFC3339)
+		// The cause can be days older than the hold, so put its age into the message and do not backdate the record.
+		r.Message += "; detected " + duration.HumanDuration(c.Time.Sub(detectedAt.Time)) + " earlier"
 	}
 }

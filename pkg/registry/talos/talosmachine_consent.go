@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -86,8 +85,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 	case current == nil:
 		return conflict(machine, "the machine has no operation (status.operation)")
 	case current.ID != spec.OperationID:
-		return conflict(machine, "the machine now has another operation, %s from %s: check its blockers and give consent again",
-			current.Type, current.CreatedAt.UTC().Format(time.RFC3339))
+		return conflict(machine, "the machine now has another operation, %s: check its blockers and give consent again", current.Type)
 	case !current.In(talos.StepWaiting, talos.StepChecking, talos.StepInstalling, talos.StepDraining):
 		return conflict(machine, "the operation %s is in step %s, in which consent has no effect", current.Type, current.Step)
 	case current.Type == talos.OperationReplace:

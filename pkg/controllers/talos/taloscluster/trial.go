@@ -257,8 +257,7 @@ func describeTrial(trial *v1alpha1.ConfigTrial) string {
 	if trial.RolledBackAt != nil {
 		return "waits until the machine has recovered from its rollback"
 	}
-	expiry := trial.ExpiresAt.UTC().Format(time.RFC3339)
-	return withDetail("the machine tries a change, and rolls it back at "+expiry+" unless it is healthy", trial.Message)
+	return withDetail("the machine tries a change, and rolls it back unless it is healthy within minutes", trial.Message)
 }
 
 // checkNoTrial is a changeCheck: it returns why a trial keeps the machine from getting a configuration, or "".

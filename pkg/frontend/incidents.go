@@ -75,8 +75,11 @@ func (i *incident) rank() int {
 }
 
 func describeIncident(record *physical.JournalRecord) string {
+	if record.Action == physical.ActionActive {
+		return join(" ", describeAlarm(record), parentheses(string(record.Priority)))
+	}
 	if record.Type == physical.RecordAlarm {
-		return join(" ", cmp.Or(record.Message, AlarmSource(record)), parentheses(string(record.Priority)))
+		return join(" ", cmp.Or(record.Message, alarmSource(record)), parentheses(string(record.Priority)))
 	}
 	event, message := describeHold(record)
 	return join(dash, event, message)

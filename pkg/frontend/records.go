@@ -148,8 +148,8 @@ func AlarmRaised(record *physical.JournalRecord) bool {
 	return began && record.Outcome != physical.ActionSuppressed
 }
 
-// AlarmSource returns the source of the alarm that a record is about. It leaves out the Unit.
-func AlarmSource(record *physical.JournalRecord) string {
+// alarmSource returns the source of the alarm that a record is about. It leaves out the Unit.
+func alarmSource(record *physical.JournalRecord) string {
 	return join(" ", describeObject(record), record.Subject)
 }
 
@@ -234,10 +234,13 @@ func describeAlarm(record *physical.JournalRecord) string {
 		alarm = "Suppressed alarm"
 	}
 	verb := strings.ToLower(record.Action)
-	if record.Action == physical.ActionEnded {
+	switch record.Action {
+	case physical.ActionEnded:
 		verb = "returned to normal"
+	case physical.ActionActive:
+		verb = "was already active"
 	}
-	text := fmt.Sprintf(`%s "%s" %s`, alarm, cmp.Or(record.Message, AlarmSource(record)), verb)
+	text := fmt.Sprintf(`%s "%s" %s`, alarm, cmp.Or(record.Message, alarmSource(record)), verb)
 	if record.Action == physical.ActionBegan {
 		return join(" ", text, parentheses(string(record.Priority)))
 	}

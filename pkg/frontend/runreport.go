@@ -50,7 +50,7 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 			continue
 		case record.Type == physical.RecordHold && record.Action != physical.ActionEnded:
 			r.holds = append(r.holds, record)
-		case AlarmRaised(&record):
+		case AlarmRaised(&record), record.Type == physical.RecordAlarm && record.Action == physical.ActionActive:
 			r.alarms = append(r.alarms, record)
 		case record.Type != physical.RecordRun:
 			// Other records matter only for r.first.

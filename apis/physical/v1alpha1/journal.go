@@ -37,6 +37,8 @@ const (
 	ActionAcknowledged = "Acknowledged"
 	ActionShelved      = "Shelved"
 	ActionUnshelved    = "Unshelved"
+	// ActionActive is for an alarm that is already active when a run begins, or when the alarm begins to affect a Unit.
+	ActionActive = "Active"
 	// ActionSuppressed is for an Alarm that a root cause now suppresses.
 	ActionSuppressed = "Suppressed"
 

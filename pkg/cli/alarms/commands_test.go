@@ -200,3 +200,25 @@ func TestReportCountsAlarmsOfTheJournal(t *testing.T) {
 	})
 	run(t, newSession(stale).UseJournal(j), "report").WantOK(t)
 }
+
+// Req: R-05
+func TestReportCountsSharedAlarmOnce(t *testing.T) {
+	j := &plugintest.Journal{}
+	for _, unit := range []string{"mixer", "packer"} {
+		for _, action := range []string{v1alpha1.ActionBegan, v1alpha1.ActionActive} {
+			for _, object := range []v1alpha1.RecordObject{{Kind: "IOModule", Name: "plc"}, {Kind: "Unit", Name: "mixer"}} {
+				j.Add(v1alpha1.JournalRecord{
+					Type: v1alpha1.RecordAlarm, Action: action, Unit: unit, Object: &object, Subject: "Failed", CorrelationID: "1",
+				})
+			}
+		}
+	}
+	for _, unit := range []string{"", "packer"} {
+		c := &reportCommand{unit: unit}
+		c.Client = newSession().UseJournal(j).Client
+		began, _, err := c.readBeginnings(t.Context(), plugintest.Now().Add(-time.Hour))
+		require.NoError(t, err)
+		once := []time.Time{plugintest.Now().Add(-time.Minute)}
+		assert.Equal(t, map[string][]time.Time{"IOModule plc Failed": once, "mixer Failed": once}, began, unit)
+	}
+}

@@ -140,9 +140,13 @@ func (c *reportCommand) readBeginnings(ctx context.Context, since time.Time) (ma
 		return nil, 0, err
 	}
 	began := map[string][]time.Time{}
+	counted := map[string]bool{}
 	for _, record := range beginnings {
-		if !suppressed[record.CorrelationID] {
-			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+frontend.AlarmSource(&record)))
+		source := c.qualified(record.Namespace, sourceOf(&record))
+		// An alarm that affects several Units has a record for each.
+		occurrence := source + " " + record.CorrelationID
+		if !suppressed[record.CorrelationID] && !counted[occurrence] {
+			counted[occurrence] = record.CorrelationID != ""
 			// One record can stand for several beginnings of the same alarm.
 			for range min(max(record.Count, 1), maxRepeats) {
 				began[source] = append(began[source], record.OccurredAt.Time)
@@ -150,6 +154,14 @@ func (c *reportCommand) readBeginnings(ctx context.Context, since time.Time) (ma
 		}
 	}
 	return began, gaps, nil
+}
+
+// sourceOf returns the same name for all records of an alarm, whichever Unit they belong to.
+func sourceOf(record *v1alpha1.JournalRecord) string {
+	if record.Object == nil {
+		return strings.TrimSpace(record.Unit + " " + record.Subject)
+	}
+	return strings.TrimPrefix(record.Object.Kind+" ", "Unit ") + record.Object.Name + " " + record.Subject
 }
 
 func (c *reportCommand) qualified(namespace, name string) string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -51,6 +52,9 @@ type Change struct {
 	// RunOf returns the OpenRun of a Unit in the object's namespace, and Declarations its ControlModules and the IOModules that they use.
 	RunOf        func(unit string) string
 	Declarations func(unit string) ([]*physical.ControlModule, []*physical.IOModule)
+	// UnitsOf returns the Units that use an IOModule, and Alarms the Alarms of the namespace.
+	UnitsOf func(module types.NamespacedName) []types.NamespacedName
+	Alarms  func() []physical.Alarm
 }
 
 // Of returns the records of a change. They share no memory with its objects.
@@ -58,14 +62,9 @@ func Of(c Change) []*physical.JournalRecord {
 	object := c.Object()
 	common := For(object)
 	var found []*record
-	switch object := object.(type) {
+	switch object.(type) {
 	case *physical.Alarm:
-		found = c.alarm()
-		// File the records under the object that the Alarm is about, and not under the Alarm itself.
-		common.Object = &physical.RecordObject{Kind: object.Spec.Kind, Name: object.Spec.Name}
-		if object.Spec.Kind == "Unit" {
-			return c.InUnits(Complete(common, c.Time, found...), []string{object.Spec.Name})
-		}
+		return c.alarmInUnits()
 	case *physical.Unit:
 		found = append(c.edit(), c.unit()...)
 		old, _ := versions[physical.Unit](c)

@@ -30,6 +30,7 @@ func changeBy(old, updated metav1.Object, actor string) Change {
 	return Change{
 		Old: old, New: updated, Actor: actor, Time: now, RunOf: func(unit string) string { return "run-of-" + unit },
 		Declarations: func(string) ([]*physical.ControlModule, []*physical.IOModule) { return nil, nil },
+		Alarms:       func() []physical.Alarm { return nil },
 	}
 }
 
@@ -446,7 +447,7 @@ func TestRunBeginsWithItsRules(t *testing.T) {
 	assert.Equal(t, []physical.RecordChange{
 		{Field: "interlock overfill", To: "tank/level is above 90"},
 		{Field: "interlock dry", To: "tank/level is above 90; only while Running; BYPASSED for another 60m (repair)"},
-		{Field: "unlock for ada", To: "until 2026-03-01T13:00:00Z (repair)"},
+		{Field: "unlock for ada", To: "for another 60m (repair)"},
 		{Field: "complete when", To: "pump/dosed is above parameter size"},
 		{Field: "device plc", To: "out of service for another 60m (repair)"},
 		{Field: "start step 1", To: "write true to pump/on"},

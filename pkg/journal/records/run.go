@@ -45,7 +45,13 @@ func (c Change) runBegins(unit *physical.Unit, command *physical.UnitCommandReco
 		Type: physical.RecordRun, Action: physical.ActionRules, Actor: command.Actor, CorrelationID: command.ID, Changes: c.rules(unit),
 	}
 	keepChanges(rules, maxListed)
-	return []*record{began, rules}
+	found := []*record{began, rules}
+	for _, alarm := range c.Alarms() {
+		if alarm.Active() && slices.Contains(c.affectedUnits(&alarm), unit.Name) {
+			found = append(found, alarmRecord(physical.ActionActive, &alarm))
+		}
+	}
+	return found
 }
 
 // rules lists the settings that govern a run, such as interlocks, steps and safe values, each with a name and a sentence. The many

@@ -88,7 +88,7 @@ func newFixture() *fixture {
 	f := &fixture{}
 	f.unit = &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Status: physical.UnitStatus{State: physical.UnitIdle}}
 	f.store = store{&f.faultyStore, &Stores{
-		Journal: &f.journal, Index: plantconfig.NewIndex(), Clock: clock.RealClock{},
+		Journal: &f.journal, Index: plantconfig.NewIndex(), Clock: clock.RealClock{}, alarms: storedAlarms{},
 		IsServer: func(u user.Info) bool { return u.GetName() == "server" },
 	}}
 	return f

@@ -46,7 +46,10 @@ type Stores struct {
 	// GetRESTOptions sets both before the server starts.
 	units   storage.Interface
 	unitKey func(runtime.Object) (string, error)
-	gaps    gaps
+	// alarms is the store of Alarms, and alarmPrefix begins its keys. GetRESTOptions sets them too.
+	alarms      storage.Interface
+	alarmPrefix string
+	gaps        gaps
 }
 
 // GetRESTOptions implements generic.RESTOptionsGetter.
@@ -60,9 +63,13 @@ func (s *Stores) GetRESTOptions(resource schema.GroupResource, example runtime.O
 		if err != nil {
 			return nil, nil, err
 		}
-		if resource == physical.Resource("units") {
+		switch resource {
+		case physical.Resource("units"):
 			s.units = opened
 			s.unitKey = keyOf
+		case physical.Resource("alarms"):
+			s.alarms = opened
+			s.alarmPrefix = prefix
 		}
 		return store{opened, s}, destroy, nil
 	}
@@ -194,6 +201,8 @@ func (w *write) recordResult(result error) error {
 	change.Declarations = func(unit string) ([]*physical.ControlModule, []*physical.IOModule) {
 		return s.declarations(namespace, unit)
 	}
+	change.UnitsOf = s.Index.UnitsOf
+	change.Alarms = func() []physical.Alarm { return s.alarmsAt(w.ctx, change) }
 	if caller, ok := request.UserFrom(w.request); ok && !s.IsServer(caller) {
 		change.Actor = records.Actor(caller.GetName())
 	}

@@ -3,6 +3,7 @@ package recording
 import (
 	"context"
 	"maps"
+	"path"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
-// lookupTimeout limits the search for the run of a Unit.
+// lookupTimeout limits a read from the watch cache.
 const lookupTimeout = time.Second
 
 // affectedUnits returns the sorted names of the Units whose journals must show a change of another object. For example, the fault of a
@@ -84,4 +85,16 @@ func (s *Stores) runOf(request context.Context, namespace, name string) string {
 		return ""
 	}
 	return records.OpenRun(unit)
+}
+
+// alarmsAt returns the Alarms in the namespace of a change from the watch cache. If that fails, it records a gap.
+func (s *Stores) alarmsAt(request context.Context, change records.Change) []physical.Alarm {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(request), lookupTimeout)
+	defer cancel()
+	var list physical.AlarmList
+	options := storage.ListOptions{ResourceVersion: "0", Predicate: storage.Everything, Recursive: true}
+	if err := s.alarms.GetList(ctx, path.Join(s.alarmPrefix, change.Object().GetNamespace()), options, &list); err != nil {
+		s.recordGap(change, nil, "its active alarms could not be read")
+	}
+	return list.Items
 }

@@ -235,6 +235,9 @@ func recordsComeOnce(a audit, report finding) {
 	for _, r := range a.records {
 		key := fmt.Sprint(history.Describe(r), r.Message, spanOf(r))
 		if r.Type == v1alpha1.RecordAlarm && r.CorrelationID != "" {
+			if r.Action == v1alpha1.ActionActive {
+				continue // Each run has this record.
+			}
 			key = r.Action + r.Subject + r.CorrelationID
 		} else if !isEvent(r) && r.Type != v1alpha1.RecordGap {
 			continue

@@ -3,6 +3,8 @@ package console
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +22,8 @@ const (
 	// recentRecords is the number of records on the page of a Unit, and maxStates the highest number of states in its timeline.
 	recentRecords = 20
 	maxStates     = 500
+	// maxRuns limits the runs on the page of a batch, because each one needs four watches.
+	maxRuns = 20
 )
 
 // selectorsOf returns the field selectors of a filter.
@@ -29,7 +33,7 @@ func selectorsOf(f view.Filter) fields.Set {
 		set = frontend.BatchSelectors(f.Batch)
 	}
 	for field, value := range map[string]string{
-		physical.RecordUnitField: f.Unit, physical.RecordTypeField: string(f.Type), physical.RecordRunField: f.Run,
+		physical.RecordUnitField: strings.ToLower(f.Unit), physical.RecordTypeField: string(f.Type), physical.RecordRunField: f.Run,
 		physical.RecordActorField: f.User,
 	} {
 		if value != "" {
@@ -49,31 +53,57 @@ func selectorsOf(f view.Filter) fields.Set {
 type tails struct {
 	// listed has the records of a list. states and writes are for the timeline and the trends of a Unit.
 	listed, states, writes *tail
-	// report has a tail for each type of records that the head of a report needs. The filter of the list does not apply to them.
-	report []*tail
+	// ofRuns has the tails for runs and batches. merge starts them when it first needs them, because a batch can get new runs.
+	ofRuns map[view.Filter]*tail
+	start  func(filter view.Filter, limit int) *tail
 	// stop ends all of them, and waits for that.
 	stop func()
 }
 
-// reportRecords returns the records for the head of a report. It returns none until all are read, because a head without its holds would
-// mislead.
-func (t tails) reportRecords() view.Records {
-	var all view.Records
-	for i, one := range t.report {
-		part := one.records()
-		if !part.Read {
-			return view.Records{Problem: part.Problem}
-		}
-		all.Problem = cmp.Or(all.Problem, part.Problem)
-		all.Older = all.Older || part.Older
-		for _, record := range part.Items {
-			// Each tail has all gaps.
-			if i == 0 || record.Type != physical.RecordGap {
-				all.Items = append(all.Items, record)
-			}
-		}
+// journalRecords returns the records of the page of the journal, and those for the report of each selected run.
+func (t tails) journalRecords(filter view.Filter) (listed view.Records, reports []view.Records) {
+	if t.listed != nil {
+		return t.listed.records(), nil
 	}
-	return all
+	runs := view.Records{Read: true, Items: []physical.JournalRecord{{RunID: filter.Run}}}
+	if filter.Batch != "" {
+		runs = t.merge(view.Records{Read: true}, view.Filter{Batch: filter.Batch, Unit: filter.Unit, Run: filter.Run})
+		runs.Items = slices.DeleteFunc(runs.Items, func(record physical.JournalRecord) bool { return record.Type == physical.RecordGap })
+		filter.Batch = ""
+	}
+	listed = view.Records{Read: runs.Read, Problem: runs.Problem}
+	for _, run := range slices.Backward(runs.Items) {
+		if len(reports) == maxRuns {
+			listed.Problem = "This page shows only the first runs of the batch. To see all, use kubectl fieldplane journal --batch."
+			break
+		}
+		filter.Run = run.RunID
+		listed = t.merge(listed, filter)
+		report := view.Records{Read: true}
+		for _, recordType := range []physical.RecordType{physical.RecordRun, physical.RecordHold, physical.RecordAlarm} {
+			report = t.merge(report, view.Filter{Run: run.RunID, Type: recordType})
+		}
+		reports = append(reports, report)
+	}
+	// A full tail lacks its older records. Drop those of the other runs too, so that the list has no hole.
+	listed.Older = listed.Older || len(listed.Items) > view.MaxRecords
+	listed.Items = listed.Items[:min(len(listed.Items), view.MaxRecords)]
+	return listed, reports
+}
+
+// merge adds the records of a filter to a list, with the highest number first. It adds each gap once, although each tail has all gaps.
+func (t tails) merge(all view.Records, filter view.Filter) view.Records {
+	if t.ofRuns[filter] == nil {
+		t.ofRuns[filter] = t.start(filter, view.MaxRecords)
+	}
+	part := t.ofRuns[filter].records()
+	items := slices.Concat(all.Items, part.Items)
+	slices.SortFunc(items, func(a, b physical.JournalRecord) int {
+		return cmp.Or(len(b.Name)-len(a.Name), cmp.Compare(b.Name, a.Name))
+	})
+	items = slices.CompactFunc(items, func(a, b physical.JournalRecord) bool { return a.Name == b.Name })
+	problem := cmp.Or(all.Problem, part.Problem)
+	return view.Records{Items: items, Read: all.Read && part.Read, Older: all.Older || part.Older, Problem: problem}
 }
 
 // followJournal starts the tails of a view.
@@ -88,18 +118,13 @@ func (s *session) followJournal() tails {
 		running.Go(func() { one.run(ctx) })
 		return one
 	}
-	all := tails{stop: func() {
+	all := tails{ofRuns: map[view.Filter]*tail{}, start: start, stop: func() {
 		cancel()
 		running.Wait()
 	}}
 	filter := ptr.Deref(s.place.Filter, view.Filter{})
 	switch unit := s.place.Item; {
-	case s.place.View == view.PageJournal && filter.Run != "":
-		all.listed = start(filter, view.MaxRecords)
-		for _, recordType := range []physical.RecordType{physical.RecordRun, physical.RecordHold, physical.RecordAlarm} {
-			all.report = append(all.report, start(view.Filter{Run: filter.Run, Type: recordType}, view.MaxRecords))
-		}
-	case s.place.View == view.PageJournal:
+	case s.place.View == view.PageJournal && filter.Run == "" && filter.Batch == "":
 		all.listed = start(filter, recordsPerPage)
 	case s.place.View == view.PageUnit && unit != "":
 		now := s.Clock.Now()

@@ -227,7 +227,7 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 		// stop the sound.
 		s.sent.frame = ""
 	case request.Older:
-		if s.place.View == view.PageJournal {
+		if s.place.View == view.PageJournal && s.journal.listed != nil {
 			s.journal.listed.extend()
 		}
 	default:
@@ -328,7 +328,9 @@ func (s *session) view(current *snapshot.Site, now time.Time) view.View {
 	case view.PageAlarms:
 		return view.Alarms(current, now)
 	case view.PageJournal:
-		return view.Journal(s.journal.listed.records(), s.journal.reportRecords(), ptr.Deref(s.place.Filter, view.Filter{}), now.Location())
+		filter := ptr.Deref(s.place.Filter, view.Filter{})
+		listed, reports := s.journal.journalRecords(filter)
+		return view.Journal(listed, reports, filter, now.Location())
 	case view.PageMachines:
 		return view.Machines(current)
 	case view.PageDevices:

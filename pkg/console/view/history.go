@@ -18,6 +18,8 @@ type Entry struct {
 	Run    string              `json:"run,omitempty"`
 	User   string              `json:"user,omitempty"`
 	Text   string              `json:"text"`
+	// UserLabel is the name that other pages show for the user.
+	UserLabel string `json:"userLabel,omitempty"`
 	// Priority is that of an alarm that begins.
 	Priority int `json:"priority,omitempty"`
 }
@@ -30,8 +32,8 @@ type JournalHead struct {
 	// Older is true if the journal has older records, and Full if the page cannot show more.
 	Older bool `json:"older,omitempty"`
 	Full  bool `json:"full,omitempty"`
-	// Report is the head of the selected run.
-	Report []RunFact `json:"report,omitempty"`
+	// Reports has the head of each selected run.
+	Reports [][]RunFact `json:"reports,omitempty"`
 	// HiddenSteps counts the successful steps that the list leaves out.
 	HiddenSteps int `json:"hiddenSteps,omitempty"`
 }
@@ -81,7 +83,7 @@ func (r Records) entries(zone *time.Location) []Entry {
 		record := &items[i]
 		entries[i] = Entry{
 			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
-			User: record.Actor, Text: frontend.DescribeRecord(record, zone),
+			User: record.Actor, UserLabel: userLabel(record.Actor), Text: frontend.DescribeRecord(record, zone),
 		}
 		if frontend.AlarmRaised(record) {
 			entries[i].Priority = record.Priority.Rank()
@@ -100,26 +102,38 @@ func (r Records) oldestFirst() []physical.JournalRecord {
 }
 
 // journalOf returns the head and the entries of the page of the journal.
-func journalOf(listed, run Records, filter Filter, zone *time.Location) (JournalHead, []Entry) {
+func journalOf(listed Records, runs []Records, filter Filter, zone *time.Location) (JournalHead, []Entry) {
 	head := listed.head()
-	if report := frontend.NewRunReport(run.oldestFirst()); report != nil {
+	var reports []*frontend.RunReport
+	for _, run := range runs {
+		head.Problem = cmp.Or(head.Problem, run.Problem)
+		report := frontend.NewRunReport(run.oldestFirst())
+		// Wait until all records are read, because a head without its holds would mislead.
+		if report == nil || !run.Read {
+			continue
+		}
+		var facts []RunFact
 		for _, fact := range report.Facts(zone) {
-			head.Report = append(head.Report, RunFact(fact))
+			facts = append(facts, RunFact(fact))
 		}
 		if run.Older {
-			head.Report = append(head.Report, RunFact{"Incomplete", []string{
-				"Early holds or alarms may be missing. To see all: kubectl fieldplane journal -A --run " + filter.Run,
-			}})
+			const advice = "Early holds or alarms may be missing. To see all, use kubectl fieldplane journal --run."
+			facts = append(facts, RunFact{"Incomplete", []string{advice}})
 		}
-		// A query for one run also returns all gaps of the journal. Drop the gaps that do not concern this run.
-		listed.Items = slices.DeleteFunc(slices.Clone(listed.Items), report.Excludes)
+		reports = append(reports, report)
+		head.Reports = append(head.Reports, facts)
+	}
+	if len(reports) > 0 {
+		// A query for one run also returns all gaps of the journal. Drop the gaps that concern no selected run.
+		listed.Items = slices.DeleteFunc(slices.Clone(listed.Items), func(record physical.JournalRecord) bool {
+			return !slices.ContainsFunc(reports, func(report *frontend.RunReport) bool { return !report.Excludes(record) })
+		})
 		if !filter.Steps && filter.Type == "" {
 			all := len(listed.Items)
 			listed.Items = slices.DeleteFunc(listed.Items, frontend.IsDoneStep)
 			head.HiddenSteps = all - len(listed.Items)
 		}
 	}
-	head.Problem = cmp.Or(head.Problem, run.Problem)
 	return head, listed.entries(zone)
 }
 
@@ -131,9 +145,6 @@ func historyOf(unit *physical.Unit, recent, states, writes Records, now time.Tim
 	start := max(now.Add(-TimelineLength).Truncate(time.Minute).UnixMilli(), milliseconds(&unit.CreationTimestamp))
 	history := History{
 		JournalHead: recent.head(), Entries: recent.entries(now.Location()), Start: start, States: statesOf(unit, states, start),
-	}
-	for i, entry := range history.Entries {
-		history.Entries[i].User = userLabel(entry.User)
 	}
 	history.Problem = cmp.Or(recent.Problem, states.Problem, writes.Problem)
 	history.addGaps(states)

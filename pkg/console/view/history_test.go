@@ -85,8 +85,8 @@ func TestReportOfRunIsInTheOrderOfTime(t *testing.T) {
 	late := physical.JournalRecord{Type: physical.RecordStep, OccurredAt: minutesAgo(20)}
 	elsewhere := physical.JournalRecord{Type: physical.RecordGap, Unit: "packing", OccurredAt: minutesAgo(15)}
 	listed := Records{Items: []physical.JournalRecord{late, elsewhere, result, began}}
-	head, entries := journalOf(listed, Records{Items: listed.Items[1:]}, Filter{}, time.UTC)
-	assert.Contains(t, head.Report, RunFact{"Key values", []string{"pump/dosed = 41 l"}})
+	head, entries := journalOf(listed, []Records{{Items: listed.Items[1:], Read: true}}, Filter{}, time.UTC)
+	assert.Contains(t, head.Reports[0], RunFact{"Key values", []string{"pump/dosed = 41 l"}})
 	assert.Equal(t, []string{"Run", "Step", "Run"}, names(entries, func(e Entry) string { return string(e.Type) }))
 	assert.Equal(t, late, listed.Items[0], "the items of a tail must not change")
 }
@@ -98,7 +98,7 @@ func TestLateRecordsAreListedAtTheirTime(t *testing.T) {
 		{Actor: "first", OccurredAt: minutesAgo(5)},
 		{Actor: "second", OccurredAt: minutesAgo(1)},
 	}}
-	_, journal := journalOf(listed, Records{}, Filter{}, time.UTC)
+	_, journal := journalOf(listed, nil, Filter{}, time.UTC)
 	for _, entries := range [][]Entry{journal, historyOf(mixer("mixing"), listed, Records{}, Records{}, now).Entries} {
 		assert.Equal(t, []string{"third", "second", "first"}, names(entries, func(e Entry) string { return e.User }))
 	}

@@ -63,7 +63,7 @@ func TestOnlyTheJournalShowsAccountsOfStations(t *testing.T) {
 	assert.Equal(t, "Station desk", alarm.Shelved.User)
 
 	listed := Records{Items: []physical.JournalRecord{{Actor: account}}}
-	assert.Equal(t, "Station desk", historyOf(&physical.Unit{}, listed, Records{}, Records{}, now).Entries[0].User)
-	_, entries := journalOf(listed, Records{}, Filter{}, now.Location())
+	assert.Equal(t, "Station desk", historyOf(&physical.Unit{}, listed, Records{}, Records{}, now).Entries[0].UserLabel)
+	_, entries := journalOf(listed, nil, Filter{}, now.Location())
 	assert.Equal(t, account, entries[0].User, "the filter needs the exact name")
 }

@@ -21,7 +21,7 @@ type Filter struct {
 	Type physical.RecordType `json:"type,omitempty"`
 	Run  string              `json:"run,omitempty"`
 	User string              `json:"user,omitempty"`
-	// Batch selects the first record of each of its runs.
+	// Batch selects the records of its runs.
 	Batch string `json:"batch,omitempty"`
 	// Steps adds the successful steps to the report of a run.
 	Steps bool `json:"steps,omitempty"`

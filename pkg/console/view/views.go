@@ -107,9 +107,9 @@ func Alarms(s *snapshot.Site, now time.Time) View {
 	return viewOf(AlarmsHead{Suppressed: suppressed(s, now)}, sortedAlarms(s).list, func(alarm *Alarm) string { return alarm.Name })
 }
 
-// Journal returns the page of the journal. run has the records for the report of the selected run.
-func Journal(listed, run Records, filter Filter, zone *time.Location) View {
-	head, entries := journalOf(listed, run, filter, zone)
+// Journal returns the page of the journal. runs has the records for the report of each selected run.
+func Journal(listed Records, runs []Records, filter Filter, zone *time.Location) View {
+	head, entries := journalOf(listed, runs, filter, zone)
 	return viewOf(head, entries, func(entry Entry) string { return entry.Number })
 }
 

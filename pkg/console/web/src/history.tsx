@@ -78,7 +78,7 @@ export const Recent = ({ of, unit }: { of: History; unit: string }) => (
             <span>
               {entry.priority && <Priority of={entry.priority} hollow />}
               {entry.text}
-              <small>{entry.user}</small>
+              <small>{entry.userLabel}</small>
             </span>
           </li>
         ))}

@@ -19,13 +19,16 @@ export function Journal() {
     <section class="panel">
       <h1>Journal</h1>
       <Filters key={JSON.stringify(filter)} of={filter} site={site} />
-      {journal.report && <Report of={journal.report} />}
+      {journal.reports?.map(report => (
+        <Report of={report} />
+      ))}
       {journal.hiddenSteps && (
         <p>
           <a href={toJournal(site, { ...filter, steps: true })}>Show {counted(journal.hiddenSteps, 'successful step')}</a>
         </p>
       )}
-      <JournalState of={journal} empty={!keys.length} />
+      <JournalState of={journal} empty={!keys.length && !journal.hiddenSteps} />
+      {filter.user && !keys.length && <p class="dim">User needs the exact name. Without this filter, the field offers a list.</p>}
       {keys.length > 0 && (
         <div class="record titles" aria-hidden="true">
           {['Time', 'Type', 'Unit', 'What happened', 'User', 'Run'].map(title => (
@@ -93,6 +96,7 @@ export function JournalState({ of, empty }: { of: JournalHead; empty: boolean })
 const localTime = (at?: number) => (at ? new Date(at - new Date(at).getTimezoneOffset() * 60_000).toISOString().slice(0, 19) : '')
 
 function Filters({ of, site }: { of: Filter; site: string }) {
+  const users = new Map(order.value.map(key => row<Entry>(key)?.value).map(entry => [entry?.user, entry?.userLabel]))
   const apply = (event: Event) => {
     event.preventDefault()
     const form = new FormData(event.currentTarget as HTMLFormElement)
@@ -131,8 +135,9 @@ function Filters({ of, site }: { of: Filter; site: string }) {
         Batch <input type="text" name="batch" defaultValue={of.batch} />
       </label>
       <label>
-        User <input type="text" name="user" defaultValue={of.user} />
+        User <input type="text" name="user" list="users" defaultValue={of.user} />
       </label>
+      <datalist id="users">{[...users].map(([name, label]) => name && <option key={name} value={name} label={label} />)}</datalist>
       <label>
         Since <input type="datetime-local" step={1} name="since" defaultValue={localTime(of.since)} />
       </label>

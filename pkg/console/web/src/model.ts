@@ -450,6 +450,7 @@ export interface Entry {
   run?: string
   user?: string
   text: string
+  userLabel?: string
   priority?: number /* int */
 }
 export interface JournalHead {
@@ -457,7 +458,7 @@ export interface JournalHead {
   problem?: string
   older?: boolean
   full?: boolean
-  report?: RunFact[]
+  reports?: RunFact[][]
   hiddenSteps?: number /* int */
 }
 export interface RunFact {

@@ -75,6 +75,9 @@ type Reply struct {
 	Result any    `json:"result,omitempty"`
 	// Harmless is true if HOLD, STOP or ABORT was refused, but the Unit does not need it.
 	Harmless bool `json:"harmless,omitempty"`
+	// Outage is true if the server was not reached, and Unknown if the action may have been executed.
+	Outage  bool `json:"outage,omitempty"`
+	Unknown bool `json:"unknown,omitempty"`
 }
 
 // session serves one open page over its WebSocket. It receives Requests, and sends an Update when an object, a tag or the journal changes.
@@ -261,6 +264,8 @@ func (s *session) startAction(ctx context.Context, action *Action, replies chan<
 		result, err := run(ctx, timers)
 		if err != nil {
 			reply.Error = snapshot.ExplainError(err)
+			reply.Outage = snapshot.DescribeOutage(err) != ""
+			reply.Unknown = frontend.IsUnfinished(err)
 			_, reply.Harmless = errors.AsType[harmlessRefusal](err)
 		} else {
 			reply.Result = result

@@ -31,6 +31,12 @@ func NewUnfinished(problem, advice string) error {
 	return &Error{Problem: problem, Advice: advice, Unfinished: true}
 }
 
+// IsUnfinished reports whether the request of an error was sent, but its result is unknown or incomplete.
+func IsUnfinished(err error) bool {
+	failed, explained := errors.AsType[*Error](err)
+	return explained && failed.Unfinished
+}
+
 // FirstLine returns the first line of an error, without control characters.
 func FirstLine(err error) string {
 	first, _, _ := strings.Cut(err.Error(), "\n")

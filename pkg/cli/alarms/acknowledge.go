@@ -107,9 +107,10 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 		// Count a deleted alarm as acknowledged, because the server deletes an alarm after it has ended and a user has acknowledged
 		// it.
 		gone := err != nil && isUnknownAlarm(err, alarm.Name)
+		if gone && c.reason != "" {
+			c.Warn("your note for %s is not recorded: another user was first, and it has returned to normal.", alarm.Name)
+		}
 		switch {
-		case gone && c.reason != "" && len(alarms) == 1:
-			return unknownAlarm(alarm.Name, c.Namespace) // The note is not recorded.
 		case err == nil || gone:
 			acknowledged = append(acknowledged, alarm.Name)
 		case apierrors.IsConflict(err):

@@ -32,6 +32,9 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	if err := printManifests(c.Out, c.output, append(c.missingUnit(ctx), controlModule)...); err != nil {
 		return err
 	}
+	if controlModule.Name != c.module {
+		fmt.Fprintf(c.ErrOut, "ControlModule %s exists and keeps its tags, so this one is %s.\n", c.module, controlModule.Name)
+	}
 	if len(skipped) > 0 {
 		fmt.Fprintf(c.ErrOut, "Without a tag, because they are refused, write-only or not single values: %s\n", strings.Join(skipped, ", "))
 	}

@@ -1,7 +1,6 @@
 package terminal
 
 import (
-	"errors"
 	"fmt"
 	"io"
 
@@ -19,11 +18,10 @@ const (
 
 // ExitCode returns the exit code for an error; nil means ExitDone.
 func ExitCode(err error) int {
-	var failed *frontend.Error
 	switch {
 	case err == nil:
 		return ExitDone
-	case errors.As(err, &failed) && failed.Unfinished:
+	case frontend.IsUnfinished(err):
 		return ExitUnfinished
 	default:
 		return ExitFailed

@@ -13,9 +13,8 @@ import (
 
 // ExplainError returns an error for the page. The advice of the plugin's commands names other commands, so it is left out.
 func ExplainError(err error) string {
-	failed, explained := errors.AsType[*frontend.Error](err)
-	unfinished := explained && failed.Unfinished
-	switch outage := describeOutage(err); {
+	unfinished := frontend.IsUnfinished(err)
+	switch outage := DescribeOutage(err); {
 	case outage != "" && unfinished:
 		return outage + " The result is unknown. Check the state before you try again."
 	case outage != "":
@@ -29,8 +28,8 @@ func ExplainError(err error) string {
 	}
 }
 
-// describeOutage returns a sentence without the URL of the request if the fieldplane server was not reached, or "".
-func describeOutage(err error) string {
+// DescribeOutage returns a sentence without the URL of the request if the fieldplane server was not reached, or "".
+func DescribeOutage(err error) string {
 	cause := err
 	for errors.Unwrap(cause) != nil {
 		cause = errors.Unwrap(cause)

@@ -71,6 +71,7 @@ type Declared struct {
 	NoDisk         bool   `json:"noDisk,omitempty"`
 	AcceptShared   bool   `json:"acceptShared,omitempty"`
 	KeepUnverified bool   `json:"keepUnverified,omitempty"`
+	HasFingerprint bool   `json:"hasFingerprint,omitempty"`
 }
 
 // DeclaredDisk returns the path of the one disk that spec.install selects, or "".
@@ -158,6 +159,7 @@ func machineRowOf(s *snapshot.Site, machine *talos.TalosMachine) MachineRow {
 		row.Declared = Declared{
 			Role: row.Role, Hostname: frontend.Hostname(machine), Disk: disk, NoDisk: machine.Spec.Install != nil && disk == "",
 			AcceptShared: machine.Spec.AcceptSharedHardware, KeepUnverified: machine.Spec.Trust.HasMode(talos.TrustUnverified),
+			HasFingerprint: machine.Spec.Trust.HasMode(talos.TrustFingerprint),
 		}
 	}
 	return row

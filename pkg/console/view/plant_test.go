@@ -231,16 +231,21 @@ func TestMonitoringUnitOffersNoCommand(t *testing.T) {
 // Req: U-02
 func TestTileNamesLastCommandThatStopped(t *testing.T) {
 	done := func(actor string, command physical.UnitCommandName, reason string) physical.UnitCommandRecord {
-		return physical.UnitCommandRecord{Actor: actor, Command: command, Reason: reason, Outcome: physical.CommandDone}
+		return physical.UnitCommandRecord{
+			Actor: actor, Command: command, Reason: reason, Outcome: physical.CommandDone, RequestedAt: plugintest.Ago(0),
+		}
 	}
 	refused := physical.UnitCommandRecord{Actor: "eve", Command: physical.CommandStop, Reason: "late", Outcome: physical.CommandRefused}
 	abort := done("ada", physical.CommandAbort, "belt torn")
+	beforeAlarm := abort
+	beforeAlarm.RequestedAt = plugintest.Ago(time.Hour)
 	for _, c := range []struct {
 		state physical.UnitState
 		// commands follow a HOLD of bob, the newest first.
 		commands []physical.UnitCommandRecord
 		want     string
 	}{
+		{physical.UnitAborted, []physical.UnitCommandRecord{beforeAlarm}, " hot."},
 		{physical.UnitAborting, []physical.UnitCommandRecord{abort}, "ada aborted it: belt torn."},
 		{physical.UnitAborted, []physical.UnitCommandRecord{abort}, "ada aborted it: belt torn."},
 		{physical.UnitAborted, []physical.UnitCommandRecord{refused, abort}, "ada aborted it: belt torn."},

@@ -22,7 +22,7 @@ import (
 )
 
 // leadingAlarm returns the index of the alarm that a Unit shows first, or -1. alarms are sorted by urgency. An unrelated alarm must hide
-// neither unsafe equipment, nor the cause of a hold, nor the reason for which a user has stopped the Unit.
+// neither unsafe equipment nor the cause of a hold. It hides the reason of a user's stop only if it is newer, and until it is acknowledged.
 func leadingAlarm(alarms []*Alarm, unit *physical.Unit, notSafe bool) int {
 	held := physical.AlarmSpec{Kind: isa18.KindUnit, Name: unit.Name, Reason: isa18.ReasonHeld}
 	leads := func(alarm *Alarm) bool {
@@ -35,7 +35,9 @@ func leadingAlarm(alarms []*Alarm, unit *physical.Unit, notSafe bool) int {
 			// The alarm of a failed device lists the hold as its consequence. TooManyAlarms lists holds too, but has not caused them.
 			return alarm.source.Spec.Reason != physical.ReasonTooManyAlarms && slices.Contains(frontend.AlarmSources(alarm.source), held)
 		default:
-			return strings.TrimSpace(stoppingCommand(unit).Reason) == ""
+			stop := stoppingCommand(unit)
+			isNew := alarm.State == physical.AlarmUnacknowledged && alarm.Since > milliseconds(stop.RequestedAt)
+			return isNew || strings.TrimSpace(stop.Reason) == ""
 		}
 	}
 	// The alarm of a bypass lasts for hours, and has a flag on the tile. So it leads only if no other alarm does.

@@ -23,7 +23,7 @@ await run(async page => {
   await picture(page, 'approval')
   await page.getByRole('button', { name: 'Approve' }).press('Enter')
   await page.locator('.steps').waitFor()
-  assert.equal(await page.getByText('were not sent').count(), 0)
+  assert.equal(await page.getByText('no longer waits').count(), 0)
   await picture(page, 'approval-progress')
   await page.locator('.steps [aria-current]', { hasText: 'Running' }).waitFor({ timeout: 180_000 })
 })

@@ -32,12 +32,13 @@ await run(async page => {
   await button(page, 'Close').click()
 
   // A review without input closes for good. The tile has the last command, and not the first.
+  await step('hot')
+  await page.locator('.counts', { hasText: '4 Low' }).waitFor()
   await button(page, 'HOLD').click()
   await page.getByText('operator held it.').waitFor()
   await review(page, 'STOP')
   await send(other, 'ABORT', 'belt torn, do not start')
   await page.waitForURL(url => !url.hash.includes('do='))
-  await step('hot')
   await tab(page, 'Plant')
   await page.locator('.unit').getByText('4 alarms').waitFor()
   await page.locator('.unit').getByText('operator aborted it: belt torn, do not start.').waitFor()
@@ -104,7 +105,7 @@ await run(async page => {
   await page.getByLabel('Reason').fill('the sensor is broken')
   await page.getByLabel('Reason').press('Enter')
   await other.locator('.banner').getByText('1 alarm shelved.').waitFor()
-  await page.getByText('There are only shelved alarms.').waitFor()
+  await page.getByText('Only shelved alarms exist.').waitFor()
   await pictures(page, 'shelved')
   await accessible(page, 'shelved alarms')
 })

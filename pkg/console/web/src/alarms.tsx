@@ -135,7 +135,11 @@ export function Alarms() {
   const listed = found.filter(alarm => alarm.state !== 'Shelved')
   const shelved = found.filter(alarm => alarm.state === 'Shelved')
   const { suppressed } = head.value as AlarmsHead
-  const none = shelved.length ? 'There are only shelved alarms.' : text ? 'No alarm matches.' : `There are no alarms in ${now.site}.`
+  const none = shelved.length
+    ? `Only shelved alarms ${text ? 'match' : 'exist'}.`
+    : text
+      ? 'No alarm matches.'
+      : `There are no alarms in ${now.site}.`
 
   const lines = new Map<string, preact.JSX.Element>()
   for (const [name, members] of groupsOf(listed)) {

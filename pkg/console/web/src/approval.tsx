@@ -2,14 +2,17 @@
 import { useSignal } from '@preact/signals'
 import { Ask, Form } from './actions'
 import { act } from './connection'
-import type { Approval, MachineReview, MachineRow } from './model'
+import type { Approval, Declared, MachineReview, MachineRow } from './model'
 import { Act, Choice, Field } from './parts'
 import { Review } from './review'
 
 // missingChoice returns what the user must do before the review, or ''.
-function missingChoice({ role, disk, fingerprint }: Approval) {
+function missingChoice({ role, disk, hostname, fingerprint, acceptShared, keepUnverified }: Approval, declared: Declared) {
   if (!role) return 'Choose the role.'
   if (!disk) return 'Choose the install disk.'
+  if (declared.hostname && !hostname.trim()) return 'Type the host name.'
+  if (declared.acceptShared && !acceptShared) return 'Accept shared hardware, or remove it from the manifest.'
+  if (declared.keepUnverified && !keepUnverified && !fingerprint.trim()) return 'Trust any certificate, or type the fingerprint.'
   if (!fingerprint.trim()) return role === 'worker' ? '' : 'A control plane needs the fingerprint.'
   return fingerprint.trim().length < 8 ? 'Type 8 characters of the fingerprint.' : ''
 }
@@ -23,26 +26,17 @@ export function Approve({ machine }: { machine: MachineRow }) {
   const sending = useSignal(false)
   if (machine.waitsFor !== 'approval')
     return chosen.value && !sending.value ? (
-      <p class="warning">The machine no longer waits for approval. Your choices were not sent.</p>
+      <p class="warning">The machine no longer waits for approval. Check whether it has your choices.</p>
     ) : null
   if (!machine.mayAct) return <p class="dim">You do not have permission to approve this machine.</p>
-  const { noDisk, ...declared } = machine.declared
-  // Only the approver can accept hardware that another machine has now.
-  const acceptShared = Boolean(declared.acceptShared) && !machine.shared
-  const approval: Approval = {
-    machine: machine.name,
-    role: '',
-    disk: '',
-    hostname: '',
-    fingerprint: '',
-    ...declared,
-    acceptShared,
-    ...chosen.value,
-  }
-  const changed = (Object.keys(declared) as (keyof typeof declared)[]).some(
-    field => (chosen.value?.[field] ?? declared[field]) !== declared[field],
-  )
-  const missing = missingChoice(approval)
+  const { declared } = machine
+  const { role = '', disk = '', hostname = '', noDisk } = declared
+  // Only the approver can accept a risk, so a declared one is not chosen in advance.
+  const approval: Approval = { machine: machine.name, role, disk, hostname, fingerprint: '', acceptShared: false, ...chosen.value }
+  const changed =
+    (['role', 'disk', 'hostname'] as const).some(field => declared[field] && approval[field] !== declared[field]) ||
+    (declared.keepUnverified && !approval.keepUnverified && approval.fingerprint !== '')
+  const missing = missingChoice(approval, declared)
   const choices = JSON.stringify(approval)
   const review = reviewed.value?.choices === choices ? reviewed.value.review : null
   const requestReview = async () => {
@@ -92,6 +86,7 @@ export function Approve({ machine }: { machine: MachineRow }) {
         Fingerprint{approval.role === 'worker' && ' (optional)'}
         <small class="dim">
           Type the first 8 characters. They are on the machine's own screen, in the last line “server certificate issued”.
+          {declared.hasFingerprint && ' A fingerprint is declared. If the machine now has another one, change it in Git too.'}
         </small>
         <input
           type="text"
@@ -104,7 +99,7 @@ export function Approve({ machine }: { machine: MachineRow }) {
       </label>
       {declared.keepUnverified && (
         <Choice checked={Boolean(approval.keepUnverified)} choose={keepUnverified => choose({ keepUnverified })}>
-          Trust any certificate at this address{mark(true)}
+          Trust any certificate at this address, and store no fingerprint{mark(true)}
         </Choice>
       )}
       <label>

@@ -9,8 +9,8 @@ import { counted } from './text'
 import { Value } from './value'
 
 // useRead repeats a reading action, so that its result follows the API. After a failure it has no result. Without an action, it reads
-// nothing.
-function useRead<T>(action: Omit<Action, 'id'> | false, every: number) {
+// nothing. With once, it ends at the first result.
+function useRead<T>(action: Omit<Action, 'id'> | false, every: number, once = false) {
   const key = JSON.stringify(action)
   const last = useSignal<{ key: string; result?: T; problem?: string } | null>(null)
   useEffect(() => {
@@ -23,11 +23,12 @@ function useRead<T>(action: Omit<Action, 'id'> | false, every: number) {
       )
       if (ended) return
       last.value = next
-      timer = window.setTimeout(read, every)
+      if (!once || 'problem' in next) timer = window.setTimeout(read, every)
     }
-    let timer = window.setTimeout(read, last.value ? 300 : 0) // The user may still type.
+    let timer = window.setTimeout(read, 200) // The user may still type.
     return () => {
       ended = true
+      last.value = null
       clearTimeout(timer)
     }
   }, [key])
@@ -45,7 +46,8 @@ export function Channels({ device, site, units }: { device: DeviceRow; site: str
   // Each read of values loads the device, so the page reads them only on request.
   const values = useRead<ChannelList>(online && reads.value && { channels: { ...selection, values: true } }, 2000)
   const wanted = unit.value.trim().toLowerCase()
-  const manifest = useRead<string>(online && makesTags.value && wanted !== '' && { manifest: { ...selection, unit: wanted } }, 5000)
+  // The manifest stays after the user has applied it, so that Git gets the same name.
+  const manifest = useRead<string>(online && makesTags.value && wanted !== '' && { manifest: { ...selection, unit: wanted } }, 5000, true)
   if (!online) return <p class="dim">The channels are shown when the device is Online.</p>
   const { items = [], tags = 0, more } = list.result ?? {}
   const found = new Map([...items, ...(values.result?.items ?? [])].map(channel => [channel.name, channel]))

@@ -28,6 +28,7 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
   useEffect(() => title.current?.focus(), [])
   const failure = useFailure()
   const sending = useSignal(false)
+  const wasSent = useRef(false)
   const opened = useRef(location.hash).current
   const close = () => closeReview(opened)
   const allowed = unit.commands?.find(command => command.label === label)
@@ -58,7 +59,7 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
       manual: command.manual,
       manualMinutes: manualRun ? Math.floor(numberOf(manualMinutes, textOf(manualMinutes))) : undefined,
     })
-    sending.value = true
+    sending.value = wasSent.current = true
     await sent.then(close).finally(() => (sending.value = false))
   }
   const unsafe = command.name === 'RESET' && unit.safeState?.open
@@ -81,7 +82,7 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
           <b>
             {label} is no longer possible: {unit.missing ? 'the Unit is deleted' : `the Unit is ${unit.state}`}.
           </b>{' '}
-          {!failure.value && 'Your entries were not sent.'}
+          {!wasSent.current && 'Your entries were not sent.'}
         </p>
       )}
       <p hidden={impossible}>

@@ -59,8 +59,15 @@ const pendingActions = new Map<number, { resolve: (result: unknown) => void; rej
 // HarmlessRefusal is the refusal of HOLD, STOP or ABORT by a Unit that needs no stop.
 class HarmlessRefusal extends Error {}
 
-// UnconfirmedStop is any other failure of such a command.
-export class UnconfirmedStop extends Error {}
+// OutageError is the failure of an action during an outage. afterwards replaces its message when the outage ends.
+export class OutageError extends Error {
+  afterwards: string
+  constructor(message: string, afterwards = '') {
+    super(message)
+    this.afterwards = afterwards
+  }
+}
+const wasUnknown = 'The result was unknown. Check the state before you try again.'
 
 function send(message: Request) {
   if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message))
@@ -86,10 +93,11 @@ function apply(update: Update) {
     for (const key of rows.keys()) if (!remaining.has(key)) rows.delete(key)
   }
   if (update.reply) {
-    const { id, error, harmless, result } = update.reply
+    const { id, error, harmless, outage, unknown, result } = update.reply
     const action = pendingActions.get(id)
     pendingActions.delete(id)
-    if (error) action?.reject(harmless ? new HarmlessRefusal(error) : new Error(error))
+    if (outage) action?.reject(new OutageError(error!, unknown ? wasUnknown : ''))
+    else if (error) action?.reject(harmless ? new HarmlessRefusal(error) : new Error(error))
     else action?.resolve(result)
   }
 }
@@ -152,7 +160,7 @@ export async function connect() {
     opening.onclose = null
     opening.close()
     for (const action of pendingActions.values())
-      action.reject(new Error('The connection was lost. The result is unknown. Check the state before you try again.'))
+      action.reject(new OutageError('The connection was lost. The result is unknown. Check the state before you try again.', wasUnknown))
     pendingActions.clear()
     setTimeout(connect, delay)
   }
@@ -203,7 +211,7 @@ export const showOlder = () => send({ older: true })
 export function act<T = void>(action: Omit<Action, 'id'>): Promise<T> {
   const id = ++lastActionID
   return new Promise<T>((resolve, reject) => {
-    if (socket?.readyState !== WebSocket.OPEN) return reject(new Error('There is no connection. Nothing was sent.'))
+    if (socket?.readyState !== WebSocket.OPEN) return reject(new OutageError('There is no connection. Nothing was sent.'))
     pendingActions.set(id, { resolve: resolve as (result: unknown) => void, reject })
     send({ do: { id, uptime, ...action } })
   })
@@ -222,6 +230,7 @@ export function sendCommand(command: NonNullable<Action['command']>): Promise<vo
   )
   return Promise.race([sent, timeout]).catch((error: Error) => {
     if (error instanceof HarmlessRefusal) throw error
-    throw new UnconfirmedStop(`${error.message} ${stopLocally}`)
+    const afterwards = `${command.name} was not confirmed. If the equipment still runs, send it again, or stop the equipment locally.`
+    throw new OutageError(`${error.message} ${stopLocally}`, afterwards)
   })
 }

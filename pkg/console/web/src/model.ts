@@ -162,6 +162,8 @@ export interface Reply {
   error?: string
   result?: unknown
   harmless?: boolean
+  outage?: boolean
+  unknown?: boolean
 }
 
 //////////
@@ -552,6 +554,7 @@ export interface Declared {
   noDisk?: boolean
   acceptShared?: boolean
   keepUnverified?: boolean
+  hasFingerprint?: boolean
 }
 export interface Disk {
   path: string

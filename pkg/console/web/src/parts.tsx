@@ -1,7 +1,7 @@
 import { type Signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { away, frame, sendCommand, UnconfirmedStop } from './connection'
+import { away, frame, OutageError, sendCommand } from './connection'
 import type { Mark as MarkLetter, UnitSummary } from './model'
 import { to } from './route'
 
@@ -160,13 +160,12 @@ export function reveal(details: HTMLElement | null) {
 
 export const useFailure = () => useSignal<Error | null>(null)
 
-// Failure shows what went wrong, until the user closes it or a lost connection returns. A stop that is not confirmed stays.
+// Failure shows what went wrong, until the user closes it. If an outage was the cause, it ends with the outage.
 export function Failure({ of }: { of: Signal<Error | null> }) {
   useEffect(() => {
     if (!away.value) return
     return () => {
-      if (away.peek()) return
-      of.value = of.value instanceof UnconfirmedStop ? new UnconfirmedStop('The stop was not confirmed. Send it again.') : null
+      if (!away.peek() && of.value instanceof OutageError) of.value = of.value.afterwards ? new Error(of.value.afterwards) : null
     }
   }, [away.value])
   return (

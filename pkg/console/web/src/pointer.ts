@@ -3,8 +3,8 @@ import { signal } from '@preact/signals'
 
 // restTime is how long a pointer that does not move keeps the rows in place.
 const restTime = 3000
-// A click continues a sequence if it follows the previous one within this time and distance, in milliseconds and pixels.
-const sequence = { time: 600, distance: 8 }
+// A click continues a sequence if it follows the last accepted one within this time and distance, in milliseconds and pixels.
+const sequence = { time: 700, distance: 8 }
 
 // pointed is true while the user points at the buttons of a row.
 export const pointed = signal(false)
@@ -27,8 +27,7 @@ addEventListener(
     const button = (event.target as Element).closest('button')
     const near = previous && Math.hypot(event.x - previous.x, event.y - previous.y) < sequence.distance
     if (!near || event.timeStamp - previous!.timeStamp > sequence.time) first = button
-    previous = event
-    if (!button || button === first) return
+    if (!button || button === first) return void (previous = event)
     event.preventDefault()
     event.stopPropagation()
   },

@@ -39,8 +39,9 @@ export function Unit() {
 function Title({ unit, site }: { unit: UnitHead; site: string }) {
   const unsafeFor = since(unsafeAlarm(unit)?.since)
   const failure = useFailure()
-  // The failure of a HOLD ends when the Unit changes its state.
-  useEffect(() => void (failure.value = null), [unit.state])
+  // The failure of a HOLD ends when the Unit stops.
+  const stopped = /^(Hold|Held|Stopp|Abort)/.test(unit.state)
+  useEffect(() => void (stopped && (failure.value = null)), [stopped])
   return (
     <header class={`panel title ${unit.notSafe ? 'unsafe' : unit.manualUntil ? 'by-hand' : ''}`}>
       <div class="name">

@@ -5832,7 +5832,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"sourceTimestamp": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time of the value: the device's own timestamp if it has one, else the time of the read. A watch does not report later reads with the same result.",
+							Description: "Time of the value: the device's own timestamp if it has one, else the time of the read. A watch does not report later reads with the same result. While the device is halted, an unchanged value keeps its time.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},

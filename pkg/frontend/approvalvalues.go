@@ -36,7 +36,10 @@ func (v ApprovalValues) Check() error {
 	case v.Role != "" && !knownRole:
 		return NewError(fmt.Sprintf("--role %q is not a role", v.Role), "Use --role worker or --role controlplane.")
 	case v.Hostname != "" && len(validation.IsDNS1123Subdomain(v.Hostname)) > 0:
-		return NewError(fmt.Sprintf("%q is not a host name: use only lower-case letters, digits, hyphens and dots", v.Hostname), "Correct --hostname.")
+		return NewError(
+			fmt.Sprintf("%q is not a host name: use only lower-case letters, digits, hyphens and dots", v.Hostname),
+			"Correct --hostname.",
+		)
 	case namesDisk && !strings.HasPrefix(v.Install.Disk, "/dev/"):
 		return NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", v.Install.Disk), "Use a path such as /dev/sda.")
 	}

@@ -62,7 +62,10 @@ func readChannelPages(ctx context.Context, t Target, module, filter string, valu
 func NewControlModule(namespace, module, unit string, tags []physical.Tag, channels int) (*physical.ControlModule, error) {
 	switch n := len(tags); {
 	case unit != "" && len(validation.IsDNS1123Subdomain(unit)) > 0:
-		return nil, NewError(fmt.Sprintf("%q is not the name of a Unit: use only lower-case letters, digits, hyphens and dots", unit), "Correct --unit.")
+		return nil, NewError(
+			fmt.Sprintf("%q is not the name of a Unit: use only lower-case letters, digits, hyphens and dots", unit),
+			"Correct --unit.",
+		)
 	case n == 0:
 		return nil, NewError(fmt.Sprintf("none of the %d channels can be a tag", channels),
 			"List them with: kubectl fieldplane device channels "+Clean(module)+" -o wide")
@@ -97,7 +100,9 @@ func MissingUnit(ctx context.Context, t Target, name string) ([]runtime.Object, 
 	if !apierrors.IsNotFound(err) {
 		return nil, err
 	}
-	return []runtime.Object{&physical.Unit{TypeMeta: TypeMeta("Unit"), ObjectMeta: metav1.ObjectMeta{Namespace: t.Namespace, Name: name}}}, nil
+	return []runtime.Object{
+		&physical.Unit{TypeMeta: TypeMeta("Unit"), ObjectMeta: metav1.ObjectMeta{Namespace: t.Namespace, Name: name}},
+	}, nil
 }
 
 // TagOf returns a read-only tag for a channel.

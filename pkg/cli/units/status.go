@@ -76,7 +76,13 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	if status.LastCommand != nil {
 		last = describeRecord(status.LastCommand, now)
 	}
-	row.Wide = terminal.Cells(frontend.RunID(unit), frontend.DescribeParameters(unit, " = "), unit.Spec.Description, status.RuntimePodName, last)
+	row.Wide = terminal.Cells(
+		frontend.RunID(unit),
+		frontend.DescribeParameters(unit, " = "),
+		unit.Spec.Description,
+		status.RuntimePodName,
+		last,
+	)
 	return row
 }
 

@@ -26,8 +26,15 @@ func TestConsoleManifestAppliesAndReplacesNothing(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1, func(spec *v1alpha1.IOModuleSpec) {
 		spec.Channels[0].EngineeringUnit = "W"
-		spec.Channels = append(spec.Channels,
-			v1alpha1.Channel{Name: "temperature-limit", Address: "holding:1", DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessWrite})
+		spec.Channels = append(
+			spec.Channels,
+			v1alpha1.Channel{
+				Name:     "temperature-limit",
+				Address:  "holding:1",
+				DataType: v1alpha1.DataTypeUint16,
+				Access:   v1alpha1.AccessWrite,
+			},
+		)
 		for i := range 250 {
 			spec.Channels = append(spec.Channels,
 				v1alpha1.Channel{Name: fmt.Sprint("spare-", i), Address: temperature, DataType: v1alpha1.DataTypeUint16})

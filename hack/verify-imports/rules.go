@@ -40,7 +40,9 @@ func rules() []rule {
 	// The console is a network server. It links no plugin command, terminal code or Talos client.
 	console := append([]string{"pkg/plantconfig", "pkg/device/explain", "pkg/podapi/runtimeapi", "pkg/talos/diskplan"}, clients...)
 	onSnapshots := append([]string{"pkg/console/access", "pkg/console/snapshot", "pkg/frontend"}, console...)
-	notInConsole := []string{"github.com/siderolabs/talos", "github.com/spf13", "github.com/xuri", "golang.org/x/term", "k8s.io/cli-runtime"}
+	notInConsole := []string{
+		"github.com/siderolabs/talos", "github.com/spf13", "github.com/xuri", "golang.org/x/term", "k8s.io/cli-runtime",
+	}
 	// pure is the rule for a package with decisions of outputs. It knows no lock, clock, device or file.
 	pure := func(name string, siblings ...string) rule {
 		imports := append([]string{"pkg/plantconfig", "pkg/podapi/runtimeapi", "pkg/podapi/wire", "pkg/unitruntime/config"}, types...)

@@ -24,8 +24,9 @@ import (
 
 const (
 	outageUnits = 200
-	// healthyUnits keep their devices, and come first. One gets a HOLD, and the other must keep running.
-	healthyUnits = 2
+	// healthyUnits keep their devices, and come first. The first heldUnits get a HOLD, and the last one must keep running.
+	heldUnits    = 14
+	healthyUnits = heldUnits + 1
 	// outageTime is how long the devices are unresponsive.
 	outageTime = 45 * time.Second
 )
@@ -51,9 +52,8 @@ func BenchmarkPlantOutage(b *testing.B) {
 	ofServer := countCores(b, site.server)
 	await := site.cutOff(b, all)
 	began := time.Now()
-	// The HOLD comes while the other Units trip.
-	time.Sleep(oneHolding + time.Second)
-	hold := site.hold(b)
+	holds := site.holdDuringBurst(b, began.Add(oneHolding-1500*time.Millisecond))
+	b.Logf("HOLDs, in the order in which they were sent: %v", holds)
 	time.Sleep(outageTime - time.Since(began))
 	report(b, ofRuntimes()*outageTime.Seconds(), "CPU-s-of-runtimes", "")
 	report(b, ofProbes()*outageTime.Seconds(), "CPU-s-of-probes", "")
@@ -64,15 +64,17 @@ func BenchmarkPlantOutage(b *testing.B) {
 	const what = "200 Units lose their devices"
 	baselineRow(b, what+": all show Holding", allHolding.Seconds(), "s", "1 Unit", oneHolding.Seconds(), atMost(1.5))
 	baselineRow(b, what+": all IOModules show Fault", allFault.Seconds(), "s", "1 Unit", oneFault.Seconds(), atMost(1.5))
-	limitRow(b, what+": HOLD of another Unit", hold.Seconds()*1000, "ms", atMost(1000))
+	limitRow(b, what+": slowest HOLD of another Unit", slices.Max(holds).Seconds()*1000, "ms", atMost(1000))
 	began = time.Now()
 	limitRow(b, "those devices return: all have their safe values", site.reconnect(b, all).Seconds(), "s", atMost(3.3))
 	site.awaitUnits(b, hasRecovered)
 	report(b, time.Since(began).Seconds(), "s-to-recover", "")
-	healthy, err := site.units.Get(b.Context(), site.names[1], metav1.GetOptions{})
+	healthy, err := site.units.Get(b.Context(), site.names[heldUnits], metav1.GetOptions{})
 	require.NoError(b, err)
 	assert.Equal(b, v1alpha1.UnitRunning, healthy.Status.State, "the Unit with a healthy device: %+v", healthy.Status.Hold)
-	site.command(b, v1alpha1.CommandRestart, v1alpha1.UnitRunning)
+	for _, name := range site.names[:heldUnits] {
+		site.commandTo(b, name, v1alpha1.CommandRestart, v1alpha1.UnitRunning)
+	}
 	began = time.Now()
 	site.restartHeld(b)
 	report(b, time.Since(began).Seconds(), "s-to-restart", "")
@@ -154,6 +156,27 @@ func (s *liveSite) cutOff(b *testing.B, devices []*modbustest.Device) (await fun
 		device.Blackhole(true)
 	}
 	return func() (_, _ time.Duration) { return holding().Sub(began), fault().Sub(began) }
+}
+
+// holdDuringBurst sends one HOLD to each of the heldUnits, and returns the times from each command to the write of its valve. The gaps grow
+// from 0.2 s to 1.4 s, so the commands cover a burst of 10 s, and none waits for another.
+func (s *liveSite) holdDuringBurst(b *testing.B, start time.Time) []time.Duration {
+	sent := make([]time.Time, heldUnits)
+	var sending sync.WaitGroup
+	for i, name := range s.names[:heldUnits] {
+		time.Sleep(time.Until(start.Add(time.Duration(i*(i+3)) * 50 * time.Millisecond)))
+		sent[i] = time.Now()
+		sending.Go(func() {
+			_, err := harness.Command(b.Context(), s.units, name, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandHold})
+			assert.NoError(b, err, name)
+		})
+	}
+	sending.Wait()
+	took := make([]time.Duration, heldUnits)
+	for i := range took {
+		took[i] = valveWrittenAfter(b, s.devices[i], sent[i]).Round(time.Millisecond)
+	}
+	return took
 }
 
 // reconnect lets devices respond again, with open valves. It returns the time until the last valve is closed.

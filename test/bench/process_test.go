@@ -11,27 +11,20 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
-// clockTick is the time unit in /proc/<pid>/stat. It is the same on every Linux that Go supports.
-const clockTick = 10 * time.Millisecond
-
+// cpu returns the CPU time of all threads of a process, in nanoseconds. /proc/<pid>/stat counts only ticks of 10 ms.
 func cpu(b *testing.B, pid int) time.Duration {
 	b.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	require.NoError(b, err)
-	// The second field is a name in parentheses and may contain spaces. utime and stime are fields 14 and 15.
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	var ticks int64
-	for _, field := range fields[11:13] {
-		n, err := strconv.ParseInt(string(field), 10, 64)
-		require.NoError(b, err)
-		ticks += n
-	}
-	return time.Duration(ticks) * clockTick
+	// This is the id that clock_getcpuclockid(3) returns.
+	const schedulerClock = 2
+	var used unix.Timespec
+	require.NoError(b, unix.ClockGettime(int32(^pid<<3|schedulerClock), &used))
+	return time.Duration(used.Nano())
 }
 
 func rss(b *testing.B, pid int) float64 {

@@ -167,8 +167,20 @@ func (s *liveSite) hold(b *testing.B) time.Duration {
 	b.Helper()
 	began := time.Now()
 	s.command(b, v1alpha1.CommandHold, v1alpha1.UnitHeld)
-	writes := s.devices[0].Unit(1).Writes()
-	first := slices.IndexFunc(writes, func(write modbustest.Write) bool { return write.Address == 0 && write.At.After(began) })
-	require.GreaterOrEqual(b, first, 0, "HOLD has written nothing")
-	return writes[first].At.Sub(began)
+	return valveWrittenAfter(b, s.devices[0], began)
+}
+
+// valveWrittenAfter waits for the first write of a device's valve after a command, and returns its delay.
+func valveWrittenAfter(b *testing.B, device *modbustest.Device, sent time.Time) (delay time.Duration) {
+	b.Helper()
+	harness.Within(30*time.Second).Until(b, func() string {
+		writes := device.Unit(1).Writes()
+		first := slices.IndexFunc(writes, func(write modbustest.Write) bool { return write.Address == 0 && write.At.After(sent) })
+		if first < 0 {
+			return "HOLD has written nothing"
+		}
+		delay = writes[first].At.Sub(sent)
+		return ""
+	})
+	return delay
 }

@@ -14,9 +14,9 @@ await run(
     await page.getByLabel('Unit of the tags').fill('pump 1')
     await page.getByText('"pump 1" is not the name of a Unit').waitFor()
     await page.getByLabel('Unit of the tags').fill('Pump ')
-    await page.getByText('It adds 251 read-only tags to Unit pump').waitFor()
+    await page.getByText('adds 251 read-only tags to Unit pump').waitFor()
     await page.getByLabel('Search channels').fill('temperature')
-    await page.getByText('It adds 1 read-only tag to Unit pump, and replaces nothing. It leaves out 1 channel').waitFor()
+    await page.getByText('adds 1 read-only tag to Unit pump, and replaces nothing. It leaves out 1 channel').waitFor()
 
     const temperature = page.locator('.channel .value').first()
     await temperature.getByText('215 W').waitFor()

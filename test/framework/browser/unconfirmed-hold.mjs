@@ -1,6 +1,6 @@
 // The cluster does not respond to HOLD. The page advises to stop the equipment locally. It does not if the Unit has just ended its run.
 import assert from 'node:assert/strict'
-import { run, step } from './page.mjs'
+import { inSight, pictures, run, step } from './page.mjs'
 
 await run(async page => {
   await page.getByRole('button', { name: 'HOLD palletizer' }).click()
@@ -8,6 +8,14 @@ await run(async page => {
   await page.getByRole('button', { name: 'Close' }).click()
 
   await page.getByRole('button', { name: 'HOLD dosing' }).click()
-  await page.getByRole('alert').filter({ hasText: 'stop the equipment locally' }).waitFor()
+  const warning = page.getByRole('alert').filter({ hasText: /^dosing: .*stop the equipment locally/ })
+  await warning.waitFor()
+  // The warning outlasts its button, which goes with the layout.
+  await pictures(page, 'unconfirmed-hold')
+  await page.setViewportSize({ width: 390, height: 640 })
+  await inSight(warning)
+  await page.setViewportSize({ width: 1440, height: 700 })
+  await inSight(warning)
   await step('answer')
+  await warning.waitFor({ state: 'detached' })
 })

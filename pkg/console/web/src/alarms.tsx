@@ -1,6 +1,7 @@
 import { signal, useSignal } from '@preact/signals'
 import { AcknowledgeMany, AlarmActions, nameOf } from './actions'
 import { frame, head, order, outage, row } from './connection'
+import { FailedHolds } from './hold'
 import { List, useStableOrder } from './list'
 import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
 import { Cause, lookOf, Next, Priority, Search, Sentence, Sign, State } from './parts'
@@ -47,6 +48,7 @@ export function Banner({ of }: { of: Frame }) {
   const lost = outage.value
   return (
     <aside class="banner" aria-label="What needs action">
+      <FailedHolds />
       <div role="alert">
         {lost && (
           <p class="outage">

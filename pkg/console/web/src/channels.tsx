@@ -47,7 +47,11 @@ export function Channels({ device, site, units }: { device: DeviceRow; site: str
   const values = useRead<ChannelList>(online && reads.value && { channels: { ...selection, values: true } }, 2000)
   const wanted = unit.value.trim().toLowerCase()
   // The manifest stays after the user has applied it, so that Git gets the same name.
-  const manifest = useRead<string>(online && makesTags.value && wanted !== '' && { manifest: { ...selection, unit: wanted } }, 5000, true)
+  const manifest = useRead<string>(
+    online && makesTags.value && wanted !== '' && list.result?.tags !== 0 && { manifest: { ...selection, unit: wanted } },
+    5000,
+    true,
+  )
   if (!online) return <p class="dim">The channels are shown when the device is Online.</p>
   const { items = [], tags = 0, more } = list.result ?? {}
   const found = new Map([...items, ...(values.result?.items ?? [])].map(channel => [channel.name, channel]))
@@ -90,11 +94,11 @@ export function Channels({ device, site, units }: { device: DeviceRow; site: str
           {manifest.result && (
             <>
               <p class="dim">
-                Apply the manifest, or add it to Git. It adds {counted(tags, 'read-only tag')} to{' '}
-                {units?.includes(wanted) ? '' : 'the new '}
+                The manifest adds {counted(tags, 'read-only tag')} to {units?.includes(wanted) ? '' : 'the new '}
                 Unit {wanted}, and replaces nothing.
                 {tags < items.length && ` It leaves out ${counted(items.length - tags, 'channel')}: refused, write-only or not one value.`}
               </p>
+              <p class="dim">Apply it, or add it to Git. If the Unit is not Idle, unlock it first on its page.</p>
               <Manifest text={manifest.result} label="Manifest" />
             </>
           )}
@@ -106,6 +110,7 @@ export function Channels({ device, site, units }: { device: DeviceRow; site: str
           manifest.problem ??
           `Only the first ${values.result?.items?.length} channels have values. Filter to see the others.`}
       </p>
+      {list.result && !items.length && selection.filter && <p class="dim">No channel matches. Upper and lower case differ.</p>}
       <List keys={[...found.keys()]} size={() => 40} label="Channels">
         {key => <ChannelRow channel={found.get(key)!} />}
       </List>

@@ -28,7 +28,9 @@ export function Journal() {
         </p>
       )}
       <JournalState of={journal} empty={!keys.length && !journal.hiddenSteps} />
-      {filter.user && !keys.length && <p class="dim">User needs the exact name. Without this filter, the field offers a list.</p>}
+      {(filter.user || filter.batch) && !keys.length && (
+        <p class="dim">User and Batch need the exact text. Without a filter, User offers a list.</p>
+      )}
       {keys.length > 0 && (
         <div class="record titles" aria-hidden="true">
           {['Time', 'Type', 'Unit', 'What happened', 'User', 'Run'].map(title => (

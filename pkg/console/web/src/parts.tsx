@@ -1,7 +1,8 @@
 import { type Signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { away, frame, OutageError, sendCommand } from './connection'
+import { away, frame, OutageError } from './connection'
+import { Hold } from './hold'
 import type { Mark as MarkLetter, UnitSummary } from './model'
 import { to } from './route'
 
@@ -139,9 +140,7 @@ export const Search = ({ of, label, hint = 'Search' }: { of: Signal<string>; lab
 // Next is the command that the user would send next. HOLD is sent at once. The others first show what they do.
 export const Next = ({ unit, command, main }: { unit: string; command: string; main?: boolean }) =>
   command === 'HOLD' ? (
-    <Act main={main} label={`HOLD ${unit}`} run={() => sendCommand({ unit, name: 'HOLD' })}>
-      HOLD
-    </Act>
+    <Hold unit={unit} main={main} label={`HOLD ${unit}`} />
   ) : (
     <a class={main ? 'button main' : 'button'} aria-label={`${command} ${unit}`} href={to(frame.value!.site, 'unit', unit, command)}>
       {command}
@@ -161,7 +160,7 @@ export function reveal(details: HTMLElement | null) {
 export const useFailure = () => useSignal<Error | null>(null)
 
 // Failure shows what went wrong, until the user closes it. If an outage was the cause, it ends with the outage.
-export function Failure({ of }: { of: Signal<Error | null> }) {
+export function Failure({ of, about }: { of: Signal<Error | null>; about?: string }) {
   useEffect(() => {
     if (!away.value) return
     return () => {
@@ -170,7 +169,10 @@ export function Failure({ of }: { of: Signal<Error | null> }) {
   }, [away.value])
   return (
     <span class="problem" role="alert">
-      {of.value?.message}
+      <span>
+        {about && <b>{about}</b>}
+        {of.value?.message}
+      </span>
       <button type="button" class="plain" aria-label="Close the message" onClick={() => (of.value = null)}>
         ×
       </button>

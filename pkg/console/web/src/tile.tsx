@@ -64,11 +64,11 @@ function News({ unit }: { unit: UnitRow }) {
 
 // BriefNews fits into three short lines.
 function BriefNews({ unit }: { unit: UnitRow }) {
-  const pending = unit.pendingStops && !unit.notSafe && <b>Stop pending</b>
+  const flag = !unit.notSafe && (unit.pendingStops || unit.bypassed) && <b>{unit.pendingStops ? 'Stop pending' : 'Bypass'}</b>
   if (unit.fromAlarm) {
     return (
       <>
-        {pending}
+        {flag}
         <Sentence subject={unit.what} />
       </>
     )
@@ -77,7 +77,7 @@ function BriefNews({ unit }: { unit: UnitRow }) {
   const problem = unit.notSafe ? 'NOT SAFE' : (unit.onInIdle ?? (unit.heldBy ? `Cause: ${unit.heldBy}` : stoppedBy))
   return (
     <>
-      {unit.priority && pending}
+      {unit.priority && flag}
       {problem && <b>{problem}</b>}
       {!unit.priority && <Flags unit={unit} />}
       {!problem && <span class="dim about">{unit.description}</span>}

@@ -1,16 +1,17 @@
-import { type Signal, useSignal } from '@preact/signals'
-import { useEffect, useRef } from 'preact/hooks'
+import { useSignal } from '@preact/signals'
+import { useRef } from 'preact/hooks'
 import { NextSteps, withoutAdvice } from './advice'
 import { AlarmsInBrief, known } from './alarms'
 import { Review } from './command'
-import { frame, head, now, order, outage, row, sendCommand } from './connection'
+import { frame, head, now, order, outage, row } from './connection'
 import { Control, manualRemark, mayWrite } from './controls'
 import { Recent, Timeline } from './history'
+import { Hold } from './hold'
 import { List } from './list'
 import { Progress, Rules } from './logic'
 import type { DeviceChain, AllowedCommand, TagValue, UnitHead } from './model'
 import { ActiveOverrides, OverrideButton } from './overrides'
-import { Act, Cause, Failure, Mark, Search, Sentence, State, useFailure } from './parts'
+import { Cause, Failure, Mark, Search, Sentence, State, useFailure } from './parts'
 import { route, to, toJournal } from './route'
 import { age, clock, counted, lastKnown, shortName, since } from './text'
 import { Chart, mostCurves, Periods, SmallTrend, type TrendProps } from './trend'
@@ -38,10 +39,6 @@ export function Unit() {
 
 function Title({ unit, site }: { unit: UnitHead; site: string }) {
   const unsafeFor = since(unsafeAlarm(unit)?.since)
-  const failure = useFailure()
-  // The failure of a HOLD ends when the Unit stops.
-  const stopped = /^(Hold|Held|Stopp|Abort)/.test(unit.state)
-  useEffect(() => void (stopped && (failure.value = null)), [stopped])
   return (
     <header class={`panel title ${unit.notSafe ? 'unsafe' : unit.manualUntil ? 'by-hand' : ''}`}>
       <div class="name">
@@ -66,12 +63,11 @@ function Title({ unit, site }: { unit: UnitHead; site: string }) {
           ?.filter(command => !['CLEAR', 'MANUAL RESET'].includes(command.label) && !command.blocked)
           .map(command => (
             <span key={command.label} class={command.label}>
-              <Send unit={unit} command={command} site={site} failure={failure} />
+              <Send unit={unit} command={command} site={site} />
             </span>
           ))}
       </div>
       {unit.manualUntil && <Watched key={unit.name} unit={unit} />}
-      {failure.value && <Failure of={failure} />}
     </header>
   )
 }
@@ -203,13 +199,8 @@ function WhyNotSafe({ unit }: { unit: UnitHead }) {
 }
 
 // Send is a button for a command. Only HOLD is sent at once. It is emphasized, as is the command that makes the Unit safe.
-function Send({ unit, command, site, failure }: { unit: UnitHead; command: AllowedCommand; site: string; failure: Signal<Error | null> }) {
-  if (command.name === 'HOLD')
-    return (
-      <Act main reportTo={failure} run={() => sendCommand({ unit: unit.name, name: 'HOLD' })}>
-        HOLD
-      </Act>
-    )
+function Send({ unit, command, site }: { unit: UnitHead; command: AllowedCommand; site: string }) {
+  if (command.name === 'HOLD') return <Hold unit={unit.name} main />
   return (
     <a class={unit.notSafe && unit.command === command.label ? 'button main' : 'button'} href={to(site, 'unit', unit.name, command.label)}>
       {command.label}

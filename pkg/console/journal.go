@@ -74,7 +74,7 @@ func (t tails) journalRecords(filter view.Filter) (listed view.Records, reports 
 	listed = view.Records{Read: runs.Read, Problem: runs.Problem}
 	for _, run := range slices.Backward(runs.Items) {
 		if len(reports) == maxRuns {
-			listed.Problem = "This page shows only the first runs of the batch. To see all, use kubectl fieldplane journal --batch."
+			listed.Problem = "This page shows only the first runs of the batch. To see all: kubectl fieldplane journal -A --batch ID"
 			break
 		}
 		filter.Run = run.RunID

@@ -117,7 +117,7 @@ func journalOf(listed Records, runs []Records, filter Filter, zone *time.Locatio
 			facts = append(facts, RunFact(fact))
 		}
 		if run.Older {
-			const advice = "Early holds or alarms may be missing. To see all, use kubectl fieldplane journal --run."
+			const advice = "Early holds or alarms may be missing. To see all: kubectl fieldplane journal -A --run ID"
 			facts = append(facts, RunFact{"Incomplete", []string{advice}})
 		}
 		reports = append(reports, report)

@@ -63,7 +63,7 @@ type shared struct {
 	contactChanges           work.Topic[types.NamespacedName] // runtimelink → unit
 }
 
-// wiring adds the controllers that others call. The first two have the connections to the pods, and know no other controller.
+// wiring adds the controllers that others call. The first two have the connections to the pods.
 type wiring struct {
 	*shared
 	ioModule    *iomodule.Controller
@@ -87,7 +87,8 @@ func newWiring(d Dependencies, tracker *failure.Tracker) *wiring {
 	}
 	s.probes = s.program(d.Pods.ProbeImage, d.ProbeInformers.Core().V1())
 	s.runtimes = s.program(d.Pods.RuntimeImage, d.RuntimeInformers.Core().V1())
-	w := &wiring{shared: s, ioModule: newIOModule(s), runtimeLink: newRuntimeLink(s)}
+	w := &wiring{shared: s, ioModule: newIOModule(s)}
+	w.runtimeLink = newRuntimeLink(s, func() bool { return w.unit.UrgentWaits() })
 	w.unit = newUnit(w)
 	return w
 }
@@ -118,7 +119,7 @@ func newIOModule(s *shared) *iomodule.Controller {
 	})
 }
 
-func newRuntimeLink(s *shared) *runtimelink.Controller {
+func newRuntimeLink(s *shared, urgentWaits func() bool) *runtimelink.Controller {
 	return runtimelink.New(runtimelink.Options{
 		Pods: s.runtimes.Pods, Units: s.units, Journal: s.Journal, Clock: s.Clock,
 		Connect:      runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
@@ -126,6 +127,7 @@ func newRuntimeLink(s *shared) *runtimelink.Controller {
 		Changed:      s.contactChanges.Publish,
 		ProbeAddress: runtimelink.ProbeAddresses(s.probes.Modules, s.probes.Pods),
 		StoredAlarms: runtimelink.StoredAlarms(s.alarms, s.Index.ModulesOf),
+		UrgentWaits:  urgentWaits,
 	})
 }
 

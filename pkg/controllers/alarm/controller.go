@@ -104,8 +104,8 @@ type Controller struct {
 	limiter   flowcontrol.RateLimiter
 	events    *hostpods.Events
 	startedAt time.Time
-	// yieldingSince is when the worker began to wait for urgent Units, or zero. Only the worker uses it.
-	yieldingSince time.Time
+	// yieldsToUnits reports whether the worker must pause, so that its writes do not delay a Unit that waits for a hold or a command.
+	yieldsToUnits func() bool
 	// polled has the last results of Options.Problems, by namespace.
 	polled atomic.Pointer[map[string][]isa18.Problem]
 
@@ -146,6 +146,8 @@ func New(o Options) *Controller {
 		limiter:    flowcontrol.NewTokenBucketRateLimiter(writesPerSecond, writesPerBatch),
 		events:     hostpods.NewEvents(o.Recorder, o.Clock),
 		namespaces: map[string]*namespace{},
+
+		yieldsToUnits: work.Yield(o.UrgentWaits, o.Clock),
 	}
 	o.ContactChanges.Subscribe(c.watchRuntime)
 	return c

@@ -30,8 +30,6 @@ import (
 const (
 	// maxCacheWait is the longest time for which the worker waits until the cache has its last write.
 	maxCacheWait = 5 * time.Second
-	// longestYield limits the pause for urgent Units. Otherwise a queue of Units that never empties would block all alarms.
-	longestYield = 10 * time.Second
 	// longestSleep limits the sleep until a shelving period ends, because the system time can change meanwhile.
 	longestSleep = time.Minute
 	// throttleFactor keeps one namespace from monopolizing the worker: after an evaluation of 10 ms, the next one waits 40 ms.
@@ -134,19 +132,6 @@ func (e *evaluation) applyRules(ctx context.Context, subject v1alpha1.AlarmSpec,
 		e.leaveAsIs(subject)
 		e.recheckIn(settleDelay)
 	}
-}
-
-// yieldsToUnits reports whether the worker must pause, so that its writes do not delay a Unit that waits for a hold or a command.
-// It also records when the pause began, because the pause ends after longestYield.
-func (c *Controller) yieldsToUnits() bool {
-	if !c.UrgentWaits() {
-		c.yieldingSince = time.Time{}
-		return false
-	}
-	if c.yieldingSince.IsZero() {
-		c.yieldingSince = c.Clock.Now()
-	}
-	return c.Clock.Since(c.yieldingSince) < longestYield
 }
 
 // awaitsCache reports whether the cache still has the version of an Alarm from before the last write. The worker must then wait, because

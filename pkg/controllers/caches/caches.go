@@ -82,12 +82,16 @@ func (c Cache[T]) All() []T { return c.In(corev1.NamespaceAll) }
 // Index returns a function that returns a new slice with the objects that have a key, without a search. keyOf must not panic.
 // All callers with the same name share one index, so they must pass the same keyOf.
 func (c Cache[T]) Index(name string, keyOf func(T) types.NamespacedName) func(types.NamespacedName) []T {
+	lookup := c.MultiIndex(name, func(object T) []string { return []string{keyOf(object).String()} })
+	return func(key types.NamespacedName) []T { return lookup(key.String()) }
+}
+
+// MultiIndex is Index with any number of keys for each object.
+func (c Cache[T]) MultiIndex(name string, keysOf func(T) []string) func(string) []T {
 	// It fails only if the index exists.
-	_ = c.GetIndexer().AddIndexers(cache.Indexers{name: func(item any) ([]string, error) {
-		return []string{keyOf(item.(T)).String()}, nil
-	}})
-	return func(key types.NamespacedName) []T {
-		items, _ := c.GetIndexer().ByIndex(name, key.String())
+	_ = c.GetIndexer().AddIndexers(cache.Indexers{name: func(item any) ([]string, error) { return keysOf(item.(T)), nil }})
+	return func(key string) []T {
+		items, _ := c.GetIndexer().ByIndex(name, key)
 		objects := make([]T, len(items))
 		for i, item := range items {
 			objects[i] = item.(T)

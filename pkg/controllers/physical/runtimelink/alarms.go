@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,7 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
-	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Alarms flow in both directions. The runtime reports the alarms of its tags. The server sends back the stored Alarms, so that a new
@@ -41,31 +39,26 @@ const alarmPause = 500 * time.Millisecond
 func StoredAlarms(
 	alarms caches.Alarms, modulesOf func(unit types.NamespacedName) []string,
 ) func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
-	// Index the Alarms by Unit. Those of all other objects share one key for each namespace, because they are few.
-	alarmsOf := alarms.Index("unit", func(alarm *v1alpha1.Alarm) types.NamespacedName {
-		if alarm.Spec.Kind == isa18.KindUnit {
-			return types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Name}
+	keyOf := func(namespace, kind, name string) string { return namespace + "/" + kind + "/" + name }
+	alarmsOf := alarms.MultiIndex("source", func(alarm *v1alpha1.Alarm) []string {
+		keys := []string{keyOf(alarm.Namespace, alarm.Spec.Kind, alarm.Spec.Name)}
+		for _, consequence := range alarm.Status.Consequences {
+			keys = append(keys, keyOf(alarm.Namespace, consequence.Source.Kind, consequence.Source.Name))
 		}
-		return types.NamespacedName{Namespace: alarm.Namespace}
+		return keys
 	})
 	return func(unit types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
 		synced := alarms.HasSynced()
-		modules := sync.OnceValue(func() []string { return modulesOf(unit) })
-		concerns := func(source v1alpha1.AlarmSpec) bool {
-			if source.Kind == isa18.KindUnit {
-				return source.Name == unit.Name
-			}
-			return source.Kind == isa18.KindIOModule && slices.Contains(modules(), source.Name)
+		found := alarmsOf(keyOf(unit.Namespace, isa18.KindUnit, unit.Name))
+		for _, module := range modulesOf(unit) {
+			found = append(found, alarmsOf(keyOf(unit.Namespace, isa18.KindIOModule, module))...)
 		}
-		consequenceConcerns := func(c v1alpha1.AlarmConsequence) bool { return concerns(c.Source) }
 		var stored []runtimeapi.StoredAlarm
-		for _, a := range slices.Concat(alarmsOf(unit), alarmsOf(types.NamespacedName{Namespace: unit.Namespace})) {
-			if concerns(a.Spec) || slices.ContainsFunc(a.Status.Consequences, consequenceConcerns) {
-				stored = append(stored, storedAlarm(a))
-			}
+		for _, alarm := range found {
+			stored = append(stored, storedAlarm(alarm))
 		}
 		slices.SortFunc(stored, func(a, b runtimeapi.StoredAlarm) int { return strings.Compare(a.AlarmName, b.AlarmName) })
-		return stored, synced
+		return slices.CompactFunc(stored, func(a, b runtimeapi.StoredAlarm) bool { return a.AlarmName == b.AlarmName }), synced
 	}
 }
 
@@ -180,9 +173,6 @@ func (s *session) receiveAlarms(reported runtimeapi.ReportedState) {
 	}
 	if isFinalList {
 		s.alarms = alarmList{}
-	}
-	if reported.IsActiveRuntime || s.alarms.outdated(&reported) {
-		wakeup.Send(s.alarmWakeups)
 	}
 }
 

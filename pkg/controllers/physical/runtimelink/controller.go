@@ -73,7 +73,9 @@ type Options struct {
 	StoredAlarms func(unit types.NamespacedName) (alarms []runtimeapi.StoredAlarm, ok bool)
 	// ProbeAddress returns the host:port of the running probe of an IOModule, or "".
 	ProbeAddress func(namespace, module string) string
-	Clock        clock.WithTicker
+	// UrgentWaits reports whether a Unit waits for a hold or a command.
+	UrgentWaits func() bool
+	Clock       clock.WithTicker
 }
 
 // Controller keeps a session to each runtime. A Unit has several while a runtime replaces another one.
@@ -84,6 +86,7 @@ type Controller struct {
 	podsByUnit func(types.NamespacedName) []*corev1.Pod
 	progresses *progresses
 	listening  *listeningClock
+	yields     func() bool
 
 	mu            sync.Mutex
 	desiredStates map[types.NamespacedName]runtimeapi.DesiredState
@@ -102,6 +105,7 @@ func New(o Options) *Controller {
 		queue:         work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		progresses:    &progresses{clock: o.Clock, byUnit: map[types.UID]reportedProgress{}},
 		listening:     &listeningClock{clock: o.Clock},
+		yields:        work.Yield(o.UrgentWaits, o.Clock),
 		desiredStates: map[types.NamespacedName]runtimeapi.DesiredState{},
 		sessions:      map[types.NamespacedName]map[types.UID]*session{},
 		gone:          map[types.NamespacedName][]*session{},

@@ -181,6 +181,7 @@ type site struct {
 	clock      clock.WithTicker
 	changes    atomic.Int32
 	untrusted  atomic.Int32
+	urgent     atomic.Bool
 	stop       func()
 	journal    fakeJournal
 
@@ -206,6 +207,7 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 		Untrusted:    func(string) { s.untrusted.Add(1) },
 		ProbeAddress: func(string, string) string { return "" },
 		StoredAlarms: func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) { return storedHold(), true },
+		UrgentWaits:  s.urgent.Load,
 		Clock:        ticking,
 		Changed:      func(types.NamespacedName) { s.changes.Add(1) },
 	})

@@ -47,9 +47,7 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	stateChanged := !sameReportedState(s.reported, reported)
 	s.reported = reported
 	s.receiveAlarms(reported)
-	if reported.Events == runtimeapi.EventsWaiting {
-		wakeup.Send(s.eventWakeups)
-	}
+	s.wakeExchanges(&reported)
 	s.lastReportedAt = s.clock.Now()
 	s.recordUptime(reported.Runtime)
 	if s.countsAsResponse(&reported) {
@@ -72,6 +70,24 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 		s.changes.pending = true
 	}
 	return allowed
+}
+
+// wakeExchanges starts the exchanges of alarms and events that a reported state asks for. The caller holds mu.
+//
+// When a whole site fails, these requests and their TLS handshakes would delay the holds. So a runtime that stays keeps its events until
+// a later report. One that takes over or ends cannot wait, and neither can a flood, whose old list would hide new alarms.
+func (s *session) wakeExchanges(reported *runtimeapi.ReportedState) {
+	stays := actsAsActive(reported) && reported.AlarmsKnown && !s.terminating && s.deletedAt.IsZero()
+	flood := s.alarms.outdated(reported)
+	if s.yields() && stays && !flood {
+		return
+	}
+	if reported.IsActiveRuntime || flood {
+		wakeup.Send(s.alarmWakeups)
+	}
+	if reported.Events == runtimeapi.EventsWaiting {
+		wakeup.Send(s.eventWakeups)
+	}
 }
 
 // countsAsResponse reports whether a reported state resets the runtime's response timeout. A runtime that reports but accepts no desired

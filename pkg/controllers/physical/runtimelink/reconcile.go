@@ -79,6 +79,7 @@ func (c *Controller) startSessions(
 			progresses:  c.progresses,
 			changed:     c.Changed,
 			untrusted:   c.Untrusted,
+			yields:      c.yields,
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),
 			wakeups:     make(chan struct{}, 1),
 

@@ -64,6 +64,8 @@ type session struct {
 	// that failed because of a certificate.
 	changed   func(types.NamespacedName)
 	untrusted func(namespace string)
+	// yields reports whether alarms and events must wait, because Units wait for a hold or a command.
+	yields func() bool
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup

@@ -117,7 +117,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 // readBeginnings returns the times at which alarms have begun, by source, and the number of gaps in the journal. It leaves out alarms
 // that were suppressed as the consequence of another alarm.
 func (c *reportCommand) readBeginnings(ctx context.Context, since time.Time) (map[string][]time.Time, int, error) {
-	var beginnings []v1alpha1.JournalRecord
+	var beginnings []*v1alpha1.JournalRecord
 	// Collect all records before counting, because the record that suppresses an alarm can follow the record of its beginning.
 	suppressed := map[string]bool{}
 	gaps := 0
@@ -133,7 +133,7 @@ func (c *reportCommand) readBeginnings(ctx context.Context, since time.Time) (ma
 		case record.Action == v1alpha1.ActionSuppressed:
 			suppressed[record.CorrelationID] = true
 		case frontend.AlarmRaised(record):
-			beginnings = append(beginnings, *record)
+			beginnings = append(beginnings, record)
 		}
 	})
 	if err != nil {
@@ -142,7 +142,7 @@ func (c *reportCommand) readBeginnings(ctx context.Context, since time.Time) (ma
 	began := map[string][]time.Time{}
 	counted := map[string]bool{}
 	for _, record := range beginnings {
-		source := c.qualified(record.Namespace, sourceOf(&record))
+		source := c.qualified(record.Namespace, sourceOf(record))
 		// An alarm that affects several Units has a record for each.
 		occurrence := source + " " + record.CorrelationID
 		if !suppressed[record.CorrelationID] && !counted[occurrence] {

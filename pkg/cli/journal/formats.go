@@ -3,11 +3,9 @@ package journal
 import (
 	"bytes"
 	"encoding/csv"
-	"encoding/json"
 	"io"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -149,22 +147,8 @@ func csvRow(record *v1alpha1.JournalRecord) []string {
 func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 	var text bytes.Buffer
 	for i := range records {
-		var record bytes.Buffer
-		if err := c.output.Print(&record, &records[i]); err != nil {
+		if err := c.output.PrintEntry(&text, &records[i]); err != nil {
 			return err
-		}
-		switch c.output.Format {
-		case "json":
-			// Collectors of logs expect one line for each record.
-			if err := json.Compact(&text, record.Bytes()); err != nil {
-				return err
-			}
-			text.WriteByte('\n')
-		case "yaml":
-			// The first record has a separator too, so that the output of several runs can be appended.
-			text.WriteString("---\n" + strings.TrimPrefix(record.String(), "---\n"))
-		default:
-			text.Write(record.Bytes())
 		}
 	}
 	_, err := text.WriteTo(terminal.Verbatim(c.Out))

@@ -1,11 +1,13 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -16,8 +18,8 @@ import (
 )
 
 const (
-	// pageSize is the number of records that one request reads. An export keeps only one page in memory.
-	pageSize = 500
+	// pageSize is the number of records that one request reads. An export keeps only two pages in memory.
+	pageSize = 2000
 	// pageTimeout allows for a selection that the database must search for.
 	pageTimeout = time.Minute
 )
@@ -32,22 +34,25 @@ func Each(ctx context.Context, t frontend.Target, selectors fields.Set, visit fu
 	}))
 }
 
-// readPages calls visit for each page of the records after a number, or of all records if after is empty.
+// readPages calls visit for each page of the records after a number, or of all records if after is empty. The server already reads
+// the next page while visit runs.
 func readPages(
 	ctx context.Context, t frontend.Target, selectors fields.Set, after string, visit func(*v1alpha1.JournalRecordList) error,
 ) error {
 	options := metav1.ListOptions{FieldSelector: fieldSelector(selectors), Limit: pageSize, Continue: after}
+	var visiting errgroup.Group
 	for {
 		reading, cancel := context.WithTimeout(ctx, pageTimeout)
 		page, err := t.Client.PhysicalV1alpha1().JournalRecords(t.Namespace).List(reading, options)
 		cancel()
-		if err != nil {
+		if err := cmp.Or(visiting.Wait(), err); err != nil {
 			return err
 		}
-		if err := visit(page); err != nil || page.Continue == "" {
-			return err
+		if page.Continue == "" {
+			return visit(page)
 		}
 		options.Continue = page.Continue
+		visiting.Go(func() error { return visit(page) })
 	}
 }
 

@@ -81,10 +81,14 @@ func (c *command) printRecordsOfRun(records []v1alpha1.JournalRecord) error {
 }
 
 func (c *command) readSorted(ctx context.Context, selectors fields.Set) ([]v1alpha1.JournalRecord, error) {
-	var records []v1alpha1.JournalRecord
-	err := Each(ctx, c.Target, selectors, func(record *v1alpha1.JournalRecord) { records = append(records, *record) })
+	var pages [][]v1alpha1.JournalRecord
+	err := readPages(ctx, c.Target, selectors, "", func(page *v1alpha1.JournalRecordList) error {
+		pages = append(pages, page.Items)
+		return nil
+	})
+	records := slices.Concat(pages...)
 	frontend.SortRecords(records)
-	return records, err
+	return records, explain(err)
 }
 
 func (c *command) printHead(report *frontend.RunReport) error {

@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -112,6 +113,23 @@ func (o *Output) Print(out io.Writer, value any) error {
 	return err
 }
 
+// PrintEntry prints a value as an entry of a log: JSON as one line, and YAML after a separator, so that outputs can be appended.
+func (o *Output) PrintEntry(out *bytes.Buffer, value any) error {
+	switch o.Format {
+	case "json":
+		data, err := json.Marshal(withKind(value))
+		out.WriteString(escape(string(data), unprintable) + "\n")
+		return err
+	case "yaml":
+		var text strings.Builder
+		err := o.Print(&text, value)
+		out.WriteString("---\n" + strings.TrimPrefix(text.String(), "---\n"))
+		return err
+	default:
+		return o.Print(out, value)
+	}
+}
+
 // List returns the items in a List, as kubectl get prints it. They are API objects, pointers to them, or other structs.
 func List[T any](items []T) any {
 	printed := make([]any, len(items))
@@ -155,6 +173,9 @@ func unprintable(r rune) bool {
 
 // escape replaces characters with the escapes of JSON.
 func escape(text string, replaces func(rune) bool) string {
+	if !strings.ContainsFunc(text, replaces) {
+		return text
+	}
 	var escaped strings.Builder
 	for _, r := range text {
 		if !replaces(r) {

@@ -37,6 +37,8 @@ func TestAlarmsAndEventsYieldToUrgentUnits(t *testing.T) {
 			withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
 				f.set(func() { f.reported.IsActiveRuntime = true })
 				f.beat(2)
+				// An exchange that has begun still ends.
+				time.Sleep(alarmPause + time.Millisecond)
 				alarmsSent := func() int { return f.now(func() int { return len(f.stored) }) }
 				before := alarmsSent()
 

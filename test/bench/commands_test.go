@@ -36,7 +36,7 @@ func BenchmarkLongCommands(b *testing.B) {
 			hideTotalTime(b)
 			site := keptNamespace(b, "commands")
 			devices := startChangingDevices(b, liveNet, size.units)
-			// The last device has an alarm.
+			// Stop the last device, so that the site has an alarm.
 			devices[size.units-1].Stop()
 			manifest := filepath.Join(b.TempDir(), "site.yaml")
 			require.NoError(b, os.WriteFile(manifest, siteManifest(b, devices), 0o600))

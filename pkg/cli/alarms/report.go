@@ -133,7 +133,7 @@ func (c *reportCommand) readBeginnings(ctx context.Context, since time.Time) (ma
 		case record.Action == v1alpha1.ActionSuppressed:
 			suppressed[record.CorrelationID] = true
 		case frontend.AlarmRaised(record):
-			beginnings = append(beginnings, record)
+			beginnings = append(beginnings, new(*record))
 		}
 	})
 	if err != nil {

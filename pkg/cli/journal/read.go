@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -19,7 +19,7 @@ import (
 
 const (
 	// pageSize is the number of records that one request reads. An export keeps only two pages in memory.
-	pageSize = 2000
+	pageSize = 500
 	// pageTimeout allows for a selection that the database must search for.
 	pageTimeout = time.Minute
 )
@@ -40,19 +40,26 @@ func readPages(
 	ctx context.Context, t frontend.Target, selectors fields.Set, after string, visit func(*v1alpha1.JournalRecordList) error,
 ) error {
 	options := metav1.ListOptions{FieldSelector: fieldSelector(selectors), Limit: pageSize, Continue: after}
-	var visiting errgroup.Group
+	requests, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	var visiting sync.WaitGroup
 	for {
-		reading, cancel := context.WithTimeout(ctx, pageTimeout)
+		reading, cancel := context.WithTimeout(requests, pageTimeout)
 		page, err := t.Client.PhysicalV1alpha1().JournalRecords(t.Namespace).List(reading, options)
 		cancel()
-		if err := cmp.Or(visiting.Wait(), err); err != nil {
+		visiting.Wait()
+		if err := cmp.Or(context.Cause(requests), err); err != nil {
 			return err
 		}
 		if page.Continue == "" {
 			return visit(page)
 		}
 		options.Continue = page.Continue
-		visiting.Go(func() error { return visit(page) })
+		visiting.Go(func() {
+			if err := visit(page); err != nil {
+				abort(err)
+			}
+		})
 	}
 }
 

@@ -118,12 +118,16 @@ func (o *Output) PrintEntry(out *bytes.Buffer, value any) error {
 	switch o.Format {
 	case "json":
 		data, err := json.Marshal(withKind(value))
-		out.WriteString(escape(string(data), unprintable) + "\n")
+		if err == nil {
+			out.WriteString(escape(string(data), unprintable) + "\n")
+		}
 		return err
 	case "yaml":
 		var text strings.Builder
 		err := o.Print(&text, value)
-		out.WriteString("---\n" + strings.TrimPrefix(text.String(), "---\n"))
+		if err == nil {
+			out.WriteString("---\n" + strings.TrimPrefix(text.String(), "---\n"))
+		}
 		return err
 	default:
 		return o.Print(out, value)

@@ -147,7 +147,7 @@ func New(o Options) *Controller {
 		events:     hostpods.NewEvents(o.Recorder, o.Clock),
 		namespaces: map[string]*namespace{},
 
-		yieldsToUnits: work.Yield(o.UrgentWaits, o.Clock),
+		yieldsToUnits: work.Yield(o.UrgentWaits, longestYield, o.Clock),
 	}
 	o.ContactChanges.Subscribe(c.watchRuntime)
 	return c

@@ -16,7 +16,6 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -181,10 +180,10 @@ func TestShortAlarmsAndHoldsAreNotLost(t *testing.T) {
 		}
 		p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "plc"))
 		p.changeUnit(func(s *v1alpha1.UnitStatus) { s.State = v1alpha1.UnitRunning })
-		p.wait(work.LongestYield / 2)
+		p.wait(longestYield / 2)
 		assert.Empty(t, p.alarms(site), "alarms wait for urgent Units")
 
-		p.wait(work.LongestYield)
+		p.wait(longestYield)
 		alarms := p.alarms(site)
 		assert.Len(t, alarms, tags+1, "they do not wait forever")
 		for _, alarm := range alarms {

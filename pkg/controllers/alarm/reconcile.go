@@ -30,6 +30,8 @@ import (
 const (
 	// maxCacheWait is the longest time for which the worker waits until the cache has its last write.
 	maxCacheWait = 5 * time.Second
+	// longestYield limits the pause for urgent Units.
+	longestYield = 10 * time.Second
 	// longestSleep limits the sleep until a shelving period ends, because the system time can change meanwhile.
 	longestSleep = time.Minute
 	// throttleFactor keeps one namespace from monopolizing the worker: after an evaluation of 10 ms, the next one waits 40 ms.

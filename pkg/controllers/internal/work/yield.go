@@ -1,23 +1,17 @@
 package work
 
 import (
-	"sync"
 	"time"
 
 	"k8s.io/utils/clock"
 )
 
-// LongestYield limits a pause for urgent keys. Otherwise a queue that never empties would block all other work.
-const LongestYield = 10 * time.Second
-
-// Yield returns a function that reports whether less important work must pause, because urgent keys wait in another queue.
-func Yield(urgentWaits func() bool, c clock.PassiveClock) func() bool {
-	var mu sync.Mutex
+// Yield returns a function that reports whether less important work must pause, because urgent keys wait in another queue. A pause lasts
+// at most for limit. Otherwise a queue that never empties would block that work. The function is not for concurrent use.
+func Yield(urgentWaits func() bool, limit time.Duration, c clock.PassiveClock) func() bool {
 	// since is when the pause began, or zero.
 	var since time.Time
 	return func() bool {
-		mu.Lock()
-		defer mu.Unlock()
 		if !urgentWaits() {
 			since = time.Time{}
 			return false
@@ -25,6 +19,6 @@ func Yield(urgentWaits func() bool, c clock.PassiveClock) func() bool {
 		if since.IsZero() {
 			since = c.Now()
 		}
-		return c.Since(since) < LongestYield
+		return c.Since(since) < limit
 	}
 }

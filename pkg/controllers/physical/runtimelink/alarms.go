@@ -96,7 +96,7 @@ func (s *session) syncAlarms(ctx context.Context) {
 		if !wire.Sleep(ctx, s.clock, alarmPause-s.clock.Since(last)) {
 			return
 		}
-		// An error needs no retry here, because the next reported state wakes this loop again.
+		// An error needs no retry here, because a later reported state wakes this loop again.
 		if err := errors.Join(s.fetchAlarms(ctx), s.sendAlarms(ctx)); err != nil && ctx.Err() == nil {
 			log.V(1).Info("Could not exchange the alarms with the runtime", "err", err.Error())
 		}

@@ -86,7 +86,6 @@ type Controller struct {
 	podsByUnit func(types.NamespacedName) []*corev1.Pod
 	progresses *progresses
 	listening  *listeningClock
-	yields     func() bool
 
 	mu            sync.Mutex
 	desiredStates map[types.NamespacedName]runtimeapi.DesiredState
@@ -105,7 +104,6 @@ func New(o Options) *Controller {
 		queue:         work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		progresses:    &progresses{clock: o.Clock, byUnit: map[types.UID]reportedProgress{}},
 		listening:     &listeningClock{clock: o.Clock},
-		yields:        work.Yield(o.UrgentWaits, o.Clock),
 		desiredStates: map[types.NamespacedName]runtimeapi.DesiredState{},
 		sessions:      map[types.NamespacedName]map[types.UID]*session{},
 		gone:          map[types.NamespacedName][]*session{},

@@ -23,7 +23,7 @@ func newSession(c clock.WithTicker) *session {
 		unit:     mixer(), pod: podFacts{uid: "p1", unitUID: "uid-of-mixer"}, clock: c, listening: &listeningClock{clock: c},
 		progresses: &progresses{clock: c, byUnit: map[types.UID]reportedProgress{}},
 		changed:    func(types.NamespacedName) {}, wakeups: make(chan struct{}, 1),
-		yields:     func() bool { return false },
+		yields: func() bool { return false },
 	}
 }
 

@@ -74,12 +74,12 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 
 // wakeExchanges starts the exchanges of alarms and events that a reported state asks for. The caller holds mu.
 //
-// When a whole site fails, these requests and their TLS handshakes would delay the holds. So a runtime that stays keeps its events until
-// a later report. One that takes over or ends cannot wait, and neither can a flood, whose old list would hide new alarms.
+// When a whole site fails, these requests and their TLS handshakes would delay the holds. So they wait for a later report, except during
+// a takeover, a termination or an alarm flood.
 func (s *session) wakeExchanges(reported *runtimeapi.ReportedState) {
-	stays := actsAsActive(reported) && reported.AlarmsKnown && !s.terminating && s.deletedAt.IsZero()
+	canWait := actsAsActive(reported) && reported.AlarmsKnown && !s.terminating && s.deletedAt.IsZero()
 	flood := s.alarms.outdated(reported)
-	if s.yields() && stays && !flood {
+	if s.yields() && canWait && !flood {
 		return
 	}
 	if reported.IsActiveRuntime || flood {

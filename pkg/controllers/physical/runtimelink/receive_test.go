@@ -7,14 +7,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // Req: S-09, R-07
 func TestAlarmsAndEventsYieldToUrgentUnits(t *testing.T) {
-	const longest = int(work.LongestYield / time.Second)
+	const longest = int(longestYield / time.Second)
 	for _, test := range []struct {
 		name string
 		// then happens after the runtime has an event, and the server has a change of alarms for it.

@@ -79,7 +79,7 @@ func (c *Controller) startSessions(
 			progresses:  c.progresses,
 			changed:     c.Changed,
 			untrusted:   c.Untrusted,
-			yields:      c.yields,
+			yields:      work.Yield(c.UrgentWaits, longestYield, c.Clock),
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),
 			wakeups:     make(chan struct{}, 1),
 

@@ -28,6 +28,10 @@ const (
 	changeBurst    = 100
 	changeInterval = 100 * time.Millisecond
 
+	// longestYield limits how long alarms and events wait for urgent Units. It is shorter than the 8 s for which a runtime delays the MQTT
+	// messages of alarms that the server may merge.
+	longestYield = 5 * time.Second
+
 	// maxReconnectDelay is the longest pause between two attempts to reach the runtime. It is short because the next desired state may be a
 	// hold.
 	maxReconnectDelay = time.Second
@@ -64,7 +68,7 @@ type session struct {
 	// that failed because of a certificate.
 	changed   func(types.NamespacedName)
 	untrusted func(namespace string)
-	// yields reports whether alarms and events must wait, because Units wait for a hold or a command.
+	// yields reports whether alarms and events must wait, because Units wait for a hold or a command. The caller holds mu.
 	yields func() bool
 
 	cancel  context.CancelFunc

@@ -33,7 +33,7 @@ const Name = "iomodule"
 const (
 	// workers is the number of IOModules that are reconciled concurrently. One fault may affect 1,000 devices. With fewer workers than the
 	// Unit controller, IOModules would stay Online until the status of all Units has settled.
-	workers = 32
+	workers = 8
 	// reconcileTimeout bounds the write of one status.
 	reconcileTimeout = 10 * time.Second
 

@@ -29,8 +29,9 @@ const Name = "unit"
 
 const (
 	// workers is the number of Units that are reconciled concurrently.
-	// One device can hold all Units, and each write waits for a disk. But on a busy server, more workers make each write slower.
-	workers = 32
+	// One device can hold all Units, and each write waits for a disk. But on a busy server, each step of an operator's HOLD waits
+	// behind all writes that are under way.
+	workers = 8
 	// reconcileTimeout bounds the reads and the write for one Unit.
 	reconcileTimeout = 10 * time.Second
 	// awaitLimit is how long the controller waits after its own start for the first report of a runtime, before that runtime counts as

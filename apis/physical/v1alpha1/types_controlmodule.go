@@ -217,7 +217,8 @@ type Tag struct {
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
 	// Interval at which the runtime rewrites an Output or a Setpoint, 1s to 1h, for a device that falls back without writes. Choose a
-	// quarter of the device's fallback time, or less. A value that the device has lost is not rewritten.
+	// quarter of the device's fallback time, or less. Refreshes can pause for longer while a probe moves or the device ignores reads, so
+	// set the fallback time as long as the process allows. A value that the device has lost is not rewritten.
 	// +optional
 	// +k8s:optional
 	RefreshPeriod *scalar.Duration `json:"refreshPeriod,omitempty" protobuf:"bytes,20,opt,name=refreshPeriod"`

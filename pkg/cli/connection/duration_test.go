@@ -22,3 +22,14 @@ func TestDurationFlagsTakeWholeDays(t *testing.T) {
 		assert.Equal(t, want, *have, text)
 	}
 }
+
+func TestDurationErrorsHaveCauseAndExample(t *testing.T) {
+	for text, cause := range map[string]string{
+		"1h 30m": "spaces", "30 m": "spaces", "1h\u00a030m": "spaces", "1,5h": "comma",
+		"30": "unit", "30min": "unit", "1:30": "unit", "1.5d": "whole days", "": "unit",
+	} {
+		_, err := ParseDuration(text)
+		assert.ErrorContains(t, err, cause, text)
+		assert.ErrorContains(t, err, "1h30m", text)
+	}
+}

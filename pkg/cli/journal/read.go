@@ -108,7 +108,7 @@ func ParseTime(flag, text string, now time.Time) (time.Time, error) {
 		}
 	}
 	return time.Time{}, frontend.NewError(fmt.Sprintf("--%s %q is not a time", flag, text),
-		"Write how long ago it was, such as 8h, or a local time such as '2026-03-01 22:00'.")
+		"Write how long ago it was, such as 1h30m without spaces or commas, or a local time such as '2026-03-01 22:00'.")
 }
 
 // SelectorTime returns a time as the value of the selectors since and before.

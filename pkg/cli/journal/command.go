@@ -64,6 +64,7 @@ type command struct {
 	after, cursorFile                  string
 	output                             terminal.Output
 	allNamespaces, watching, noHeaders bool
+	spreadsheet                        bool
 
 	// selectors are the field selectors that the server applies.
 	selectors fields.Set
@@ -113,6 +114,8 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	flags.StringVar(&c.after, "after", "", "Start after this record number instead of at --since")
 	flags.StringVar(&c.cursorFile, "cursor-file", "", "Resume after the record number in this file, and keep the file up to date")
 	c.output.AddFlag(cmd, "wide", "csv")
+	flags.BoolVar(&c.spreadsheet, "spreadsheet", false,
+		"Print CSV for a spreadsheet: a byte order mark before the header, and an apostrophe before texts such as 007")
 	flags.BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
 	connection.CompleteFlag(cmd, "since", "1h", "8h", "24h")
 	connection.CompleteFlag(cmd, "type", recordTypes()...)
@@ -165,6 +168,9 @@ func (c *command) list(ctx context.Context) error {
 
 // readFlags checks the flags, and sets the cursor and the selectors.
 func (c *command) readFlags() (err error) {
+	if c.spreadsheet {
+		c.output.Format = cmp.Or(c.output.Format, "csv")
+	}
 	if err := c.checkFlagConflicts(); err != nil {
 		return err
 	}
@@ -183,6 +189,9 @@ func (c *command) readFlags() (err error) {
 }
 
 func (c *command) checkFlagConflicts() error {
+	if c.spreadsheet && c.output.Format != "csv" {
+		return frontend.NewError("--spreadsheet prints CSV, and cannot be used with -o "+c.output.Format, "Remove one of them.")
+	}
 	openEnded := c.watching || c.cursorFile != ""
 	if c.before != "" && openEnded {
 		return frontend.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")

@@ -136,6 +136,27 @@ func TestCSVHasUTCAndNoFormulas(t *testing.T) {
 	}
 }
 
+// Req: R-06
+func TestSpreadsheetKeepsTextsThatLookLikeNumbers(t *testing.T) {
+	marked := []string{"007", "1.10", "1,5", "-4", "+49", "12E3", "3-4", "1/2", "12:30", "1 pm", "MAR-27", "5%", "$5", "123456789012"}
+	kept := []string{"", "0", "42", "B-1042", "E-10", "decanter-1", "may", "5 °C"}
+	for _, text := range slices.Concat(marked, kept) {
+		export := func(flags ...string) string {
+			s := newSession(newJournal(record{Type: "Run", Action: "Began", Subject: text, OccurredAt: ago(time.Minute)}))
+			return s.RunUnrecorded(append([]string{"journal"}, flags...)...).WantOK(t).Out
+		}
+		want := "\uFEFF" + export("-o", "csv")
+		if slices.Contains(marked, text) {
+			before, after, _ := strings.Cut(want, "Began")
+			want = before + "Began" + strings.Replace(after, text, "'"+text, 1)
+		}
+		assert.Equal(t, want, export("--spreadsheet"), text)
+		assert.Equal(t, want, export("--spreadsheet", "-o", "csv"), text)
+		assert.NotContains(t, export("--spreadsheet", "--no-headers"), "\uFEFF", text)
+	}
+	newSession(night()).Run(t, "journal", "--spreadsheet", "-o", "json").WantRefused(t)
+}
+
 // Req
 func TestReportOfBatchHasEachRunInOrder(t *testing.T) {
 	j := newJournal()

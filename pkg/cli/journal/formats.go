@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/csv"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -26,7 +27,7 @@ func (c *command) printer() printer {
 	noHeaders := c.noHeaders || continuesFile
 	switch {
 	case c.output.Format == "csv":
-		return csvPrinter(terminal.Verbatim(c.Out), noHeaders)
+		return csvPrinter(terminal.Verbatim(c.Out), noHeaders, c.spreadsheet)
 	case c.output.Structured():
 		return c.printObjects
 	default:
@@ -112,36 +113,54 @@ func utc(at *metav1.MicroTime) string {
 	return at.In(time.UTC).Format(metav1.RFC3339Micro)
 }
 
-func csvPrinter(out io.Writer, noHeaders bool) printer {
+func csvPrinter(out io.Writer, noHeaders, spreadsheet bool) printer {
 	needsHeader := !noHeaders
 	return func(records []v1alpha1.JournalRecord) error {
 		var rows [][]string
 		if needsHeader {
-			rows = append(rows, csvHeader())
+			rows = append(rows, csvHeader(spreadsheet))
 			needsHeader = false
 		}
 		for i := range records {
-			rows = append(rows, csvRow(&records[i]))
+			rows = append(rows, csvRow(&records[i], spreadsheet))
 		}
 		return csv.NewWriter(out).WriteAll(rows)
 	}
 }
 
-func csvHeader() []string {
+func csvHeader(spreadsheet bool) []string {
 	var row []string
 	for _, column := range csvColumns(&v1alpha1.JournalRecord{}) {
-		row = append(row, terminal.EscapeCell(column.name))
+		row = append(row, column.name)
+	}
+	if spreadsheet {
+		row[0] = "\uFEFF" + row[0] // Without the byte order mark, Excel does not read UTF-8.
 	}
 	return row
 }
 
-func csvRow(record *v1alpha1.JournalRecord) []string {
+func csvRow(record *v1alpha1.JournalRecord, spreadsheet bool) []string {
 	var row []string
 	for _, column := range csvColumns(record) {
-		row = append(row, terminal.EscapeCell(column.value))
+		escape := terminal.EscapeCell
+		if spreadsheet && convertedCell.MatchString(column.value) && !keptCell.MatchString(column.value) {
+			escape = terminal.LiteralCell
+		}
+		row = append(row, escape(column.value))
 	}
 	return row
 }
+
+var (
+	// convertedCell matches texts that a spreadsheet reads as a number, a date or a time, such as 007, 1.10, 12E3, 3-4 or MAR-27.
+	convertedCell = regexp.MustCompile(`(?i)^` + cellFiller + `*\d(\d|e[-+]?\d|[ap]m|` + cellFiller + `)*$`)
+	// keptCell matches whole numbers that a spreadsheet shows and saves unchanged.
+	keptCell = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
+)
+
+// cellFiller matches what can be around the digits of a number or a date.
+const cellFiller = `([-+.,:/%() \p{Sc}]|jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?|oct(ober)?|` +
+	`nov(ember)?|dec(ember)?)`
 
 // printObjects prints each record by itself. A list would need all of them in memory.
 func (c *command) printObjects(records []v1alpha1.JournalRecord) error {

@@ -104,8 +104,9 @@ func OverrideEffect(name string, kind physical.OverrideType, subject string, end
 	return what + " " + during
 }
 
-// DescribeOverride returns the effect of a timed override with its end, its user and its reason. The text has no control characters.
+// DescribeOverride returns the effect of a timed override with its end in the zone of now, its user and its reason, without control
+// characters.
 func DescribeOverride(name string, o physical.TimedOverride, now time.Time) string {
 	return Clean(fmt.Sprintf("%s until %s (%s left). Set by %s: %s", OverrideEffect(name, o.Type, o.Subject, false),
-		o.Until.UTC().Format(time.RFC3339), duration.HumanDuration(o.Until.Sub(now)), o.Actor, o.Reason))
+		o.Until.In(now.Location()).Format(RecordTimeFormat), duration.HumanDuration(o.Until.Sub(now)), o.Actor, o.Reason))
 }

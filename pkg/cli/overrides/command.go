@@ -85,7 +85,8 @@ func (c *Command) Send(ctx context.Context) error {
 		fmt.Fprintln(c.Out, frontend.Clean(frontend.OverrideEffect(c.Name, c.Type, strings.Join(subjects, ", "), true)))
 	default:
 		effect := frontend.OverrideEffect(c.Name, c.Type, changed[0].Subject, false)
-		fmt.Fprintln(c.Out, frontend.Clean(effect), "until", changed[0].Until.UTC().Format(time.RFC3339))
+		until := changed[0].Until.In(c.Clock.Now().Location()).Format(frontend.RecordTimeFormat)
+		fmt.Fprintln(c.Out, frontend.Clean(effect), "until", until)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	before := RunParameters(unit, &v1alpha1.UnitCommandRecord{Command: command.Command})
 	for i, parameter := range RunParameters(unit, command) {
 		names = append(names, parameter.Name)
-		rule := rangeRule(unit.Spec.Parameters[i], parameter.Value)
+		rule := RangeRule(unit.Spec.Parameters[i], parameter.Value)
 		changedAtRestart := command.Command == v1alpha1.CommandRestart && parameter != before[i]
 		if rule == "" && changedAtRestart {
 			rule = restartRule(unit, parameter.Name)
@@ -69,7 +69,7 @@ func ParameterSetBy(unit *v1alpha1.Unit, write v1alpha1.TagWrite) (parameter *v1
 			continue
 		}
 		number, isNumber := numberOf(write.Value)
-		if !isNumber || rangeRule(declared, number) != "" {
+		if !isNumber || RangeRule(declared, number) != "" {
 			return nil, fmt.Sprintf("sets the parameter %s of this run, so it must be from %s", name, DescribeRange(declared))
 		}
 		return &v1alpha1.ParameterValue{Name: name, Value: number}, ""
@@ -105,8 +105,8 @@ func DescribeRange(declared v1alpha1.UnitParameter) string {
 	return v1alpha1.FormatNumber(*declared.Range.Low) + " to " + DescribeParameter(declared, *declared.Range.High)
 }
 
-// rangeRule returns the rule that a value of a parameter breaks, or "".
-func rangeRule(declared v1alpha1.UnitParameter, value float64) string {
+// RangeRule returns the rule that a value of a parameter breaks, or "".
+func RangeRule(declared v1alpha1.UnitParameter, value float64) string {
 	limits := DescribeRange(declared)
 	if limits == "" {
 		return ""

@@ -81,7 +81,7 @@ func (c *unitCommand) awaitAdvice(ctx context.Context, unit *v1alpha1.Unit) *v1a
 			break
 		}
 		read, err := frontend.GetUnit(ctx, c.Target, c.unit)
-		unit = ifRead(read, err)
+		unit = frontend.IfRead(read, err)
 	}
 	return unit
 }

@@ -42,7 +42,7 @@ func (c *unitCommand) confirmBypasses(ctx context.Context) error {
 		return nil
 	}
 	// A start needs no permission to read the Unit. Without the read, the warning comes with the result of the command.
-	unit := ifRead(frontend.GetUnit(ctx, c.Target, c.unit))
+	unit := frontend.IfRead(frontend.GetUnit(ctx, c.Target, c.unit))
 	if unit == nil {
 		return nil
 	}

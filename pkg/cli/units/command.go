@@ -87,6 +87,9 @@ func (c *unitCommand) start(ctx context.Context) error {
 	if c.several() && c.starts {
 		return c.restartSeveral(ctx)
 	}
+	if err := c.readParameters(ctx); err != nil {
+		return err
+	}
 	if err := c.confirmBypasses(ctx); err != nil {
 		return err
 	}
@@ -124,7 +127,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 	if err := c.follow(ctx, response); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.messages, "%s: %s\n", c.unit, c.result(response))
+	fmt.Fprintf(c.messages, "%s: %s%s\n", c.unit, c.result(response), c.shownParameters)
 	// IsAccepted means that the server has only stored the command. Describe the manual run only after it has really begun.
 	if c.beginsManualRun() && !frontend.IsAccepted(response) {
 		c.printManualRun(ctx)
@@ -139,7 +142,7 @@ func (c *unitCommand) readFirst(ctx context.Context) (*v1alpha1.Unit, error) {
 	if err != nil && !apierrors.IsForbidden(err) {
 		return nil, frontend.ReadRequest("read the Unit, so "+string(c.command)+" was not sent", c.Namespace, c.unit).Explain(err)
 	}
-	return ifRead(unit, err), nil
+	return frontend.IfRead(unit, err), nil
 }
 
 // result returns a text such as "Held, safe" for a command that has succeeded.

@@ -3,9 +3,7 @@ package units
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +24,8 @@ type runOptions struct {
 	manualFor   time.Duration
 	// parameters are the parsed assignments.
 	parameters []v1alpha1.ParameterValue
+	// shownParameters ends the reply, for example with ", size = 40 l".
+	shownParameters string
 }
 
 func (c *unitCommand) addRunFlags(cmd *cobra.Command) {
@@ -44,19 +44,36 @@ func (o *runOptions) parse(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("for") && !o.manual {
 		return frontend.NewError("nothing was sent: --for is the length of a manual run", "Add --manual, or remove --for.")
 	}
+	var names []string
 	for _, assignment := range o.assignments {
 		name, text, _ := strings.Cut(assignment, "=")
-		value, err := strconv.ParseFloat(text, 64)
-		finite := !math.IsNaN(value) && !math.IsInf(value, 0)
-		isNumber := err == nil && finite
-		if name == "" || !isNumber {
+		if name == "" || text == "" {
 			return frontend.NewError(fmt.Sprintf("nothing was sent: --set %q is not NAME=NUMBER", assignment),
 				"Write a decimal number without its unit, for example: --set size=40")
 		}
-		if slices.ContainsFunc(o.parameters, func(set v1alpha1.ParameterValue) bool { return set.Name == name }) {
+		if slices.Contains(names, name) {
 			return frontend.NewError(fmt.Sprintf("nothing was sent: parameter %q has two values", name), "Remove one --set.")
 		}
-		o.parameters = append(o.parameters, v1alpha1.ParameterValue{Name: name, Value: value})
+		names = append(names, name)
+	}
+	return nil
+}
+
+// readParameters parses the numbers of --set. It reads the Unit for their ranges and engineering units, but also works without it.
+func (c *unitCommand) readParameters(ctx context.Context) error {
+	if len(c.assignments) == 0 {
+		return nil
+	}
+	unit := frontend.IfRead(frontend.GetUnit(ctx, c.Target, c.unit))
+	for _, assignment := range c.assignments {
+		name, text, _ := strings.Cut(assignment, "=")
+		value, err := frontend.ParseParameter(unit, name, name, text)
+		if err != nil {
+			return err
+		}
+		c.parameters = append(c.parameters, v1alpha1.ParameterValue{Name: name, Value: value})
+		declared := frontend.DeclaredParameter(unit, name)
+		c.shownParameters += frontend.Clean(", " + name + " = " + plantconfig.DescribeParameter(declared, value))
 	}
 	return nil
 }

@@ -42,6 +42,21 @@ func TestMalformedRunFlagsSendNothing(t *testing.T) {
 	}
 }
 
+// Req: E-10
+func TestStartRefusesAmbiguousNumbers(t *testing.T) {
+	wide := func(u *v1alpha1.Unit) {
+		u.Spec.Parameters[0].Range = &v1alpha1.ValueRange{Low: new(1.0), High: new(5000.0)}
+	}
+	for text, sent := range map[string]bool{"1.000": false, "1,000": false, "12,5": false, "1.0000": true, "1000": true, "5.125": true} {
+		t.Run(text, func(t *testing.T) {
+			s := newSession(plugintest.Mixer(plugintest.WithSize, wide)).HandleUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
+			s.Run(t, "start", "mixer", "--set", "size="+text)
+			assert.Equal(t, sent, len(s.Commands()) == 1)
+			assert.Equal(t, sent, strings.HasSuffix(s.Out, " l\n"), s.Out)
+		})
+	}
+}
+
 // Req: E-11
 func TestManualStartShowsEndAndToleratedInterlocks(t *testing.T) {
 	for args, want := range map[string]time.Duration{

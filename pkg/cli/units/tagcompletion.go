@@ -30,7 +30,7 @@ func completeTags(
 		if err != nil {
 			return nil, err
 		}
-		found := ifRead(frontend.GetUnit(ctx, t, name))
+		found := frontend.IfRead(frontend.GetUnit(ctx, t, name))
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
 				path := tagName(controlModule.Name, tag.Name)

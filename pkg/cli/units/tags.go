@@ -145,7 +145,7 @@ func (c *tagsCommand) readDeclarations(ctx context.Context) {
 	c.roles = map[string]v1alpha1.TagRole{}
 	c.descriptions = map[string]func(string) string{}
 	// specOf reads the spec of an IOModule, because a tag can take its description from the device's channel.
-	specOf := specLookup(ctx, c.Target, c.Namespace)
+	specOf := frontend.SpecLookup(ctx, c.Target, c.Namespace)
 	for _, controlModule := range controlModules {
 		if c.output.Wide() {
 			c.descriptions[controlModule.Name] = plantconfig.Descriptions(&controlModule, specOf)

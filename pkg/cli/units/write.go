@@ -120,21 +120,27 @@ func parseAssignment(assignment string, declared []v1alpha1.Tag) (v1alpha1.TagWr
 
 func (w *writeCommand) run(ctx context.Context) error {
 	var writes []v1alpha1.TagWrite
+	var names []string
 	for _, assignment := range w.assignments {
 		write, err := w.resolveAssignment(ctx, assignment)
 		if err != nil {
 			return err
 		}
+		if err := frontend.CheckTypedValue(ctx, w.Target, w.unit, write); err != nil {
+			return err
+		}
 		writes = append(writes, write)
+		names = append(names, write.Tag)
 	}
 	if err := frontend.WriteTags(ctx, w.Target, w.unit, w.reason, writes); err != nil {
 		return err
 	}
+	tags := frontend.ReadTags(ctx, w.Target, w.unit, names...)
 	var written []string
 	for _, write := range writes {
-		written = append(written, write.Tag+" = "+write.Value)
+		written = append(written, strings.TrimSuffix(write.Tag+" = "+write.Value+" "+tags[write.Tag].EngineeringUnit, " "))
 	}
-	fmt.Fprintln(w.Out, terminal.Names(written))
+	fmt.Fprintln(w.Out, frontend.Clean(strings.Join(written, ", ")))
 	return nil
 }
 

@@ -65,6 +65,20 @@ func TestValuesAreWrittenInOneRequest(t *testing.T) {
 }
 
 // Req: P-16b
+func TestOneAmbiguousValuePreventsAllWrites(t *testing.T) {
+	pump := &v1alpha1.ControlModule{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"},
+		Spec:       v1alpha1.ControlModuleSpec{Tags: []v1alpha1.Tag{{Name: "speed"}, {Name: "temp"}}},
+	}
+	write := func(speed string) *plugintest.Session {
+		s := newSession(plugintest.Mixer(), pump).HandleUnits(nil, plugintest.MixerTags(), nil)
+		return s.Run(t, "write", "mixer", "pump-3/temp=60", "pump-3/speed="+speed)
+	}
+	assert.Empty(t, written(write("1.000")))
+	assert.Equal(t, "pump-3/temp = 60 °C, pump-3/speed = 1000 1/min\n", write("1000").WantOK(t).Out)
+}
+
+// Req: P-16b
 func TestWriteIsNeverSentTwice(t *testing.T) {
 	group := v1alpha1.Resource("units")
 	for _, test := range []struct {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -35,6 +37,8 @@ type Action struct {
 		Batch string `json:"batch,omitempty"`
 		// Parameters are the values that START or RESTART sets.
 		Parameters map[string]float64 `json:"parameters,omitempty"`
+		// Typed has the texts of the parameters that the user has changed. readTyped adds their values to Parameters.
+		Typed map[string]string `json:"typed,omitempty"`
 		// Manual selects the manual form of START, RESTART or RESET.
 		Manual bool `json:"manual,omitempty"`
 		// ManualMinutes is the length of the manual run that START or RESTART begins. It is absent for an automatic run.
@@ -52,6 +56,8 @@ type Action struct {
 		Tag    string `json:"tag"`
 		Value  string `json:"value"`
 		Reason string `json:"reason,omitempty"`
+		// Prefilled is true if the user has not changed the value that the page has offered.
+		Prefilled bool `json:"prefilled,omitempty"`
 	} `json:"write,omitempty"`
 	// Acknowledge names the occurrences that the user has seen.
 	Acknowledge *struct {
@@ -114,6 +120,26 @@ func (a *Action) reads() bool {
 	return readsDevice || a.Trends != nil
 }
 
+// readTyped parses the typed parameters of a command, and checks their ranges. The Unit is nil if the user may not read it.
+func (a *Action) readTyped(unit *physical.Unit) error {
+	values := map[string]float64{}
+	maps.Copy(values, a.Command.Parameters)
+	for _, name := range slices.Sorted(maps.Keys(a.Command.Typed)) {
+		declared := frontend.DeclaredParameter(unit, name)
+		label := cmp.Or(declared.Description, name)
+		value, err := frontend.ParseParameter(unit, name, label, a.Command.Typed[name])
+		if err != nil {
+			return err
+		}
+		if rule := plantconfig.RangeRule(declared, value); rule != "" {
+			return frontend.NewError("nothing was sent: "+label+" "+rule, "")
+		}
+		values[name] = value
+	}
+	a.Command.Parameters = values
+	return nil
+}
+
 // runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter. There
 // are two users only for a stop command at a station: the person who is logged in, and then the station.
 func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string, users []frontend.Target) (result any, err error) {
@@ -164,6 +190,11 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 		})
 	case a.Write != nil:
 		writes := []physical.TagWrite{{Tag: a.Write.Tag, Value: a.Write.Value}}
+		if !a.Write.Prefilled {
+			if err := frontend.CheckTypedValue(ctx, t, a.Write.Unit, writes[0]); err != nil {
+				return nil, err
+			}
+		}
 		return nil, frontend.WriteTags(ctx, t, a.Write.Unit, strings.TrimSpace(a.Write.Reason), writes)
 	case a.Acknowledge != nil:
 		return acknowledge(ctx, t, a.Acknowledge.Alarms, strings.TrimSpace(a.Acknowledge.Reason))

@@ -111,6 +111,38 @@ func TestPageSendsParametersAndManualRun(t *testing.T) {
 	assert.Equal(t, &metav1.Duration{Duration: 5 * time.Minute}, sent.ManualFor)
 }
 
+// Req: E-10
+func TestTypedParametersReplaceTheirDefaults(t *testing.T) {
+	unit := plugintest.Mixer(plugintest.WithSize)
+	unit.Spec.Parameters[0].Description = "Batch size"
+	unit.Spec.Parameters[0].Range.High = new(5000.0)
+	for text, want := range map[string]string{
+		" 40 ":  "",
+		"1.000": "Nothing was sent: the value 1.000 for Batch size is ambiguous. Write 1000 or 1.0000.",
+		"12,5":  "Nothing was sent: the value 12,5 for Batch size has a comma. Write a number such as 12.5 or 1250.",
+		"9":     "Nothing was sent: Batch size must be from 10 to 5000 l.",
+	} {
+		var action Action
+		request := `{"command": {"name": "START", "parameters": {"size": 60, "rate": 1.125}, "typed": {"size": "` + text + `"}}}`
+		require.NoError(t, json.Unmarshal([]byte(request), &action))
+		if err := action.readTyped(unit); want != "" {
+			require.Error(t, err, text)
+			assert.Equal(t, want, snapshot.ExplainError(err))
+		} else {
+			require.NoError(t, err)
+			assert.Equal(t, map[string]float64{"size": 40, "rate": 1.125}, action.Command.Parameters)
+		}
+	}
+}
+
+func TestOnlyTypedWritesCanBeAmbiguous(t *testing.T) {
+	server := fake.NewSimpleClientset(partOf("oven", tagOf("speed", "io")))
+	(&plugintest.Session{Client: server}).HandleUnits(nil, &physical.UnitTags{}, nil)
+	const write = `{"write": {"unit": "oven", "tag": "oven/speed", "value": "2.125"`
+	assert.Contains(t, problemOf(t, write+`}}`, server), "Write 2125 or 2.1250.")
+	assert.Empty(t, problemOf(t, write+`, "prefilled": true}}`, server))
+}
+
 func TestPageGetsRefusalOfWrite(t *testing.T) {
 	resource := physical.Resource("units")
 	cause := errors.New("pump/on belongs to the sequences")

@@ -242,6 +242,13 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 
 // startAction executes an action in the background, and delivers its result on replies.
 func (s *session) startAction(ctx context.Context, action *Action, replies chan<- Reply) error {
+	if action.Command != nil && len(action.Command.Typed) > 0 && !action.stops() {
+		// Use the snapshot, because a slow read could delay a start beyond its expiry.
+		site, _ := s.reader.Snapshot()
+		if err := action.readTyped(site.Units[action.Command.Unit]); err != nil {
+			return s.send(Update{Reply: &Reply{ID: action.ID, Error: snapshot.ExplainError(err)}})
+		}
+	}
 	waiting := &s.waitingOthers
 	if action.stops() {
 		waiting = &s.waitingStops

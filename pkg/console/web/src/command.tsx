@@ -8,13 +8,11 @@ import { closeReview } from './route'
 
 const manualMinutes: Parameter = { name: 'Manual run duration', unit: 'min', value: 15, default: 15, low: 1, high: 480 }
 
-// numberOf returns the number that the user has typed. It throws an error that names the field.
-function numberOf(parameter: Parameter, text: string) {
-  const number = text.trim() === '' ? NaN : Number(text)
-  if (number >= (parameter.low ?? -Infinity) && number <= (parameter.high ?? Infinity)) return number
-  throw new Error(
-    `Nothing was sent. ${parameter.description ?? parameter.name} must be a number from ${parameter.low} to ${parameter.high}.`,
-  )
+function minutesOf(text: string) {
+  const { name, low, high } = manualMinutes
+  const minutes = Number(text)
+  if (minutes >= low! && minutes <= high!) return Math.floor(minutes)
+  throw new Error(`Nothing was sent. ${name} must be a whole number from ${low} to ${high}.`)
 }
 
 // Review shows what a command does, and the problems that prevent it, before it is sent. If the Unit no longer allows the command, it
@@ -46,18 +44,18 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
   const fields = manualRun ? [manualMinutes, ...parameters] : parameters
   const textOf = (field: Parameter) => typed.value.get(field.name) ?? String(command.name === 'START' ? field.default : field.value)
   const send = async (override: boolean) => {
-    const numbers = parameters.map(parameter => [parameter, numberOf(parameter, textOf(parameter))] as const)
-    // RESTART refuses to set a parameter that only the start sequence writes.
-    const set = numbers.filter(([parameter, number]) => command.name === 'START' || number !== parameter.value)
+    const changed = parameters.filter(({ name }) => typed.value.has(name))
     const sent = sendCommand({
       unit: unit.name,
       name: command.name,
       reason: reason.value,
       override,
       batch: batch.value,
-      parameters: Object.fromEntries(set.map(([parameter, number]) => [parameter.name, number])),
+      // RESTART keeps the values of the run.
+      parameters: command.name === 'START' ? Object.fromEntries(parameters.map(field => [field.name, field.default])) : undefined,
+      typed: Object.fromEntries(changed.map(field => [field.name, textOf(field)])),
       manual: command.manual,
-      manualMinutes: manualRun ? Math.floor(numberOf(manualMinutes, textOf(manualMinutes))) : undefined,
+      manualMinutes: manualRun ? minutesOf(textOf(manualMinutes)) : undefined,
     })
     sending.value = wasSent.current = true
     await sent.then(close).finally(() => (sending.value = false))

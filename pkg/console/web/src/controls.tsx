@@ -13,10 +13,10 @@ type Props = { tag: TagValue; unit: UnitHead; failure?: Signal<Error | null> }
 // latest is the last write, until it has its result. A double click sends it only once.
 let latest: { key: string; result: Promise<void> } | undefined
 
-function write({ tag, unit }: Props, value: string, reason = '') {
+function write({ tag, unit }: Props, value: string, prefilled?: string, reason = '') {
   const key = `${unit.name} ${tag.name} ${value}`
   if (latest?.key === key) return latest.result
-  const result = act({ write: { unit: unit.name, tag: tag.name, value, reason } })
+  const result = act({ write: { unit: unit.name, tag: tag.name, value, reason, prefilled: value === prefilled } })
   latest = { key, result }
   return result.finally(() => latest?.result === result && (latest = undefined))
 }
@@ -95,7 +95,7 @@ function Setter(props: Props) {
         reportTo={props.failure}
         label={`Set ${props.tag.name}`}
         disabled={forbidden}
-        run={() => write(props, typed.value)}
+        run={() => write(props, typed.value, untouched.current)}
       >
         Set
       </Act>
@@ -135,10 +135,11 @@ function Entry({ tag, of }: { tag: TagValue; of: Signal<string> }) {
 function WriteForm(props: Props) {
   const { tag, unit } = props
   const value = useSignal(tag.value || (isBool(tag) ? 'false' : ''))
+  const prefilled = useRef(value.value).current
   const reason = useSignal('')
   const range = [tag.low !== undefined && `from ${tag.low}`, tag.high !== undefined && `to ${tag.high}`, tag.unit].filter(part => part)
   return (
-    <Form verb="Write" what={`${tag.name} of ${unit.name}`} run={() => write(props, value.value, reason.value)}>
+    <Form verb="Write" what={`${tag.name} of ${unit.name}`} run={() => write(props, value.value, prefilled, reason.value)}>
       {tag.description && <p>{tag.description}</p>}
       <label>
         New value {range.length > 0 && `(${range.join(' ')})`}

@@ -13,6 +13,7 @@ export interface Action {
     override?: boolean
     batch?: string
     parameters?: { [key: string]: number /* float64 */ }
+    typed?: { [key: string]: string }
     manual?: boolean
     manualMinutes?: number /* int16 */
   }
@@ -26,6 +27,7 @@ export interface Action {
     tag: string
     value: string
     reason?: string
+    prefilled?: boolean
   }
   acknowledge?: {
     alarms: Occurrence[]

@@ -13,11 +13,9 @@ func Text(raw []byte) string {
 	if utf8.Valid(raw) {
 		return string(raw)
 	}
-	characters := make([]rune, len(raw))
-	for i, b := range raw {
-		characters[i] = charmap.Windows1252.DecodeByte(b)
-	}
-	return string(characters)
+	// The decoder has a character for each byte, so it cannot fail.
+	text, _ := charmap.Windows1252.NewDecoder().Bytes(raw)
+	return string(text)
 }
 
 // Printable decodes a name like Text, and returns at most limit characters. It removes control characters, because terminals show the name.

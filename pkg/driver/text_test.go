@@ -18,3 +18,16 @@ func TestStringsLoseNoCharacter(t *testing.T) {
 		}
 	}
 }
+
+// Req: F-12
+func TestEachByteIsOneCharacter(t *testing.T) {
+	// The other bytes have the numbers of their characters.
+	from0x80 := []rune("€\uFFFD‚ƒ„…†‡ˆ‰Š‹Œ\uFFFDŽ\uFFFD\uFFFD‘’“”•–—˜™š›œ\uFFFDžŸ")
+	for b := range 256 {
+		want := rune(b)
+		if b >= 0x80 && b < 0xA0 {
+			want = from0x80[b-0x80]
+		}
+		assert.Equal(t, "ÿ"+string(want), Text([]byte{0xFF, byte(b)}), "byte %#x", b)
+	}
+}

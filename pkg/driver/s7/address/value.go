@@ -219,14 +219,9 @@ func mirrorOf(offset int) (Position, bool) {
 
 // EncodeText returns a string in Windows-1252 for a STRING with a declared length. The error is the rule that the text breaks.
 func EncodeText(text string, length int) ([]byte, error) {
-	var raw []byte
-	for _, character := range text {
-		// Ignore a failure: a character that Windows-1252 lacks gets a substitute, which the comparison below detects.
-		encoded, _ := charmap.Windows1252.EncodeRune(character)
-		raw = append(raw, encoded)
-	}
+	raw, err := charmap.Windows1252.NewEncoder().Bytes([]byte(text))
 	switch {
-	case driver.Text(raw) != text:
+	case err != nil || driver.Text(raw) != text:
 		return nil, errors.New("must have only characters of Windows-1252, and must not look like UTF-8 in that encoding")
 	case len(raw) > length:
 		return nil, fmt.Errorf("must have at most %d characters, the count of the STRING", length)

@@ -20,21 +20,7 @@ const loop = "scaling: {factor: 0.000625, offset: -2.5}, range: {low: 0, high: 1
 
 // loopPlant returns a plant whose channel p is read by the tags m/a and m/copy, and by all/p of a tagsFrom. m/b is another input.
 func loopPlant(t *testing.T, channel, tag, unit string) []metav1.Object {
-	return parse(t, fmt.Sprintf(`kind: DeviceProfile
-metadata: {name: input}
-spec:
-  protocol: modbus
-  channels: [{name: p, address: "holding:0", dataType: int16, %s}]
----
-kind: IOModule
-metadata: {name: plc}
-spec: {%s, profileRef: {name: input}}
----
-kind: ControlModule
-metadata: {name: m}
-spec:
-  unitRef: {name: u}
-  tags:
+	return inputPlant(t, `{name: p, address: "holding:0", dataType: int16, `+channel+"}", fmt.Sprintf(`
   - {name: a, ioModuleRef: {name: plc}, channel: p, %s}
   - {name: b, ioModuleRef: {name: plc}, address: "holding:1", dataType: int16, engineeringUnit: bar, range: {low: 1, high: 9}}
   - {name: copy, ioModuleRef: {name: plc}, channel: p, scaling: {factor: 0.000625, offset: -2.5}, validRange: {low: -0.2}}
@@ -47,7 +33,7 @@ spec: {unitRef: {name: u}, tagsFrom: [{ioModuleRef: {name: plc}, channels: [p]}]
 kind: Unit
 metadata: {name: u}
 spec: {parameters: [{name: limit, default: 5, range: {low: 1, high: 9}, engineeringUnit: bar}], %s}
-`, channel, modbusDevice, tag, unit))
+`, tag, unit))
 }
 
 func errorsIn(findings []Finding) []string {

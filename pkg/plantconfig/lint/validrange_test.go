@@ -14,15 +14,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
-// sensorPlant returns a profile whose channel is valid from -4 on, its IOModule, a ControlModule with the tag m/a for it, and a Unit.
-func sensorPlant(t *testing.T, tag, unit string) []metav1.Object {
+// inputPlant returns a profile with some channels, its IOModule plc, and the ControlModule m. rest has the tags of m, and further objects.
+func inputPlant(t *testing.T, channels, rest string) []metav1.Object {
 	return parse(t, fmt.Sprintf(`kind: DeviceProfile
 metadata: {name: input}
-spec:
-  protocol: modbus
-  channels:
-  - {name: a, address: "holding:0", dataType: int16, validRange: {low: -4}}
-  - {name: b, address: "holding:1", dataType: int16}
+spec: {protocol: modbus, channels: [%s]}
 ---
 kind: IOModule
 metadata: {name: plc}
@@ -32,7 +28,14 @@ kind: ControlModule
 metadata: {name: m}
 spec:
   unitRef: {name: u}
-  tags:
+  tags:%s`, channels, modbusDevice, rest))
+}
+
+// sensorPlant returns a profile whose channel is valid from -4 on, its IOModule, a ControlModule with the tag m/a for it, and a Unit.
+func sensorPlant(t *testing.T, tag, unit string) []metav1.Object {
+	const channels = `{name: a, address: "holding:0", dataType: int16, validRange: {low: -4}},
+  {name: b, address: "holding:1", dataType: int16}`
+	return inputPlant(t, channels, fmt.Sprintf(`
   - {name: a, ioModuleRef: {name: plc}, channel: a, %s}
   - {name: b, ioModuleRef: {name: plc}, channel: b}
   - {name: fill, ioModuleRef: {name: plc}, address: "coil:0", dataType: bool, access: ReadWrite, safeValue: "false"}
@@ -40,7 +43,7 @@ spec:
 kind: Unit
 metadata: {name: u}
 spec: {parameters: [{name: p, default: 5, range: {low: 1, high: 90}}], %s}
-`, modbusDevice, tag, unit))
+`, tag, unit))
 }
 
 // Req: F-16

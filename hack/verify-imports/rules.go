@@ -53,7 +53,7 @@ func rules() []rule {
 		return rule{path: outputs + "/" + name, imports: imports, program: "cmd/unit-runtime", kubernetes: true, without: without}
 	}
 	return []rule{
-		{path: "pkg/backup", imports: []string{"pkg/util/panics"}},
+		{path: "pkg/backup", imports: []string{"pkg/util/atomicfile", "pkg/util/panics"}},
 		{path: "pkg/driver"},
 		{path: "pkg/driver/internal/memorytest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/isa88"},
@@ -81,7 +81,7 @@ func rules() []rule {
 		{path: "pkg/validation", imports: clients, kubernetes: true, without: []string{"k8s.io/apiserver"}},
 		{path: "pkg/journal", imports: types, kubernetes: true},
 		{path: "pkg/journal/postgrestest", imports: []string{"pkg/testkit"}},
-		{path: "pkg/etcd", kubernetes: true},
+		{path: "pkg/etcd", imports: []string{"pkg/util/atomicfile"}, kubernetes: true},
 		{path: "pkg/pki", imports: []string{"pkg/pki/authority"}, kubernetes: true},
 		{path: "pkg/pki/authority", imports: []string{"pkg/util/times"}, kubernetes: true},
 		{path: "pkg/plantconfig", imports: append([]string{"pkg/podapi/runtimeapi"}, types...), kubernetes: true},

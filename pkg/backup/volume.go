@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 const (
@@ -51,21 +53,17 @@ func writeFile(path string, content io.Reader) error {
 	if err := removePartialFiles(dir); err != nil {
 		return err
 	}
-	partial, err := os.CreateTemp(dir, ".*"+snapshotSuffix+partialSuffix)
+	options := atomicfile.Options{Pattern: ".*" + snapshotSuffix + partialSuffix, SyncFile: true, SyncDir: true}
+	err := atomicfile.Write(path, options, func(file *os.File) error {
+		// Ignore the error, because some network file systems have no modes.
+		_ = file.Chmod(fileMode)
+		_, err := io.Copy(file, content)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer os.Remove(partial.Name())
-	// Ignore the error, because some network file systems have no modes.
-	_ = partial.Chmod(fileMode)
-	_, err = io.Copy(partial, content)
-	if err := errors.Join(err, partial.Sync(), partial.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(partial.Name(), path); err != nil {
-		return err
-	}
-	return errors.Join(syncDirectory(dir), syncDirectory(filepath.Dir(dir)))
+	return atomicfile.SyncDir(filepath.Dir(dir))
 }
 
 // removePartialFiles removes the files that a killed server has left.
@@ -77,19 +75,6 @@ func removePartialFiles(dir string) error {
 		}
 	}
 	return err
-}
-
-// syncDirectory makes new names survive a power failure. It ignores EINVAL, which file systems return if they cannot sync a directory.
-func syncDirectory(path string) error {
-	directory, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer directory.Close()
-	if err := directory.Sync(); err != nil && !errors.Is(err, syscall.EINVAL) {
-		return err
-	}
-	return nil
 }
 
 func (v Volume) get(_ context.Context, name string) (io.ReadCloser, error) {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"go.etcd.io/etcd/server/v3/storage/datadir"
+
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 // creatingFile is a marker in etcd's member directory. It exists from the beginning of the first start until the new store is ready.
@@ -32,7 +34,8 @@ func prepareStore(dir string) error {
 	if err := os.WriteFile(filepath.Join(member, creatingFile), nil, 0o600); err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(datadir.ToWALDir(dir)), os.RemoveAll(datadir.ToSnapDir(dir)), syncDir(member), syncDir(dir))
+	return errors.Join(os.RemoveAll(datadir.ToWALDir(dir)), os.RemoveAll(datadir.ToSnapDir(dir)),
+		atomicfile.SyncDir(member), atomicfile.SyncDir(dir))
 }
 
 // creationInterrupted reports whether the store was never ready, so that its files have no objects.
@@ -52,8 +55,8 @@ func creationInterrupted(dir string) bool {
 // finishCreation records that the store is complete. Call it before the first write.
 func finishCreation(dir string) error {
 	member := filepath.Join(dir, memberDir)
-	if err := syncDir(datadir.ToSnapDir(dir)); err != nil {
+	if err := atomicfile.SyncDir(datadir.ToSnapDir(dir)); err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(filepath.Join(member, creatingFile)), syncDir(member))
+	return errors.Join(os.RemoveAll(filepath.Join(member, creatingFile)), atomicfile.SyncDir(member))
 }

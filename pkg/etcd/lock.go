@@ -1,13 +1,14 @@
 package etcd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
+
+	"github.com/gofrs/flock"
 )
 
 // DataDirInUseError means that another process uses the data directory.
@@ -25,60 +26,39 @@ func (e *DataDirInUseError) Error() string {
 //
 // Lock the directory before etcd starts. etcd replaces the socket of a running server
 // before it checks its own database lock, and then waits forever for that lock.
-func lockDataDir(dir string) (*os.File, error) {
-	file, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+func lockDataDir(dir string) (*flock.Flock, error) {
+	lock, err := tryLock(dir, os.O_RDWR|os.O_CREATE)
 	if err != nil {
-		return nil, fmt.Errorf("lock the data directory: %w", err)
+		return nil, err
 	}
-	if err := flockNonBlocking(file); err != nil {
-		defer file.Close()
-		if !errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("lock %s: %w", file.Name(), err)
-		}
-		return nil, &DataDirInUseError{DataDir: dir, Holder: holderOf(file)}
+	// The pid is not enough, because it is 1 in every pod.
+	host, _ := os.Hostname()
+	holder := fmt.Appendf(nil, "pid %d on host %s\n", os.Getpid(), cmp.Or(host, "unknown"))
+	if err := os.WriteFile(lock.Path(), holder, 0o600); err != nil {
+		return nil, errors.Join(err, lock.Unlock())
 	}
-	if err := nameHolder(file); err != nil {
-		file.Close()
-		return nil, fmt.Errorf("write %s: %w", file.Name(), err)
-	}
-	return file, nil
+	return lock, nil
 }
 
-func flockNonBlocking(file *os.File) error {
-	for {
-		err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if !errors.Is(err, syscall.EINTR) {
-			return err
-		}
-	}
-}
-
-// holderOf returns the text that nameHolder wrote.
-func holderOf(file *os.File) string {
-	text, err := io.ReadAll(io.LimitReader(file, 512))
-	if err != nil || len(text) == 0 {
-		return "another process"
-	}
-	return strings.TrimSpace(string(text))
-}
-
-// nameHolder writes the pid and the host of this process. The pid is not enough, because
-// it is 1 in every pod.
-func nameHolder(file *os.File) error {
-	host, err := os.Hostname()
+// tryLock opens the lock file with a flag of os.OpenFile, and locks it. All versions must use flock(2), which ignores the fcntl(2) locks
+// of etcd's fileutil.
+func tryLock(dir string, flag int) (*flock.Flock, error) {
+	lock := flock.New(filepath.Join(dir, lockFile), flock.SetFlag(flag))
+	locked, err := lock.TryLock()
 	if err != nil {
-		host = "unknown"
+		return nil, fmt.Errorf("lock --data-dir %q: %w", dir, err)
 	}
-	if err := file.Truncate(0); err != nil {
-		return err
+	if !locked {
+		holder, _ := os.ReadFile(lock.Path())
+		return nil, &DataDirInUseError{DataDir: dir, Holder: cmp.Or(strings.TrimSpace(string(holder)), "another process")}
 	}
-	_, err = file.WriteAt(fmt.Appendf(nil, "pid %d on host %s\n", os.Getpid(), host), 0)
-	return err
+	return lock, nil
 }
 
 // unlockDataDir releases the lock. It does not remove the file, because then two
 // processes could lock different files with the same name.
-func unlockDataDir(file *os.File) error {
-	// Closing is not enough: a child process shares the lock between fork and exec.
-	return errors.Join(file.Truncate(0), syscall.Flock(int(file.Fd()), syscall.LOCK_UN), file.Close())
+func unlockDataDir(lock *flock.Flock) error {
+	// Ignore the error, because the text only matters while the file is locked.
+	_ = os.Truncate(lock.Path(), 0)
+	return lock.Unlock()
 }

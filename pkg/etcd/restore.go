@@ -14,6 +14,8 @@ import (
 
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
 	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 const (
@@ -106,7 +108,7 @@ func Restore(ctx context.Context, opts RestoreOptions) (restored Restored, err e
 		return Restored{}, err
 	}
 	installed = true
-	return Restored{Snapshot: info, Revision: revision, SetAside: oldStore}, errors.Join(syncDir(dir), os.RemoveAll(staging))
+	return Restored{Snapshot: info, Revision: revision, SetAside: oldStore}, errors.Join(atomicfile.SyncDir(dir), os.RemoveAll(staging))
 }
 
 // buildStagedStore builds the store, starts it to check that it works, and writes the mark.
@@ -195,18 +197,14 @@ func checkRestoreTarget(dir string, setAside bool) error {
 
 // checkNotInUse returns an error if another process uses the data directory. It holds the lock only for the moment of the check.
 func checkNotInUse(dir string) error {
-	file, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR, 0)
+	lock, err := tryLock(dir, os.O_RDWR)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("--data-dir %q: %w", dir, err)
+		return err
 	}
-	defer file.Close()
-	if err := flockNonBlocking(file); err != nil {
-		return &DataDirInUseError{DataDir: dir, Holder: holderOf(file)}
-	}
-	return nil
+	return lock.Unlock()
 }
 
 // putAside renames an existing store and returns its new path.

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/gofrs/flock"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
@@ -50,7 +50,7 @@ type Options struct {
 type Server struct {
 	etcd    *embed.Etcd
 	grpc    atomic.Pointer[grpc.Server]
-	lock    *os.File
+	lock    *flock.Flock
 	sockets *socketDir
 	quota   int64
 

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -212,6 +213,28 @@ func TestCloseDoesNotWaitForWatches(t *testing.T) {
 }
 
 // Req: A-02
+func TestLockOfEarlierVersionsIsRespected(t *testing.T) {
+	t.Parallel()
+	dataDir := t.TempDir()
+	file, err := os.Create(filepath.Join(dataDir, lockFile))
+	require.NoError(t, err)
+	defer file.Close()
+	flock := func(how int) error { return syscall.Flock(int(file.Fd()), how|syscall.LOCK_NB) }
+	require.NoError(t, flock(syscall.LOCK_EX))
+	inUse := &DataDirInUseError{DataDir: dataDir, Holder: "another process"}
+	_, err = lockDataDir(dataDir)
+	assert.Equal(t, inUse, err)
+	assert.Equal(t, inUse, checkNotInUse(dataDir))
+
+	require.NoError(t, flock(syscall.LOCK_UN))
+	lock, err := lockDataDir(dataDir)
+	require.NoError(t, err)
+	assert.ErrorIs(t, flock(syscall.LOCK_EX), syscall.EWOULDBLOCK)
+	require.NoError(t, unlockDataDir(lock))
+	assert.NoError(t, flock(syscall.LOCK_EX))
+}
+
+// Req: A-02
 func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
 	t.Parallel()
 	dataDir := filepath.Join(t.TempDir(), "store")
@@ -219,7 +242,7 @@ func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
 	database, err := os.Open(filepath.Join(dataDir, databaseFile))
 	require.NoError(t, err)
 	defer database.Close()
-	require.NoError(t, flockNonBlocking(database))
+	require.NoError(t, syscall.Flock(int(database.Fd()), syscall.LOCK_EX|syscall.LOCK_NB))
 
 	_, err = Start(deadline(t, time.Second), Options{DataDir: dataDir})
 	require.ErrorIs(t, err, context.DeadlineExceeded)

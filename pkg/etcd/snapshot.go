@@ -5,16 +5,16 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
 	"go.uber.org/zap"
+
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 // diskSector is the sector size: the size of a database is a multiple of it. The checksum follows the database.
@@ -52,31 +52,20 @@ func StreamFrom(client *clientv3.Client) Stream {
 // SaveSnapshot writes a snapshot to a new file. The file appears only after the snapshot is complete, synced to the disk and
 // verified by CheckSnapshot.
 func SaveSnapshot(ctx context.Context, stream Stream, path string) (info SnapshotInfo, err error) {
-	partial, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.partial")
-	if err != nil {
-		return SnapshotInfo{}, err
-	}
-	defer os.Remove(partial.Name())
-	if err := errors.Join(stream(ctx, partial), partial.Sync(), partial.Close()); err != nil {
-		return SnapshotInfo{}, err
-	}
-	if info, err = CheckSnapshot(partial.Name()); err != nil {
-		return SnapshotInfo{}, err
-	}
-	// Use a hard link, because a rename would replace an existing file.
-	switch err := os.Link(partial.Name(), path); {
-	case errors.Is(err, fs.ErrExist):
-		return SnapshotInfo{}, fmt.Errorf("%s already exists: choose another file", path)
-	case err != nil:
-		// Some file systems do not support links. Fall back to a rename, if the file does not exist.
-		if _, statErr := os.Lstat(path); !errors.Is(statErr, fs.ErrNotExist) {
-			return SnapshotInfo{}, errors.Join(err, statErr)
+	options := atomicfile.Options{Pattern: "." + filepath.Base(path) + ".*.partial", SyncFile: true, SyncDir: true}
+	err = atomicfile.Write(path, options, func(file *os.File) (err error) {
+		if err := stream(ctx, file); err != nil {
+			return err
 		}
-		if err := os.Rename(partial.Name(), path); err != nil {
-			return SnapshotInfo{}, err
+		if info, err = CheckSnapshot(file.Name()); err != nil {
+			return err
 		}
-	}
-	return info, syncDir(filepath.Dir(path))
+		if _, err := os.Lstat(path); err == nil {
+			return fmt.Errorf("%s already exists: choose another file", path)
+		}
+		return nil
+	})
+	return info, err
 }
 
 // CheckSnapshot verifies the format, the checksum and the database of a snapshot file.
@@ -111,13 +100,4 @@ func CheckSnapshot(path string) (SnapshotInfo, error) {
 		return SnapshotInfo{}, fmt.Errorf("%s is not a snapshot of an etcd: %w", path, err)
 	}
 	return SnapshotInfo{Revision: status.Revision, Keys: status.TotalKey, Size: stat.Size(), SHA256: hex.EncodeToString(want)}, nil
-}
-
-// syncDir syncs a directory, so that renamed and linked files survive a power failure.
-func syncDir(dir string) error {
-	file, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
 }

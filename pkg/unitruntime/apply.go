@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 // configs has the config in effect, and a newer one that cannot replace it yet. A runtime must always be able to hold its Unit, so it keeps
@@ -121,12 +122,7 @@ func (r *Runtime) activate(next configs) {
 func (r *Runtime) savedConfigPath() string { return r.options.StateFile + ".config" }
 
 func (r *Runtime) saveConfig(c *config.Config) {
-	next := r.savedConfigPath() + ".next"
-	err := os.WriteFile(next, c.File, 0o600)
-	if err == nil {
-		err = os.Rename(next, r.savedConfigPath())
-	}
-	if err != nil {
+	if err := atomicfile.WriteBytes(r.savedConfigPath(), c.File, atomicfile.Options{}); err != nil {
 		r.metrics.stateErrors.Inc()
 		r.options.Log.Error(err, "Could not store a copy of the config")
 	}

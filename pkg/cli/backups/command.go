@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 const long = `Create, list and fetch backups. list and fetch also read the backups of fieldplane's store, and need neither a cluster nor
@@ -162,18 +163,14 @@ func (c *byteCounter) Write(data []byte) (int, error) {
 // fetch writes the snapshot of a backup to a new file, and returns the checksum of the backup.
 func fetch(
 	ctx context.Context, target backup.Target, name string, identities []age.Identity, path string, counter io.Writer,
-) (string, error) {
+) (checksum string, err error) {
 	if _, err := os.Lstat(path); err == nil {
 		return "", fmt.Errorf("%s already exists: choose another file", path)
 	}
-	partial, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.partial")
-	if err != nil {
-		return "", err
-	}
-	defer os.Remove(partial.Name())
-	checksum, err := backup.Fetch(ctx, target, name, identities, io.MultiWriter(partial, counter))
-	if err := errors.Join(err, partial.Sync(), partial.Close()); err != nil {
-		return "", err
-	}
-	return checksum, os.Rename(partial.Name(), path)
+	options := atomicfile.Options{Pattern: filepath.Base(path) + ".*.partial", SyncFile: true}
+	err = atomicfile.Write(path, options, func(file *os.File) (err error) {
+		checksum, err = backup.Fetch(ctx, target, name, identities, io.MultiWriter(file, counter))
+		return err
+	})
+	return checksum, err
 }

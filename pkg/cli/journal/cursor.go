@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 // cursor is the number of a record. All selected records up to it are printed.
@@ -68,22 +69,10 @@ func (c *cursor) advance(resourceVersion string) error {
 	if c.file == "" {
 		return nil
 	}
-	if err := c.save(); err != nil {
+	options := atomicfile.Options{Suffix: ".new", Mode: 0o666, SyncFile: true}
+	if err := atomicfile.WriteBytes(c.file, fmt.Appendln(nil, number), options); err != nil {
 		return frontend.NewError("cannot write --cursor-file: "+err.Error(),
 			fmt.Sprintf("Fix the problem, and write %d into the file. Otherwise the next run repeats records.", number))
 	}
 	return nil
-}
-
-// save replaces the file at once, so that a crash leaves the previous or the new number.
-func (c *cursor) save() error {
-	next, err := os.Create(c.file + ".new")
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(next, c.number)
-	if err := errors.Join(err, next.Sync(), next.Close()); err != nil {
-		return err
-	}
-	return os.Rename(next.Name(), c.file)
 }

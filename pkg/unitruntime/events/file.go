@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -116,12 +117,10 @@ func (l *Log) replaceFile(content savedEvents) error {
 	if err != nil {
 		return err
 	}
-	next := l.path + ".next"
-	if err := os.WriteFile(next, data, 0o600); err != nil {
-		return err
-	}
-	if err := os.Chtimes(next, time.Time{}, content.CompleteUntil); err != nil {
-		return err
-	}
-	return os.Rename(next, l.path)
+	return atomicfile.Write(l.path, atomicfile.Options{}, func(file *os.File) error {
+		if _, err := file.Write(data); err != nil {
+			return err
+		}
+		return os.Chtimes(file.Name(), time.Time{}, content.CompleteUntil)
+	})
 }

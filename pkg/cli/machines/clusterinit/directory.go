@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 // The files of a directory.
@@ -43,7 +43,7 @@ func openDirectory(path string) (*directory, error) {
 		return nil, frontend.NewError("cannot write to --dir: "+err.Error(), "Choose a directory that you can write to. "+nothingSent)
 	}
 	// Sync the parent, so that a new directory survives a power cut. Ignore an error, because the user may not be allowed to read it.
-	_ = syncDirectory(filepath.Dir(d.path))
+	_ = atomicfile.SyncDir(filepath.Dir(d.path))
 	return d, nil
 }
 
@@ -62,42 +62,10 @@ func (d *directory) read(name string) ([]byte, error) {
 
 // write replaces a file that only its owner can read. After a power cut, the file has the old or the new content.
 func (d *directory) write(name string, content []byte) error {
-	temporary := d.file(name + ".new")
-	err := writeNew(temporary, content)
-	if err == nil {
-		err = os.Rename(temporary, d.file(name))
-	}
-	if err == nil {
-		err = syncDirectory(d.path)
-	}
-	if err != nil {
+	if err := atomicfile.WriteBytes(d.file(name), content, atomicfile.Options{Suffix: ".new", SyncFile: true, SyncDir: true}); err != nil {
 		return frontend.NewError(fmt.Sprintf("cannot save %s: %v", d.file(name), err), solveAndRepeat)
 	}
 	return nil
-}
-
-// writeNew creates a private file. It removes an existing one first, because other users may be able to read it.
-func writeNew(path string, content []byte) error {
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(content)
-	return errors.Join(err, file.Sync(), file.Close())
-}
-
-func syncDirectory(path string) error {
-	if runtime.GOOS == "windows" {
-		return nil // Windows cannot do it.
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
 }
 
 // readRecord returns the record, which is empty if nothing was sent.

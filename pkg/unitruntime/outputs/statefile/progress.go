@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 // pageBytes is the size of a write that the end of the process cannot interrupt.
@@ -58,7 +59,7 @@ func (f *ProgressFile) Save(progress runtimeapi.Progress) {
 		// While a delay runs, save even unchanged progress, because the next process continues the delay from the time in the file.
 		data, _ := json.Marshal(savedProgress{At: f.clock.Now(), Progress: progress})
 		if !onlyTimePassed(f.last, progress) || !overwritePage(f.path, data) {
-			replaceFile(f.path, data)
+			_ = atomicfile.WriteBytes(f.path, fillPage(data), atomicfile.Options{})
 		}
 		f.mayExist = true
 	}
@@ -91,13 +92,6 @@ func overwritePage(path string, data []byte) bool {
 	}
 	_, err = file.Write(fillPage(data))
 	return err == nil
-}
-
-// replaceFile replaces a file in one step.
-func replaceFile(path string, data []byte) {
-	if os.WriteFile(path+".next", fillPage(data), 0o600) == nil {
-		_ = os.Rename(path+".next", path)
-	}
 }
 
 // fillPage appends spaces, which JSON ignores, up to the size of a page.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
 
 // maxStateSize is the maximum size of a state file.
@@ -151,25 +151,5 @@ func (f *File) write(s State) error {
 	if err != nil {
 		return err
 	}
-	dir := filepath.Dir(f.path)
-	next, err := os.OpenFile(f.path+".next", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = next.Write(data)
-	if err == nil {
-		err = next.Sync()
-	}
-	if err := errors.Join(err, next.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.path+".next", f.path); err != nil {
-		return err
-	}
-	// Sync the directory too, so that the rename survives a power failure.
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return atomicfile.WriteBytes(f.path, data, atomicfile.Options{SyncFile: true, SyncDir: true})
 }

@@ -65,6 +65,8 @@ const (
 	MarkStopped MarkState = "Stopped"
 	// MarkIncomplete means that it has stopped with records in its queue.
 	MarkIncomplete MarkState = "Incomplete"
+	// MarkRestored means that the mark comes from a snapshot of a running process, so its end is unknown. This state is never stored.
+	MarkRestored MarkState = "Restored"
 )
 
 // observation counts how often the mark of another process was read unchanged.
@@ -148,11 +150,16 @@ func (j *Journal) inherit(mark Mark) {
 }
 
 func (j *Journal) queueGap(mark Mark) {
+	action := v1alpha1.ActionInterrupted
 	message := fmt.Sprintf("The server %s ended without a clean stop.", mark.Server)
-	if mark.State == MarkIncomplete {
+	switch mark.State {
+	case MarkIncomplete:
 		message = fmt.Sprintf("The server %s stopped while the database did not take records.", mark.Server)
+	case MarkRestored:
+		action = v1alpha1.ActionRestored
+		message = "The store was restored. It is unknown whether the last server stored all its records."
 	}
-	gap := NewGap(v1alpha1.ActionInterrupted, mark.CompleteUntil, j.options.Now(), message)
+	gap := NewGap(action, mark.CompleteUntil, j.options.Now(), message)
 	// The same mark can be found again at the next renewal. The database skips a repeated UID, so the gap is stored only once.
 	//
 	// The UID includes the ID of this process for the case that the store of the marks is full. This process can then write no mark, and

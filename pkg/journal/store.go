@@ -16,7 +16,7 @@ import (
 // Store is the database of the journal. Several Journals may share one database. The package sqlstore implements it.
 type Store interface {
 	// Append numbers and stores a batch in one transaction, and returns the head. It skips records whose UID is already stored in their
-	// namespace. So the caller may repeat a batch after any error.
+	// namespace. So the caller may repeat a batch after any error. It shortens or skips a gap with the action Restored.
 	Append(ctx context.Context, batch Batch) (head int64, err error)
 	// List returns one page, or ErrExpired.
 	List(ctx context.Context, query Query) (Page, error)

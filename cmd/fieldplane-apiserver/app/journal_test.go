@@ -19,6 +19,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
@@ -173,6 +174,89 @@ func TestRestoreBringsBackOnlyLostJournal(t *testing.T) {
 	require.NoError(t, run("check", file))
 	require.NoError(t, os.Truncate(file+journalSuffix, 100))
 	assert.ErrorIs(t, run("check", file), backup.ErrIncomplete)
+}
+
+// serveJournal runs the store and the journal of a data directory, calls a function, and ends with a crash or a clean stop.
+func serveJournal(t *testing.T, dataDir string, now time.Time, crash bool, during func()) {
+	t.Helper()
+	store, err := etcd.Start(t.Context(), etcd.Options{DataDir: dataDir})
+	require.NoError(t, err)
+	client, err := etcd.Endpoints{Servers: []string{store.Endpoint()}}.Dial()
+	require.NoError(t, err)
+	journalOf(t, dataDir, func(database *sqlstore.Store) error {
+		marks := newJournalMarks(client, apiserver.EtcdPrefix)
+		records := journal.New(journal.Options{Store: database, Marks: marks, Exclusive: true, Now: func() time.Time { return now }})
+		require.NoError(t, records.Start(t.Context()))
+		records.Record(&physical.JournalRecord{Type: physical.RecordEdit, Subject: "served"})
+		during()
+		if crash {
+			client.Close()
+		}
+		assert.Equal(t, crash, records.Stop() != nil, "only a crash loses the last mark")
+		return nil
+	})
+	client.Close()
+	require.NoError(t, store.Close(t.Context()))
+}
+
+// Req
+func TestRestoreLeavesOnlyOneGap(t *testing.T) {
+	run := func(t *testing.T, args ...string) {
+		command := newSnapshotCommand(clocktesting.NewFakeClock(time.Now()))
+		command.SetOut(io.Discard)
+		command.SetArgs(args)
+		require.NoError(t, command.ExecuteContext(t.Context()))
+	}
+	gapsIn := func(t *testing.T, dataDir string) (gaps []journal.Entry) {
+		journalOf(t, dataDir, func(database *sqlstore.Store) error {
+			page, err := database.List(t.Context(), journal.Query{Conditions: []journal.Condition{{Field: "type", Value: "Gap"}}})
+			gaps = page.Entries
+			return err
+		})
+		return gaps
+	}
+	const crash, cleanStop = true, false
+	for name, c := range map[string]struct {
+		sameDir, noBackup bool
+		action, message   string
+		// age is how long ago the gap begins, at most.
+		age time.Duration
+	}{
+		"journal is restored": {action: physical.ActionRestored, message: "The journal was restored", age: 2 * time.Hour},
+		"journal is kept":     {sameDir: true, action: physical.ActionRestored, message: "The store was restored", age: time.Minute},
+		"journal is lost":     {noBackup: true, action: physical.ActionLost, message: "The database", age: 2 * time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dataDir := filepath.Join(t.TempDir(), "store")
+			file := filepath.Join(t.TempDir(), "snapshot.db")
+			hourAgo := time.Now().Add(-time.Hour)
+			// The first server leaves the number of a record in its mark.
+			serveJournal(t, dataDir, hourAgo, cleanStop, func() {})
+			addRecords(t, dataDir, "saved")
+			serveJournal(t, dataDir, hourAgo, cleanStop, func() { run(t, "save", file, "--data-dir", dataDir) })
+			addRecords(t, dataDir, "later")
+			if !c.sameDir {
+				dataDir = filepath.Join(t.TempDir(), "store")
+			}
+			if c.noBackup {
+				require.NoError(t, os.Remove(file+journalSuffix))
+			}
+			run(t, "restore", file, "--data-dir", dataDir, "--set-aside")
+
+			serveJournal(t, dataDir, time.Now(), crash, func() {})
+			gaps := gapsIn(t, dataDir)
+			require.Len(t, gaps, 1)
+			assert.Equal(t, c.action, gaps[0].Action)
+			assert.Contains(t, gaps[0].Message, c.message)
+			assert.WithinDuration(t, time.Now(), gaps[0].OccurredAt.Time, c.age)
+
+			serveJournal(t, dataDir, time.Now(), cleanStop, func() {})
+			gaps = gapsIn(t, dataDir)
+			require.Len(t, gaps, 2, "a crash after the restore has its own gap")
+			assert.Equal(t, physical.ActionInterrupted, gaps[1].Action)
+		})
+	}
 }
 
 // Req: R-04, I-05

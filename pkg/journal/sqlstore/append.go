@@ -29,7 +29,11 @@ func (s *Store) Append(ctx context.Context, batch journal.Batch) (head int64, er
 			return err
 		}
 		for i, entry := range batch.Entries {
-			err := rows.append(ctx, entry)
+			add := rows.append
+			if entry.Type == v1alpha1.RecordGap && entry.Action == v1alpha1.ActionRestored {
+				add = rows.appendStoreRestore
+			}
+			err := add(ctx, entry)
 			if s.engine.classify(err) == badRecord {
 				return &journal.RejectedError{Index: i, Cause: err}
 			}

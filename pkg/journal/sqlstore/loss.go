@@ -2,10 +2,13 @@ package sqlstore
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // A database can lose records, for example when it is replaced by an older copy. Clients may have seen the numbers of those records, so the
@@ -30,6 +33,26 @@ func (in *inserter) noteLoss(ctx context.Context, batch journal.Batch) error {
 func (in *inserter) recordLoss(ctx context.Context, known int64, since time.Time, message string) error {
 	in.state.lost = in.now.UnixMicro()
 	return in.jump(ctx, known, journal.NewGap(v1alpha1.ActionLost, since, in.now, message))
+}
+
+// appendStoreRestore appends the gap that begins at the snapshot of a restored store. If the journal was lost or restored too, it already
+// ends with its own gap. Otherwise it has outlived the snapshot, and only records after its newest one can be missing.
+func (in *inserter) appendStoreRestore(ctx context.Context, entry journal.Entry) error {
+	var newest row
+	err := in.tx.QueryRowContext(ctx, `SELECT body FROM journal_records ORDER BY number DESC LIMIT 1`).Scan(&newest.body)
+	if errors.Is(err, sql.ErrNoRows) {
+		return in.append(ctx, entry)
+	}
+	last := newest.decode("")
+	hasOwnGap := last.Type == v1alpha1.RecordGap && (last.Action == v1alpha1.ActionRestored || last.Action == v1alpha1.ActionLost)
+	if err != nil || hasOwnGap {
+		return err
+	}
+	entry.JournalRecord = entry.DeepCopy()
+	if since := missingSince(last.RecordedAt.UnixMicro()); since.Before(entry.Until.Time) {
+		entry.OccurredAt.Time = times.Later(entry.OccurredAt.Time, since)
+	}
+	return in.append(ctx, entry)
 }
 
 // missingSince returns the start of the gap for a database that has gone back to an earlier state. appended is the time of the last append

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/atomicfile"
 )
@@ -28,7 +29,7 @@ func openCursor(after, file string) (*cursor, error) {
 	case after != "" && file != "":
 		return nil, frontend.NewError("--after cannot be used with --cursor-file", "Write the number into the file, and remove --after.")
 	case file != "":
-		content, err := os.ReadFile(file)
+		content, err := terminal.ReadText(file, nil, 1)
 		if errors.Is(err, fs.ErrNotExist) {
 			return &cursor{file: file}, nil
 		}

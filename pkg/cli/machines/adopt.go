@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -80,7 +79,7 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 			if file == "" {
 				return frontend.NewError("--talosconfig is missing", advice)
 			}
-			if command.source.Talosconfig, err = os.ReadFile(file); err != nil {
+			if command.source.Talosconfig, err = terminal.ReadText(file, nil, maxSecretMiB); err != nil {
 				return frontend.NewError("cannot read --talosconfig: "+err.Error(), advice)
 			}
 			if command.Target, err = env.Connect(); err != nil {

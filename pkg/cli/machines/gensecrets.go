@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
@@ -42,8 +40,8 @@ const genSecretsExample = `  # Create secrets for a new cluster
 
 const (
 	serverNamespace = "fieldplane-system"
-	// maxBundle is the limit for a Secret.
-	maxBundle = 1 << 20
+	// maxSecretMiB is the limit for a Secret, and so for the files that go into one.
+	maxSecretMiB = 1
 	// notYetGenerated stands for the hash of new secrets, which differ from those of any machine.
 	notYetGenerated = ""
 )
@@ -180,26 +178,11 @@ func hashOfBundle(text []byte) (string, error) {
 }
 
 func (g *genSecretsCommand) readFile() ([]byte, error) {
-	in := g.In
-	if g.file != "-" {
-		file, err := os.Open(g.file)
-		if err != nil {
-			return nil, err
-		}
-		defer file.Close()
-		in = file
-	}
-	content, err := io.ReadAll(io.LimitReader(in, maxBundle+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(content) > maxBundle:
-		return nil, errors.New("the file is larger than 1 MiB")
-	case len(bytes.TrimSpace(content)) == 0:
+	content, err := terminal.ReadText(g.file, g.In, maxSecretMiB)
+	if err == nil && len(bytes.TrimSpace(content)) == 0 {
 		return nil, errors.New("the file is empty")
-	default:
-		return content, nil
 	}
+	return content, err
 }
 
 // machineWithOtherSecrets returns the name of a machine of the cluster that has secrets with another hash, or "".

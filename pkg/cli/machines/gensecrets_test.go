@@ -177,7 +177,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 		{name: "empty file", args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("\n"))}},
 		{
 			name: "file too large",
-			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, make([]byte, maxBundle+1))},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, make([]byte, maxSecretMiB<<20+1))},
 		},
 		{
 			name: "truncated file",

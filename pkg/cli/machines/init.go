@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -179,19 +178,6 @@ func (f *initFlags) checkAddresses(r clusterinit.Request) error {
 		return frontend.NewError("--mirror is not [http://]HOST[/PATH]", "Example: registry.example.com. Use --patch for a login.")
 	}
 	return nil
-}
-
-func readPatches(paths []string) ([][]byte, error) {
-	var patches [][]byte
-	for _, path := range paths {
-		// Also accept @FILE, which is the notation of talosctl.
-		patch, err := os.ReadFile(strings.TrimPrefix(path, "@"))
-		if err != nil {
-			return nil, frontend.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")
-		}
-		patches = append(patches, patch)
-	}
-	return patches, nil
 }
 
 func (f *initFlags) options(env connection.Environment, request clusterinit.Request) clusterinit.Options {

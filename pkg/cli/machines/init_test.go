@@ -1,10 +1,13 @@
 package machines
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
@@ -31,6 +34,27 @@ func TestInitRefusesMalformedFlags(t *testing.T) {
 		s := newSession().Run(t, strings.Fields(args)...)
 		s.WantRefused(t)
 		assert.NotContains(t, s.ErrOut, "me:secret")
+	}
+}
+
+// Req: L-08
+func TestBadPatchNamesFileLineAndCause(t *testing.T) {
+	for text, want := range map[string]string{
+		"machine:\r\n  # S\xFCd\r\n":     "line 2 .* UTF-8",
+		"machine:\n\tsysctls: {}\n":      "(?s)line 2.*tabs",
+		"":                               "must not be empty",
+		"\xFF\xFE":                       "must not be empty",
+		"machine:\n  tokn: hidden-value": "tokn",
+	} {
+		file := filepath.Join(t.TempDir(), "site.yaml")
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		for _, flag := range []string{"--patch", "--control-plane-patch", "--machine-patch"} {
+			s := newSession().RunUnrecorded("cluster", "init", "plant", "--address", "192.0.2.10", flag, file)
+			assert.NotZero(t, s.Code)
+			assert.Contains(t, s.ErrOut, file)
+			assert.Regexp(t, want, s.ErrOut)
+			assert.NotContains(t, s.ErrOut, "hidden")
+		}
 	}
 }
 

@@ -2,18 +2,17 @@ package validate
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 	"sigs.k8s.io/yaml"
 
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -48,13 +47,13 @@ func (v *validation) findFiles(names []string) ([]file, error) {
 
 func (v *validation) read(name string) ([]file, error) {
 	if name == "-" {
-		text, err := readText(v.In, name)
+		text, err := v.readText(name)
 		return []file{{name: "<stdin>", text: text}}, err
 	}
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
 		return v.readDir(name)
 	}
-	text, err := readFile(name)
+	text, err := v.readText(name)
 	return []file{{name: name, text: text}}, err
 }
 
@@ -77,7 +76,7 @@ func (v *validation) readDir(root string) ([]file, error) {
 		case !hasManifestName || !isFile(name):
 			return nil
 		}
-		text, err := readFile(name)
+		text, err := v.readText(name)
 		if strings.HasPrefix(entry.Name(), "kustomization.") {
 			patches = append(patches, v.patchesOf(filepath.Dir(name), text)...)
 		}
@@ -120,20 +119,11 @@ func isFile(name string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-func readFile(name string) ([]byte, error) {
-	opened, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = opened.Close() }()
-	return readText(opened, name)
-}
-
-// readText returns UTF-8 without a byte order mark. Like kubectl, it also reads the UTF-16 of PowerShell.
-func readText(in io.Reader, name string) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(transform.NewReader(in, unicode.BOMOverride(unicode.UTF8.NewDecoder())), maxFileBytes+1))
-	if len(text) > maxFileBytes {
-		return nil, fmt.Errorf("%s has more than %d MiB: split it", name, maxFileBytes>>20)
+// readText reads a file like kubectl, which accepts a comment in another encoding. The checks of a spec find such characters in its texts.
+func (v *validation) readText(name string) ([]byte, error) {
+	text, err := terminal.ReadText(name, v.In, maxFileBytes>>20)
+	if errors.Is(err, terminal.ErrEncoding) {
+		return text, nil
 	}
 	return text, err
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -105,12 +106,13 @@ func newPlan(r Request, identity v1alpha1.MachineIdentity, linkMAC string, mediu
 func (p plan) addPatches(flag string, files [][]byte, role v1alpha1.MachineRole) []v1alpha1.ConfigPatch {
 	var out []v1alpha1.ConfigPatch
 	for i, file := range files {
+		text, _ := terminal.DecodeText(file, nil) // The command has checked the encoding.
 		patch := v1alpha1.ConfigPatch{Role: role}
-		if isPublic(file) {
-			patch.Inline = string(file)
+		if isPublic(text) {
+			patch.Inline = string(text)
 		} else {
 			patch.SecretRef = &v1alpha1.SecretKeyReference{Name: p.patchSecretName(), Key: fmt.Sprintf("%s-%d", flag, i+1)}
-			p.secretPatches[patch.SecretRef.Key] = file
+			p.secretPatches[patch.SecretRef.Key] = text
 		}
 		out = append(out, patch)
 	}

@@ -37,7 +37,8 @@ type Request struct {
 	TalosVersion, KubernetesVersion, InstallImage string
 	// Registry has fieldplane's images. Mirror has the images of Talos and Kubernetes, and may be empty.
 	Registry, Mirror string
-	// Patches are for all machines, ControlPlanePatches for all control planes, and MachinePatches for this machine.
+	// Patches are for all machines, ControlPlanePatches for all control planes, and MachinePatches for this machine. They have the
+	// bytes of the files, whose hashes must stay the same in later runs.
 	Patches, ControlPlanePatches, MachinePatches [][]byte
 }
 

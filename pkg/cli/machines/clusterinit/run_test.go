@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -429,6 +430,19 @@ func TestPrivatePatchesGoIntoSecret(t *testing.T) {
 	assert.NotContains(t, string(visible), "hidden")
 	assert.Contains(t, string(visible), public)
 	assert.Len(t, w.adopted.Secrets[1].Data, 3)
+}
+
+// Req: L-08
+func TestPatchesAreStoredAsUTF8(t *testing.T) {
+	const public, private = "machine: {sysctls: {vm.swappiness: '10'}}", "machine: {} # hidden"
+	inUTF16 := func(ascii string) []byte {
+		return []byte("\xFE\xFF\x00" + strings.Join(strings.Split(ascii, ""), "\x00"))
+	}
+	p := plan{cluster: &v1alpha1.TalosCluster{}, secretPatches: map[string][]byte{}}
+	patches := p.addPatches("patch", [][]byte{inUTF16(public), []byte("\uFEFF" + public), inUTF16(private)}, "")
+	assert.Equal(t, public, patches[0].Inline)
+	assert.Equal(t, public, patches[1].Inline)
+	assert.Equal(t, private, string(p.secretPatches["patch-3"]))
 }
 
 // Req: L-08

@@ -2,10 +2,7 @@ package devices
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -73,8 +70,8 @@ const importExample = `  # Generate a DeviceProfile from a data sheet's register
   kubectl fieldplane device import meter.csv --column '#1=address' --column '#2=name' --column '#3=type' \
     --first-register 0 --table holding --set 40-:table=input`
 
-// maxList is the maximum size of a list in bytes.
-const maxList = 16 << 20
+// maxListMiB is the maximum size of a list.
+const maxListMiB = 16
 
 // importCommand is one run of the command.
 type importCommand struct {
@@ -130,9 +127,9 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 }
 
 func (c importCommand) run(cmd *cobra.Command, file string) error {
-	data, err := readList(file)
+	data, err := terminal.ReadFile(file, nil, maxListMiB)
 	if err != nil {
-		return err
+		return frontend.NewError("cannot read the list: "+frontend.Clean(err.Error()), "Name a CSV or xlsx file with only the list.")
 	}
 	list, err := channellist.Parse(data, c.options)
 	if err != nil {
@@ -147,29 +144,6 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 	}
 	name := cmp.Or(c.name, nameOfFile(file))
 	return printManifests(c.Out, c.output, c.object(name, list))
-}
-
-func readList(file string) ([]byte, error) {
-	data, err := readAtMost(file, maxList+1)
-	if len(data) > maxList {
-		return nil, frontend.NewError(fmt.Sprintf("%s is too large: a list has at most %d MiB", frontend.Clean(file), maxList>>20),
-			"Remove what is not a channel.")
-	}
-	if err != nil {
-		return nil, frontend.NewError("cannot read the list: "+frontend.Clean(err.Error()),
-			"Save the list as CSV or xlsx, and name the file.")
-	}
-	return data, nil
-}
-
-// readAtMost reads the beginning of a file. Pipes and devices have no size that could be checked first.
-func readAtMost(name string, limit int64) ([]byte, error) {
-	file, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	data, err := io.ReadAll(io.LimitReader(file, limit))
-	return data, errors.Join(err, file.Close())
 }
 
 // nameOfFile returns a valid name for an object: "Meter X_1.csv" gives "meter-x-1".

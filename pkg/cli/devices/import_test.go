@@ -194,6 +194,5 @@ func TestExportAndImportKeepValidRange(t *testing.T) {
 }
 
 func TestEndlessListIsRefused(t *testing.T) {
-	_, err := readList("/dev/zero")
-	assert.ErrorContains(t, err, "is too large")
+	assert.Contains(t, newSession().RunUnrecorded("device", "import", "/dev/zero").ErrOut, "/dev/zero is larger than 16 MiB")
 }

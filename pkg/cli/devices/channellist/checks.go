@@ -128,7 +128,8 @@ func (p *parser) validate() error {
 			p.entries[index].askField(field, detail)
 		} else if len(p.entries) > 0 {
 			// The error is about the whole list, for example too many channels.
-			p.ask(err.Field+": "+detail, "skip-lines", "<LINES>")
+			p.ask(fmt.Sprintf("The list has %d channels, and %s %s. Skip those that you do not need, such as the lines 2000-",
+				len(p.entries), err.Field, detail), "skip-lines", "<LINES>")
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package channellist
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,7 +87,7 @@ func (c *column) hasCellOtherThan(texts ...string) bool {
 func (p *parser) isUnclearFactor(c *column, cell string) bool {
 	header := normalize(c.header)
 	mayBeExponent := header == "sf" // In SunSpec, a "scale factor" is an exponent.
-	factor, err := p.decimal.factor(cell)
+	factor, err := cmp.Or(p.decimal, likelyPoint).factor(cell)
 	if err != nil {
 		return mayBeExponent
 	}

@@ -100,9 +100,26 @@ func (p *parser) findColumns() error {
 	if p.isS7() {
 		p.useOffsetsAsAddresses()
 	}
-	p.findDecimal()
+	p.useShownAddresses(rows)
+	p.findDecimal(rows)
 	p.checkColumns()
 	return nil
+}
+
+// useShownAddresses replaces the numbers of a workbook by their shown text in the columns with addresses.
+func (p *parser) useShownAddresses(rows []record) {
+	for _, c := range p.columns {
+		if c.meaning != columnAddress && c.meaning != columnLastAddress {
+			continue
+		}
+		for _, row := range p.rows {
+			if row.isNumber(c.index) {
+				row.cells[c.index] = shownAddress(row.cells[c.index], row.shown[c.index])
+			}
+		}
+		c.values = nil
+		c.collectValues(rows)
+	}
 }
 
 // collectValues stores each different text of the column once. It leaves out empty cells.
@@ -174,7 +191,10 @@ func (p *parser) answerCell(text string) bool {
 			continue
 		}
 		old, replacement := rest[:i], rest[i+1:]
-		if slices.ContainsFunc(p.rows, func(row record) bool { return printable(row.at(c.index)) == old }) {
+		hasText := func(row record) bool {
+			return printable(row.at(c.index)) == old || row.isNumber(c.index) && printable(row.shown[c.index]) == old
+		}
+		if slices.ContainsFunc(p.rows, hasText) {
 			c.replacements[old] = replacement
 			return true
 		}
@@ -228,15 +248,18 @@ func (p *parser) askColumn(c *column, text string) {
 }
 
 // findDecimal takes the decimal separator from the numbers of the list. It stays unknown if both point and comma occur.
-func (p *parser) findDecimal() {
+func (p *parser) findDecimal(rows []record) {
 	seen := map[decimal]bool{}
 	for _, c := range p.columns {
 		// Skip the columns in which a point or comma need not be a decimal separator, as in the address 100.3 or the functions 3,6.
 		if c.meaning.isFreeText() || slices.Contains([]meaning{"", columnAddress, columnIgnore, columnFunction, columnBit}, c.meaning) {
 			continue
 		}
-		for _, cell := range c.values {
-			seen[decimalIn(cell)] = true
+		for _, row := range rows {
+			// Number cells and answers do not show how the author of the list writes numbers.
+			if !row.isNumber(c.index) {
+				seen[decimalIn(row.at(c.index))] = true
+			}
 		}
 	}
 	switch {

@@ -75,9 +75,9 @@ func Format(channels []v1alpha1.Channel) ([]byte, error) {
 			}
 		}
 	}
-	var out bytes.Buffer
-	w := csv.NewWriter(&out)
-	err := w.WriteAll(rows)
+	// Without a byte order mark, Excel reads the file in the code page of Windows.
+	out := bytes.NewBufferString("\uFEFF")
+	err := csv.NewWriter(out).WriteAll(rows)
 	return out.Bytes(), err
 }
 
@@ -85,7 +85,11 @@ func numberCell(f *float64) string {
 	if f == nil {
 		return ""
 	}
-	return strconv.FormatFloat(*f, 'g', -1, 64)
+	cell := strconv.FormatFloat(*f, 'g', -1, 64)
+	if thousands.MatchString(cell) {
+		cell += "0" // With a decimal comma, spreadsheets read 1.125 as 1125.
+	}
+	return cell
 }
 
 func scalingCell(c *v1alpha1.Channel, member func(*v1alpha1.Scaling) *float64) string {
@@ -118,17 +122,26 @@ const referenceHeader = "referenceNumber"
 // exportedReference matches an address that is a Modbus reference number: 40001, 40001.3 or 40001[4].
 var exportedReference = regexp.MustCompile(`^[0-9]{5,6}($|[.\[])`)
 
-// escape makes a cell harmless in spreadsheets and terminals. If Parse would change the text, escape marks it as literal with a leading
-// apostrophe. For example, Parse reads "n/a" as an empty cell, and removes outer spaces.
+var (
+	// convertible matches texts that spreadsheets convert to a number or a date, such as 40001.10, 007, 1-2 or MAR1.
+	convertible = regexp.MustCompile(`^(?i)([-+.,]*[0-9][-+0-9.,:/ e%]*|(jan|feb|mar|apr|may|jun|jul|aug|sept?|oct|nov|dec)[- ]?[0-9]+)$`)
+	// shortInteger matches the numbers that spreadsheets save unchanged.
+	shortInteger = oneOf("0|-?[1-9][0-9]{0,10}")
+	textColumns  = []meaning{columnName, columnAddress, columnUnit, columnNoValue, columnScaleFrom, columnDescription}
+)
+
+// escape makes a cell harmless in spreadsheets and terminals. If Parse or a spreadsheet would change the text, escape marks it as literal
+// with a leading apostrophe. For example, Parse reads "n/a" as an empty cell, and removes outer spaces.
 func escape(column meaning, cell string) string {
-	parseWouldChange := isEmpty(cell) || clean(cell) != cell
+	parseWouldChange := isEmpty(cell) || clean(cell) != cell || isBetweenDittos(cell, ",") || isBetweenDittos(cell, ";")
+	spreadsheetWouldChange := slices.Contains(textColumns, column) && convertible.MatchString(cell) && !shortInteger.MatchString(cell)
 	if column == columnUnit {
 		// Parse also splits a unit such as "10 V" into a factor and a name.
 		name, _, err := decimal('.').unit(cell)
 		plainUnit := err == nil && name == cell
 		parseWouldChange = parseWouldChange || !plainUnit
 	}
-	if cell != "" && parseWouldChange {
+	if cell != "" && (parseWouldChange || spreadsheetWouldChange) {
 		return terminal.LiteralCell(cell)
 	}
 	return terminal.EscapeCell(cell)

@@ -114,6 +114,28 @@ func TestShippedProfilesSurviveSpreadsheet(t *testing.T) {
 	}
 }
 
+// Req: F-07
+func TestExportProtectsTextsFromSpreadsheets(t *testing.T) {
+	for _, tc := range []struct{ name, address, want string }{
+		{"°C", "40001", "°C,40001"},
+		{"007", "40001.10", "'007,'40001.10"},
+		{"1-2", "00017", "'1-2,'00017"},
+		{"MAR1", "holding:1.10", "'MAR1,holding:1.10"},
+		{"1E3", "coil:1", "'1E3,coil:1"},
+		{",", "coil:1", `"',",coil:1`},
+	} {
+		channels := []v1alpha1.Channel{{Name: tc.name, Address: tc.address, DataType: v1alpha1.DataTypeBool}}
+		if tc.address == "40001" {
+			channels[0].DataType = v1alpha1.DataTypeInt16
+		}
+		text, err := Format(channels)
+		require.NoError(t, err)
+		assert.Regexp(t, "^\uFEFFname,", string(text))
+		assert.Contains(t, string(text), "\n"+tc.want+",")
+		assert.Equal(t, channels, parse(t, string(text), "").Channels)
+	}
+}
+
 // Req: F-10
 func FuzzExportedCell(f *testing.F) {
 	for _, text := range []string{"=1+1", "+A1", "-A1", "@x", "\t=1", " =1 ", "a;=1", "a\r=1", "\x1b[2J", "\u009b", `'\n`, `="1"`, "-"} {

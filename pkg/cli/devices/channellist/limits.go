@@ -3,6 +3,7 @@ package channellist
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 
 	"k8s.io/utils/ptr"
@@ -124,6 +125,23 @@ func (e *entry) checkLimitsFitType(lowest, highest float64) {
 	case wholeValues && !wholeLimits:
 		e.askLine(columnFactor, "has an integer with decimals in its limits, but no factor")
 	}
+}
+
+// isImpossibleLimit reports whether m is a limit of scaled values, and value is beyond the range or the integer type of the channel.
+func (e *entry) isImpossibleLimit(m meaning, value float64) bool {
+	if !slices.Contains([]meaning{columnMin, columnMax, columnRange, columnValidLow, columnValidHigh}, e.variant(m)) {
+		return false
+	}
+	limits := boundsOf(e.channel.Range)
+	outsideRange := value < ptr.Deref(limits.Low, value) || value > ptr.Deref(limits.High, value)
+	s := ptr.Deref(e.channel.Scaling, v1alpha1.Scaling{})
+	raw := (value - ptr.Deref(s.Offset, 0)) / ptr.Deref(s.Factor, 1)
+	sign, bits, isInteger := strings.Cut(string(e.channel.DataType), "int")
+	values := math.Exp2(float64(atoi(bits)))
+	if sign != "u" {
+		raw += values / 2
+	}
+	return outsideRange || isInteger && (raw < 0 || raw >= values)
 }
 
 // unitsAgree reports whether two units are equal, or one of them is missing.

@@ -13,8 +13,12 @@ import (
 // decimal is the decimal separator of a list.
 type decimal rune
 
-// unknownDecimal means that the numbers do not show which separator the list uses.
-const unknownDecimal decimal = 0
+const (
+	// unknownDecimal means that the numbers do not show which separator the list uses.
+	unknownDecimal decimal = iota
+	// likelyPoint means the same, but commas separate the cells. Then 1.500 is a fraction, and only "1,500" is ambiguous.
+	likelyPoint
+)
 
 var (
 	// plainNumber matches 12, -1,5 or 1.5e3.
@@ -66,10 +70,10 @@ func (d decimal) number(cell string) (float64, error) {
 		separator := rune(cell[strings.IndexAny(cell, ".,")])
 		asThousands := strings.Replace(cell, string(separator), "", 1)
 		asFraction := strings.Replace(cell, string(separator), ".", 1)
-		switch d {
-		case unknownDecimal:
-			return 0, fmt.Errorf("can mean %s or %s", asThousands, asFraction)
-		case decimal(separator):
+		switch {
+		case d == unknownDecimal, d == likelyPoint && separator == ',':
+			return 0, fmt.Errorf("can mean %s or %s0. Write one of these", asThousands, asFraction)
+		case d == likelyPoint, d == decimal(separator):
 			cell = asFraction
 		default:
 			cell = asThousands
@@ -157,7 +161,8 @@ func (d decimal) unit(cell string) (name string, factor float64, err error) {
 	bareMultiple := name == "" && factor > 1
 	// Also refuse a name that hides a scale or a type, such as "V x10". The digit in a unit such as "m3" is harmless.
 	hidesScaleOrType := notOnlyUnit.MatchString(digitsOfUnit.ReplaceAllString(name, ""))
-	if hidesScaleOrType || bareMultiple {
+	// A ditto mark can be inches, or repeat a factor.
+	if hidesScaleOrType || bareMultiple || isDitto(name) {
 		err = errors.New(`must be a unit such as "V", or the value of one step such as "0.1 V"`)
 	}
 	return name, factor, err

@@ -20,6 +20,7 @@ import (
 type Options struct {
 	Protocol v1alpha1.Protocol
 
+	textEncoding   string
 	sheet          string
 	headerLine     string
 	defaultTable   string
@@ -37,6 +38,7 @@ type Options struct {
 
 // AddFlags adds the flags that answer questions.
 func (o *Options) AddFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&o.textEncoding, "encoding", "", "Encoding of a CSV file that is not Unicode, such as windows-1252 or gbk")
 	flags.StringVar(&o.sheet, "sheet", "", "Worksheet to import")
 	flags.StringVar(&o.headerLine, "header-line", "", "Header line number, or 0 for none. Detected by default")
 	flags.StringVar(&o.defaultTable, "table", "",

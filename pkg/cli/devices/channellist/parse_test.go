@@ -84,7 +84,7 @@ func TestListsAreRightOrAsk(t *testing.T) {
 		{"Name,Address,Factor,Offset\na,1,0.5,-40", "--column Offset=rawOffset", "a holding:1 uint16 0.5 -20"},
 		{"Name,Address,Min\na,1,-5", "--set 2:type=int16", "a holding:1 int16 -5"},
 		{"Name;Address;Divisor\na;1;1.000", "--cell Divisor:1.000=1000", "a holding:1 uint16 0.001"},
-		{"sep=;\nBezeichnung;Adresse;Faktor;Einheit\r\na;1;0,1;\xB0C", "", "a holding:1 uint16 0.1 °C"},
+		{"sep=;\nBezeichnung;Adresse;Faktor;Einheit\r\na;1;0,1;\xB0C", "--encoding windows-1252", "a holding:1 uint16 0.1 °C"},
 		{"\xFF\xFE1\x00\t\x00a\x00", "--column #1=address --column #2=name", "a holding:1 uint16"},
 		{"Name,Address,States\na,1,\"0: Off\n1: On\"", "", "a holding:1 uint16 0=Off; 1=On"},
 		{"Name,Address,Note\na,1,in tenths", "--set 2:factor=0.1", "a holding:1 uint16 0.1"},
@@ -177,7 +177,7 @@ d,000001,Boolean,1,R/W,100`
 
 // Req: F-10
 func TestKepwareExport(t *testing.T) {
-	assert.Equal(t, "a 400001 uint16 Read 0.001 -4 bar, b 400002 string 5 Read, c 300001 float32 3 CDAB Read, d 000001 bool ReadWrite",
+	assert.Equal(t, "a 400001 uint16 Read 0.001 -4 bar, b 400002 string 5 Read, c 300001 float32 3 CDAB Read, d '000001 bool ReadWrite",
 		cellsOf(t, parse(t, kepwareExport, "--first-register 40001 --word-order CDAB")))
 }
 

@@ -27,6 +27,10 @@ func (p *parser) readRows() error {
 	p.width = max(len(p.header.cells), commonWidth(p.rows))
 	previousAddress := ""
 	for _, row := range p.rows {
+		if row.joinsLines && !slices.Contains(p.accepted, "shifts") {
+			p.ask("has a quote that ends in a later line, so the lines are one channel. Remove the quote, or accept that",
+				"accept", "<shifts>", row.line)
+		}
 		e := &entry{parser: p, row: row}
 		text := e.cell(columnAddress)
 		if text == "" && e.cell(columnBit) != "" {

@@ -23,17 +23,27 @@ func (e *entry) numberIn(m meaning, text string, parse func(decimal, string) (fl
 	if text == "" {
 		return nil
 	}
-	separator := e.decimal
-	if _, _, c := e.source(m); c == nil {
-		// The value comes from --set, so the list's decimal separator does not apply.
-		separator = '.'
-	}
-	value, err := parse(separator, text)
+	value, err := parse(e.decimalOf(m, text), text)
 	if err != nil {
 		e.askCell(m, err.Error())
 		return nil
 	}
 	return &value
+}
+
+// decimalOf returns the decimal separator for text, which comes from the cell with the meaning m.
+func (e *entry) decimalOf(m meaning, text string) decimal {
+	if e.isAnswered(m) {
+		// The user has typed the text, so the separator of the list does not apply. 1.500 is clear only if 1500 is impossible.
+		if whole, err := decimal(',').number(text); err == nil && strings.Contains(text, ".") && e.isImpossibleLimit(m, whole) {
+			return '.'
+		}
+		return unknownDecimal
+	}
+	if _, _, c := e.source(m); c != nil && e.row.isNumber(c.index) {
+		return '.'
+	}
+	return e.decimal
 }
 
 var (
@@ -115,7 +125,7 @@ func (e *entry) readUnit() float64 {
 		// The user has written this text with --set or --cell, so any leading number is a factor: "25 ms" means 25 ms per raw count. The
 		// list itself is not read in this way, because there "230 V" could also be the nominal value of the channel.
 		name = rest
-		factor, err = decimal('.').number(firstWord)
+		factor, err = unknownDecimal.number(firstWord)
 	}
 	if err != nil {
 		e.askCell(columnUnit, err.Error())

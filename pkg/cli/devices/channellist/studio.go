@@ -42,7 +42,7 @@ func (p *parser) convertStudio(all []record) []record {
 	p.note("Studio 5000: SCOPE and NAME give name and address, DATATYPE gives type and elements, and ATTRIBUTES gives access.")
 	at := slices.IndexFunc(all, isStudioHeader)
 	// "Description" has a capital letter on purpose. Otherwise isExport would take this list for one that Format has written.
-	converted := []record{{all[at].line, []string{"name", "address", "type", "elements", "access", "Description"}}}
+	converted := []record{{line: all[at].line, cells: []string{"name", "address", "type", "elements", "access", "Description"}}}
 	for _, row := range all[at+1:] {
 		scope := row.at(studioScope)
 		name := row.at(studioName)
@@ -68,7 +68,8 @@ func (p *parser) convertStudio(all []record) []record {
 			p.noteLine(row.line, "Skipped (structure or matrix; the controller lists its members)")
 		default:
 			description := studioEscapes.Replace(row.at(studioDescription))
-			converted = append(converted, record{row.line, []string{name, address, dataType[1], dataType[2], access, description}})
+			row.cells = []string{name, address, dataType[1], dataType[2], access, description}
+			converted = append(converted, row)
 		}
 	}
 	return converted

@@ -2,38 +2,26 @@ package channellist
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"encoding/csv"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
-
-// decode returns a file as text. Excel writes UTF-8 with a byte order mark, UTF-16, or the code page of Windows.
-func decode(data []byte) (text string, isWindows1252 bool) {
-	// The decoders return no errors: they replace invalid bytes with U+FFFD.
-	if bytes.HasPrefix(data, []byte{0xFE, 0xFF}) || bytes.HasPrefix(data, []byte{0xFF, 0xFE}) {
-		// The byte order mark overrides the byte order. Drop half a character at the end, such as a line feed that a tool has appended.
-		data, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Bytes(data[:len(data)-len(data)%2])
-		return string(data), false
-	}
-	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
-	if utf8.Valid(data) {
-		return string(data), false
-	}
-	data, _ = charmap.Windows1252.NewDecoder().Bytes(data)
-	return string(data), true
-}
 
 // record is a line of the list.
 type record struct {
 	line  int
 	cells []string
+	// shown has, by index, the text that a spreadsheet shows for a number cell of a workbook. cells has the value.
+	shown map[int]string
+	// joinsLines is set if a quoted cell has line breaks, and the lines would also be complete by themselves.
+	joinsLines bool
 }
 
 // filled returns the cells that are not empty.
@@ -47,6 +35,12 @@ func (r record) at(index int) string {
 		return ""
 	}
 	return r.cells[index]
+}
+
+// isNumber reports whether a cell is a number cell of a workbook. Its value has a decimal point in every locale.
+func (r record) isNumber(index int) bool {
+	_, found := r.shown[index]
+	return found
 }
 
 // maxWidth returns the number of cells in the longest line.
@@ -97,7 +91,8 @@ func tableScore(rows []record) int {
 }
 
 // split returns the records of a text, without empty ones.
-func split(text string, separator rune) []record {
+func split(text string, comma rune) []record {
+	separator := string(comma)
 	var all []record
 	// All CSV readers share this buffer. Otherwise each would allocate its own.
 	buffer := bufio.NewReader(nil)
@@ -106,10 +101,10 @@ func split(text string, separator rune) []record {
 	readRecord := func(text string, lazy bool) ([]string, int, error) {
 		buffer.Reset(strings.NewReader(text))
 		reader := csv.NewReader(buffer)
-		reader.Comma = separator
+		reader.Comma = comma
 		reader.LazyQuotes = lazy
 		// Do not trim in a file with tabs, because the reader would also trim the tabs of empty cells.
-		reader.TrimLeadingSpace = separator != '\t'
+		reader.TrimLeadingSpace = comma != '\t'
 		cells, err := reader.Read()
 		return cells, int(reader.InputOffset()), err
 	}
@@ -121,25 +116,53 @@ func split(text string, separator rune) []record {
 			continue
 		}
 		cells, length, err := readRecord(text, strictQuotes)
-		if err != nil {
+		lines := strings.Split(strings.TrimSuffix(text[:length], "\n"), "\n")
+		first, _, _ := strings.Cut(text, "\n")
+		isComplete := func(line string) bool { return strings.Count(line, separator) >= max(1, len(cells)-1) }
+		joinsLines := len(lines) > 1 && isComplete(first) && isComplete(lines[len(lines)-1])
+		// Two ditto marks are valid CSV for one cell with all that is between them.
+		pairsDittos := slices.ContainsFunc(cells, func(cell string) bool { return isBetweenDittos(cell, separator) })
+		if err != nil || pairsDittos || joinsLines && slices.ContainsFunc(strings.Split(first, separator), isDitto) {
 			// Read only this line again, with lazy quotes, so that a stray quote does not swallow the following lines.
-			first, _, _ := strings.Cut(text, "\n")
-			cells, _, _ = readRecord(first, lazyQuotes)
+			cells, _, _ = readRecord(quoteStrayQuotes(first, separator), lazyQuotes)
 			length = len(first)
+			joinsLines = false
 		}
-		all = appendRecord(all, line, cells)
+		all = appendRecord(all, record{line: line, cells: cells, joinsLines: joinsLines})
 		line += strings.Count(text[:length], "\n")
 		text = text[length:]
 	}
 	return all
 }
 
-// appendRecord cleans the cells of a line, and appends the line unless it is empty.
-func appendRecord(all []record, line int, cells []string) []record {
+func isDitto(cell string) bool { return strings.TrimSpace(cell) == `"` }
+
+// isBetweenDittos reports whether a quoted cell has a separator at one end, and a separator or a line break at the other.
+func isBetweenDittos(cell, separator string) bool {
+	cell = strings.Trim(cell, " ")
+	begins := strings.HasPrefix(cell, separator)
+	ends := strings.HasSuffix(cell, separator)
+	return begins && (ends || strings.HasSuffix(cell, "\n")) || ends && strings.HasPrefix(cell, "\n")
+}
+
+// quoteStrayQuotes makes the ditto marks of a line, or its only quote, a part of their cells.
+func quoteStrayQuotes(line, separator string) string {
+	onlyOne := strings.Count(line, `"`) == 1
+	cells := strings.Split(line, separator)
 	for i, cell := range cells {
-		cells[i] = clean(cell)
+		if onlyOne || isDitto(cell) {
+			cells[i] = `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
+		}
 	}
-	if row := (record{line, cells}); len(row.filled()) > 0 {
+	return strings.Join(cells, separator)
+}
+
+// appendRecord cleans the cells of a line, and appends the line unless it is empty.
+func appendRecord(all []record, row record) []record {
+	for i, cell := range row.cells {
+		row.cells[i] = clean(cell)
+	}
+	if len(row.filled()) > 0 {
 		return append(all, row)
 	}
 	return all
@@ -147,19 +170,27 @@ func appendRecord(all []record, line int, cells []string) []record {
 
 // readText returns the records of a CSV file.
 func (p *parser) readText(data []byte) ([]record, error) {
-	text, isWindows1252 := decode(data)
-	// A NUL character indicates a binary file, unless it is padding at the end.
-	if strings.Contains(strings.TrimRight(text, "\x00"), "\x00") {
-		return nil, errNotText
+	named, err := htmlindex.Get(cmp.Or(p.textEncoding, "utf-8"))
+	if err != nil {
+		return nil, fmt.Errorf("--encoding %s must be the name of an encoding, such as windows-1252", p.textEncoding)
 	}
-	if isWindows1252 {
-		p.note("The file is not UTF-8. It was read in the code page Windows-1252.")
+	data, err = terminal.DecodeText(data, named)
+	text := string(data)
+	switch {
+	case strings.Contains(strings.TrimRight(text, "\x00"), "\x00"):
+		// A NUL character indicates a binary file, unless it is padding at the end.
+		return nil, errNotText
+	case err != nil && p.textEncoding != "":
+		return nil, fmt.Errorf("%w, or correct --encoding %s", err, p.textEncoding)
+	case err != nil:
+		p.ask(err.Error()+", or name its encoding. Excel uses windows-1252 in Western Europe and the Americas",
+			"encoding", "<windows-1252|windows-1250|windows-1251|gbk|shift_jis|...>")
+		return nil, nil
 	}
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	separator := separatorOf(text)
 	if separator == ',' {
-		// Commas separate the cells, so numbers have a decimal point.
-		p.decimal = '.'
+		p.decimal = likelyPoint
 	}
 	text = withoutEmptyEnd(text, separator)
 	// Charge the text to the budget that limits the size of an import, before split allocates the cells.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,13 +59,13 @@ func (p *parser) readWorkbook(data []byte) (all []record, err error) {
 	s := &sheet{budget: &p.budget, book: book, name: cmp.Or(p.sheet, names[0])}
 	// The name of the sheet may name the Modbus table of its lines, like the title of a section.
 	p.rememberSectionTable(s.name)
-	for _, step := range []func() error{s.readRows, s.markUncomputedFormulas, s.repeatMergedCells} {
+	for _, step := range []func() error{s.readRows, s.inspectCells, s.repeatMergedCells} {
 		if err := step(); err != nil {
 			return nil, err
 		}
 	}
 	for _, row := range s.rows {
-		all = appendRecord(all, row.line, row.cells)
+		all = appendRecord(all, row)
 	}
 	return all, nil
 }
@@ -116,9 +117,14 @@ func (s *sheet) readRows() error {
 		if err := s.spend(1, lineCost); err != nil {
 			return err
 		}
-		row := record{line: line, cells: shown}
+		row := record{line: line, cells: shown, shown: map[int]string{}}
 		for index, value := range stored {
-			if err := s.set(&row, index, cellText(value, row.at(index))); err != nil {
+			// inspectCells sorts out the texts and dates. A whole number without a format is the same in any type of cell.
+			_, err := strconv.ParseFloat(value, 64)
+			if text := row.at(index); err == nil && (text != value || atoi(value) < 0) {
+				row.shown[index] = strings.TrimSpace(text)
+			}
+			if err := cmp.Or(s.set(&row, index, value), s.spend(len(row.shown[index]), textCost)); err != nil {
 				return err
 			}
 		}
@@ -130,33 +136,25 @@ func (s *sheet) readRows() error {
 	return nil
 }
 
-// cellText returns the text that a cell shows, such as "0100" or a date. But if the cell's format only hides, rounds or groups the digits
-// of a number, it returns all digits: a factor of 0.125 must not become 0.1.
-func cellText(stored, shown string) string {
-	storedNumber, err := strconv.ParseFloat(stored, 64)
-	if err != nil || shown == stored {
-		return stored
-	}
-	allDigits := strconv.FormatFloat(rounded(storedNumber), 'f', -1, 64)
-	shownNumber, err := strconv.ParseFloat(strings.ReplaceAll(strings.TrimSpace(shown), ",", ""), 64)
+// shownAddress returns the text that an address shows, such as "0100" or "40001.10". But if the cell's format only hides, rounds or groups
+// the digits, it returns the value.
+func shownAddress(value, shown string) string {
+	storedNumber, _ := strconv.ParseFloat(value, 64)
+	shownNumber, err := strconv.ParseFloat(strings.ReplaceAll(shown, ",", ""), 64)
 	if err != nil {
-		// The cell does not show a plain number. Keep a text such as a date. If the format hides the number, use its digits.
-		return cmp.Or(shown, allDigits)
+		return cmp.Or(shown, value)
 	}
-	if strings.Contains(shown, "E") {
-		return allDigits // Scientific notation also rounds whole numbers.
-	}
-	// Rounding changes a number by less than 1. With a larger difference, the format shows another number, for example 1 as 40001. The
-	// author then means the shown number.
-	roundedOrGrouped := shownNumber != storedNumber || thousands.MatchString(shown)
-	if roundedOrGrouped && math.Abs(shownNumber-storedNumber) < 1 {
-		return allDigits
+	// Rounding changes a number by less than 1, except in scientific notation. With a larger difference, the format shows another number,
+	// for example 1 as 40001. The author then means the shown number.
+	roundedOrGrouped := shownNumber != storedNumber || strings.Contains(shown, ",")
+	if strings.Contains(shown, "E") || roundedOrGrouped && math.Abs(shownNumber-storedNumber) < 1 {
+		return value
 	}
 	return shown
 }
 
-// markUncomputedFormulas writes "=FORMULA" into the cells whose formula has no saved result. Otherwise they would count as empty.
-func (s *sheet) markUncomputedFormulas() error {
+// inspectCells looks up the cells whose text is not enough: numbers and empty cells.
+func (s *sheet) inspectCells() error {
 	if err := s.spendOnGaps(s.rows); err != nil {
 		return err
 	}
@@ -164,25 +162,71 @@ func (s *sheet) markUncomputedFormulas() error {
 	for i := range s.rows {
 		row := &s.rows[i]
 		for index := range width {
-			if row.at(index) != "" {
-				continue
-			}
-			name, nameErr := excelize.CoordinatesToCellName(index+1, row.line)
-			// Unlike Rows, GetCellValue reports a damaged cell. Inside a merged area, it returns the value of the area.
-			value, valueErr := s.book.GetCellValue(s.name, name, excelize.Options{RawCellValue: true})
-			formula, formulaErr := s.book.GetCellFormula(s.name, name)
-			if err := cmp.Or(nameErr, valueErr, formulaErr); err != nil {
+			name, err := excelize.CoordinatesToCellName(index+1, row.line)
+			switch {
+			case err != nil:
 				return unreadable(err)
+			case row.isNumber(index):
+				err = s.readNumber(row, index, name)
+			case row.at(index) == "":
+				err = s.markUncomputedFormula(row, index, name)
 			}
-			if value != "" || formula == "" {
-				continue
-			}
-			if err := s.set(row, index, "="+formula); err != nil {
+			if err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// readNumber gives a number cell its stored value. It unmarks the other cells that store digits: texts, booleans and dates.
+func (s *sheet) readNumber(row *record, index int, name string) error {
+	kind, err := s.book.GetCellType(s.name, name)
+	if err != nil {
+		return unreadable(err)
+	}
+	isNumber := kind == excelize.CellTypeNumber || kind == excelize.CellTypeUnset
+	switch {
+	case kind == excelize.CellTypeBool, isNumber && row.shown[index] != row.cells[index] && s.isDate(name):
+		// Spreadsheets turn a typed 1/10 or 4-6 into a date. Its count of days must not become a factor.
+		row.cells[index] = row.shown[index]
+	case isNumber:
+		value, _ := strconv.ParseFloat(row.cells[index], 64)
+		return s.set(row, index, strconv.FormatFloat(rounded(value), 'f', -1, 64))
+	}
+	delete(row.shown, index)
+	return nil
+}
+
+// formatLiteral matches the parts of a number format whose letters are no placeholders: "mA", [Red], \m or General.
+var formatLiteral = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|(?i:general)`)
+
+// isDate reports whether a cell has the format of a date or a time.
+func (s *sheet) isDate(name string) bool {
+	id, idErr := s.book.GetCellStyle(s.name, name)
+	style, err := s.book.GetStyle(id)
+	switch {
+	case idErr != nil || err != nil:
+		return false
+	case style.CustomNumFmt != nil:
+		return strings.ContainsAny(formatLiteral.ReplaceAllString(*style.CustomNumFmt, ""), "dmyhsDMYHS")
+	}
+	// These are the built-in formats for dates and times (ECMA-376, part 1, 18.8.30).
+	return lineSet{{14, 22}, {27, 36}, {45, 47}, {50, 58}, {71, 81}}.has(style.NumFmt)
+}
+
+// markUncomputedFormula writes "=FORMULA" into a cell whose formula has no saved result. Otherwise it would count as empty.
+func (s *sheet) markUncomputedFormula(row *record, index int, name string) error {
+	// Unlike Rows, GetCellValue reports a damaged cell. Inside a merged area, it returns the value of the area.
+	value, valueErr := s.book.GetCellValue(s.name, name, excelize.Options{RawCellValue: true})
+	formula, formulaErr := s.book.GetCellFormula(s.name, name)
+	if err := cmp.Or(valueErr, formulaErr); err != nil {
+		return unreadable(err)
+	}
+	if value != "" || formula == "" {
+		return nil
+	}
+	return s.set(row, index, "="+formula)
 }
 
 // repeatMergedCells repeats the text of a merged area in each of its lines, in the first column of the area.
@@ -209,14 +253,18 @@ func (s *sheet) repeatMergedCells() error {
 // fillDown copies the cell at an index from the line top to the lines below it, up to and including bottom.
 func (s *sheet) fillDown(index, top, bottom int) error {
 	start, hasTop := slices.BinarySearchFunc(s.rows, top, func(row record, line int) int { return row.line - line })
-	text := "" // s.rows lacks the top line if it is empty.
+	var source record // s.rows lacks the top line if it is empty.
 	if hasTop {
-		text = s.rows[start].at(index)
+		source = s.rows[start]
 		start++
 	}
 	for i := start; i < len(s.rows) && s.rows[i].line <= bottom; i++ {
-		if err := s.set(&s.rows[i], index, text); err != nil {
+		if err := cmp.Or(s.set(&s.rows[i], index, source.at(index)), s.spend(len(source.shown[index]), textCost)); err != nil {
 			return err
+		}
+		delete(s.rows[i].shown, index)
+		if source.isNumber(index) {
+			s.rows[i].shown[index] = source.shown[index]
 		}
 	}
 	return nil

@@ -50,7 +50,7 @@ func stylesOf(code string) string {
 }
 
 // Req: F-10
-func TestCellsOfWorkbooksAreReadAsShown(t *testing.T) {
+func TestCellsOfWorkbooksHaveTheirStoredValues(t *testing.T) {
 	const texts = `<si><r><t>a_x0020_</t></r><r><t>b</t></r><rPh><t>phonetic</t></rPh></si>`
 	for _, tc := range []struct{ cell, format, want string }{
 		{`<c t="s"><v>0</v></c>`, "", "a b"},
@@ -65,15 +65,54 @@ func TestCellsOfWorkbooksAreReadAsShown(t *testing.T) {
 		{`<c s="1"><v>7</v></c>`, ";;;", "7"},
 		{`<c><v>0.30000000000000004</v></c>`, "", "0.3"},
 		{`<c s="1"><v>1E-3</v></c>`, "General", "0.001"},
-		{`<c s="1"><v>100</v></c>`, "0000", "0100"},
+		{`<c s="1"><v>100</v></c>`, "0000", "100"},
 		{`<c s="1"><v>0.125</v></c>`, "0.0", "0.125"},
 		{`<c s="1"><v>40001</v></c>`, "#,##0", "40001"},
-		{`<c s="1"><v>0.1</v></c>`, "0%", "10%"},
+		{`<c s="1"><v>0.1</v></c>`, "0%", "0.1"},
+		{`<c s="1"><v>-20</v></c>`, "0.00;[Red]0.00", "-20"},
+		{`<c s="1"><v>-20</v></c>`, "0;(0)", "-20"},
+		{`<c s="1"><v>2500</v></c>`, "0.0,", "2500"},
+		{`<c s="1"><v>4</v></c>`, `0 &quot;mA&quot;`, "4"},
+		{`<c s="1"><v>4</v></c>`, `0\ \m\s`, "4"},
+		{`<c s="1"><v>0.13</v></c>`, "# ?/?", "0.13"},
 		{`<c s="1"><v>45000</v></c>`, "yyyy-mm-dd", "2023-03-15"},
 	} {
 		all, err := new(parser).readWorkbook(workbookOf(t, `<row r="7"><c/>`+tc.cell+`</row>`, texts, stylesOf(tc.format)))
 		require.NoError(t, err, tc.cell)
-		assert.Equal(t, []record{{7, []string{"", tc.want}}}, all, tc.cell)
+		require.Len(t, all, 1, tc.cell)
+		assert.Equal(t, 7, all[0].line)
+		assert.Equal(t, []string{"", tc.want}, all[0].cells, tc.cell)
+	}
+}
+
+// Req: F-10
+func TestOnlyAddressesAreReadAsShown(t *testing.T) {
+	text := func(value string) string { return `<c t="inlineStr"><is><t>` + value + `</t></is></c>` }
+	number := func(value string) string { return `<c s="1"><v>` + value + `</v></c>` }
+	header := "<row>" + text("Name") + text("Address") + text("Type") + text("validLow") + text("validHigh") + "</row>"
+	const reference = "--first-register 40001"
+	// An empty result stands for a question.
+	for _, tc := range []struct{ cells, format, flags, want string }{
+		{number("100") + text("int16") + number("100"), "0000", plain, ""},
+		{number("100") + text("int16") + number("100"), "0000", plain + "--radix 16", "a holding:256 int16 100"},
+		{number("100") + text("int16"), "0000", plain + "--cell Address:0100=7", "a holding:7 int16"},
+		{number("1") + text("int16") + number("1"), `\40000`, reference, "a 40001 int16 1"},
+		{number("40001") + text("int16") + number("-1500"), "#,##0;#,##0", reference, "a 40001 int16 -1500"},
+		{number("40001") + text("int16"), "0.0E+00", reference, "a 40001 int16"},
+		{number("1.1") + text("bool"), "0.00", plain, "a holding:1.10 bool"},
+		{number("1.15") + text("bool"), "0.0", plain, "a holding:1.15 bool"},
+		{text("1") + text("int16") + text("0,5") + number("2.125"), "General", plain, "a holding:1 int16 0.5 2.1250"},
+		{text("1") + text("int16") + number("2.125"), "0.0", plain, "a holding:1 int16 2.1250"},
+		{text("1") + text("int16") + number("0.5") + text("2,125"), "General", plain, ""},
+		{text("1") + text("int16") + number("0.5") + text("2.125"), "General", plain, ""},
+		{text("1") + text("int16") + number("45000"), "d-mmm", plain, ""},
+	} {
+		list := parse(t, string(workbookOf(t, header+"<row>"+text("a")+tc.cells+"</row>", "", stylesOf(tc.format))), tc.flags)
+		if tc.want == "" {
+			assert.NotEmpty(t, list.Questions, tc.cells)
+		} else {
+			assert.Equal(t, tc.want, cellsOf(t, list), tc.cells)
+		}
 	}
 }
 

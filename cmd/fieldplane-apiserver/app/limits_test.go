@@ -317,7 +317,7 @@ func sendLargestRequests(t testing.TB) {
 	for _, tc := range []struct{ route, query, body, want string }{
 		{"PATCH units/ " + mergePatch, "dryRun=All", `{"spec": {"publish": {"queueSize": "1e-2000000000"}}}`, "queueSize"},
 		{"PATCH units/ " + applyPatch, "", "a: &a " + strings.Repeat("a", 1<<20) + "\nb: [" + items(4000, "*a") + "]", "aliases"},
-		{"PATCH iomodules/ " + strategicPatch, "", `{"spec": {"channels": [` + items(100_000, `{"name": "§"}`) + `]}}`, "5000 items"},
+		{"PATCH iomodules/ " + strategicPatch, "", `{"spec": {"channels": [` + items(100_000, `{"name": "§"}`) + `]}}`, "4096 items"},
 		{"PATCH units/ " + strategicPatch, "", `{"spec": {"interlocks": [` + items(4000, `{"name": "§"}`) + `]}}`, "2500 items"},
 		{"PATCH units/status " + strategicPatch, "", `{"spec": {"$setElementOrder/safeWhen": [{}], "safeWhen": [{}]}}`, "replaces"},
 		{"PUT units/tags " + runtime.ContentTypeJSON, "", `{"writes": [{"tag": "a/b", "value": 7.5}]}`, "[0].value: must be a string"},

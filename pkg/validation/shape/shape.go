@@ -12,7 +12,9 @@ import (
 const (
 	// maxValues is enough for the largest IOModule together with its managedFields.
 	maxValues = 200_000
-	// maxItems limits a list or a map. It is above the longest list of the API, so that validation can name the limit of a field.
+	// longestList is the highest limit of a list or a map in the API.
+	longestList = 4096
+	// maxItems limits a list or a map. It is above longestList, so that validation can name the limit of a field.
 	maxItems = 5000
 	// maxMetadataItems limits the lists in metadata. Each entry of managedFields costs a conversion of the whole object.
 	maxMetadataItems = 32
@@ -57,12 +59,11 @@ func isMetadataList(name string) bool {
 
 // checkItems checks the length of the list or map with this name.
 func checkItems(name string, items int) error {
-	limit := maxItems
-	if isMetadataList(name) {
-		limit = maxMetadataItems
-	}
-	if items > limit {
-		return fmt.Errorf("has more than %d items in %.64q: remove some", limit, name)
+	switch {
+	case isMetadataList(name) && items > maxMetadataItems:
+		return fmt.Errorf("has more than %d items in %q: remove some", maxMetadataItems, name)
+	case items > maxItems:
+		return fmt.Errorf("has more than %d items in %.64q: remove some, or split the object", longestList, name)
 	}
 	return nil
 }

@@ -58,8 +58,8 @@ func TestAllEncodingsHaveTheSameLimits(t *testing.T) {
 	fields := func(set string) string { return `{"metadata": {"managedFields": [{"fieldsV1": ` + set + `}]}}` }
 	for body, want := range map[string]string{
 		channels(maxItems, "{}"):       "",
-		channels(maxItems+1, "{}"):     `5000 items in "channels"`,
-		channels(1, texts(maxItems+1)): `5000 items in "texts"`,
+		channels(maxItems+1, "{}"):     `4096 items in "channels"`,
+		channels(1, texts(maxItems+1)): `4096 items in "texts"`,
 		channels(50, texts(maxItems)):  "200000 values",
 		`{"metadata": {"ownerReferences": [` + items(maxMetadataItems, "{}") + `]}}`:                             "",
 		`{"metadata": {"ownerReferences": [` + items(maxMetadataItems+1, "{}") + `]}}`:                           "32 items",
@@ -74,10 +74,10 @@ func TestAllEncodingsHaveTheSameLimits(t *testing.T) {
 	}
 
 	half := channels(maxItems/2+1, "{}")
-	check(t, "5000 items", CheckProtobuf(protobufOf(t, half, half), scheme), "a list in two parts")
+	check(t, "4096 items", CheckProtobuf(protobufOf(t, half, half), scheme), "a list in two parts")
 	check(t, "unknown kind", CheckProtobuf(bytes.Replace(protobufOf(t, "{}"), []byte("IOM"), []byte("ABC"), 1), scheme), "no kind")
 	_, err := ReadJSON([]byte(`{"a": [` + items(maxItems+1, "1") + `], "a": null}`))
-	check(t, "5000 items", err, "a repeated key")
+	check(t, "4096 items", err, "a repeated key")
 	_, err = ReadJSON([]byte(`[{"texts": {` + items(1000, `"§": {}`) + `}, "name": "` + strings.Repeat("a", 1<<20) + `"}]`))
 	check(t, "long names", err, "a long name of an item")
 }

@@ -135,9 +135,9 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 	r.Name = name
 	r.Mirror = strings.TrimPrefix(r.Mirror, "https://")
 	values, err := f.approval.parse()
-	talosErr := normaliseVersion("--talos-version", &r.TalosVersion, gendata.VersionTag)
+	talosErr := normalizeVersion("--talos-version", &r.TalosVersion, gendata.VersionTag)
 	const exampleVersion = "v1.36.3"
-	kubernetesErr := normaliseVersion("--kubernetes-version", &r.KubernetesVersion, exampleVersion)
+	kubernetesErr := normalizeVersion("--kubernetes-version", &r.KubernetesVersion, exampleVersion)
 	if err := cmp.Or(err, talosErr, kubernetesErr); err != nil {
 		return r, err
 	}

@@ -125,15 +125,15 @@ func (u *upgradeCommand) checkVersions() error {
 	if u.versions == (v1alpha1.UpgradePlanSpec{}) {
 		return frontend.NewError("the version is missing", "Add --talos-version or --kubernetes-version, or both.")
 	}
-	if err := cmp.Or(normaliseVersion("--talos-version", &u.versions.TalosVersion, "v1.14.1"),
-		normaliseVersion("--kubernetes-version", &u.versions.KubernetesVersion, "v1.36.2")); err != nil {
+	if err := cmp.Or(normalizeVersion("--talos-version", &u.versions.TalosVersion, "v1.14.1"),
+		normalizeVersion("--kubernetes-version", &u.versions.KubernetesVersion, "v1.36.2")); err != nil {
 		return err
 	}
 	return u.check()
 }
 
-// normaliseVersion checks that the value of a flag is empty or a full version, and adds a missing v.
-func normaliseVersion(flag string, value *string, example string) error {
+// normalizeVersion checks that the value of a flag is empty or a full version, and adds a missing v.
+func normalizeVersion(flag string, value *string, example string) error {
 	if *value == "" {
 		return nil
 	}

@@ -61,7 +61,7 @@ func (c change) isEncryption() bool {
 	return slices.ContainsFunc(c.settings, func(s setting.Setting) bool { return s.Field().Kind == "KubeEtcdEncryptionConfig" })
 }
 
-// changesBetween returns the changes that turn a generated configuration into the running one. Both are normalised.
+// changesBetween returns the changes that turn a generated configuration into the running one. Both are normalized.
 func changesBetween(generated, running []byte) ([]change, error) {
 	from, err := documentsByKind(generated)
 	if err != nil {

@@ -52,7 +52,7 @@ func TestOwnEncryptionIsAdoptedUnchanged(t *testing.T) {
 			expectRoomForNewMachines(t, plan)
 			for i, machine := range plan.Machines {
 				expectAdmitted(t, plan, machine)
-				running, _, err := render.Normalise(machines[i].Config)
+				running, _, err := render.Normalize(machines[i].Config)
 				require.NoError(t, err)
 				assert.Equal(t, string(running), string(rendered(t, plan, machine)))
 			}
@@ -97,7 +97,7 @@ func TestPassphraseOfStateIsAdoptedUnchanged(t *testing.T) {
 	machine := adoptiontest.Machine(t, 14, 1, true, patch)
 	plan := planOf(t, machine)
 	expectAdmitted(t, plan, plan.Machines[0])
-	running, _, err := render.Normalise(machine.Config)
+	running, _, err := render.Normalize(machine.Config)
 	require.NoError(t, err)
 	assert.Equal(t, string(running), string(rendered(t, plan, plan.Machines[0])))
 }

@@ -86,7 +86,7 @@ func TestMixedFormatsAreAdoptedUnchanged(t *testing.T) {
 			expectRoomForNewMachines(t, plan)
 			for i, machine := range plan.Machines {
 				expectAdmitted(t, plan, machine)
-				running, _, err := render.Normalise(machines[i].Config)
+				running, _, err := render.Normalize(machines[i].Config)
 				require.NoError(t, err)
 				assert.Equal(t, string(running), string(rendered(t, plan, machine)))
 				assert.Equal(t, tc.hasInstall, machine.Spec.Install != nil)

@@ -31,7 +31,7 @@ const (
 // member is a running machine that is to be adopted, with the TalosMachine that the plan creates for it.
 type member struct {
 	Machine
-	// running is the normalised configuration of the machine as YAML, and provider is the same configuration parsed.
+	// running is the normalized configuration of the machine as YAML, and provider is the same configuration parsed.
 	running  []byte
 	provider config.Provider
 	object   *v1alpha1.TalosMachine
@@ -77,7 +77,7 @@ func newMember(machine Machine, options Options) (*member, error) {
 
 // loadConfig sets running and provider.
 func (m *member) loadConfig() (err error) {
-	if m.running, _, err = render.Normalise(m.Config); err != nil {
+	if m.running, _, err = render.Normalize(m.Config); err != nil {
 		return err
 	}
 	m.provider, err = configloader.NewFromBytes(m.running)
@@ -99,7 +99,7 @@ func isComplete(provider config.Provider) bool {
 
 // requiredTalosMinor returns the minor version of the oldest Talos that knows all documents of the machine.
 func (m *member) requiredTalosMinor() uint {
-	settings, _ := setting.List(m.running) // It was normalised, so it is readable.
+	settings, _ := setting.List(m.running) // It was normalized, so it is readable.
 	since := 0
 	for _, s := range settings {
 		since = max(since, s.Field().Decisions().Since)

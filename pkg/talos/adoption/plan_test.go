@@ -85,7 +85,7 @@ func TestGeneratedClustersAreAdoptedUnchanged(t *testing.T) {
 
 			for i, machine := range plan.Machines {
 				expectAdmitted(t, plan, machine)
-				running, _, err := render.Normalise(machines[i].Config)
+				running, _, err := render.Normalize(machines[i].Config)
 				require.NoError(t, err)
 				require.Equal(t, string(running), string(rendered(t, plan, machine)))
 				assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}, machine.Spec.Trust)

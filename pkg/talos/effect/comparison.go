@@ -28,7 +28,7 @@ type comparison struct {
 	facts map[kinds.Condition]bool
 }
 
-// configuration is a configuration in the form of render.Normalise.
+// configuration is a configuration in the form of render.Normalize.
 type configuration struct {
 	// Provider has the documents that the machinery knows. Its accessors return the same values for both formats.
 	config.Provider
@@ -49,11 +49,11 @@ type configuration struct {
 type value struct{ indexes, text string }
 
 func compare(runningText, desiredText []byte) (*comparison, error) {
-	runningKnown, runningUnknown, err := render.Normalise(runningText)
+	runningKnown, runningUnknown, err := render.Normalize(runningText)
 	if err != nil {
 		return nil, err
 	}
-	desiredKnown, desiredUnknown, err := render.Normalise(desiredText)
+	desiredKnown, desiredUnknown, err := render.Normalize(desiredText)
 	if err != nil {
 		return nil, err
 	}

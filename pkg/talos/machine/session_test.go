@@ -79,7 +79,7 @@ func TestIdentityAndStatus(t *testing.T) {
 }
 
 // Req: T-15, T-18a
-func TestConfigurationIsNormalised(t *testing.T) {
+func TestConfigurationIsNormalized(t *testing.T) {
 	bundle := theCluster()
 	n := newNode(t, bundle)
 	client := n.session(t, Access{Bundle: bundle, Role: RoleAdmin})

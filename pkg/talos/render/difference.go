@@ -28,7 +28,7 @@ func Difference(running []byte, in Input) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	running, _, err = Normalise(running)
+	running, _, err = Normalize(running)
 	if err != nil {
 		return "", err
 	}

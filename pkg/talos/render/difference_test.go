@@ -23,7 +23,7 @@ func renderedBytes(t *testing.T, bundle *secrets.Bundle, change func(*v1alpha1.T
 }
 
 // Req: T-15, T-18a
-func TestNormaliseIgnoresFormatting(t *testing.T) {
+func TestNormalizeIgnoresFormatting(t *testing.T) {
 	bundle := newBundle(t)
 	for _, c := range []struct {
 		name   string
@@ -53,7 +53,7 @@ func TestNormaliseIgnoresFormatting(t *testing.T) {
 			other := "# a comment\n" + strings.ReplaceAll(string(rendered), "debug: false", "debug:   false # no")
 			require.NotEqual(t, string(rendered), other, "the test did not change the text")
 			for _, in := range [][]byte{rendered, []byte(other)} {
-				normal, _, err := Normalise(in)
+				normal, _, err := Normalize(in)
 				require.NoError(t, err)
 				assert.Equal(t, rendered, normal)
 			}

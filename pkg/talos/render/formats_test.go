@@ -53,7 +53,7 @@ func TestBothFormatsRenderBothRoles(t *testing.T) {
 			in.Machine.Spec.Role = role
 			config, err := Render(in)
 			require.NoError(t, err, "%s %s", contract, role)
-			normal, _, err := Normalise(config)
+			normal, _, err := Normalize(config)
 			require.NoError(t, err)
 			assert.Equal(t, string(config), string(normal))
 			assert.True(t, IsFromBundle(config, in.Bundle))

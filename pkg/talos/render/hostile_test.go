@@ -39,7 +39,7 @@ func TestValuesWithoutSchemaCauseNoPanic(t *testing.T) {
 	for _, field := range []string{"machine: {kubelet: {extraConfig: {a: %s}}}", "machine: {pods: [{a: %s}]}"} {
 		for _, first := range values {
 			patch := fmt.Sprintf(field, first)
-			assert.NotPanics(t, func() { _, _, _ = Normalise([]byte("version: v1alpha1\n" + patch)) }, patch)
+			assert.NotPanics(t, func() { _, _, _ = Normalize([]byte("version: v1alpha1\n" + patch)) }, patch)
 			for _, second := range values {
 				assert.NotPanics(t, func() {
 					_, err := Preview(withPatches(patch, fmt.Sprintf(field, second)))

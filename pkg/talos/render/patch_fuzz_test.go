@@ -176,7 +176,7 @@ func FuzzRenderPatches(f *testing.F) {
 		out, err := Render(in)
 		if err == nil {
 			// Otherwise the machine would look drifted.
-			normal, _, normalErr := Normalise(out)
+			normal, _, normalErr := Normalize(out)
 			require.NoError(t, normalErr)
 			require.Equal(t, string(out), string(normal))
 			Summarize(out)

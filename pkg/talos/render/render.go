@@ -39,7 +39,7 @@ type Input struct {
 	Secrets SecretPatches
 }
 
-// Render returns the machine's complete configuration in the form of Normalise. It contains the cluster's secrets, but the errors
+// Render returns the machine's complete configuration in the form of Normalize. It contains the cluster's secrets, but the errors
 // do not.
 func Render(in Input) ([]byte, error) {
 	result, err := render(in, PatchesOf(in.Cluster, in.Machine))
@@ -177,7 +177,7 @@ func finalize(provider config.Provider, in Input, contract *config.VersionContra
 	if err != nil {
 		return nil, err
 	}
-	provider, err = normalise(provider)
+	provider, err = normalize(provider)
 	if err != nil {
 		return nil, err
 	}

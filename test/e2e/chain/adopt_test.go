@@ -127,7 +127,7 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 			t.Parallel()
 			h := newHandmade(t, third, minor)
 			labelled := h.nodes[1]
-			before, _, err := render.Normalise(labelled.Configuration())
+			before, _, err := render.Normalize(labelled.Configuration())
 			require.NoError(t, err)
 
 			for _, command := range commands {
@@ -149,7 +149,7 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 			harness.Within(2*time.Minute).For(t, "the label", func() bool {
 				return strings.Contains(string(labelled.Configuration()), " line: mixing\n")
 			})
-			after, _, err := render.Normalise(labelled.Configuration())
+			after, _, err := render.Normalize(labelled.Configuration())
 			require.NoError(t, err)
 			changed, err := setting.ChangedPaths(before, after)
 			require.NoError(t, err)

@@ -220,10 +220,10 @@ func readConfigurations(
 		return previous, nil
 	}
 
-	read.config, read.unknownDocuments, err = render.Normalise(read.active)
+	read.config, read.unknownDocuments, err = render.Normalize(read.active)
 	hasStaged := read.next != nil && !bytes.Equal(read.next, read.active)
 	if err == nil && hasStaged {
-		read.staged, _, err = render.Normalise(read.next)
+		read.staged, _, err = render.Normalize(read.next)
 	}
 	if err != nil {
 		return configurations{}, err

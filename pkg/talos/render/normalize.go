@@ -17,17 +17,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// Normalise formats a configuration so that equal configurations have equal bytes. The result has no comments, its documents are sorted
+// Normalize formats a configuration so that equal configurations have equal bytes. The result has no comments, its documents are sorted
 // by kind, and its sets have no item twice. Documents of a newer Talos are returned separately and unchanged. The result contains
 // secrets, but the error does not.
-func Normalise(data []byte) (known, unknown []byte, err error) {
+func Normalize(data []byte) (known, unknown []byte, err error) {
 	provider, unknown, _, err := multidoc.Load(data)
 	if err != nil {
 		return nil, nil, errorf("the configuration is not readable") // The cause is left out: it may quote secrets.
 	}
 	// Catch panics, because Talos's library panics when it copies some values, for example a date in a static pod.
 	err = panics.Catch(func() error {
-		if provider, err = normalise(provider); err == nil {
+		if provider, err = normalize(provider); err == nil {
 			known, err = encode(provider)
 		}
 		return err
@@ -47,7 +47,7 @@ func UnknownKinds(config []byte) []string {
 // WithUnknown adds the running documents of a newer Talos to a new configuration, so that the machine keeps them.
 func WithUnknown(config, unknown []byte) []byte { return multidoc.Join(config, unknown) }
 
-func normalise(provider config.Provider) (config.Provider, error) {
+func normalize(provider config.Provider) (config.Provider, error) {
 	documents := provider.Clone().Documents()
 	// The order of documents matters only within one kind.
 	slices.SortStableFunc(documents, func(a, b configdocument.Document) int { return cmp.Compare(a.Kind(), b.Kind()) })

@@ -23,7 +23,7 @@ var allowedReaders = map[string]string{
 	"pkg/talos/render/bundle.go oneLine":                       thirdPartyText + "Talos's machinery",
 	"pkg/talos/render/patch.go loadPatch":                      thirdPartyText + "Talos's machinery",
 	"pkg/controllers/internal/hostpods/sizes.go LacksCapacity": thirdPartyText + "the scheduler",
-	"pkg/refusal/refusal.go Describe":                          thirdPartyText + "Kubernetes's library",
+	"pkg/validation/refusal/refusal.go Describe":               thirdPartyText + "Kubernetes's library",
 	"pkg/driver/opcua/trust.go unreadable":                     thirdPartyText + "package x509",
 
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",

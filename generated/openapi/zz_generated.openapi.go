@@ -5232,7 +5232,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"refreshPeriod": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Interval at which the runtime rewrites an Output or a Setpoint, 1s to 1h, for a device that falls back without writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not rewritten.",
+							Description: "Interval at which the runtime rewrites an Output or a Setpoint, 1s to 1h, for a device that falls back without writes. Choose a quarter of the device's fallback time, or less. Refreshes can pause for longer while a probe moves or the device ignores reads, so set the fallback time as long as the process allows. A value that the device has lost is not rewritten.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},

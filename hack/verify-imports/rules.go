@@ -22,9 +22,9 @@ func rules() []rule {
 	const plugin = "pkg/cli"
 	const outputs = "pkg/unitruntime/outputs"
 	var (
-		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/stationname", "pkg/util"}
+		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/console/stationname", "pkg/util"}
 		validation = []string{"pkg/validation/physicalrules", "pkg/validation/talosrules"}
-		wording    = []string{"pkg/talos/machinename", "pkg/talos/machinerisk", "pkg/talos/machinestate", "pkg/ownership", "pkg/refusal"}
+		wording    = []string{"pkg/talos/machinename", "pkg/talos/machinerisk", "pkg/talos/machinestate", "pkg/validation/refusal"}
 		types      = slices.Concat([]string{"apis", "pkg/device/protocol", "pkg/isa18"}, wording, validation, foundation)
 		clients    = append([]string{"generated"}, types...)
 		physical   = []string{"pkg/device", "pkg/plantconfig", "pkg/podapi", "pkg/podspec", "pkg/ioprobe", "pkg/unitruntime"}
@@ -57,7 +57,7 @@ func rules() []rule {
 		{path: "pkg/driver"},
 		{path: "pkg/driver/internal/memorytest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/isa88"},
-		{path: "pkg/stationname"},
+		{path: "pkg/console/stationname"},
 		{path: "pkg/util"},
 		{path: "pkg/version"},
 		{path: "artifacts"},
@@ -65,8 +65,8 @@ func rules() []rule {
 		{path: "apis", kubernetes: true},
 		{path: "pkg/talos/machinename", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/talos/machinerisk", imports: []string{"apis", "pkg/talos/machinename", "pkg/util"}, kubernetes: true},
-		{path: "pkg/ownership", kubernetes: true},
-		{path: "pkg/refusal", imports: []string{"apis"}, kubernetes: true},
+		{path: "pkg/util/ownership", kubernetes: true},
+		{path: "pkg/validation/refusal", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/talos/machinestate", imports: []string{"apis", "pkg/talos/machinename", "pkg/util/prose"}, kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},

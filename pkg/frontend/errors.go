@@ -8,7 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/refusal"
+	"github.com/fieldplane/fieldplane/pkg/validation/refusal"
 )
 
 // Error is an error with advice for the user.

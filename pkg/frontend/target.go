@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/util/connrotation"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/ownership"
+	"github.com/fieldplane/fieldplane/pkg/util/ownership"
 )
 
 // PatchFlags are the flags for a kubectl patch in a message. With them, Flux keeps the edit.

@@ -11,9 +11,9 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
-	"github.com/fieldplane/fieldplane/pkg/refusal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
+	"github.com/fieldplane/fieldplane/pkg/validation/refusal"
 )
 
 // actorOf returns the authenticated user.

@@ -11,7 +11,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/refusal"
+	"github.com/fieldplane/fieldplane/pkg/validation/refusal"
 )
 
 // Req: R-04. The store records the commands that it has.

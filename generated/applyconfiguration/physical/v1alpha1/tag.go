@@ -63,7 +63,8 @@ type TagApplyConfiguration struct {
 	// run has not written must read back its safe value. The runtime corrects only safe values.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	// Interval at which the runtime rewrites an Output or a Setpoint, 1s to 1h, for a device that falls back without writes. Choose a
-	// quarter of the device's fallback time, or less. A value that the device has lost is not rewritten.
+	// quarter of the device's fallback time, or less. Refreshes can pause for longer while a probe moves or the device ignores reads, so
+	// set the fallback time as long as the process allows. A value that the device has lost is not rewritten.
 	RefreshPeriod *scalar.Duration `json:"refreshPeriod,omitempty"`
 	// Tag description, at most 256 characters. Default: the channel description.
 	Description *string `json:"description,omitempty"`

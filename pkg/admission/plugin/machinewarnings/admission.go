@@ -22,9 +22,9 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/admission/lookup"
 	"github.com/fieldplane/fieldplane/pkg/admission/request"
-	"github.com/fieldplane/fieldplane/pkg/ownership"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinerisk"
+	"github.com/fieldplane/fieldplane/pkg/util/ownership"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 

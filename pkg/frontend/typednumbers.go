@@ -102,14 +102,14 @@ func CheckTypedValue(ctx context.Context, t Target, unit string, write physical.
 		return nil
 	}
 	return checkSeparators(write.Tag, text, func(thousands string) bool {
-		// Users may send back the current value, the safe value, and the value of the Unit's advice.
+		// Users may send back the current value, a value that stops the equipment, and the value of the Unit's advice.
 		isCurrent := current != nil && digits.Shorten(*current) == text
-		if isCurrent || ptr.Equal(tag.SafeValue, &text) {
+		if isCurrent || plantconfig.StartsNothing(write, tag.SafeValue, &physical.Sequences{}) {
 			return false
 		}
 		if read, err := GetUnit(ctx, t, unit); err == nil {
 			_, brokenRule := plantconfig.ParameterSetBy(read, physical.TagWrite{Tag: write.Tag, Value: thousands})
-			if brokenRule != "" || advises(read, write) {
+			if brokenRule != "" || advises(read, write) || plantconfig.StartsNothing(write, tag.SafeValue, read.Spec.Sequences) {
 				return false
 			}
 		}

@@ -113,10 +113,14 @@ func TestTagDecidesWhetherPointIsAmbiguous(t *testing.T) {
 		"current value":         {func(s *typedSite) { s.current = new("2.125") }, false},
 		"rounded current value": {func(s *typedSite) { s.current = new("2.125000238418579") }, false},
 		"safe value":            {func(s *typedSite) { s.tag.SafeValue = new("2.125") }, false},
-		"unknown tag":           {func(s *typedSite) { s.tag.Name = "other" }, false},
-		"hidden ControlModule":  {func(s *typedSite) { s.forbidden = "controlmodules" }, true},
-		"hidden IOModule":       {func(s *typedSite) { s.forbidden = "iomodules" }, true},
-		"hidden Unit":           {func(s *typedSite) { s.forbidden = "units" }, true},
+		"equal safe value":      {func(s *typedSite) { s.tag.SafeValue = new("2.1250") }, false},
+		"value of a stop": {func(s *typedSite) {
+			s.unit.Spec.Sequences = &physical.Sequences{Stop: []physical.Step{{Write: &physical.WriteStep{Tag: "pump/speed", Value: "2.125"}}}}
+		}, false},
+		"unknown tag":          {func(s *typedSite) { s.tag.Name = "other" }, false},
+		"hidden ControlModule": {func(s *typedSite) { s.forbidden = "controlmodules" }, true},
+		"hidden IOModule":      {func(s *typedSite) { s.forbidden = "iomodules" }, true},
+		"hidden Unit":          {func(s *typedSite) { s.forbidden = "units" }, true},
 		"advised value": {func(s *typedSite) {
 			s.unit.Status.Advice = &physical.UnitAdvice{Steps: []physical.AdviceStep{{Object: "pump/speed", Value: "2.125"}}}
 		}, false},

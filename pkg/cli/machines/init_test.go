@@ -45,6 +45,10 @@ func TestBadPatchNamesFileLineAndCause(t *testing.T) {
 		"":                               "must not be empty",
 		"\xFF\xFE":                       "must not be empty",
 		"machine:\n  tokn: hidden-value": "tokn",
+		"machine: hidden-value":          "machine|Machine",
+		"machine: {pin: '4711'}":         "pin",
+		"machine: {words: my 4711 door}": "words",
+		"machine: {lgin: {user: station, password: station-hidden}}": "lgin",
 	} {
 		file := filepath.Join(t.TempDir(), "site.yaml")
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
@@ -53,7 +57,7 @@ func TestBadPatchNamesFileLineAndCause(t *testing.T) {
 			assert.NotZero(t, s.Code)
 			assert.Contains(t, s.ErrOut, file)
 			assert.Regexp(t, want, s.ErrOut)
-			assert.NotContains(t, s.ErrOut, "hidden")
+			assert.NotRegexp(t, "hidden|4711", strings.ReplaceAll(s.ErrOut, file, ""))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -47,16 +48,35 @@ func checkPatchFile(data []byte) error {
 	if syntax, ok := errors.AsType[*yaml.LoadError](err); ok && syntax.Mark.Line > 0 {
 		return fmt.Errorf("line %d: %s: check quotes and brackets, and indent with spaces, not tabs", syntax.Mark.Line, syntax.Message)
 	}
-	// Talos quotes the values of unknown keys, which may be passwords. Shorter words could also be a part of the explanation.
-	const minSecretLength = 6
+	return errors.New(hideValues(invalid.Error(), text))
+}
+
+// hideValues masks the values of a patch in an error of Talos, because they may be passwords. Talos prints the values of unknown keys as
+// YAML, and quotes the beginning of a value that has the wrong type.
+func hideValues(message string, patch []byte) string {
+	// Shorter words could also be a part of the explanation.
+	const minWordLength, quotedLength = 6, 7
 	var hidden []string
-	settings, _ := setting.List(text)
+	settings, _ := setting.List(patch)
 	for _, s := range settings {
-		for word := range strings.FieldsSeq(s.Value) {
-			if len(word) >= minSecretLength && !s.IsPublic() && !s.NamesDocument() {
-				hidden = append(hidden, word, "***")
-			}
+		if s.IsPublic() || s.NamesDocument() || s.Value == "" {
+			continue
 		}
+		hidden = append(hidden, "`"+s.Value+"`", "`"+s.Value[:min(len(s.Value), quotedLength)]+"...`")
+		for line := range strings.SplitSeq(strings.TrimSpace(s.Value), "\n") {
+			hidden = append(hidden, `"`+line+`"`, "'"+line+"'", " "+line+"\n")
+		}
+		hidden = append(hidden, slices.DeleteFunc(strings.Fields(s.Value), func(word string) bool { return len(word) < minWordLength })...)
 	}
-	return errors.New(strings.NewReplacer(hidden...).Replace(invalid.Error()))
+	// Mask longer texts first, because a password may begin with the user name.
+	slices.SortFunc(hidden, func(a, b string) int { return len(b) - len(a) })
+	message += "\n"
+	for _, text := range hidden {
+		mask := "***"
+		if strings.HasSuffix(text, "\n") {
+			mask = " ***\n"
+		}
+		message = strings.ReplaceAll(message, text, mask)
+	}
+	return strings.TrimSpace(message)
 }

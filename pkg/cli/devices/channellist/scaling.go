@@ -1,6 +1,7 @@
 package channellist
 
 import (
+	"fmt"
 	"cmp"
 	"math"
 	"regexp"
@@ -21,6 +22,12 @@ func (e *entry) number(m meaning) *float64 { return e.numberIn(m, e.cell(m), dec
 // text, it also records a question for the user.
 func (e *entry) numberIn(m meaning, text string, parse func(decimal, string) (float64, error)) *float64 {
 	if text == "" {
+		return nil
+	}
+	// A spreadsheet stores a typed 100% as 1, which is wrong as the limit of a channel in percent.
+	_, _, c := e.source(m)
+	if !e.isAnswered(m) && c != nil && strings.HasSuffix(e.row.shown[c.index], "%") && strings.Contains(e.cell(columnUnit), "%") {
+		e.askLine(m, fmt.Sprintf("%s is shown as %s and stored as %s, and the unit is percent", m, printable(e.row.shown[c.index]), text))
 		return nil
 	}
 	value, err := parse(e.decimalOf(m, text), text)

@@ -117,6 +117,19 @@ func TestOnlyAddressesAreReadAsShown(t *testing.T) {
 }
 
 // Req: F-10
+func TestPercentCellOfPercentChannelGetsQuestion(t *testing.T) {
+	text := func(value string) string { return `<c t="inlineStr"><is><t>` + value + `</t></is></c>` }
+	header := "<row>" + text("Name") + text("Address") + text("Type") + text("Unit") + text("validHigh") + "</row>"
+	questions := func(unit, flags string) int {
+		row := "<row>" + text("a") + text("1") + text("int16") + text(unit) + `<c s="1"><v>1</v></c></row>`
+		return len(parse(t, string(workbookOf(t, header+row, "", stylesOf("0%"))), plain+flags).Questions)
+	}
+	assert.Equal(t, 1, questions("%", ""))
+	assert.Zero(t, questions("%", "--set 2:validHigh=100"))
+	assert.Zero(t, questions("bar", ""))
+}
+
+// Req: F-10
 func TestBadWorkbooksAreRefusedWithAdvice(t *testing.T) {
 	const row = `<row r="1"><c><v>40001</v></c><c><v>2</v></c></row>`
 	good := workbookOf(t, row, "", "")

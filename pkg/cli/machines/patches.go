@@ -63,20 +63,17 @@ func hideValues(message string, patch []byte) string {
 			continue
 		}
 		hidden = append(hidden, "`"+s.Value+"`", "`"+s.Value[:min(len(s.Value), quotedLength)]+"...`")
-		for line := range strings.SplitSeq(strings.TrimSpace(s.Value), "\n") {
+		for line := range strings.FieldsFuncSeq(s.Value, func(r rune) bool { return r == '\n' }) {
 			hidden = append(hidden, `"`+line+`"`, "'"+line+"'", " "+line+"\n")
 		}
 		hidden = append(hidden, slices.DeleteFunc(strings.Fields(s.Value), func(word string) bool { return len(word) < minWordLength })...)
 	}
 	// Mask longer texts first, because a password may begin with the user name.
 	slices.SortFunc(hidden, func(a, b string) int { return len(b) - len(a) })
-	message += "\n"
+	var pairs []string
 	for _, text := range hidden {
-		mask := "***"
-		if strings.HasSuffix(text, "\n") {
-			mask = " ***\n"
-		}
-		message = strings.ReplaceAll(message, text, mask)
+		// Keep the white space around a value.
+		pairs = append(pairs, text, strings.Replace(text, strings.TrimSpace(text), "***", 1))
 	}
-	return strings.TrimSpace(message)
+	return strings.TrimSpace(strings.NewReplacer(pairs...).Replace(message + "\n"))
 }

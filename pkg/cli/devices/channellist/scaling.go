@@ -1,8 +1,8 @@
 package channellist
 
 import (
-	"fmt"
 	"cmp"
+	"fmt"
 	"math"
 	"regexp"
 	"strings"

@@ -115,7 +115,8 @@ func TestTagDecidesWhetherPointIsAmbiguous(t *testing.T) {
 		"safe value":            {func(s *typedSite) { s.tag.SafeValue = new("2.125") }, false},
 		"equal safe value":      {func(s *typedSite) { s.tag.SafeValue = new("2.1250") }, false},
 		"value of a stop": {func(s *typedSite) {
-			s.unit.Spec.Sequences = &physical.Sequences{Stop: []physical.Step{{Write: &physical.WriteStep{Tag: "pump/speed", Value: "2.125"}}}}
+			write := &physical.WriteStep{Tag: "pump/speed", Value: "2.125"}
+			s.unit.Spec.Sequences = &physical.Sequences{Stop: []physical.Step{{Write: write}}}
 		}, false},
 		"unknown tag":          {func(s *typedSite) { s.tag.Name = "other" }, false},
 		"hidden ControlModule": {func(s *typedSite) { s.forbidden = "controlmodules" }, true},

@@ -44,6 +44,7 @@ func BenchmarkLongCommands(b *testing.B) {
 			reportMedian(b, "apply", 1, apply)
 			waitForPods(b, podspec.RuntimeLabel, size.units)
 			fillJournal(b, site, size.units, size.records)
+			// Let the new pods finish their start, so that the times are those of a site at rest.
 			time.Sleep(30 * time.Second)
 
 			reportMedian(b, "apply again", 1, apply)

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/debt"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
@@ -184,7 +185,8 @@ func (w *writer) sleepDuration() time.Duration {
 		return periodic || p.Pulse != nil
 	}
 	limit := idleWait
-	if c.EnforcesAny() && c.Link != schedule.LinkDown {
+	if c.EnforcesAny() && c.Link != schedule.LinkDown && !w.onlyPolls(c) {
+		// Retries, refreshes and extra reads count whole ticks from their last attempt.
 		limit = tick
 	} else if c.EnforcesAny() || slices.ContainsFunc(w.points, timed) {
 		// Wake at the same moment as the other loops, which saves CPU.
@@ -194,6 +196,15 @@ func (w *writer) sleepDuration() time.Duration {
 		return limit
 	}
 	return min(limit, max(next.At.Sub(w.now()), 0))
+}
+
+// onlyPolls reports whether a held device needs nothing but its regular polls, which show the safe values. The caller holds the lock.
+func (w *writer) onlyPolls(c schedule.Inputs) bool {
+	needsMore := func(p *schedule.Point) bool {
+		confirmedByPoll := p.Hold.Readback == safevalue.SafeValue && p.Tag.Period <= safevalue.ReadPeriod
+		return p.Pulse != nil || p.Tag.RefreshPeriod > 0 || (c.Enforces(p) && !confirmedByPoll)
+	}
+	return w.hold.paths.failures == 0 && !slices.ContainsFunc(w.points, needsMore)
 }
 
 // catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, a hardware

@@ -198,13 +198,14 @@ func (w *writer) sleepDuration() time.Duration {
 	return min(limit, max(next.At.Sub(w.now()), 0))
 }
 
-// onlyPolls reports whether a held device needs nothing but its regular polls, which show the safe values. The caller holds the lock.
+// onlyPolls reports whether the device needs only its regular polls, because they show all safe values. The caller holds the lock.
 func (w *writer) onlyPolls(c schedule.Inputs) bool {
 	needsMore := func(p *schedule.Point) bool {
-		confirmedByPoll := p.Hold.Readback == safevalue.SafeValue && p.Tag.Period <= safevalue.ReadPeriod
-		return p.Pulse != nil || p.Tag.RefreshPeriod > 0 || (c.Enforces(p) && !confirmedByPoll)
+		confirmedByPolls := p.Tag.Period <= safevalue.ReadPeriod && p.Hold.IsSteady(c.Now)
+		return p.Pulse != nil || p.Tag.RefreshPeriod > 0 || (c.Enforces(p) && !confirmedByPolls)
 	}
-	return w.hold.paths.failures == 0 && !slices.ContainsFunc(w.points, needsMore)
+	pollsWork := w.hold.paths.failures == 0 && !w.device.State().Failing && !w.device.ProbeAway()
+	return pollsWork && !slices.ContainsFunc(w.points, needsMore)
 }
 
 // catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, a hardware

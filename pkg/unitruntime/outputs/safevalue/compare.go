@@ -187,6 +187,12 @@ func (h History) writeDue(readback Observation, c Inputs) bool {
 	}
 }
 
+// IsSteady reports whether the last read has shown the safe value, and no pause after a write or a failed read is still running.
+func (h History) IsSteady(now time.Time) bool {
+	confirmed := h.Response == delivery.Accepted && h.Readback == SafeValue && h.ReadFailures == 0
+	return confirmed && now.Sub(h.WroteAt) >= delivery.RewriteDelay(h.responses)
+}
+
 // readDue reports whether to read the output back now.
 func (h History) readDue(c Inputs) bool {
 	waited := c.Now.Sub(h.AskedAt)

@@ -50,6 +50,8 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 				t.Fatalf("seed %d: still pending: %+v", seed, h)
 			case lastResponse == delivery.Refused && !result.Safe && !result.Write && c.Now.Sub(lastWriteAt) >= 10*time.Second:
 				t.Fatalf("seed %d: a refused write is not retried: %+v", seed, h)
+			case h.IsSteady(c.Now) && (result.Write || lastRead != SafeValue):
+				t.Fatalf("seed %d: steady, but the safe value is missing: %+v", seed, h)
 			case result.Write && c.WriteOnce && len(accepted) > 0:
 				t.Fatalf("seed %d: a second write: %+v", seed, h)
 			case result.Write && len(accepted) > delivery.MaxRewrites &&

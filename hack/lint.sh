@@ -5,7 +5,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . hack/env.sh
-golangci() { go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 "$@"; }
+golangci() { go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0 "$@"; }
 
 if [ "$1" = fmt ]; then
 	golangci fmt

@@ -38,8 +38,8 @@ func newCheckout(t *testing.T, name string) checkout {
 			c.write(strings.TrimPrefix(path, "../"), string(content))
 		}
 	}
-	c.write("go.mod", "go 1.26.6\n")
-	c.fakeGo("1.26.6")
+	c.write("go.mod", "go 1.27.2\n")
+	c.fakeGo("1.27.2")
 	c.fake("timeout", "false") // No port answers.
 	return c
 }
@@ -104,7 +104,7 @@ func TestEveryTargetChecksGoBeforeCompiling(t *testing.T) {
 		if target := match[1]; target == "help" || target == "down" || target == "clean" {
 			assert.NotContains(t, c.run("make "+target), "exit status")
 		} else {
-			c.assertRefuses(target, "Go 1.19.8 is too old: install Go 1.26.6")
+			c.assertRefuses(target, "Go 1.19.8 is too old: install Go 1.27.2")
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestEveryTargetChecksGoBeforeCompiling(t *testing.T) {
 func TestGoVersionsAreComparedAsNumbers(t *testing.T) {
 	c := newCheckout(t, "checkout")
 	for version, accepted := range map[string]bool{
-		"1.9": false, "1.26rc1": false, "1.26.5": false, "1.26.6": true, "1.26.10": true, "1.27rc1": true, "1.26.7-X:nodwarf5": true,
+		"1.9": false, "1.27rc1": false, "1.27.1": false, "1.27.2": true, "1.27.10": true, "1.28rc1": true, "1.27.3-X:nodwarf5": true,
 	} {
 		c.fakeGo(version)
 		assert.Equal(t, accepted, c.run("hack/preflight.sh") == "", version)
@@ -138,7 +138,7 @@ func TestFileArgumentsMayContainSpaces(t *testing.T) {
 	c.write(".git", "")
 	c.fake("git", "")
 	c.write("hack/prerequisites.sh", "#!/bin/sh")
-	c.fake("go", `[ "$1" = version ] || printf '<%s>' "$@"; echo go version go1.26.6 linux/amd64`)
+	c.fake("go", `[ "$1" = version ] || printf '<%s>' "$@"; echo go version go1.27.2 linux/amd64`)
 	assert.Contains(t, c.run("make release 'SIGN_KEY=my cosign.key'"), "<-key><my cosign.key>")
 	assert.Contains(t, c.run("make release"), "<-key><>")
 }

@@ -15,7 +15,12 @@ need() { # PACKAGES COMMAND...: the packages are missing if the command fails.
 }
 need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: the suite $1 creates namespaces, so it needs root." >&2 && exit 1; }; }
 need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
-need_npm() { need "nodejs npm" npm --version; }
+# Debian's Node.js is too old.
+need_npm() {
+	node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' 2>/dev/null && command -v npm >/dev/null && return
+	echo "prerequisites: install Node.js 26 or later, with npm. See https://nodejs.org" >&2
+	exit 1
+}
 need_protoc() { need protobuf-compiler protoc --version; }
 from_conda() { # DIRECTORY PACKAGE=VERSION...
 	local prefix=$PWD/_local/$1

@@ -82,12 +82,12 @@ func newRepository(t *testing.T) source {
 			"    kubectl-fieldplane: \"\"\n    fieldplane-console: \"\"\n")
 	write(".gitignore", "/_local/\n")
 	// Only the root module knows this dependency.
-	write("go.mod", "module "+repository+"\n\ngo 1.26\nrequire example.com/lib v1.0.0\nreplace example.com/lib => ./lib\n")
+	write("go.mod", "module "+repository+"\n\ngo 1.27\nrequire example.com/lib v1.0.0\nreplace example.com/lib => ./lib\n")
 	write("lib/go.mod", "module example.com/lib\n")
 	write("lib/lib.go", "package lib\n")
 	write("lib/LICENSE", "Apache License, Version 2.0\n")
 	write("cmd/"+server+"/lib.go", "package main\n\nimport _ \"example.com/lib\"\n")
-	write("test/go.mod", "module "+repository+"/test\n\ngo 1.26\n")
+	write("test/go.mod", "module "+repository+"/test\n\ngo 1.27\n")
 	for _, program := range []string{server, probe, runtime, plugin, console} {
 		write("cmd/"+program+"/main.go",
 			"package main\n\nimport \""+repository+"/pkg/version\"\n\nfunc main() { println(version.Version) }\n")
@@ -98,7 +98,7 @@ func newRepository(t *testing.T) source {
 	} {
 		write("test/"+program+"/main.go", "package main\n\nfunc main() {}\n")
 	}
-	write("hack/release/go.mod", "module "+repository+"/hack/release\n\ngo 1.26\n")
+	write("hack/release/go.mod", "module "+repository+"/hack/release\n\ngo 1.27\n")
 	write("hack/release/main.go", "package main\n\nfunc main() {}\n")
 	for _, args := range [][]string{{"init", "--quiet"}, {"add", "."}, {"commit", "--quiet", "--message=test"}} {
 		git := exec.Command("git", args...)

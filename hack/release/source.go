@@ -21,7 +21,7 @@ type source struct {
 	revision string
 	// time is the commit time. All files of a release have it, so that two builds are equal.
 	time time.Time
-	// toolchain is the version of Go that go.mod names, such as go1.26.10. It is "" for the one that runs.
+	// toolchain is the version of Go that go.mod names, such as go1.27.5. It is "" for the one that runs.
 	toolchain string
 	// development selects the caller's compiler settings instead of those of a release. Tests use it to save compiling.
 	development bool

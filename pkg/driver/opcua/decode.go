@@ -47,7 +47,7 @@ func (d *decoder) fail() {
 }
 
 // decode lets gopcua fill target, and reports whether it is complete. target must not contain a Variant, DataValue or ExtensionObject:
-// with those, a few bytes can make gopcua allocate hundreds of megabytes.
+// with those, one value that gopcua refuses would fail the whole reply.
 func (d *decoder) decode(target any) bool {
 	defer func() {
 		if recover() != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/gopcua/opcua/ua"
 )
 
-// quickRequest is a request that encodes itself. gopcua is too slow for the reads of each cycle, and cannot write all arrays.
+// quickRequest is a request that encodes itself. gopcua is too slow for the reads of each cycle.
 type quickRequest interface {
 	// encoding returns the NodeId of the request's binary encoding.
 	encoding() uint16

@@ -6,13 +6,9 @@ package opcua
 // and update docs/architecture/libraries/gopcua.md. The library renews its token without locks, so the race detector is left out.
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"net"
-	"os"
-	"os/exec"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -23,27 +19,7 @@ import (
 	"github.com/gopcua/opcua/uasc"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 )
-
-// crashOutput runs the test again in a subprocess, and returns its output. There, crash must end the process despite a recover.
-func crashOutput(t *testing.T, crash func()) string {
-	t.Helper()
-	const variable = "TEST_LIBRARY_CRASH"
-	if os.Getenv(variable) != "" {
-		func() {
-			defer func() { _ = recover() }()
-			crash()
-		}()
-		os.Exit(0)
-	}
-	command := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-	command.Env = append(os.Environ(), variable+"=1")
-	output, err := command.CombinedOutput()
-	require.Error(t, err, "the process survived")
-	return string(output)
-}
 
 // libraryClient returns a client with an open channel.
 func libraryClient(t *testing.T, endpoint string, options ...gopcua.Option) *gopcua.Client {
@@ -54,13 +30,6 @@ func libraryClient(t *testing.T, endpoint string, options ...gopcua.Option) *gop
 	return client
 }
 
-// encryptingClient returns a client that knows the server's certificate.
-func encryptingClient(t *testing.T, hostPort string) *gopcua.Client {
-	s := encrypted(t)
-	return libraryClient(t, "opc.tcp://"+hostPort, gopcua.SecurityPolicy(s.policy.uri()), gopcua.SecurityModeString(string(s.mode)),
-		gopcua.PrivateKey(s.local.key), gopcua.Certificate(s.local.Certificate()), gopcua.RemoteCertificate(s.remote.Raw))
-}
-
 // socketFixture returns a fixture that the library can reach.
 func socketFixture(t *testing.T) *fixture {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -69,22 +38,6 @@ func socketFixture(t *testing.T) *fixture {
 	require.NoError(t, server.listener.Close())
 	server.listener = listener
 	return server
-}
-
-func TestLibraryChannelCrashesOnEncryptedReply(t *testing.T) {
-	output := crashOutput(t, func() {
-		_, _ = encryptingClient(t, startAttacker(t, respondWithRequest)).GetEndpoints(t.Context())
-		// The call can return while another goroutine panics.
-		time.Sleep(30 * time.Second)
-	})
-	assert.Contains(t, output, "nil pointer dereference")
-	assert.Contains(t, output, "uasc.(*SecureChannel).dispatcher")
-}
-
-func TestLibraryChannelLetsImpostorEndEncryption(t *testing.T) {
-	hostPort, overheard := startImpostor(t)
-	_ = encryptingClient(t, hostPort).Send(t.Context(), &ua.GetEndpointsRequest{EndpointURL: "a secret"}, nil)
-	assert.Contains(t, <-overheard, "a secret")
 }
 
 func TestLibraryChannelBlocksWritesDuringRenewal(t *testing.T) {
@@ -115,29 +68,6 @@ func TestLibraryChannelBlocksWritesDuringRenewal(t *testing.T) {
 	assert.Equal(t, server.tokens.Load(), server.requests.Load(), "the write was sent")
 }
 
-func TestLibraryChannelRenewsShortTokenWithoutPause(t *testing.T) {
-	server := socketFixture(t).serve()
-	libraryClient(t, server.endpoint(), gopcua.Lifetime(time.Second))
-	// At the right pace, these tokens would last for 75 s.
-	assert.Eventually(t, func() bool { return server.tokens.Load() > 100 }, 30*time.Second, time.Millisecond)
-}
-
-func TestLibraryChannelBreaksAfterCanceledRequest(t *testing.T) {
-	server, err := opcuatest.New(opcuatest.Options{Address: "127.0.0.1:0"})
-	require.NoError(t, err)
-	require.NoError(t, server.Start())
-	defer server.Stop()
-	client := libraryClient(t, server.Endpoint())
-	_, err = client.GetEndpoints(t.Context())
-	require.NoError(t, err)
-
-	canceled, cancel := context.WithCancel(t.Context())
-	cancel()
-	_, _ = client.GetEndpoints(canceled)
-	_, err = client.GetEndpoints(t.Context())
-	assert.Error(t, err, "no sequence number is missing")
-}
-
 func TestLibraryLoginRefusesFlawedCertificate(t *testing.T) {
 	s := encrypted(t)
 	config := &uasc.Config{SecurityPolicyURI: s.policy.uri(), SecurityMode: ua.MessageSecurityModeSign, LocalKey: s.local.key}
@@ -151,16 +81,6 @@ func TestLibraryLoginRefusesFlawedCertificate(t *testing.T) {
 
 func arrayHeader(t ua.TypeID, length uint32) []byte {
 	return binary.LittleEndian.AppendUint32([]byte{ua.VariantArrayValues | byte(t)}, length)
-}
-
-func TestLibraryValueAllocatesClaimedLengths(t *testing.T) {
-	nested := bytes.Repeat(arrayHeader(ua.TypeIDVariant, 0xFFFF), 5)
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	_, err := new(ua.Variant).Decode(nested)
-	runtime.ReadMemStats(&after)
-	require.Error(t, err)
-	assert.Greater(t, after.TotalAlloc-before.TotalAlloc, uint64(len(nested))*500_000)
 }
 
 func TestLibraryValueAffectsWholeResponse(t *testing.T) {
@@ -202,12 +122,6 @@ func TestLibraryEncoderAllocatesForEachNode(t *testing.T) {
 	}
 	assert.Greater(t, allocationsPerNode(&theirs), 10.0)
 	assert.Less(t, allocationsPerNode(ours), 1.0)
-}
-
-func TestLibraryEncoderDropsByteStringElements(t *testing.T) {
-	encoded, err := ua.MustVariant([][]byte{[]byte("value")}).Encode()
-	require.NoError(t, err)
-	assert.NotContains(t, string(encoded), "value")
 }
 
 func TestLibraryParsesNamespaceURIOnlyWithServer(t *testing.T) {

@@ -2,9 +2,9 @@
 // module test.
 module github.com/fieldplane/fieldplane/test/talos/programs-1.13
 
-go 1.26.6
+go 1.27.0
 
-toolchain go1.26.10
+toolchain go1.27.5
 
 require (
 	cel.dev/expr v0.25.1 // indirect

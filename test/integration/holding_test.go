@@ -96,11 +96,11 @@ func TestStopCommandsBypassThirdPartyWebhooks(t *testing.T) {
 		[]admissionregistrationv1.MatchCondition,
 	) {
 		return name, ptr.To(admissionregistrationv1.Fail), []admissionregistrationv1.RuleWithOperations{{
-				Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
-				Rule:       admissionregistrationv1.Rule{APIGroups: []string{"*"}, APIVersions: []string{"*"}, Resources: []string{"*/*"}},
-			}}, []admissionregistrationv1.MatchCondition{{Name: "namespace", Expression: fmt.Sprintf(
-				`has(request.namespace) && request.namespace == %[1]q || request.resource.resource == 'subjectaccessreviews' && `+
-					`object.spec.?resourceAttributes.?namespace.orValue('') == %[1]q`, e.namespace)}}
+			Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
+			Rule:       admissionregistrationv1.Rule{APIGroups: []string{"*"}, APIVersions: []string{"*"}, Resources: []string{"*/*"}},
+		}}, []admissionregistrationv1.MatchCondition{{Name: "namespace", Expression: fmt.Sprintf(
+			`has(request.namespace) && request.namespace == %[1]q || request.resource.resource == 'subjectaccessreviews' && `+
+				`object.spec.?resourceAttributes.?namespace.orValue('') == %[1]q`, e.namespace)}}
 	}
 	away := admissionregistrationv1.WebhookClientConfig{URL: ptr.To("https://127.0.0.1:1/")}
 	validating := admissionregistrationv1.ValidatingWebhook{

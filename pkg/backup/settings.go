@@ -39,6 +39,7 @@ type Settings struct {
 // ParseSettings reads the data of a Secret. volume is the directory of the server's volume, or "" if it has none. The errors contain no
 // values.
 func ParseSettings(data map[string][]byte, volume string) (Settings, error) {
+	//nolint:staticcheck // Its replacement refuses X25519 keys, which users have, and which Debian's age-keygen creates.
 	recipients, err := age.ParseRecipients(bytes.NewReader(bytes.TrimSpace(data[KeyRecipients])))
 	if err != nil {
 		return Settings{}, fmt.Errorf("key %q must have one public key of age in each line, as age-keygen -y prints it", KeyRecipients)

@@ -104,7 +104,7 @@ func printFlags(out io.Writer, cmd *cobra.Command) {
 		set := pflag.NewFlagSet("", pflag.ContinueOnError)
 		set.AddFlag(flag)
 		name, usage, _ := strings.Cut(strings.TrimSpace(set.FlagUsages()), "  ")
-		fmt.Fprintf(out, "%s  %s\n", heading, name)
+		fmt.Fprintf(out, "%s  %s\n", heading, strings.TrimSuffix(name, "[=true|false]"))
 		printHanging(out, indent, strings.TrimSpace(usage))
 		heading = ""
 	})

@@ -67,7 +67,7 @@ func prepareDataDir(dir string) (string, error) {
 		return "", fmt.Errorf("--data-dir %q has mode %#o and contains other files: "+
 			"choose an empty directory, or run `chmod 0700` on it", dir, info.Mode().Perm())
 	}
-	if err := os.Chmod(abs, wantedMode); err != nil {
+	if err := os.Chmod(abs, wantedMode); err != nil { //nolint:gosec // A directory needs the execute bit.
 		return "", fmt.Errorf("--data-dir %q must have mode 0700, but has %#o: %w", dir, info.Mode().Perm(), err)
 	}
 	// Check the mode again, because some file systems ignore a chmod without an error.

@@ -44,7 +44,7 @@ type Volume struct {
 // NewVolume returns a volume that exists until the test ends.
 func NewVolume(t testing.TB) Volume {
 	t.Helper()
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateX25519Identity() //nolint:staticcheck // Debian's age-keygen creates such keys.
 	require.NoError(t, err)
 	return Volume{Directory: t.TempDir(), Identity: identity}
 }

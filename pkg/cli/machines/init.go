@@ -149,13 +149,13 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 	if err := f.checkAddresses(r); err != nil {
 		return r, err
 	}
-	if r.Patches, err = readPatches(f.patches); err != nil {
+	if r.Patches, err = r.ReadPatches(f.patches); err != nil {
 		return r, err
 	}
-	if r.ControlPlanePatches, err = readPatches(f.controlPlanePatches); err != nil {
+	if r.ControlPlanePatches, err = r.ReadPatches(f.controlPlanePatches); err != nil {
 		return r, err
 	}
-	r.MachinePatches, err = readPatches(f.machinePatches)
+	r.MachinePatches, err = r.ReadPatches(f.machinePatches)
 	return r, err
 }
 

@@ -63,6 +63,34 @@ func TestBadPatchNamesFileLineAndCause(t *testing.T) {
 }
 
 // Req: L-08
+func TestPatchThatBreaksConfigurationIsNamed(t *testing.T) {
+	write := func(text string) string {
+		file := filepath.Join(t.TempDir(), "site.yaml")
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		return file
+	}
+	good := write("{apiVersion: v1alpha1, kind: RegistryAuthConfig, name: example.com, username: me, password: hidden-1}")
+	for text, want := range map[string]string{
+		"machine: {install: {disk: /dev/sdb}}":                                          "must not change machine.install.disk",
+		"{apiVersion: v1alpha1, kind: UserVolumeConfig, name: data, $patch: delete}":    "UserVolumeConfig",
+		"{apiVersion: v1alpha1, kind: RegistryAuthConfig, password: hidden-2}":          "name",
+		"machine: {files: [{path: /var/key, op: hidden-operation, content: hidden-3}]}": "files|op",
+	} {
+		// With a comment, every patch goes into a Secret.
+		for _, bad := range []string{write(text), write(text + " # hidden-4")} {
+			for _, flag := range []string{"--patch", "--control-plane-patch", "--machine-patch"} {
+				s := newSession().RunUnrecorded("cluster", "init", "--list-images", "--patch", good, flag, bad)
+				assert.NotZero(t, s.Code)
+				assert.Contains(t, s.ErrOut, bad)
+				assert.Regexp(t, want, strings.ReplaceAll(s.ErrOut, bad, ""))
+				assert.NotContains(t, s.ErrOut, good)
+				assert.NotRegexp(t, "hidden|Secret|configPatches", s.ErrOut)
+			}
+		}
+	}
+}
+
+// Req: L-08
 func TestInitListsImagesWithoutMachine(t *testing.T) {
 	out := newSession().RunUnrecorded(strings.Fields(
 		"cluster init --list-images --kubernetes-version v1.35.1 --registry example.com/fp --mirror http://example.com:5000/m")...).

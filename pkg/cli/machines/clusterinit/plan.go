@@ -47,6 +47,8 @@ type plan struct {
 	machine *v1alpha1.TalosMachine
 	// secretPatches are the keys of the Secret with patches.
 	secretPatches map[string][]byte
+	// patchPaths is that of the Request.
+	patchPaths map[string]string
 }
 
 // newPlan returns the objects for a new cluster and its first machine. linkMAC selects the link with the static address, and is empty for
@@ -54,7 +56,7 @@ type plan struct {
 func newPlan(r Request, identity v1alpha1.MachineIdentity, linkMAC string, medium *v1alpha1.BootMedium) plan {
 	// The version contract is the version of Talos whose configuration format the cluster uses.
 	contract := r.contract(ptr.Deref(medium, v1alpha1.BootMedium{}).TalosVersion)
-	p := plan{secretPatches: map[string][]byte{}}
+	p := plan{secretPatches: map[string][]byte{}, patchPaths: r.patchPaths}
 	p.cluster = &v1alpha1.TalosCluster{
 		ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Name: r.Name},
 		Spec: v1alpha1.TalosClusterSpec{

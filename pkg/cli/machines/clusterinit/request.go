@@ -40,6 +40,8 @@ type Request struct {
 	// Patches are for all machines, ControlPlanePatches for all control planes, and MachinePatches for this machine. They have the
 	// bytes of the files, whose hashes must stay the same in later runs.
 	Patches, ControlPlanePatches, MachinePatches [][]byte
+	// patchPaths has the paths of those files, by their text in UTF-8.
+	patchPaths map[string]string
 }
 
 // finalAddress returns the address of the machine after its configuration.

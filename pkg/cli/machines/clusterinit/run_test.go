@@ -251,7 +251,7 @@ func TestSentFlagsCannotChange(t *testing.T) {
 	w := newWorld(t)
 	w.killAt("after apply")
 	sent := w.request
-	free := []string{"Fingerprint", "AcceptWeakIdentity", "Reinstall", "Registry"}
+	free := []string{"Fingerprint", "AcceptWeakIdentity", "Reinstall", "Registry", "patchPaths"}
 	others := []any{
 		"other", []string{"other"}, [][]byte{[]byte("other")}, netip.MustParseAddr("192.0.2.20"), netip.MustParsePrefix("192.0.2.20/24"),
 		&v1alpha1.MachineInstall{Disk: "/dev/sdb"},

@@ -73,7 +73,7 @@ func (p plan) validatePatches() error {
 	in := p.input()
 	own, err := render.Preview(in)
 	if err != nil {
-		return err
+		return p.blamePatches(in.Machine, err)
 	}
 	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleControlPlane, v1alpha1.RoleWorker} {
 		in.Machine = render.ExampleMachine(role)
@@ -81,9 +81,9 @@ func (p plan) validatePatches() error {
 		exclusive := slices.IndexFunc(shared.Claims, render.Claim.Exclusive)
 		switch {
 		case err != nil && role == v1alpha1.RoleWorker:
-			return fmt.Errorf("--patch is not valid for workers; use --control-plane-patch: %w", err)
+			return fmt.Errorf("--patch is not valid for workers; use --control-plane-patch: %w", p.blamePatches(in.Machine, err))
 		case err != nil:
-			return fmt.Errorf("a patch is valid only for this machine; use --machine-patch: %w", err)
+			return fmt.Errorf("a patch is valid only for this machine; use --machine-patch: %w", p.blamePatches(in.Machine, err))
 		case exclusive >= 0:
 			return fmt.Errorf("a patch sets the same %s for several machines; use --machine-patch", shared.Claims[exclusive].What)
 		case shared.WorkerTaints:

@@ -1,43 +1,53 @@
-package machines
+package clusterinit
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
-// readPatches checks the files now, because later errors know no file names, and hide the cause if a patch goes into a Secret.
-func readPatches(paths []string) ([][]byte, error) {
+// maxPatchMiB is the limit for a Secret, which a patch may go into.
+const maxPatchMiB = 1
+
+// ReadPatches returns the bytes of patch files, and remembers their paths for errors. It refuses a file that is no patch.
+func (r *Request) ReadPatches(paths []string) ([][]byte, error) {
+	if r.patchPaths == nil {
+		r.patchPaths = map[string]string{}
+	}
 	var patches [][]byte
 	for _, path := range paths {
 		// Also accept @FILE, which is the notation of talosctl.
 		path = strings.TrimPrefix(path, "@")
-		patch, err := terminal.ReadFile(path, nil, maxSecretMiB)
+		patch, err := terminal.ReadFile(path, nil, maxPatchMiB)
 		if err != nil {
 			return nil, frontend.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")
 		}
-		if err := checkPatchFile(patch); err != nil {
+		text, err := terminal.DecodeText(patch, nil)
+		if err == nil {
+			err = checkPatch(text)
+		}
+		if err != nil {
 			return nil, frontend.NewError(frontend.Clean(fmt.Sprintf("patch %s: %v", path, err)), "Correct the file. Nothing was sent.")
 		}
+		r.patchPaths[string(text)] = path
 		patches = append(patches, patch)
 	}
 	return patches, nil
 }
 
-func checkPatchFile(data []byte) error {
-	text, err := terminal.DecodeText(data, nil)
-	if err != nil {
-		return err
-	}
+func checkPatch(text []byte) (err error) {
 	invalid := render.ValidatePatch(text)
 	if invalid == nil {
 		return nil
@@ -49,6 +59,45 @@ func checkPatchFile(data []byte) error {
 		return fmt.Errorf("line %d: %s: check quotes and brackets, and indent with spaces, not tabs", syntax.Mark.Line, syntax.Message)
 	}
 	return errors.New(hideValues(invalid.Error(), text))
+}
+
+// patchField matches the place of a patch in an error of package render.
+var patchField = regexp.MustCompile(`^\w+ spec\.configPatches\[\d+\]: `)
+
+// blamePatches rewrites an error of rendering for the user who has the files. Package render knows no paths, and hides the cause if a
+// patch goes into a Secret. A file is to blame if the error changes without it.
+func (p plan) blamePatches(machine *v1alpha1.TalosMachine, hidden error) error {
+	in := render.Input{Cluster: p.cluster.DeepCopy(), Machine: machine.DeepCopy()}
+	var files []*v1alpha1.ConfigPatch
+	for _, patches := range [][]v1alpha1.ConfigPatch{in.Cluster.Spec.ConfigPatches, in.Machine.Spec.ConfigPatches} {
+		for i, patch := range patches {
+			if patch.SecretRef != nil {
+				patches[i] = v1alpha1.ConfigPatch{Inline: string(p.secretPatches[patch.SecretRef.Key]), Role: patch.Role}
+			}
+			if p.patchPaths[patches[i].Inline] != "" {
+				files = append(files, &patches[i])
+			}
+		}
+	}
+	_, cause := render.Preview(in)
+	if cause == nil {
+		return hidden
+	}
+	message := patchField.ReplaceAllString(render.Explain(cause), "")
+	var paths []string
+	for _, file := range files {
+		message = hideValues(message, []byte(file.Inline))
+		// Preview skips a patch whose Secret is missing.
+		file.SecretRef = &v1alpha1.SecretKeyReference{}
+		if _, err := render.Preview(in); err == nil || err.Error() != cause.Error() {
+			paths = append(paths, p.patchPaths[file.Inline])
+		}
+		file.SecretRef = nil
+	}
+	if len(paths) == 0 {
+		return hidden
+	}
+	return fmt.Errorf("patch %s: %s", prose.Or(paths), message)
 }
 
 // hideValues masks the values of a patch in an error of Talos, because they may be passwords. Talos prints the values of unknown keys as

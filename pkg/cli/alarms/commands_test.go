@@ -153,6 +153,7 @@ func TestShelveAndUnshelve(t *testing.T) {
 func TestErrorsSayWhatToDo(t *testing.T) {
 	for _, args := range []string{
 		"list typo",
+		"list typo -w",
 		"list -w -o json",
 		"acknowledge",
 		"acknowledge a --all",
@@ -162,6 +163,8 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"unshelve",
 		"unshelve tank/level",
 		"report --since 1m",
+		"report typo",
+		"report typo -o json",
 	} {
 		run(t, newSession(), args).WantRefused(t)
 	}

@@ -116,7 +116,7 @@ func (c *listCommand) show(ctx context.Context) error {
 		return nil
 	}
 	if len(shown) == 0 {
-		if err := c.checkUnit(ctx); err != nil {
+		if err := checkUnit(ctx, c.Target, c.unit); err != nil {
 			return err
 		}
 		fmt.Fprintf(c.ErrOut, "No alarms to show in %s.\n", frontend.DescribeNamespace(c.Namespace))
@@ -130,13 +130,12 @@ func (c *listCommand) show(ctx context.Context) error {
 }
 
 // checkUnit returns an error if the Unit does not exist. A user must not take a typo for a Unit without alarms.
-func (c *listCommand) checkUnit(ctx context.Context) error {
-	if c.unit == "" || c.allNamespaces {
+func checkUnit(ctx context.Context, t frontend.Target, unit string) error {
+	if unit == "" || t.Namespace == metav1.NamespaceAll {
 		return nil
 	}
-	if _, err := frontend.GetUnit(ctx, c.Target, c.unit); frontend.NotFound(err, c.unit) {
-		return frontend.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", c.unit, c.Namespace),
-			"List them with: kubectl get units -A")
+	if _, err := frontend.GetUnit(ctx, t, unit); frontend.NotFound(err, unit) {
+		return frontend.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", unit, t.Namespace), "List them with: kubectl get units -A")
 	}
 	return nil
 }

@@ -95,6 +95,12 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	// A deleted Unit keeps its report.
+	if len(began) == 0 && len(current) == 0 {
+		if err := checkUnit(ctx, c.Target, c.unit); err != nil {
+			return err
+		}
+	}
 	stale := []string{}
 	for _, alarm := range current {
 		if alarm.Active() && now.Sub(raisedAt(&alarm)) > staleAfter {

@@ -14,6 +14,9 @@ const watchEvery = 2 * time.Second
 
 // watch prints the alarms and then their changes, until it is interrupted or the server refuses a read.
 func (c *listCommand) watch(ctx context.Context) error {
+	if err := checkUnit(ctx, c.Target, c.unit); err != nil {
+		return err
+	}
 	var previous []v1alpha1.Alarm
 	// widths has the column widths of the last printed table, so that later lines align with it. It is nil before the first table.
 	var widths []int

@@ -69,23 +69,25 @@ func TestPatchThatBreaksConfigurationIsNamed(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		return file
 	}
-	good := write("{apiVersion: v1alpha1, kind: RegistryAuthConfig, name: example.com, username: me, password: hidden-1}")
-	for text, want := range map[string]string{
-		"machine: {install: {disk: /dev/sdb}}":                                          "must not change machine.install.disk",
-		"{apiVersion: v1alpha1, kind: UserVolumeConfig, name: data, $patch: delete}":    "UserVolumeConfig",
-		"{apiVersion: v1alpha1, kind: RegistryAuthConfig, password: hidden-2}":          "name",
-		"machine: {files: [{path: /var/key, op: hidden-operation, content: hidden-3}]}": "files|op",
+	good := write("machine: {files: [{path: /var/good, op: create, content: hidden-1}]}")
+	for _, tc := range []struct{ text, want string }{
+		{"machine: {install: {disk: /dev/sdb}}", "must not change machine.install.disk"},
+		{"{apiVersion: v1alpha1, kind: UserVolumeConfig, name: data, $patch: delete}", "no such document"},
+		{"{apiVersion: v1alpha1, kind: RegistryAuthConfig, password: hidden-2}", "name must be"},
+		{"machine: {files: [{path: /var/bad, op: write, content: hidden-3}]}", "op: must be"},
+		{"cluster: {externalCloudProvider: {enabled: true, manifests: ['https://me:hidden#4@example.com/a.yaml']}}", "invalid port"},
+		{"{apiVersion: v1alpha1, kind: EnvironmentConfig, variables: {'proxy=http://me:hidden@example.com': a}}", "variable name"},
 	} {
 		// With a comment, every patch goes into a Secret.
-		for _, bad := range []string{write(text), write(text + " # hidden-4")} {
-			for _, flag := range []string{"--patch", "--control-plane-patch", "--machine-patch"} {
-				s := newSession().RunUnrecorded("cluster", "init", "--list-images", "--patch", good, flag, bad)
-				assert.NotZero(t, s.Code)
-				assert.Contains(t, s.ErrOut, bad)
-				assert.Regexp(t, want, strings.ReplaceAll(s.ErrOut, bad, ""))
-				assert.NotContains(t, s.ErrOut, good)
-				assert.NotRegexp(t, "hidden|Secret|configPatches", s.ErrOut)
-			}
+		plain, commented := write(tc.text), write(tc.text+" # hidden-5")
+		for _, flags := range [][]string{
+			{"--patch", plain}, {"--control-plane-patch", commented}, {"--machine-patch", commented}, {"--patch", commented, "--patch", commented},
+		} {
+			s := newSession().RunUnrecorded(append([]string{"cluster", "init", "--list-images", "--patch", good}, flags...)...)
+			assert.NotZero(t, s.Code)
+			assert.Contains(t, s.ErrOut, "patch "+flags[1]+": ")
+			assert.Contains(t, s.ErrOut, tc.want)
+			assert.NotRegexp(t, "hidden|Secret|configPatches", s.ErrOut)
 		}
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
-	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // maxPatchMiB is the limit for a Secret, which a patch may go into.
@@ -65,7 +64,7 @@ func checkPatch(text []byte) (err error) {
 var patchField = regexp.MustCompile(`^\w+ spec\.configPatches\[\d+\]: `)
 
 // blamePatches rewrites an error of rendering for the user who has the files. Package render knows no paths, and hides the cause if a
-// patch goes into a Secret. A file is to blame if the error changes without it.
+// patch goes into a Secret. It blames the first file with which the error appears.
 func (p plan) blamePatches(machine *v1alpha1.TalosMachine, hidden error) error {
 	in := render.Input{Cluster: p.cluster.DeepCopy(), Machine: machine.DeepCopy()}
 	var files []*v1alpha1.ConfigPatch
@@ -84,21 +83,29 @@ func (p plan) blamePatches(machine *v1alpha1.TalosMachine, hidden error) error {
 		return hidden
 	}
 	message := patchField.ReplaceAllString(render.Explain(cause), "")
-	var paths []string
 	for _, file := range files {
 		message = hideValues(message, []byte(file.Inline))
 		// Preview skips a patch whose Secret is missing.
 		file.SecretRef = &v1alpha1.SecretKeyReference{}
-		if _, err := render.Preview(in); err == nil || err.Error() != cause.Error() {
-			paths = append(paths, p.patchPaths[file.Inline])
-		}
+	}
+	failsAlike := func() bool {
+		_, err := render.Preview(in)
+		return err != nil && err.Error() == cause.Error()
+	}
+	if failsAlike() {
+		return hidden // A flag is the cause.
+	}
+	for _, file := range files {
 		file.SecretRef = nil
+		if failsAlike() {
+			return fmt.Errorf("patch %s: %s", p.patchPaths[file.Inline], message)
+		}
 	}
-	if len(paths) == 0 {
-		return hidden
-	}
-	return fmt.Errorf("patch %s: %s", prose.Or(paths), message)
+	return hidden
 }
+
+// partOfURL matches the parts of a URL that an error quotes. If a password has a "/" or a "#", its beginning counts as the port.
+var partOfURL = regexp.MustCompile(`(://|invalid port ")[^\s"]+`)
 
 // hideValues masks the values of a patch in an error of Talos, because they may be passwords. Talos prints the values of unknown keys as
 // YAML, and quotes the beginning of a value that has the wrong type.
@@ -124,5 +131,6 @@ func hideValues(message string, patch []byte) string {
 		// Keep the white space around a value.
 		pairs = append(pairs, text, strings.Replace(text, strings.TrimSpace(text), "***", 1))
 	}
-	return strings.TrimSpace(strings.NewReplacer(pairs...).Replace(message + "\n"))
+	message = strings.NewReplacer(pairs...).Replace(message + "\n")
+	return partOfURL.ReplaceAllString(strings.TrimSpace(message), "${1}***")
 }

@@ -154,6 +154,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	for _, args := range []string{
 		"list typo",
 		"list typo -w",
+		"list typo -o json",
 		"list -w -o json",
 		"acknowledge",
 		"acknowledge a --all",

@@ -106,6 +106,11 @@ func (c *listCommand) show(ctx context.Context) error {
 		return err
 	}
 	shown := slices.DeleteFunc(slices.Clone(all), c.hides)
+	if len(shown) == 0 {
+		if err := checkUnit(ctx, c.Target, c.unit); err != nil {
+			return err
+		}
+	}
 	switch {
 	case c.output.Structured():
 		return c.output.Print(c.Out, terminal.List(shown))
@@ -116,9 +121,6 @@ func (c *listCommand) show(ctx context.Context) error {
 		return nil
 	}
 	if len(shown) == 0 {
-		if err := checkUnit(ctx, c.Target, c.unit); err != nil {
-			return err
-		}
 		fmt.Fprintf(c.ErrOut, "No alarms to show in %s.\n", frontend.DescribeNamespace(c.Namespace))
 	} else if err := c.PrintLines(c.table(shown).Lines(c.noHeaders)); err != nil {
 		return err

@@ -95,7 +95,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	// A deleted Unit keeps its report.
+	// The journal can still have the alarms of a deleted Unit.
 	if len(began) == 0 && len(current) == 0 {
 		if err := checkUnit(ctx, c.Target, c.unit); err != nil {
 			return err

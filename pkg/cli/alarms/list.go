@@ -137,7 +137,8 @@ func checkUnit(ctx context.Context, t frontend.Target, unit string) error {
 		return nil
 	}
 	if _, err := frontend.GetUnit(ctx, t, unit); frontend.NotFound(err, unit) {
-		return frontend.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", unit, t.Namespace), "List them with: kubectl get units -A")
+		return frontend.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", unit, t.Namespace),
+			"List them with: kubectl get units -A")
 	}
 	return nil
 }

@@ -81,7 +81,8 @@ func TestPatchThatBreaksConfigurationIsNamed(t *testing.T) {
 		// With a comment, every patch goes into a Secret.
 		plain, commented := write(tc.text), write(tc.text+" # hidden-5")
 		for _, flags := range [][]string{
-			{"--patch", plain}, {"--control-plane-patch", commented}, {"--machine-patch", commented}, {"--patch", commented, "--patch", commented},
+			{"--patch", plain}, {"--control-plane-patch", commented}, {"--machine-patch", commented},
+			{"--patch", commented, "--patch", commented},
 		} {
 			s := newSession().RunUnrecorded(append([]string{"cluster", "init", "--list-images", "--patch", good}, flags...)...)
 			assert.NotZero(t, s.Code)

@@ -150,7 +150,7 @@ func (a pathAttempt) writeAll(ctx context.Context, writes, refreshes []*schedule
 		next := a.work()
 		// Stop refreshing if an urgent read can follow at once. It cannot while LastWrites or LastRefreshes are due: these come first and
 		// tend to disconnect the device, so the refreshes would be given up for a read that never happens.
-		readsNext := next.Urgent && len(next.LastWrites)+len(next.LastRefreshes) == 0
+		readsNext := next.Urgent && !next.Disconnects()
 		if len(next.Writes) > 0 || readsNext {
 			break
 		}

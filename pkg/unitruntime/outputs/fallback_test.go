@@ -1,6 +1,7 @@
 package outputs_test
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"testing"
@@ -169,29 +170,84 @@ func TestDeviceLostOnAllPathsIsReported(t *testing.T) {
 	}
 }
 
+// The device loses its safe value while it is unreachable. A long pause after a failed attempt would let the equipment move for so long
+// that the stop fails.
+//
+// Req: S-02, S-23
+func TestDeviceThatReturnsGetsItsSafeValueSoon(t *testing.T) {
+	timeout := &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no response")}
+	const soon = 1500 * time.Millisecond
+	for _, c := range []struct {
+		name   string
+		shared bool
+		// probe is the error of a probe that stays unavailable. cut is the error of the other paths while the device is away.
+		probe, cut *driver.Error
+		// within is the time from the first reading to the write.
+		within time.Duration
+	}{
+		{"own connection, refused", false, nil, LinkDown, soon},
+		{"own connection, silent", false, nil, timeout, soon},
+		{"probe, refused", true, nil, LinkDown, soon},
+		// A write on the direct connection must not overtake one that the probe may still execute.
+		{"probe, silent", true, nil, timeout, 4 * time.Second},
+		{"no probe, refused", true, ProbeLost, LinkDown, soon},
+		{"no probe, silent", true, ProbeLost, timeout, soon},
+	} {
+		for away := 4 * time.Second; away < 24*time.Second; away += 2600 * time.Millisecond {
+			t.Run(c.name+"/"+away.String(), func(t *testing.T) {
+				Bubble(t, func(t *testing.T, s *Site) {
+					defer s.KeepAlive()()
+					d := s.RunPump(c.shared)
+					s.SetPaths(c.probe, nil)
+					s.PutState(2, isa88.Held, "e")
+					After(5 * time.Second)
+					require.Equal(t, "speed=5", d.Writes())
+					s.SetPaths(cmp.Or(c.probe, c.cut), c.cut)
+					d.Set("speed", int16(900))
+					s.PutState(3, isa88.Stopping, "")
+					After(away)
+					var readAt, writtenAt time.Time
+					d.With(func(d *FakeDevice) {
+						d.OnRead = func(string, *driver.Sample) { readAt = cmp.Or(readAt, time.Now()) }
+						d.OnWrite = func(string, any) { writtenAt = cmp.Or(writtenAt, time.Now()) }
+					})
+					s.SetPaths(c.probe, nil)
+					After(30 * time.Second)
+					require.Equal(t, "speed=5", d.Writes())
+					d.With(func(*FakeDevice) { assert.Less(t, writtenAt.Sub(readAt), c.within) })
+					assert.Equal(t, "taken", s.Holding())
+					assert.Nil(t, s.ReportedState().FailedStop)
+				})
+			})
+		}
+	}
+}
+
 // Without their probe, the runtimes of a shared device take turns at its only connection.
 //
 // Req: S-02
 func TestSlowFailuresLeaveSharedDeviceToOthers(t *testing.T) {
-	Bubble(t, func(t *testing.T, s *Site) {
-		defer s.KeepAlive()()
-		d := s.RunPump(true)
-		s.SetPaths(ProbeLost, nil)
-		writes := 0
-		d.With(func(d *FakeDevice) {
-			d.Delay = 500 * time.Millisecond
-			d.Ignored = map[string]bool{"speed": true}
-			// Each write disconnects the device for a moment.
-			d.OnIgnored = func() {
-				writes++
-				d.Link = LinkDown
-				time.AfterFunc(100*time.Millisecond, d.Restore)
-			}
+	for outage, wanted := range map[time.Duration]int{100 * time.Millisecond: 88, 3 * time.Second: 47} {
+		Bubble(t, func(t *testing.T, s *Site) {
+			defer s.KeepAlive()()
+			d := s.RunPump(true)
+			s.SetPaths(ProbeLost, nil)
+			writes := 0
+			d.With(func(d *FakeDevice) {
+				d.Delay = 500 * time.Millisecond
+				d.Ignored = map[string]bool{"speed": true}
+				// Each write disconnects the device.
+				d.OnIgnored = func() {
+					writes++
+					d.Link = LinkDown
+					time.AfterFunc(outage, d.Restore)
+				}
+			})
+			s.PutState(2, isa88.Holding, "e")
+			After(5 * time.Minute)
+			d.With(func(*FakeDevice) { assert.InDelta(t, wanted, writes, 8, "writes in 5 minutes, with outages of %s", outage) })
 		})
-		s.PutState(2, isa88.Holding, "e")
-		After(time.Minute)
-		d.With(func(*FakeDevice) { assert.InDelta(t, 20, writes, 5, "writes in a minute") })
-	})
+	}
 }
 
 // Req: S-02

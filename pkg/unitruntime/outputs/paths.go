@@ -116,7 +116,7 @@ func (p *paths) due(d *values.Device, now time.Time, work schedule.HoldWork) boo
 	waited := now.Sub(p.triedAt)
 	switch {
 	case p.failures > 0:
-		return waited >= p.retryPause(d)
+		return waited >= p.retryPause(d, work)
 	case work.Sends() || work.Urgent:
 		return true
 	case len(work.Reads) > 0:
@@ -132,16 +132,16 @@ func (p *paths) due(d *values.Device, now time.Time, work schedule.HoldWork) boo
 }
 
 // retryPause returns the time between a failed attempt and the next one.
-func (p *paths) retryPause(d *values.Device) time.Duration {
+func (p *paths) retryPause(d *values.Device, work schedule.HoldWork) time.Duration {
 	switch {
 	case p.unreachable == delivery.Problem{}:
 		// The device does not count as unreachable yet. Retry soon, because the hold is waiting for the result.
 		return delivery.RetryDelay
 	case isLost(d):
 		return delivery.LostRetry
-	case d.ProbeAway():
-		// Without the probe, the runtimes that share the device take turns at its connection. Leave the connection to the others for twice
-		// as long as this runtime has used it: an attempt of 2 s is followed by a pause of 1 s + 4 s.
+	case d.ProbeAway() && work.Disconnects():
+		// Without the probe, the runtimes that share the device take turns at its connection. If the writes keep breaking it, leave it to
+		// the others for twice as long as this runtime has used it: an attempt of 2 s is followed by a pause of 1 s + 4 s.
 		return min(delivery.RetryDelay+2*p.duration, delivery.LostRetry)
 	default:
 		return delivery.RetryDelay

@@ -186,6 +186,9 @@ func (w HoldWork) HasWrites() bool { return len(w.Writes)+len(w.LastWrites) > 0 
 // Sends reports whether a write or a refresh is due.
 func (w HoldWork) Sends() bool { return w.HasWrites() || len(w.Refreshes)+len(w.LastRefreshes) > 0 }
 
+// Disconnects reports whether a write or a refresh is due that has repeatedly disconnected the device.
+func (w HoldWork) Disconnects() bool { return len(w.LastWrites)+len(w.LastRefreshes) > 0 }
+
 // DueHoldWork returns what is due for the safe values of a device.
 func DueHoldWork(points []*Point, c Inputs) HoldWork {
 	var work HoldWork

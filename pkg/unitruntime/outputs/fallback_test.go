@@ -245,7 +245,9 @@ func TestSlowFailuresLeaveSharedDeviceToOthers(t *testing.T) {
 			})
 			s.PutState(2, isa88.Holding, "e")
 			After(5 * time.Minute)
-			d.With(func(*FakeDevice) { assert.InDelta(t, wanted, writes, 8, "writes in 5 minutes, with outages of %s", outage) })
+			d.With(func(*FakeDevice) {
+				assert.InDelta(t, wanted, writes, 8, "writes in 5 minutes, with outages of %s", outage)
+			})
 		})
 	}
 }

@@ -175,23 +175,29 @@ func TestDeviceLostOnAllPathsIsReported(t *testing.T) {
 //
 // Req: S-02, S-23
 func TestDeviceThatReturnsGetsItsSafeValueSoon(t *testing.T) {
-	timeout := &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no response")}
+	refuse := func(d *FakeDevice) { d.Link = LinkDown }
+	timeOut := func(d *FakeDevice) { d.Link = &driver.Error{Reason: driver.ReasonTimeout} }
+	silence := func(d *FakeDevice) { d.Delay = time.Hour }
 	const soon = 1500 * time.Millisecond
 	for _, c := range []struct {
 		name   string
 		shared bool
-		// probe is the error of a probe that stays unavailable. cut is the error of the other paths while the device is away.
-		probe, cut *driver.Error
+		probe  *driver.Error
+		cut    func(*FakeDevice)
 		// within is the time from the first reading to the write.
 		within time.Duration
 	}{
-		{"own connection, refused", false, nil, LinkDown, soon},
-		{"own connection, silent", false, nil, timeout, soon},
-		{"probe, refused", true, nil, LinkDown, soon},
-		// A write on the direct connection must not overtake one that the probe may still execute.
-		{"probe, silent", true, nil, timeout, 4 * time.Second},
-		{"no probe, refused", true, ProbeLost, LinkDown, soon},
-		{"no probe, silent", true, ProbeLost, timeout, soon},
+		{"own connection, refused", false, nil, refuse, soon},
+		{"own connection, timeout", false, nil, timeOut, soon},
+		// A request that is under way must time out first.
+		{"own connection, silent", false, nil, silence, 4 * time.Second},
+		{"probe, refused", true, nil, refuse, soon},
+		// The direct connection first waits 4 s for a write that the probe may still execute.
+		{"probe, timeout", true, nil, timeOut, 4 * time.Second},
+		{"probe, silent", true, nil, silence, 4 * time.Second},
+		{"no probe, refused", true, ProbeLost, refuse, soon},
+		{"no probe, timeout", true, ProbeLost, timeOut, soon},
+		{"no probe, silent", true, ProbeLost, silence, soon},
 	} {
 		for away := 4 * time.Second; away < 24*time.Second; away += 2600 * time.Millisecond {
 			t.Run(c.name+"/"+away.String(), func(t *testing.T) {
@@ -202,7 +208,7 @@ func TestDeviceThatReturnsGetsItsSafeValueSoon(t *testing.T) {
 					s.PutState(2, isa88.Held, "e")
 					After(5 * time.Second)
 					require.Equal(t, "speed=5", d.Writes())
-					s.SetPaths(cmp.Or(c.probe, c.cut), c.cut)
+					d.With(c.cut)
 					d.Set("speed", int16(900))
 					s.PutState(3, isa88.Stopping, "")
 					After(away)
@@ -210,8 +216,9 @@ func TestDeviceThatReturnsGetsItsSafeValueSoon(t *testing.T) {
 					d.With(func(d *FakeDevice) {
 						d.OnRead = func(string, *driver.Sample) { readAt = cmp.Or(readAt, time.Now()) }
 						d.OnWrite = func(string, any) { writtenAt = cmp.Or(writtenAt, time.Now()) }
+						d.Link = nil
+						d.Delay = 0
 					})
-					s.SetPaths(c.probe, nil)
 					After(30 * time.Second)
 					require.Equal(t, "speed=5", d.Writes())
 					d.With(func(*FakeDevice) { assert.Less(t, writtenAt.Sub(readAt), c.within) })
@@ -223,7 +230,8 @@ func TestDeviceThatReturnsGetsItsSafeValueSoon(t *testing.T) {
 	}
 }
 
-// Without their probe, the runtimes of a shared device take turns at its only connection.
+// Without their probe, the runtimes of a shared device take turns at its only connection. So a write that keeps disconnecting the device
+// must be retried less often.
 //
 // Req: S-02
 func TestSlowFailuresLeaveSharedDeviceToOthers(t *testing.T) {

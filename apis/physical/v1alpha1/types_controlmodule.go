@@ -163,8 +163,8 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,10,opt,name=range"`
-	// Role of a writable tag: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must
-	// declare its role.
+	// Role of a writable tag: Output, Setpoint, Command, Trigger or Watchdog. A tag with a safeValue is an Output. Every other writable tag
+	// must declare its role.
 	// +optional
 	// +k8s:optional
 	Role TagRole `json:"role,omitempty" protobuf:"bytes,11,opt,name=role,casttype=TagRole"`
@@ -227,11 +227,20 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,21,opt,name=description"`
-	// Pulse duration, 10ms to 5s. After each write of a Command, the runtime waits this long and writes 0 or false, like a momentary push
-	// button.
+	// Pulse duration, 10ms to 5s. After each write of a Command or a Trigger, the runtime waits this long and writes 0 or false, like a
+	// momentary push button.
 	// +optional
 	// +k8s:optional
 	Pulse *scalar.Duration `json:"pulse,omitempty" protobuf:"bytes,22,opt,name=pulse"`
+	// Tags that end what this Command starts, as CONTROLMODULE/TAG, at most 8. Each stop sequence must send one of them, unless one is an
+	// Output. Set it if the stop is in another ControlModule or device, or if this ControlModule has several start Commands for the device.
+	// A Command that both starts and stops, such as a control word, can name itself.
+	// +optional
+	// +listType=set
+	// +k8s:optional
+	// +k8s:listType=set
+	// +k8s:maxItems=8
+	StoppedBy []string `json:"stoppedBy,omitempty" protobuf:"bytes,24,rep,name=stoppedBy"`
 }
 
 // TagRole is the purpose of a writable tag.
@@ -246,8 +255,11 @@ const (
 	// TagRoleSetpoint: a maintained value that may remain in effect while the Unit holds. Users can also write it in Idle and Held.
 	TagRoleSetpoint TagRole = "Setpoint"
 	// TagRoleCommand: an event for the device, such as a button or a command word. The runtime does not verify it.
-	// The Unit needs safeWhen, and a stop sequence that writes a Command.
+	// The Unit needs safeWhen, and each stop sequence must send the Command's stop.
 	TagRoleCommand TagRole = "Command"
+	// TagRoleTrigger: an event that starts nothing that a stop must end, such as a fault reset or a sampler. It needs no stop, and any
+	// sequence may write it.
+	TagRoleTrigger TagRole = "Trigger"
 	// TagRoleWatchdog: the runtime writes a changing value in each period while it supervises the device. Nothing else writes it.
 	// It needs dataType bool or an integer, and no scaling.
 	TagRoleWatchdog TagRole = "Watchdog"

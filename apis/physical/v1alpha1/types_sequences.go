@@ -102,7 +102,23 @@ type CompleteWhen struct {
 	// +optional
 	// +k8s:optional
 	Counter CounterKind `json:"counter,omitempty" protobuf:"bytes,3,opt,name=counter,casttype=CounterKind"`
+	// What a hold does to the time in the field "for": Continue or Repeat. Required if that time is above 10s.
+	// +optional
+	// +k8s:optional
+	AfterHold AfterHoldPolicy `json:"afterHold,omitempty" protobuf:"bytes,4,opt,name=afterHold,casttype=AfterHoldPolicy"`
 }
+
+// AfterHoldPolicy defines what a hold does to the time of a timed run.
+// +enum
+// +k8s:enum
+type AfterHoldPolicy string
+
+const (
+	// AfterHoldContinue: the time adds up, as for a dose. A hold or a false condition pauses it.
+	AfterHoldContinue AfterHoldPolicy = "Continue"
+	// AfterHoldRepeat: the time must be unbroken, as for a soak. After a hold or a false condition, it starts at 0.
+	AfterHoldRepeat AfterHoldPolicy = "Repeat"
+)
 
 // CounterKind defines how a counter measures the amount of a run.
 // +enum
@@ -146,6 +162,10 @@ type RunCount struct {
 	// +optional
 	// +k8s:optional
 	Exceeded bool `json:"exceeded,omitempty" protobuf:"varint,7,opt,name=exceeded"`
+	// Whether the amount is the time of a run with "afterHold: Continue", in seconds.
+	// +optional
+	// +k8s:optional
+	Timed bool `json:"timed,omitempty" protobuf:"varint,8,opt,name=timed"`
 }
 
 // CountPhase shows whether the amount of a run follows its counter.
@@ -227,9 +247,9 @@ const (
 )
 
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the hold, stop, abort
-// and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands and safe values.
-// Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare
-// hold and abort, because they would otherwise use the slow steps of stop.
+// and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands, Triggers and
+// safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must
+// also declare hold and abort, because they would otherwise use the slow steps of stop.
 type Sequences struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	// +optional
@@ -294,7 +314,7 @@ type Step struct {
 
 // WriteStep writes a value to a tag.
 type WriteStep struct {
-	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.
+	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint, a Command or a Trigger.
 	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`

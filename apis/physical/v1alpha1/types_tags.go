@@ -143,7 +143,7 @@ type TagValue struct {
 	// +optional
 	// +k8s:optional
 	Access Access `json:"access,omitempty" protobuf:"bytes,11,opt,name=access,casttype=Access"`
-	// Human-readable explanation of why the quality is not Good.
+	// Human-readable explanation of why the quality is not Good, or why the value is implausible.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,12,opt,name=message"`
@@ -160,6 +160,11 @@ type TagValue struct {
 	// +optional
 	// +k8s:optional
 	Reason string `json:"reason,omitempty" protobuf:"bytes,16,opt,name=reason"`
+	// Whether the value is far outside the range of the tag, as after a wire break. Its quality is unchanged, but conditions and alarms
+	// do not trust it. The message has the details.
+	// +optional
+	// +k8s:optional
+	Implausible bool `json:"implausible,omitempty" protobuf:"varint,17,opt,name=implausible"`
 }
 
 // TagInterval summarizes the values of a tag over 10 seconds.

@@ -17,6 +17,8 @@ type Point struct {
 	Texts   map[string]string
 	// ValidRange has the readings of a working sensor in engineering units, or is nil.
 	ValidRange *driver.Range
+	// Plausibility is nil if every value is plausible.
+	Plausibility *plantconfig.Plausibility
 	// Exponent is the channel with the power of ten of the value. Its address is empty if there is none.
 	Exponent        driver.Channel
 	ExponentNoValue []string
@@ -35,6 +37,7 @@ func PointOf(r *plantconfig.Resolved) Point {
 	if r.HasValidRange() {
 		p.ValidRange = new(r.ValidReadings())
 	}
+	p.Plausibility = r.Plausibility()
 	if r.Exponent != nil {
 		p.Exponent = protocol.DriverChannel(r.Exponent)
 		p.ExponentNoValue = r.Exponent.NoValue
@@ -87,6 +90,15 @@ func (p *Point) checkValidRange(value Value) *Error {
 		return &Error{driver.StatusBadSensorFailure, fmt.Sprintf("the reading %s is outside validRange, %s", value.Text(), p.ValidRange)}
 	}
 	return nil
+}
+
+// Implausible reports whether a value is a number far outside the declared range.
+func (p *Point) Implausible(value Value) bool {
+	if p.Plausibility == nil {
+		return false
+	}
+	number, isNumber := value.Number()
+	return isNumber && value.kind != KindBool && p.Plausibility.Excludes(number)
 }
 
 // TextFor returns the text for a value, or "".

@@ -37,6 +37,8 @@ type TagValue struct {
 	// Reason is why the device delivers no values at all, or empty. Message explains why the quality is not Good.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
+	// Implausible is true if the value is far outside the range of the tag. Message then has the range, unless it explains the quality.
+	Implausible bool `json:"implausible,omitempty"`
 	// Text is the text for the value, if the tag has texts.
 	Text string `json:"text,omitempty"`
 	// Trend has the past values, oldest first, if the query has Since. Intervals without a usable value are missing.

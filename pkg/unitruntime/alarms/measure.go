@@ -26,7 +26,11 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 		deviceFailed := current.Unresponsive || unreadable[t.tag.IOModule]
 		// A sensor that proves a stop raises an alarm even if it is not armed, unless its device has failed: that has its own alarm.
 		showsStop := slices.Contains(sensors, key) && !deviceFailed
+		hasValue := !current.Status.Bad() && current.UncertainReason == ""
+		doubted := t.doubts(current.Value)
 		if !l.armed(t) {
+			// No limit reports an implausible value now.
+			doubted = current.Implausible != ""
 			t.resetLimits(now)
 		}
 		switch {
@@ -35,7 +39,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 			t.bad.reset(now)
 		case current.Waiting:
 			// The first read has not ended yet.
-		case !current.Status.Bad() && current.UncertainReason == "":
+		case hasValue && !doubted:
 			// The value is Good, or Uncertain only because of its age.
 			t.recordDeviceBack(now)
 		case l.outOfService(t.tag.IOModule, now):
@@ -44,6 +48,8 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 		case deviceFailed:
 			// Name the device as the cause, so that its alarm suppresses those of its tags.
 			t.recordBad(t.tag.IOModule+" does not deliver it", t.tag.IOModule, now)
+		case hasValue:
+			t.recordBad("it is far outside its range, "+t.tag.Plausibility.Declared.String(), "", now)
 		default:
 			t.recordBad(current.Status.String(), "", now)
 		}

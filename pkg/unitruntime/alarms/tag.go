@@ -64,6 +64,10 @@ func (t *tagAlarms) alarmOf(name v1alpha1.AlarmLimit) *limitAlarm {
 // record passes a reading with a value to all alarms of the tag. A value of Uncertain quality counts for the limits, but only a Good value
 // counts towards the end of a bad measurement.
 func (t *tagAlarms) record(r values.Reading) {
+	if t.doubts(r.Value) {
+		// List.measure records the bad measurement.
+		return
+	}
 	for _, a := range t.limits {
 		typeFits := t.recordValue(a, r.Value, r.At)
 		if !typeFits {
@@ -75,6 +79,13 @@ func (t *tagAlarms) record(r values.Reading) {
 		t.recordDeviceBack(r.At)
 		t.bad.move(inside, r.At)
 	}
+}
+
+// doubts reports whether a value is implausible, and outside no limit. Such a value is a bad measurement. One that is outside a limit
+// raises the alarm of that limit instead, because it may be real.
+func (t *tagAlarms) doubts(value reading.Value) bool {
+	isOutside := func(a *limitAlarm) bool { return a.positionOf(value, a.deadbandPosition) == outside }
+	return t.tag.Implausible(value) && !slices.ContainsFunc(t.limits, isOutside)
 }
 
 // recordChange records a value that an OPC UA subscription has reported between two readings, such as a short spike. Such a value shows no

@@ -32,6 +32,7 @@ func (m *Monitor) apply(set *values.Set) {
 		interlocks[n] = m.renewed(set, declared.Name, &declared.TagCondition, now)
 		interlocks[n].whileRunning = declared.Armed == v1alpha1.ArmedRunning
 		interlocks[n].ignoredInManual = declared.Manual == v1alpha1.ManualIgnore
+		interlocks[n].hasAllows = len(declared.Allows) > 0
 	}
 	var completion *interlock
 	if logic.CompleteWhen != nil {

@@ -70,7 +70,11 @@ func Display(t *config.Tag, value reading.Value, unit string) string {
 // withReading returns the problem of a tag with the reading that was rejected, if there is one. A real excursion can look like a failed
 // sensor, and only the number shows the difference. The text changes with each reading, so it suits no message that is kept up to date.
 func (m *Monitor) withReading(key runtimeapi.TagKey, problem string) string {
-	return cmp.Or(m.store.Current(key).SensorFailure, problem)
+	current := m.store.Current(key)
+	if problem == implausibleProblem {
+		return cmp.Or(current.Implausible, problem)
+	}
+	return cmp.Or(current.SensorFailure, problem)
 }
 
 func describeProblem(key runtimeapi.TagKey, problem string) string {

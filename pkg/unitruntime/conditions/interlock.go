@@ -31,6 +31,8 @@ type interlock struct {
 	whileRunning bool
 	// ignoredInManual is true if the interlock does not apply in a manual run.
 	ignoredInManual bool
+	// hasAllows is true if the interlock names the tags with which a manual run can clear it.
+	hasAllows bool
 	// tolerated is true if a manual run began with a true condition, for example to drain a full tank. The interlock then does not hold the
 	// Unit, until its condition has once been false for OffDelay.
 	tolerated bool
@@ -63,6 +65,10 @@ func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) 
 	// Time without readings counts towards the delay of an interlock, so that it does not trip late. It does not count for completeWhen,
 	// where it would shorten a soak time, for example.
 	i.delayRunsInGaps = name != v1alpha1.ObjectCompleteWhen
+	i.purpose = protects
+	if name == v1alpha1.ObjectCompleteWhen {
+		i.purpose = completes
+	}
 	return i
 }
 

@@ -202,8 +202,13 @@ func (m *Monitor) record(readings []values.Reading) {
 			i.setTripped(m.clock.Now(), at, m.describe(&i.watch), noBadTag)
 		}
 	}
+	wasTrue := m.completion != nil && m.completion.isTrue()
 	if m.completion != nil {
 		m.recordCompletion(readings)
+	}
+	m.explainImplausible()
+	if m.completion != nil {
+		m.holdIfImplausiblyComplete(wasTrue)
 	}
 	for _, w := range m.safeWhen {
 		// Only record the readings. Feedback reports later whether the condition is met.
@@ -311,15 +316,15 @@ func (m *Monitor) updateTrip(i *interlock, now time.Time) {
 // problem returns the first tag of a watch that has no usable value now, and why. Without a problem, it returns the first tag and "".
 func (m *Monitor) problem(w *watch) (runtimeapi.TagKey, string) {
 	for _, in := range w.inputs {
-		if problem := m.problemOf(in); problem != "" {
+		if problem := m.problemOf(w, in); problem != "" {
 			return in.key, problem
 		}
 	}
 	return w.inputs[0].key, ""
 }
 
-// problemOf returns why a tag has no usable value now, or "".
-func (m *Monitor) problemOf(in input) string {
+// problemOf returns why a tag of a watch has no usable value now, or "".
+func (m *Monitor) problemOf(w *watch, in input) string {
 	switch current := m.store.Current(in.key); {
 	case current.UncertainReason != "":
 		return current.UncertainReason
@@ -329,6 +334,8 @@ func (m *Monitor) problemOf(in input) string {
 		return "its last reading is not Good, has the wrong type, or is outside its range"
 	case !in.value.Exists():
 		return "not read yet"
+	case w.doubts(in):
+		return implausibleProblem
 	default:
 		return ""
 	}

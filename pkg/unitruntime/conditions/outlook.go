@@ -43,14 +43,14 @@ func readingFailed(status driver.StatusCode) bool {
 	return status.Bad() && status != driver.StatusBadWaitingForInitialData
 }
 
-// tagsWithoutValue returns the tags of conditions and steps whose status is rejected, or whose last reading was unusable.
+// tagsWithoutValue returns the tags of conditions and steps whose status is rejected, or whose last reading was unusable or is doubted.
 func (m *Monitor) tagsWithoutValue(rejected func(driver.StatusCode) bool) []string {
 	bad := sets.New[string]()
 	for _, r := range m.set.Config.References {
 		if r.Condition == nil {
 			continue
 		}
-		if rejected(m.store.Current(r.Tag).Status) {
+		if rejected(m.store.Current(r.Tag).Status) || m.lacksPlausibleValue(r.Tag) {
 			bad.Insert(r.Tag.Path())
 		}
 	}
@@ -60,7 +60,7 @@ func (m *Monitor) tagsWithoutValue(rejected func(driver.StatusCode) bool) []stri
 	}
 	for _, w := range watches {
 		for _, in := range w.inputs {
-			if in.unusable {
+			if in.unusable || w.doubts(in) {
 				bad.Insert(in.key.Path())
 			}
 		}

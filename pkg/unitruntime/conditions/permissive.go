@@ -56,8 +56,8 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	}
 	for n, i := range m.interlocks {
 		declared := &m.logic.Interlocks[n]
-		missingReading := m.missingReading(&i.watch, start.Since)
-		reading := plantconfig.InterlockReading{BadQuality: missingReading != "", True: i.isTrue()}
+		missingReading := m.missingReading(&i.watch, start)
+		reading := plantconfig.InterlockReading{BadQuality: missingReading != "", True: i.isTrue() && !i.unusable()}
 		switch {
 		case !start.checks(i):
 			// A user has bypassed the interlock, or it does not apply to manual runs.
@@ -69,7 +69,7 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		}
 	}
 	if c := m.completion; c != nil {
-		switch missingReading := m.missingReading(&c.watch, start.Since); {
+		switch missingReading := m.missingReading(&c.watch, start); {
 		case missingReading != "" && !start.Manual:
 			// Without a value of completeWhen, an automatic run would miss its end.
 			block("", c.name, missingReading)
@@ -87,7 +87,7 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	}
 	// The sensors of safeWhen must work, because they will have to prove that the equipment has stopped.
 	for _, w := range m.safeWhenInEffect(start) {
-		if missingReading := m.missingReading(w, start.Since); missingReading != "" {
+		if missingReading := m.missingReading(w, start); missingReading != "" {
 			block("", "safeWhen", missingReading)
 		}
 	}
@@ -127,11 +127,12 @@ func (m *Monitor) safeWhenInEffect(start Start) []*watch {
 	})
 }
 
-// missingReading returns why a watch lacks good values that were requested since a time, or "".
-func (m *Monitor) missingReading(w *watch, since time.Time) string {
+// missingReading returns why a watch lacks good values that were requested for a start, or "".
+func (m *Monitor) missingReading(w *watch, start Start) string {
+	lacksValue := func(in input) bool { return in.unusable || in.readAt.Before(start.Since) }
 	switch key, problem := m.problem(w); {
-	case !w.unusable() && !w.readAt.Before(since):
-		return ""
+	case !slices.ContainsFunc(w.inputs, lacksValue):
+		return m.unexplainedAtStart(w, start)
 	case problem == "":
 		return key.Path() + " cannot be read now"
 	default:

@@ -10,7 +10,7 @@ import (
 )
 
 // A tag of a condition has bad quality while it has no value on which the condition can rely (see problemOf). There are two kinds of cause:
-//   - Its last reading was unusable: the quality was not Good, or the value had the wrong type or was out of range.
+//   - Its last reading was unusable: the quality was not Good, or the value had the wrong type, was out of range, or is doubted.
 //   - It has no current value, for example because it was never read, or because its value has expired.
 //
 // A condition with such a tag cannot protect the equipment. So it trips, which holds the Unit, if the quality stays bad for too long:
@@ -39,7 +39,7 @@ type badTag struct {
 // returns the bad tag that trips the condition first.
 func (m *Monitor) updateQualityTimers(i *interlock, now time.Time) (first badTag) {
 	for _, in := range i.inputs {
-		problem := m.problemOf(in)
+		problem := m.problemOf(&i.watch, in)
 		if problem == "" {
 			continue
 		}
@@ -68,7 +68,7 @@ func (m *Monitor) updateQualityTimers(i *interlock, now time.Time) (first badTag
 // gracePeriod returns how long the trip waits after the end of the fault time. The wait lets one more read finish, so that an outage that
 // ends just within the fault time trips nothing. d is the tag's device, or nil.
 func (m *Monitor) gracePeriod(in input, d *values.Device, faultTimeEnd time.Time) time.Duration {
-	unusableAfterFaultTime := in.unusable && !in.failedAt.Before(faultTimeEnd)
+	unusableAfterFaultTime := (in.unusable || in.implausible) && !in.failedAt.Before(faultTimeEnd)
 	switch {
 	case d == nil, unusableAfterFaultTime:
 		// There is no read to wait for: the tag has no device, or the additional read has already returned an unusable reading.

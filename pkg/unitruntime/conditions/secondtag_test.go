@@ -105,9 +105,7 @@ func (b *bath) run(s *Site, lid bool) *FakeDevice {
 // Req: F-16
 func TestSecondTagTripsSoonerAndLosesNothing(t *testing.T) {
 	const (
-		atOnce         = 1100 * time.Millisecond
-		afterFaultTime = v1alpha1.DefaultFaultTime + 2200*time.Millisecond
-		withLid        = `, and: [{tag: m/lid, in: ["true"]}]`
+		withLid = `, and: [{tag: m/lid, in: ["true"]}]`
 	)
 	for name, c := range map[string]struct {
 		condition string
@@ -115,11 +113,11 @@ func TestSecondTagTripsSoonerAndLosesNothing(t *testing.T) {
 		reading   int16
 		stopsIn   time.Duration
 	}{
-		"high, excursion":              {"above: 80", false, at175Degrees, atOnce},
+		"high, excursion":              {"above: 80", false, at175Degrees, nextReading},
 		"high, broken wire":            {"above: 80", false, brokenWire, afterFaultTime},
-		"low, excursion, broken wire":  {"below: 5", false, brokenWire, atOnce},
+		"low, excursion, broken wire":  {"below: 5", false, brokenWire, nextReading},
 		"low, short circuit":           {"below: 5", false, at175Degrees, afterFaultTime},
-		"with and, excursion":          {"above: 80" + withLid, true, at175Degrees, atOnce},
+		"with and, excursion":          {"above: 80" + withLid, true, at175Degrees, nextReading},
 		"with false and, broken wire":  {"below: 5" + withLid, false, brokenWire, afterFaultTime},
 		"with long delay, broken wire": {"below: 5, for: 10m", false, brokenWire, afterFaultTime},
 	} {

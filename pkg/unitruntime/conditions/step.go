@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,36 +16,68 @@ import (
 type Step struct {
 	monitor *Monitor
 	watch   watch
-	met     chan struct{}
+	// ended is closed when the condition is met, or when the step has failed. failure is empty unless it has failed.
+	ended   chan struct{}
+	failure string
+	// implausible has the tags whose last reading was implausible.
+	implausible map[runtimeapi.TagKey]bool
 }
 
 // BeginStep follows a condition from now on, until End.
 func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	step := &Step{monitor: m, watch: newPolledWatch(condition, m.clock.Now()), met: make(chan struct{})}
+	step := &Step{monitor: m, watch: newPolledWatch(condition, m.clock.Now()), ended: make(chan struct{})}
+	step.implausible = map[runtimeapi.TagKey]bool{}
 	m.steps = append(m.steps, step)
 	return step
 }
 
-// recordSteps ends the steps whose conditions the readings meet.
+// recordSteps ends the steps whose conditions the readings meet, and those that fail.
 func (m *Monitor) recordSteps(readings []values.Reading) {
 	var waiting []*Step
 	for _, step := range m.steps {
-		if !step.watch.confirms(readings) {
+		met := step.watch.confirms(readings)
+		if !met && !step.fails(readings) {
 			waiting = append(waiting, step)
 			continue
 		}
-		if m.counter != nil {
+		if met && m.counter != nil {
 			m.counter.recordStep(step.watch.condition)
 		}
-		close(step.met)
+		close(step.ended)
 	}
 	m.steps = waiting
 }
 
-// Met returns a channel that is closed when the condition is true.
-func (s *Step) Met() <-chan struct{} { return s.met }
+// fails reports whether a tag has its second implausible reading in a row. Waiting for the timeout would delay the rest of a stop.
+func (s *Step) fails(readings []values.Reading) bool {
+	for _, r := range readings {
+		key := r.Tag.TagKey
+		// Skip the readings that the watch has not stored.
+		if in := s.watch.input(key); in == nil || !in.readAt.Equal(r.At) {
+			continue
+		}
+		repeated := s.implausible[key]
+		s.implausible[key] = s.monitor.implausibleInStep(&s.watch, key)
+		if repeated && s.implausible[key] {
+			s.failure = describeProblem(key, s.monitor.withReading(key, implausibleProblem))
+			return true
+		}
+	}
+	return false
+}
+
+// Ended returns a channel that is closed when the condition is true, or when the step has failed.
+func (s *Step) Ended() <-chan struct{} { return s.ended }
+
+// Err returns why a step has failed, or nil. Call it after Ended is closed.
+func (s *Step) Err() error {
+	if s.failure == "" {
+		return nil
+	}
+	return errors.New(s.failure)
+}
 
 // DelayEnd returns the time from which a reading can meet the condition. It is zero unless the comparisons are true.
 func (s *Step) DelayEnd() time.Time {

@@ -24,7 +24,7 @@ func TestStepWaitsForUnbrokenCondition(t *testing.T) {
 			defer step.End()
 			r.feed("level", c.levels...)
 			select {
-			case <-step.Met():
+			case <-step.Ended():
 				assert.True(t, c.met, "the step has ended")
 			default:
 				assert.False(t, c.met, "the step still waits")

@@ -37,6 +37,8 @@ type watch struct {
 	comparisons []v1alpha1.TagComparison
 	// inputs has each tag of the comparisons once. inputs[0] is the tag of the first comparison.
 	inputs []input
+	// purpose decides what an implausible value does (implausible.go).
+	purpose purpose
 	// delayRunsInGaps is true if a gap counts towards the delay. It does for an interlock, which must not trip late. For other conditions
 	// the delay pauses, so that unobserved time does not shorten a soak time, for example.
 	delayRunsInGaps bool
@@ -80,7 +82,9 @@ type input struct {
 	readAt time.Time
 	// unusable is true if the last reading was not usable.
 	unusable bool
-	// failedAt is when the unusable reading was requested.
+	// implausible is true if value is far outside the range of the tag. explained is true if an interlock has tripped on that value.
+	implausible, explained bool
+	// failedAt is when the unusable or implausible reading was requested.
 	failedAt time.Time
 	period   time.Duration
 }
@@ -109,6 +113,7 @@ func newPolledWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
 // restart forgets all readings.
 func (w *watch) restart(now time.Time) {
 	next := newWatch(w.condition, now)
+	next.purpose = w.purpose
 	next.delayRunsInGaps = w.delayRunsInGaps
 	next.polled = w.polled
 	next.atLeast = w.atLeast
@@ -140,9 +145,9 @@ func (w *watch) keys() []runtimeapi.TagKey {
 	return keys
 }
 
-// unusable reports whether the last reading of a tag was not usable.
+// unusable reports whether the last reading of a tag was not usable, or is doubted.
 func (w *watch) unusable() bool {
-	return slices.ContainsFunc(w.inputs, func(in input) bool { return in.unusable })
+	return slices.ContainsFunc(w.inputs, func(in input) bool { return in.unusable || w.doubts(in) })
 }
 
 // limit returns the threshold of a comparison: a constant, or the last value of another tag. It returns 0 if there is neither.
@@ -188,15 +193,16 @@ func (w *watch) record(readings []values.Reading) (recorded bool) {
 		}
 		recorded = true
 		if w.usable(r) {
-			*in = input{key: in.key, value: r.Value, readAt: r.At, period: r.Tag.Period}
+			*in = input{key: in.key, value: r.Value, readAt: r.At, period: r.Tag.Period, implausible: r.Tag.Implausible(r.Value)}
 		} else {
 			// Keep the last usable value.
 			in.unusable = true
+		}
+		if in.unusable || in.implausible {
 			in.failedAt = r.At
 		}
 	}
-	complete := !slices.ContainsFunc(w.inputs, func(in input) bool { return in.unusable || !in.value.Exists() })
-	if recorded && complete {
+	if recorded && w.canEvaluate() {
 		w.evaluate()
 	}
 	return recorded

@@ -247,12 +247,17 @@ func (c *Config) indexTags() {
 		compared[r.Tag] = compared[r.Tag] || r.Condition != nil
 		written[r.Tag] = written[r.Tag] || r.Write != nil
 	}
+	var counter runtimeapi.TagKey
+	if end := c.Logic.CompleteWhen; end != nil && end.Counter != "" {
+		counter = runtimeapi.ParseTagKey(end.Tag)
+	}
 	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
 	for i, t := range c.Tags {
 		indexed := *t
 		indexed.Index = int32(i)
 		indexed.InCondition = compared[t.TagKey]
 		indexed.WrittenByStep = written[t.TagKey]
+		indexed.isCounter = t.TagKey == counter
 		if indexed != *t {
 			c.Tags[i] = new(indexed)
 		}

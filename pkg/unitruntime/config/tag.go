@@ -32,6 +32,8 @@ type Tag struct {
 	InCondition bool
 	// WrittenByStep is true if a step writes the tag. Users then cannot write it in an automatic run, unless it is a Setpoint.
 	WrittenByStep bool
+	// isCounter is true if completeWhen counts the amount of a run with the tag.
+	isCounter bool
 	*settings
 }
 
@@ -202,6 +204,10 @@ func (t *Tag) CheckRange(text string, limits []plantconfig.Limit) error {
 	}
 	return nil
 }
+
+// Implausible reports whether a value is far outside the range of the tag. A counter has its own rules for that, because a batch can run on
+// beyond the range.
+func (t *Tag) Implausible(value reading.Value) bool { return !t.isCounter && t.Point.Implausible(value) }
 
 // InheritsUnit reports whether the tag has the unit that the device reports. A scaled value has another one.
 func (t *Tag) InheritsUnit() bool {

@@ -57,10 +57,10 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 			pause = min(pause, end.Sub(o.now()))
 		}
 		// inTime is false after the timeout or a cancellation. A condition that is met at the same moment still counts.
-		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())
+		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Ended())
 		select {
-		case <-condition.Met():
-			return nil
+		case <-condition.Ended():
+			return condition.Err()
 		default:
 		}
 		if !inTime {

@@ -1,6 +1,9 @@
 package values
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
@@ -33,6 +36,12 @@ func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 		text := c.value.Text()
 		t.Value = &text
 		t.Text = c.tag.TextFor(text)
+	}
+	if !q.status.Bad() && c.tag.Implausible(c.value) {
+		t.Implausible = true
+		// The message has no value, because a watch sends a new number without the other fields.
+		declared := c.tag.Plausibility.Declared
+		t.Message = cmp.Or(t.Message, fmt.Sprintf("far outside the range, %s: check the sensor and its wiring", declared))
 	}
 	return t
 }

@@ -128,6 +128,9 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 	if value != c.value {
 		change = max(change, valueChanged)
 	}
+	if c.tag.Implausible(value) != c.tag.Implausible(c.value) {
+		change = detailsChanged
+	}
 	c.value = value
 	c.raw = sample.Value
 	c.valueAt = at.moment

@@ -7,6 +7,7 @@ package values
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -157,6 +158,8 @@ type Current struct {
 	UncertainReason string
 	// SensorFailure explains the status Bad_SensorFailure, for example with the reading that is outside validRange.
 	SensorFailure string
+	// Implausible has the reading and the range if Value is far outside the range of the tag. It is otherwise empty.
+	Implausible string
 	// Raw is the last usable raw value, or nil.
 	Raw any
 	// Value is in engineering units. It does not exist if the quality is Bad.
@@ -214,6 +217,10 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 		current.Unresponsive = c.isUnresponsive(now)
 	} else {
 		current.Value = c.value
+	}
+	if c.tag.Implausible(current.Value) {
+		declared := c.tag.Plausibility.Declared
+		current.Implausible = fmt.Sprintf("the reading %s is far outside its range, %s", c.value.Rounded().Text(), declared)
 	}
 	return current
 }

@@ -40,6 +40,7 @@ func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
 		Reason:          cut(value.Reason, maxText),
 		Message:         cut(value.Message, maxText),
 		Text:            cut(value.Text, maxText),
+		Implausible:     value.Implausible,
 	}
 	if value.Value != nil {
 		tag.Value = new(cut(*value.Value, maxValue))

@@ -1315,6 +1315,14 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 							Enum:        []interface{}{"Batch", "Total"},
 						},
 					},
+					"afterHold": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What a hold does to the time in the field \"for\": Continue or Repeat. Required if that time is above 10s.\n\nPossible enum values:\n - `\"Continue\"` : the time adds up, as for a dose. A hold or a false condition pauses it.\n - `\"Repeat\"` : the time must be unbroken, as for a soak. After a hold or a false condition, it starts at 0.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Continue", "Repeat"},
+						},
+					},
 				},
 				Required: []string{"tag"},
 			},
@@ -4635,6 +4643,13 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 							Format:      "",
 						},
 					},
+					"timed": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the amount is the time of a run with \"afterHold: Continue\", in seconds.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"tag", "phase"},
 			},
@@ -4835,7 +4850,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the hold, stop, abort and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.",
+				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the hold, stop, abort and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands, Triggers and safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare hold and abort, because they would otherwise use the slow steps of stop.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"start": {
@@ -5141,10 +5156,10 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Role of a writable tag: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must declare its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. The runtime does not verify it. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a maintained value that the Unit controls, such as a valve position. It needs a safeValue. If the device loses the value during a run, the Unit is held.\n - `\"Setpoint\"` : a maintained value that may remain in effect while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
+							Description: "Role of a writable tag: Output, Setpoint, Command, Trigger or Watchdog. A tag with a safeValue is an Output. Every other writable tag must declare its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. The runtime does not verify it. The Unit needs safeWhen, and each stop sequence must send the Command's stop.\n - `\"Output\"` : a maintained value that the Unit controls, such as a valve position. It needs a safeValue. If the device loses the value during a run, the Unit is held.\n - `\"Setpoint\"` : a maintained value that may remain in effect while the Unit holds. Users can also write it in Idle and Held.\n - `\"Trigger\"` : an event that starts nothing that a stop must end, such as a fault reset or a sampler. It needs no stop, and any sequence may write it.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Command", "Output", "Setpoint", "Watchdog"},
+							Enum:        []interface{}{"Command", "Output", "Setpoint", "Trigger", "Watchdog"},
 						},
 					},
 					"channel": {
@@ -5245,8 +5260,27 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"pulse": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Pulse duration, 10ms to 5s. After each write of a Command, the runtime waits this long and writes 0 or false, like a momentary push button.",
+							Description: "Pulse duration, 10ms to 5s. After each write of a Command or a Trigger, the runtime waits this long and writes 0 or false, like a momentary push button.",
 							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"stoppedBy": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "set",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Tags that end what this Command starts, as CONTROLMODULE/TAG, at most 8. Each stop sequence must send one of them, unless one is an Output. Set it if the stop is in another ControlModule or device, or if this ControlModule has several start Commands for the device. A Command that both starts and stops, such as a control word, can name itself.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
 						},
 					},
 				},
@@ -5860,7 +5894,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Human-readable explanation of why the quality is not Good.",
+							Description: "Human-readable explanation of why the quality is not Good, or why the value is implausible.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5894,6 +5928,13 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 						SchemaProps: spec.SchemaProps{
 							Description: "Machine-readable reason why the device delivers no values, for example Timeout or Refused. Absent while it responds.",
 							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"implausible": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the value is far outside the range of the tag, as after a wire break. Its quality is unchanged, but conditions and alarms do not trust it. The message has the details.",
+							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
@@ -7812,7 +7853,7 @@ func schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref common.ReferenceCall
 				Properties: map[string]spec.Schema{
 					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.",
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint, a Command or a Trigger.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

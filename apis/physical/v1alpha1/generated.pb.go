@@ -1224,6 +1224,11 @@ func (m *CompleteWhen) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i -= len(m.AfterHold)
+	copy(dAtA[i:], m.AfterHold)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.AfterHold)))
+	i--
+	dAtA[i] = 0x22
 	i -= len(m.Counter)
 	copy(dAtA[i:], m.Counter)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Counter)))
@@ -4420,6 +4425,14 @@ func (m *RunCount) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	var l int
 	_ = l
 	i--
+	if m.Timed {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x40
+	i--
 	if m.Exceeded {
 		dAtA[i] = 1
 	} else {
@@ -4919,6 +4932,17 @@ func (m *Tag) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if len(m.StoppedBy) > 0 {
+		for iNdEx := len(m.StoppedBy) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.StoppedBy[iNdEx])
+			copy(dAtA[i:], m.StoppedBy[iNdEx])
+			i = encodeVarintGenerated(dAtA, i, uint64(len(m.StoppedBy[iNdEx])))
+			i--
+			dAtA[i] = 0x1
+			i--
+			dAtA[i] = 0xc2
+		}
+	}
 	if m.ValidRange != nil {
 		{
 			size, err := m.ValidRange.MarshalToSizedBuffer(dAtA[:i])
@@ -5609,6 +5633,16 @@ func (m *TagValue) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.Implausible {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x1
+	i--
+	dAtA[i] = 0x88
 	i -= len(m.Reason)
 	copy(dAtA[i:], m.Reason)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Reason)))
@@ -7978,6 +8012,8 @@ func (m *CompleteWhen) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Counter)
 	n += 1 + l + sovGenerated(uint64(l))
+	l = len(m.AfterHold)
+	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -9168,6 +9204,7 @@ func (m *RunCount) Size() (n int) {
 	n += 9
 	n += 2
 	n += 2
+	n += 2
 	return n
 }
 
@@ -9430,6 +9467,12 @@ func (m *Tag) Size() (n int) {
 		l = m.ValidRange.Size()
 		n += 2 + l + sovGenerated(uint64(l))
 	}
+	if len(m.StoppedBy) > 0 {
+		for _, s := range m.StoppedBy {
+			l = len(s)
+			n += 2 + l + sovGenerated(uint64(l))
+		}
+	}
 	return n
 }
 
@@ -9663,6 +9706,7 @@ func (m *TagValue) Size() (n int) {
 	}
 	l = len(m.Reason)
 	n += 2 + l + sovGenerated(uint64(l))
+	n += 3
 	return n
 }
 
@@ -10629,6 +10673,7 @@ func (this *CompleteWhen) String() string {
 	s := strings.Join([]string{`&CompleteWhen{`,
 		`TagCondition:` + strings.Replace(strings.Replace(this.TagCondition.String(), "TagCondition", "TagCondition", 1), `&`, ``, 1) + `,`,
 		`Counter:` + fmt.Sprintf("%v", this.Counter) + `,`,
+		`AfterHold:` + fmt.Sprintf("%v", this.AfterHold) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11507,6 +11552,7 @@ func (this *RunCount) String() string {
 		`Amount:` + fmt.Sprintf("%v", this.Amount) + `,`,
 		`Uncertain:` + fmt.Sprintf("%v", this.Uncertain) + `,`,
 		`Exceeded:` + fmt.Sprintf("%v", this.Exceeded) + `,`,
+		`Timed:` + fmt.Sprintf("%v", this.Timed) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11688,6 +11734,7 @@ func (this *Tag) String() string {
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
 		`Pulse:` + strings.Replace(fmt.Sprintf("%v", this.Pulse), "Duration", "scalar.Duration", 1) + `,`,
 		`ValidRange:` + strings.Replace(this.ValidRange.String(), "ValueRange", "ValueRange", 1) + `,`,
+		`StoppedBy:` + fmt.Sprintf("%v", this.StoppedBy) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11833,6 +11880,7 @@ func (this *TagValue) String() string {
 		`Text:` + fmt.Sprintf("%v", this.Text) + `,`,
 		`Trend:` + repeatedStringForTrend + `,`,
 		`Reason:` + fmt.Sprintf("%v", this.Reason) + `,`,
+		`Implausible:` + fmt.Sprintf("%v", this.Implausible) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -15807,6 +15855,38 @@ func (m *CompleteWhen) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Counter = CounterKind(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 4:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AfterHold", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.AfterHold = AfterHoldPolicy(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -26313,6 +26393,26 @@ func (m *RunCount) Unmarshal(dAtA []byte) error {
 				}
 			}
 			m.Exceeded = bool(v != 0)
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Timed", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Timed = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -28532,6 +28632,38 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 24:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field StoppedBy", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.StoppedBy = append(m.StoppedBy, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -30532,6 +30664,26 @@ func (m *TagValue) Unmarshal(dAtA []byte) error {
 			}
 			m.Reason = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 17:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Implausible", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Implausible = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

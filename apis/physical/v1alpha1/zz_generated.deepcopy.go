@@ -2244,6 +2244,11 @@ func (in *Tag) DeepCopyInto(out *Tag) {
 		*out = new(scalar.Duration)
 		**out = **in
 	}
+	if in.StoppedBy != nil {
+		in, out := &in.StoppedBy, &out.StoppedBy
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	return
 }
 

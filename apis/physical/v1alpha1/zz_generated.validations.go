@@ -527,6 +527,21 @@ func Validate_AdviceStep(
 	return errs
 }
 
+var symbolsForAfterHoldPolicy = sets.New(AfterHoldContinue, AfterHoldRepeat)
+
+// Validate_AfterHoldPolicy validates an instance of AfterHoldPolicy according
+// to declarative validation rules in the API schema.
+func Validate_AfterHoldPolicy(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *AfterHoldPolicy) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForAfterHoldPolicy, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 // Validate_Alarm validates an instance of Alarm according
 // to declarative validation rules in the API schema.
 func Validate_Alarm(
@@ -2581,6 +2596,36 @@ func Validate_CompleteWhen(
 				return &oldObj.Counter
 			})
 		errs = append(errs, fn(fldPath.Child("counter"), &obj.Counter, oldVal, oldObj != nil)...)
+	}
+
+	{ // field CompleteWhen.AfterHold
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *AfterHoldPolicy,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_AfterHoldPolicy(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *CompleteWhen) *AfterHoldPolicy {
+				return &oldObj.AfterHold
+			})
+		errs = append(errs, fn(fldPath.Child("afterHold"), &obj.AfterHold, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -9396,6 +9441,34 @@ func Validate_RunCount(
 		errs = append(errs, fn(fldPath.Child("exceeded"), &obj.Exceeded, oldVal, oldObj != nil)...)
 	}
 
+	{ // field RunCount.Timed
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *bool {
+				return &oldObj.Timed
+			})
+		errs = append(errs, fn(fldPath.Child("timed"), &obj.Timed, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -11219,6 +11292,42 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("pulse"), obj.Pulse, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Tag.StoppedBy
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 8).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// lists with set semantics require unique values
+			if e := validate.ValSliceUnique(ctx, op, fldPath, obj, oldObj, validate.DirectEqual); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Tag) []string {
+				return oldObj.StoppedBy
+			})
+		errs = append(errs, fn(fldPath.Child("stoppedBy"), obj.StoppedBy, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -12302,7 +12411,7 @@ func Validate_TagQuality(
 	return errs
 }
 
-var symbolsForTagRole = sets.New(TagRoleCommand, TagRoleOutput, TagRoleSetpoint, TagRoleWatchdog)
+var symbolsForTagRole = sets.New(TagRoleCommand, TagRoleOutput, TagRoleSetpoint, TagRoleTrigger, TagRoleWatchdog)
 
 // Validate_TagRole validates an instance of TagRole according
 // to declarative validation rules in the API schema.
@@ -12793,6 +12902,34 @@ func Validate_TagValue(
 				return &oldObj.Reason
 			})
 		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagValue.Implausible
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagValue) *bool {
+				return &oldObj.Implausible
+			})
+		errs = append(errs, fn(fldPath.Child("implausible"), &obj.Implausible, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -288,6 +288,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: aboveTag
       type:
         scalar: string
+    - name: afterHold
+      type:
+        scalar: string
     - name: and
       type:
         list:
@@ -1188,6 +1191,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: timed
+      type:
+        scalar: boolean
     - name: uncertain
       type:
         scalar: boolean
@@ -1405,6 +1411,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: scaling
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Scaling
+    - name: stoppedBy
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: associative
     - name: texts
       type:
         map:

@@ -18,6 +18,8 @@ type CompleteWhenApplyConfiguration struct {
 	// above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit. A reading outside the range of the tag
 	// counts as missing.
 	Counter *physicalv1alpha1.CounterKind `json:"counter,omitempty"`
+	// What a hold does to the time in the field "for": Continue or Repeat. Required if that time is above 10s.
+	AfterHold *physicalv1alpha1.AfterHoldPolicy `json:"afterHold,omitempty"`
 }
 
 // CompleteWhenApplyConfiguration constructs a declarative configuration of the CompleteWhen type for use with
@@ -118,5 +120,13 @@ func (b *CompleteWhenApplyConfiguration) WithAnd(values ...*TagComparisonApplyCo
 // If called multiple times, the Counter field is set to the value of the last call.
 func (b *CompleteWhenApplyConfiguration) WithCounter(value physicalv1alpha1.CounterKind) *CompleteWhenApplyConfiguration {
 	b.Counter = &value
+	return b
+}
+
+// WithAfterHold sets the AfterHold field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AfterHold field is set to the value of the last call.
+func (b *CompleteWhenApplyConfiguration) WithAfterHold(value physicalv1alpha1.AfterHoldPolicy) *CompleteWhenApplyConfiguration {
+	b.AfterHold = &value
 	return b
 }

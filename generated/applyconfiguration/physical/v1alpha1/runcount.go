@@ -25,6 +25,8 @@ type RunCountApplyConfiguration struct {
 	Uncertain *bool `json:"uncertain,omitempty"`
 	// Whether the amount has passed the limit while the counter was not observed, or because the stop came late.
 	Exceeded *bool `json:"exceeded,omitempty"`
+	// Whether the amount is the time of a run with "afterHold: Continue", in seconds.
+	Timed *bool `json:"timed,omitempty"`
 }
 
 // RunCountApplyConfiguration constructs a declarative configuration of the RunCount type for use with
@@ -86,5 +88,13 @@ func (b *RunCountApplyConfiguration) WithUncertain(value bool) *RunCountApplyCon
 // If called multiple times, the Exceeded field is set to the value of the last call.
 func (b *RunCountApplyConfiguration) WithExceeded(value bool) *RunCountApplyConfiguration {
 	b.Exceeded = &value
+	return b
+}
+
+// WithTimed sets the Timed field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Timed field is set to the value of the last call.
+func (b *RunCountApplyConfiguration) WithTimed(value bool) *RunCountApplyConfiguration {
+	b.Timed = &value
 	return b
 }

@@ -6,9 +6,9 @@ package v1alpha1
 // with apply.
 //
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. After the hold, stop, abort
-// and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands and safe values.
-// Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must also declare
-// hold and abort, because they would otherwise use the slow steps of stop.
+// and complete sequences, each Output is set to its safeValue. The hold, stop and abort sequences may write only Commands, Triggers and
+// safe values. Their waits, timeouts and pulses may total 60s in hold, 60s in stop, and 10s in abort. If stop takes more than 10s, you must
+// also declare hold and abort, because they would otherwise use the slow steps of stop.
 type SequencesApplyConfiguration struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	Start []StepApplyConfiguration `json:"start,omitempty"`

@@ -35,8 +35,8 @@ type TagApplyConfiguration struct {
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe
 	// value and condition limits must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
-	// Role of a writable tag: Output, Setpoint, Command or Watchdog. A tag with a safeValue is an Output. Every other writable tag must
-	// declare its role.
+	// Role of a writable tag: Output, Setpoint, Command, Trigger or Watchdog. A tag with a safeValue is an Output. Every other writable tag
+	// must declare its role.
 	Role *physicalv1alpha1.TagRole `json:"role,omitempty"`
 	// Name of a channel of the IOModule, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
@@ -68,9 +68,13 @@ type TagApplyConfiguration struct {
 	RefreshPeriod *scalar.Duration `json:"refreshPeriod,omitempty"`
 	// Tag description, at most 256 characters. Default: the channel description.
 	Description *string `json:"description,omitempty"`
-	// Pulse duration, 10ms to 5s. After each write of a Command, the runtime waits this long and writes 0 or false, like a momentary push
-	// button.
+	// Pulse duration, 10ms to 5s. After each write of a Command or a Trigger, the runtime waits this long and writes 0 or false, like a
+	// momentary push button.
 	Pulse *scalar.Duration `json:"pulse,omitempty"`
+	// Tags that end what this Command starts, as CONTROLMODULE/TAG, at most 8. Each stop sequence must send one of them, unless one is an
+	// Output. Set it if the stop is in another ControlModule or device, or if this ControlModule has several start Commands for the device.
+	// A Command that both starts and stops, such as a control word, can name itself.
+	StoppedBy []string `json:"stoppedBy,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -268,5 +272,15 @@ func (b *TagApplyConfiguration) WithDescription(value string) *TagApplyConfigura
 // If called multiple times, the Pulse field is set to the value of the last call.
 func (b *TagApplyConfiguration) WithPulse(value scalar.Duration) *TagApplyConfiguration {
 	b.Pulse = &value
+	return b
+}
+
+// WithStoppedBy adds the given value to the StoppedBy field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the StoppedBy field.
+func (b *TagApplyConfiguration) WithStoppedBy(values ...string) *TagApplyConfiguration {
+	for i := range values {
+		b.StoppedBy = append(b.StoppedBy, values[i])
+	}
 	return b
 }

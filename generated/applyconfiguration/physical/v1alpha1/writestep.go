@@ -7,7 +7,7 @@ package v1alpha1
 //
 // WriteStep writes a value to a tag.
 type WriteStepApplyConfiguration struct {
-	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.
+	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint, a Command or a Trigger.
 	Tag *string `json:"tag,omitempty"`
 	// Value in engineering units, as a string ("25.5", "true").
 	Value *string `json:"value,omitempty"`

@@ -45,7 +45,8 @@ func InstallUnits(group object.Group, plant Plant, runtimes Runtimes, recorder j
 	}
 	watches := tagwatch.NewServer(runtimes, tagwatch.DefaultLimits(), group.Clock)
 	group.Served["units/tags"] = &Tags{
-		units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, journal: recorder, clock: group.Clock,
+		units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, writing: newWriteLimiter(),
+		journal: recorder, clock: group.Clock,
 	}
 	return nil
 }

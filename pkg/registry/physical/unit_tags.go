@@ -47,6 +47,7 @@ type Tags struct {
 	status   statusChanger
 	runtimes Runtimes
 	watches  *tagwatch.Server
+	writing  *writeLimiter
 	journal  journal.Recorder
 	clock    clock.WithTicker
 }

@@ -158,6 +158,7 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		journal:  store,
 		runtimes: r,
 		watches:  tagwatch.NewServer(r, tagwatch.DefaultLimits(), clock.RealClock{}),
+		writing:  newWriteLimiter(),
 		clock:    clock.RealClock{},
 	}, store
 }
@@ -698,10 +699,11 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 			append(past(physical.WriteDone, time.Second, many(255)...), past(physical.WritePending, time.Minute, "old")...),
 			"map[Done:254 Pending:2]",
 		},
-		"pending write older than a minute": {past(physical.WritePending, 61*time.Second, "old"), "map[Pending:1 Uncertain:1]"},
-		"pending write from the future":     {past(physical.WritePending, -time.Hour, "old"), "map[Pending:1 Uncertain:1]"},
-		"31 pending writes":                 {past(physical.WritePending, time.Second, many(31)...), "map[Pending:32]"},
-		"32 pending writes":                 {past(physical.WritePending, time.Second, many(32)...), ""},
+		"pending write older than a minute":  {past(physical.WritePending, 61*time.Second, "old"), "map[Pending:1 Uncertain:1]"},
+		"pending write from the future":      {past(physical.WritePending, -time.Hour, "old"), "map[Pending:1 Uncertain:1]"},
+		"95 pending writes":                  {past(physical.WritePending, time.Second, many(95)...), "map[Pending:96]"},
+		"96 pending writes":                  {past(physical.WritePending, time.Second, many(96)...), ""},
+		"96 writes that have had their turn": {past(physical.WritePending, 5*time.Second, many(96)...), "map[Pending:96 Uncertain:1]"},
 	} {
 		unit := in(physical.UnitRunning)
 		unit.Status.Writes = test.writes

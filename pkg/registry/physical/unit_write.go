@@ -66,8 +66,13 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 func (t *Tags) write(
 	ctx context.Context, unit *physical.Unit, request *physical.UnitTags, declared []declaredWrite, dryRun []string,
 ) ([]tagOutcome, error) {
-	var pendingAt metav1.MicroTime
 	uid := unit.UID
+	end, err := t.writing.begin(uid, len(request.Writes))
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	var pendingAt metav1.MicroTime
 	changed, err := t.status.ChangeStatus(ctx, unit.Name, dryRun, func(obj runtime.Object) error {
 		stored := obj.(*physical.Unit)
 		if stored.UID != uid {

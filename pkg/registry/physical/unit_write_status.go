@@ -1,12 +1,11 @@
 package physical
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -18,8 +17,8 @@ import (
 // Both trim the list with plantconfig.KeptWrites, which keeps the Pending writes, and for each tag the last write that was not refused.
 
 const (
-	// maxWrites is the number of writes to a Unit that can be in progress.
-	maxWrites = 32
+	// maxPending limits the Pending entries. They may be from this server, from other replicas, or from a server that has crashed.
+	maxPending = 3 * maxWrites
 	// pendingTimeout is the longest time that a write can be in progress. If an older one is still Pending, the server that sent it has
 	// exited.
 	pendingTimeout = time.Minute
@@ -29,22 +28,23 @@ const (
 // all other requests.
 func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Time) (metav1.MicroTime, error) {
 	earlier := slices.Clone(unit.Status.Writes)
-	pending := 0
+	pending := len(request.Writes)
 	for i := range earlier {
 		write := &earlier[i]
-		switch {
-		case write.Outcome != physical.WritePending:
+		if write.Outcome != physical.WritePending {
 			continue
-		case write.RequestedAt == nil || now.Sub(write.RequestedAt.Time).Abs() > pendingTimeout:
-			// The server that sent this write has exited without recording the outcome.
-			write.Outcome = physical.WriteUncertain
-		default:
-			pending++
 		}
+		age := now.Sub(ptr.Deref(write.RequestedAt, metav1.MicroTime{}).Time).Abs()
+		// In a full list, the oldest writes give way once they delay no others. If their server still runs, it stores their outcomes later.
+		givesWay := pending >= maxPending && age >= earlierWriteTimeout
+		if age > pendingTimeout || givesWay {
+			write.Outcome = physical.WriteUncertain
+			continue
+		}
+		pending++
 	}
-	if pending+len(request.Writes) > maxWrites {
-		return metav1.MicroTime{}, apierrors.NewTooManyRequests(
-			fmt.Sprintf("%d writes to the Unit are in progress, and the limit is %d: try again in a second", pending, maxWrites), 1)
+	if pending > maxPending {
+		return metav1.MicroTime{}, tooManyWrites(pending-len(request.Writes), maxPending)
 	}
 
 	stamp := metav1.MicroTime{Time: uniqueRequestTime(earlier, now)}
@@ -87,7 +87,13 @@ func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutc
 			}
 		}
 	}
-	unit.Status.Writes = plantconfig.KeptWrites(unit.Status.Writes)
+	// An earlier write to the same tag that is still Pending has had its turn, and its server has probably crashed. Whatever its outcome
+	// is, the newer value replaces it.
+	isReplaced := func(record physical.TagWriteRecord) bool {
+		replaces := func(o tagOutcome) bool { return o.Path() == record.Tag && o.outcome == physical.WriteDone }
+		return record.Outcome == physical.WritePending && record.RequestedAt.Before(&at) && slices.ContainsFunc(outcomes, replaces)
+	}
+	unit.Status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(unit.Status.Writes, isReplaced))
 }
 
 // recordParameters keeps the parameters of the current run in line with a user's writes. For example, the start sequence has written the

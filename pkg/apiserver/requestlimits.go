@@ -48,14 +48,15 @@ func (t bodyTypes) add(groups map[string]object.Group) {
 // of returns the type of the object that a request writes, completely or in part. It returns nil for other requests.
 func (t bodyTypes) of(r *http.Request) reflect.Type {
 	info, ok := request.RequestInfoFrom(r.Context())
-	if !ok || r.Method == http.MethodDelete {
+	if !ok || r.Method == http.MethodGet || r.Method == http.MethodDelete {
 		return nil
 	}
 	return t[schema.GroupResource{Group: info.APIGroup, Resource: strings.TrimSuffix(info.Resource+"/"+info.Subresource, "/")}]
 }
 
-// checkRequests refuses requests that would cause too much work, before a decoder sees them. It also explains values of the wrong type.
-// The other requests wait for their turn in the queue. The server's own requests pass at once: it must be able to store any status.
+// checkRequests refuses requests that would cause too much work, before a decoder sees them. It also refuses unknown fields, and explains
+// values of the wrong type. The other requests wait for their turn in the queue. The server's own requests pass at once: it must be able to
+// store any status.
 func checkRequests(
 	handler http.Handler, queue *requestQueue, scheme *runtime.Scheme, bodies bodyTypes, codecs runtime.NegotiatedSerializer,
 	maxBytes int64,
@@ -67,12 +68,16 @@ func checkRequests(
 		if err := restrictResponseFormat(r, info); err != nil {
 			return err
 		}
-		body, err := readBody(r, maxBytes)
+		raw, err := readBody(r, maxBytes)
 		if err != nil {
 			return err
 		}
-		return queue.run(r, info, len(body), func(r *http.Request) error {
-			if err := checkBody(mediaType(r), body, scheme, bodies.of(r)); err != nil {
+		return queue.run(r, info, len(raw), func(r *http.Request) error {
+			body, err := checkBody(mediaType(r), raw, scheme, bodies.of(r))
+			if err != nil {
+				return err
+			}
+			if err := defaultToStrict(r, info, body, codecs); err != nil {
 				return err
 			}
 			handler.ServeHTTP(w, r)
@@ -149,23 +154,23 @@ func readBody(r *http.Request, maxBytes int64) ([]byte, error) {
 // checkBody checks the shape of a body and the types of its values. bodyType is nil if the request writes no object.
 //
 // The shape is the structure of the document. Package shape refuses structures that would be too expensive to decode or to merge.
-func checkBody(media string, body []byte, scheme *runtime.Scheme, bodyType reflect.Type) error {
-	content, err := readContent(media, body, scheme)
+func checkBody(media string, raw []byte, scheme *runtime.Scheme, bodyType reflect.Type) (requestBody, error) {
+	content, err := readContent(media, raw, scheme)
 	if err != nil {
-		return apierrors.NewBadRequest("the body " + err.Error())
+		return requestBody{}, apierrors.NewBadRequest("the body " + err.Error())
 	}
 	if bodyType == nil {
-		return nil
+		return requestBody{}, nil
 	}
 	if media == string(types.StrategicMergePatchType) {
 		if err := shape.CheckStrategicPatch(content, strategicpatch.PatchMetaFromStruct{T: bodyType}); err != nil {
-			return apierrors.NewBadRequest("the body " + err.Error())
+			return requestBody{}, apierrors.NewBadRequest("the body " + err.Error())
 		}
 	}
 	if wrong := manifest.FirstWrongScalar(content, bodyType); wrong != nil {
-		return apierrors.NewBadRequest(wrong.Field + ": " + wrong.Detail)
+		return requestBody{}, apierrors.NewBadRequest(wrong.Field + ": " + wrong.Detail)
 	}
-	return nil
+	return requestBody{raw: raw, content: content, objectType: bodyType}, nil
 }
 
 // mediaType returns the Content-Type without its parameters. Like the handler of patches, it ignores errors in them.

@@ -71,8 +71,14 @@ func (r route) collection() string {
 	return "/apis/" + r.object.GroupVersion().String() + "/namespaces/site/" + r.resource
 }
 
-// routes returns all ways to write that discovery shows.
+// routes returns allRoutes without those of Alarms. Users cannot write an Alarm, and the requests to its subresources have no part of
+// variable shape.
 func (s *testServer) routes(t testing.TB) []route {
+	return slices.DeleteFunc(s.allRoutes(t), func(r route) bool { return r.resource == "alarms" })
+}
+
+// allRoutes returns all ways to write that discovery shows.
+func (s *testServer) allRoutes(t testing.TB) []route {
 	encodings := []string{runtime.ContentTypeJSON, runtime.ContentTypeYAML, runtime.ContentTypeProtobuf}
 	media := map[string][]string{"create": encodings, "update": encodings, "patch": {jsonPatch, mergePatch, strategicPatch, applyPatch}}
 	methods := map[string]string{"create": http.MethodPost, "update": http.MethodPut, "patch": http.MethodPatch}
@@ -89,10 +95,6 @@ func (s *testServer) routes(t testing.TB) []route {
 		for _, entry := range list.APIResources {
 			kinds[entry.Name] = served.WithKind(entry.Kind)
 			resource, subresource, _ := strings.Cut(entry.Name, "/")
-			if resource == "alarms" {
-				// Users cannot write an Alarm, and the requests to its subresources have no part of variable shape.
-				continue
-			}
 			for _, verb := range entry.Verbs {
 				for _, media := range media[verb] {
 					routes = append(routes, route{kinds[resource], kinds[entry.Name], resource, subresource, methods[verb], media})

@@ -46,6 +46,8 @@ type ControllerSettings struct {
 	PodPriorityClass string
 	// Backups has the volume for backups, and defines those of the store.
 	Backups controllers.BackupSettings
+	// StoreAlarms is nil with an external etcd.
+	StoreAlarms *StoreAlarms
 	// Controllers selects the controllers that run.
 	Controllers ControllerSelection
 	// Elect enables leader election between replicas. The embedded store does not need
@@ -204,6 +206,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 			func() []isa18.Problem {
 				return journalProblems(s.journal.Health(), s.sites(), s.journal.BusyNamespaces(), settings.Clock.Now())
 			},
+			func() []isa18.Problem { return settings.StoreAlarms.problems(s.sites()) },
 			s.budget.Problems,
 		},
 		HoldMetrics: unit.NewMetrics(settings.Metrics),

@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"go.etcd.io/etcd/server/v3/storage/datadir"
 )
 
 const (
@@ -78,15 +76,6 @@ func prepareDataDir(dir string) (string, error) {
 		return "", fmt.Errorf("--data-dir %q must have mode 0700, but its file system does not change %#o", dir, info.Mode().Perm())
 	}
 	return abs, nil
-}
-
-// DatabaseBytes returns the size of the database file in a data directory, or 0 if it cannot be read.
-func DatabaseBytes(dir string) int64 {
-	info, err := os.Stat(datadir.ToBackendFileName(dir))
-	if err != nil {
-		return 0
-	}
-	return info.Size()
 }
 
 func isPrivate(info fs.FileInfo) bool { return info.Mode().Perm() == wantedMode }

@@ -16,6 +16,11 @@
 // Otherwise, restart the server with a larger quota (--embedded-etcd-quota-bytes) and
 // delete objects that you do not need.
 //
+// # When the disk is full
+//
+// etcd cannot continue after a failed write. The process then ends with a DiskFullError,
+// also at each start, until the disk has space again. No acknowledged write is lost.
+//
 // # Snapshots
 //
 // SaveSnapshot and Restore use the snapshot format of etcd, with its checksum. A

@@ -17,6 +17,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc"
 	"k8s.io/klog/v2"
 )
@@ -68,6 +70,7 @@ type Server struct {
 //
 // ctx limits only the start. Start returns a *DataDirInUseError if another process
 // uses the directory, and a *DamagedError if files of the store are missing or corrupt.
+// If the disk is full, it returns a *DiskFullError, or logs one and ends the process.
 // After the error of the context, etcd may still be starting. It
 // is then stopped in the background, and the directory stays locked until then.
 func Start(ctx context.Context, opts Options) (*Server, error) {
@@ -75,7 +78,12 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 }
 
 // start is Start with a function that changes the configuration, for tests.
-func start(ctx context.Context, opts Options, alter func(*embed.Config)) (*Server, error) {
+func start(ctx context.Context, opts Options, alter func(*embed.Config)) (_ *Server, err error) {
+	defer func() {
+		if isDiskFull(err) {
+			err = &DiskFullError{DataDir: opts.DataDir, Cause: err}
+		}
+	}()
 	opts.QuotaBytes = cmp.Or(opts.QuotaBytes, DefaultQuotaBytes)
 	dir, err := prepareDataDir(opts.DataDir)
 	if err != nil {
@@ -202,7 +210,10 @@ func (s *Server) config(dir string) *embed.Config {
 	// There is no authentication, because only this user can access the socket.
 	cfg.AuthToken = ""
 	cfg.ServiceRegister = func(server *grpc.Server) { s.grpc.Store(server) }
-	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(newLogger(klog.Background().WithName("etcd"), s.closing))
+	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(newLogger(klog.Background().WithName("etcd"), s.closing).WithOptions(
+		zap.WithPanicHook(exitIfDiskFull{dataDir: dir, otherwise: zapcore.WriteThenPanic}),
+		zap.WithFatalHook(exitIfDiskFull{dataDir: dir, otherwise: zapcore.WriteThenFatal}),
+	))
 	return cfg
 }
 

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -124,10 +123,8 @@ func (o *JournalOptions) open(dataDir string) (*sqlstore.Store, error) {
 
 // spareBytes returns the free space that the embedded etcd does not need. To defragment, it copies its database.
 func spareBytes(dataDir string) int64 {
-	var disk syscall.Statfs_t
-	// Ignore the error: disk then stays zero, which counts as no free space.
-	_ = syscall.Statfs(dataDir, &disk)
-	return int64(disk.Bavail*uint64(disk.Bsize)) - etcd.DatabaseBytes(dataDir) - storeReserveBytes
+	space := etcd.MeasureSpace(dataDir)
+	return space.Free - space.Database - storeReserveBytes
 }
 
 // startJournal starts the journal, and returns the function that stores its last records. While etcd is unavailable, it keeps trying in the

@@ -152,8 +152,12 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 	})
 
 	var dataDir string
+	var storeAlarms *apiserver.StoreAlarms
 	if embedded {
 		dataDir = options.DataDir
+		storeAlarms = &apiserver.StoreAlarms{
+			Measure: func() etcd.Space { return etcd.MeasureSpace(dataDir) }, QuotaBytes: options.QuotaBytes,
+		}
 	}
 	database, err := options.Journal.open(dataDir)
 	if err != nil {
@@ -182,6 +186,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		ProbeImage: options.ProbeImage, RuntimeImage: options.RuntimeImage,
 		PodTemplate: host.podTemplate, PodPriorityClass: options.PodPriorityClass,
 		Backups:     backups,
+		StoreAlarms: storeAlarms,
 		Controllers: options.Controllers,
 		// The embedded etcd needs no election, because the lock on its data directory already prevents a second server.
 		Elect:        !embedded,

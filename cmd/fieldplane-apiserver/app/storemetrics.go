@@ -1,9 +1,9 @@
 package app
 
 import (
-	"syscall"
-
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/fieldplane/fieldplane/pkg/etcd"
 )
 
 // storeMetrics measures the space that the embedded etcd may use.
@@ -36,9 +36,7 @@ func (m *storeMetrics) Describe(descs chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (m *storeMetrics) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(m.quota, prometheus.GaugeValue, float64(m.quotaBytes))
-	var disk syscall.Statfs_t
-	// After an error both values are 0, which raises the alert.
-	_ = syscall.Statfs(m.dataDir, &disk)
-	out <- prometheus.MustNewConstMetric(m.diskSize, prometheus.GaugeValue, float64(disk.Blocks)*float64(disk.Bsize))
-	out <- prometheus.MustNewConstMetric(m.diskAvailable, prometheus.GaugeValue, float64(disk.Bavail)*float64(disk.Bsize))
+	space := etcd.MeasureSpace(m.dataDir)
+	out <- prometheus.MustNewConstMetric(m.diskSize, prometheus.GaugeValue, float64(space.Disk))
+	out <- prometheus.MustNewConstMetric(m.diskAvailable, prometheus.GaugeValue, float64(space.Free))
 }

@@ -56,7 +56,7 @@ func (s *session) turnOf(action *Action) *turn {
 	site, _ := s.reader.Snapshot()
 	if unit := site.Units[t.unit]; unit != nil {
 		tag := site.Declarations(t.unit)[physical.TagReference{Tag: t.tag}]
-		moves := tag.Role == physical.TagRoleOutput || tag.Role == physical.TagRoleCommand
+		moves := tag.Role == physical.TagRoleOutput || tag.Role == physical.TagRoleCommand || tag.Role == physical.TagRoleTrigger
 		write := physical.TagWrite{Tag: t.tag, Value: action.Write.Value}
 		t.device = tag.IOModule
 		t.canStart = !moves || !plantconfig.StartsNothing(write, tag.SafeValue, unit.Spec.Sequences)

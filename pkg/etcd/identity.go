@@ -12,7 +12,7 @@ import (
 
 // Format is the format of the store. Raise it if the previous release would lose or misread what this one writes. The previous release then
 // refuses the store, and changes nothing.
-const Format = 2
+const Format = 3
 
 // Identity identifies the installation to which a store belongs.
 type Identity struct {

@@ -71,7 +71,7 @@ func DescribeParameters(unit *physical.Unit, separator string) string {
 func WritableRoles(state physical.UnitState) []physical.TagRole {
 	switch {
 	case state == physical.UnitRunning:
-		return []physical.TagRole{physical.TagRoleOutput, physical.TagRoleSetpoint, physical.TagRoleCommand}
+		return []physical.TagRole{physical.TagRoleOutput, physical.TagRoleSetpoint, physical.TagRoleCommand, physical.TagRoleTrigger}
 	case isa88.AcceptsSetpoints(isa88.State(state)):
 		return []physical.TagRole{physical.TagRoleSetpoint}
 	default:

@@ -105,7 +105,9 @@ func (c Config) unknownTag(r Reference, names []string, channelsOf func(module s
 // checkAllowed checks an entry in the field allows of an interlock, which lists the tags with which an operator can clear the interlock.
 func checkAllowed(r Reference, tag *Tag) field.ErrorList {
 	if tag.role() != v1alpha1.TagRoleOutput && tag.role() != v1alpha1.TagRoleCommand {
-		return field.ErrorList{field.Invalid(r.Path, tag.Path(), "must be an Output or a Command: list the tags that clear the interlock")}
+		return field.ErrorList{
+			field.Invalid(r.Path, tag.Path(), "must be an Output, a Command or a Trigger: list the tags that clear the interlock"),
+		}
 	}
 	return nil
 }

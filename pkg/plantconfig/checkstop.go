@@ -17,12 +17,13 @@ import (
 // This file checks that a Unit can stop everything that it starts. How it stops depends on the role of the written tag:
 //
 //	Output     has a safe value, such as "closed" for a valve, which the runtime writes automatically
-//	Command    is an event, such as a start button; only another Command in the sequence hold, stop or abort can undo it
+//	Command    is an event, such as a start button; the sequences hold, stop and abort must send its stop (see commands.go)
+//	Trigger    is an event that needs no stop, such as a fault reset
 //	Setpoint   is a setting, such as a speed, which these sequences must not write
 //
 // The conditions in spec.safeWhen then confirm that the equipment has really stopped.
 
-// CheckStop checks that the stop sequences start nothing, that they stop what Commands start, and that safeWhen shows the effect.
+// CheckStop checks that the stop sequences start nothing, that they send a Command if one needs it, and that safeWhen shows the effect.
 // It also checks that the reset sequence leaves nothing on. A tag that does not exist breaks none of these rules.
 func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {
 	references := c.Logic.References()
@@ -33,34 +34,28 @@ func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {
 func (c Config) checkStop(
 	references []Reference, tags map[runtimeapi.TagKey]*Tag, channelsOf func(module string) Channels, specOf SpecLookup,
 ) field.ErrorList {
-	// One Command is enough to require a stop sequence and safeWhen. Find the first, so that the messages can name it.
-	var command *Tag
-	if i := slices.IndexFunc(c.Tags, func(tag Tag) bool { return tag.Role == v1alpha1.TagRoleCommand }); i >= 0 {
-		command = &c.Tags[i]
-	}
+	plan := c.commandPlan(references)
 	var errs field.ErrorList
-	for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort} {
-		// hold and abort are optional. stop is checked even if it is missing, because a Unit with a Command needs it.
-		if name == v1alpha1.SequenceStop || len(c.Logic.Sequences.Declared(name)) > 0 {
-			errs = append(errs, c.checkStopSequence(name, references, tags, command)...)
-		}
+	for _, name := range stopSequences {
+		errs = append(errs, plan.checkStopSequence(name)...)
 	}
-	errs = append(errs, checkReset(references, tags)...)
+	noCommand, _ := plan.checkStops()
+	errs = slices.Concat(errs, noCommand, checkReset(references, tags))
 	readsBack := func(key runtimeapi.TagKey) bool {
 		return tags[key] != nil && c.readsBack(tags[key], channelsOf, specOf)
 	}
-	return append(errs, c.checkSafeWhen(references, command, readsBack)...)
+	return append(errs, c.checkSafeWhen(references, plan.commands, readsBack)...)
 }
 
-// checkSafeWhen checks that safeWhen can confirm a stop. command is one of the Unit's Commands, or nil if it has none.
-func (c Config) checkSafeWhen(references []Reference, command *Tag, readsBack func(runtimeapi.TagKey) bool) field.ErrorList {
+// checkSafeWhen checks that safeWhen can confirm a stop.
+func (c Config) checkSafeWhen(references []Reference, commands []*Tag, readsBack func(runtimeapi.TagKey) bool) field.ErrorList {
 	path := field.NewPath("spec", "safeWhen")
 	if len(c.Logic.SafeWhen) == 0 {
-		if command == nil {
+		if len(commands) == 0 {
 			return nil
 		}
 		return field.ErrorList{field.Required(path, fmt.Sprintf(
-			`tag %s is a Command. Add a condition that shows the stop, such as {tag: pump/running, in: ["false"]}`, command.Path()))}
+			`tag %s is a Command. Add a condition that shows the stop, such as {tag: pump/running, in: ["false"]}`, commands[0].Path()))}
 	}
 	// safeWhen needs a tag that the Unit does not write itself, because reading back an output does not prove that the equipment stopped.
 	for _, r := range references {
@@ -72,47 +67,29 @@ func (c Config) checkSafeWhen(references []Reference, command *Tag, readsBack fu
 		"only reads back what the Unit writes. Add a tag that shows the effect, such as a state, a speed or a flow")}
 }
 
-// checkStopSequence checks hold, stop or abort. command is one of the Unit's Commands, or nil if it has none.
-func (c Config) checkStopSequence(
-	name v1alpha1.SequenceName, references []Reference, tags map[runtimeapi.TagKey]*Tag, command *Tag,
-) field.ErrorList {
+// checkStopSequence checks that hold, stop or abort switches nothing on, and that it ends in time.
+func (p commandPlan) checkStopSequence(name v1alpha1.SequenceName) field.ErrorList {
 	var (
-		errs             field.ErrorList
-		pulseTime        time.Duration
-		sendsStopCommand bool
+		errs      field.ErrorList
+		pulseTime time.Duration
 	)
-	for _, r := range references {
-		if r.Sequence != name || r.Write == nil {
-			continue
-		}
-		switch tag := tags[r.Tag]; {
-		case tag == nil:
-			// The unknown tag has its own error. Assume that it stops the equipment, to avoid a second one.
-			sendsStopCommand = true
-		case tag.SafeValue != nil && !SameValue(r.Write.Value, *tag.SafeValue):
-			errs = append(errs, field.Invalid(r.Parent.Child("value"), physicalrules.Cut(r.Write.Value), fmt.Sprintf(
+	for _, w := range p.writes[name] {
+		switch tag := w.tag; {
+		case tag.SafeValue != nil && !SameValue(w.Write.Value, *tag.SafeValue):
+			errs = append(errs, field.Invalid(w.Parent.Child("value"), physicalrules.Cut(w.Write.Value), fmt.Sprintf(
 				`must be %q: %s must not switch Output %s on. For a button, replace its safeValue by "role: Command, pulse: 300ms"`,
 				physicalrules.Cut(*tag.SafeValue), name, tag.Path())))
 		case tag.Role == v1alpha1.TagRoleSetpoint:
-			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
+			errs = append(errs, field.Invalid(w.Path, tag.Path(), fmt.Sprintf(
 				`is a Setpoint, which %s must not write. If it stops the equipment, give it a safeValue or "role: Command"`, name)))
 		case tag.Pulse != nil:
 			pulseTime += tag.Pulse.Duration
-			// A tag with a pulse is a button. Writing 0 only releases the button, which stops nothing.
-			sendsStopCommand = sendsStopCommand || !SameValue(r.Write.Value, "0")
-		case tag.Role == v1alpha1.TagRoleCommand:
-			sendsStopCommand = true
 		}
-	}
-	path := field.NewPath("spec", "sequences", string(name))
-	if command != nil && !sendsStopCommand {
-		errs = append(errs, field.Required(path, fmt.Sprintf(
-			`tag %s is a Command, so %s must send the Command that stops the equipment, such as {write: {tag: pump/stop, value: "true"}}`,
-			command.Path(), name)))
 	}
 	// Check the time limit of the sequence again with its pulses. The validation of the Unit sees only the waits, because pulses are set
 	// in ControlModules.
-	if sequences := c.Logic.Sequences; pulseTime > 0 {
+	if sequences := p.Logic.Sequences; pulseTime > 0 {
+		path := field.NewPath("spec", "sequences", string(name))
 		errs = append(errs, physicalrules.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulseTime, path)...)
 	}
 	return errs

@@ -63,6 +63,10 @@ type Tag struct {
 	OnDifference  v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	RefreshPeriod *scalar.Duration          `json:"refreshPeriod,omitempty"`
 	Pulse         *scalar.Duration          `json:"pulse,omitempty"`
+
+	// Only the server's checks need these two. A runtime treats a Trigger as a Command, so that is its Role.
+	trigger   bool
+	stoppedBy []string
 }
 
 // Module is an IOModule that the Unit uses.
@@ -144,6 +148,10 @@ func tagsOf(controlModule *v1alpha1.ControlModule) []Tag {
 }
 
 func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
+	role := tag.Role
+	if role == v1alpha1.TagRoleTrigger {
+		role = v1alpha1.TagRoleCommand
+	}
 	return Tag{
 		TagKey:        runtimeapi.TagKey{ControlModule: controlModule, Name: tag.Name},
 		IOModule:      tag.IOModuleRef.Name,
@@ -162,11 +170,13 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		ValidRange:    tag.ValidRange,
 		ScaleFrom:     tag.ScaleFrom,
 		Texts:         tag.Texts,
-		Role:          tag.Role,
+		Role:          role,
 		Alarm:         tag.Alarm,
 		OnDifference:  tag.OnDifference,
 		RefreshPeriod: tag.RefreshPeriod,
 		Pulse:         tag.Pulse,
+		trigger:       tag.Role == v1alpha1.TagRoleTrigger,
+		stoppedBy:     tag.StoppedBy,
 	}
 }
 

@@ -140,8 +140,23 @@ func TestRuntimeGetsEveryFieldOfTags(t *testing.T) {
 	}
 	before := encode()
 	changeEachField(f, reflect.ValueOf(&c.Spec), "", func(path string) {
-		assert.Equal(t, strings.HasSuffix(path, "Description."), before == encode(), "only descriptions stay in the server: %s", path)
+		staysInServer := strings.HasSuffix(path, "Description.") || path == "Tags.StoppedBy."
+		assert.Equal(t, staysInServer, before == encode(), path)
 	})
+}
+
+// A runtime that is older than its server knows neither Trigger nor stoppedBy.
+//
+// Req: E-08
+func TestRuntimeGetsTriggerAsPlainCommand(t *testing.T) {
+	encode := func(tag v1alpha1.Tag) string {
+		text, err := json.Marshal(tagOf("motor", &tag))
+		require.NoError(t, err)
+		return string(text)
+	}
+	command := encode(v1alpha1.Tag{Role: v1alpha1.TagRoleCommand})
+	assert.Equal(t, command, encode(v1alpha1.Tag{Role: v1alpha1.TagRoleTrigger}))
+	assert.Equal(t, command, encode(v1alpha1.Tag{Role: v1alpha1.TagRoleCommand, StoppedBy: []string{"motor/stop"}}))
 }
 
 // Req: S-08, S-16

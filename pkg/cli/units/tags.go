@@ -27,7 +27,7 @@ const tagsLong = `Show the tags of a Unit with value, quality and age. Specify C
 
 Quality follows OPC UA. Good: use the value. Uncertain: the value is older than three periods, or the device reports it as uncertain.
 Bad: do not use the value; it is the last known one. STATUS shows the OPC UA status, and -o wide adds message and description.
-ROLE shows the role of each writable tag: Output, Setpoint, Command or Watchdog.
+ROLE shows the role of each writable tag: Output, Setpoint, Command, Trigger or Watchdog.
 
 With -w, watch the values until Ctrl-C. On a terminal the command updates the table. Otherwise it writes a line for each changed
 value or quality. If the stream ends, the command reports it, marks the values as stale and reconnects.

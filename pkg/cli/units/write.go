@@ -18,11 +18,11 @@ import (
 
 const writeLong = `Write values to tags of a Unit, in engineering units. The journal records each value with user and reason.
 
-You can write a Setpoint while the Unit is Idle, Held or Running, and an Output or a Command only while it is Running.
+You can write a Setpoint while the Unit is Idle, Held or Running, and other tags only while it is Running.
 If a step takes a Setpoint from a parameter, your value also becomes that parameter of the automatic run, so RESTART keeps it.
-In an automatic run, you cannot write an Output or a Command that a step writes.
+In an automatic run, you can write a tag of a step only if it is a Setpoint.
 To move such equipment manually, use start --manual or restart --manual.
-A Command with a pulse returns to 0 or false automatically.
+A tag with a pulse returns to 0 or false automatically.
 
 Each value is sent once. If there is no response, the journal shows the result.`
 

@@ -40,10 +40,6 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 		}
 	}
 	c.warnIfStartIsIneffective(references, tags)
-	_, suspected := findToggles(config, references, tags)
-	for _, err := range suspected {
-		c.findings = append(c.findings, Finding{c.object, Warning, err})
-	}
 	c.faultTimes(unit, tags)
 	c.boundsOfConditions(unit, tags, channelsOf)
 	// With(nil) replaces each parameter by its default, so that all limits are numbers that can be compared.

@@ -19,9 +19,8 @@ func Unsafe(config plantconfig.Config, specOf plantconfig.SpecLookup) field.Erro
 	references := config.Logic.References()
 	channelsOf := specOf.Channels()
 	tags := config.FindTags(references, channelsOf)
-	toggles, _ := findToggles(config, references, tags)
-	return slices.Concat(WireBreaks(config, channelsOf), differentUnits(config.Logic, references, tags, channelsOf), toggles,
-		garbledValues(config, references), neverTrue(config.Logic))
+	return slices.Concat(WireBreaks(config, channelsOf), differentUnits(config.Logic, references, tags, channelsOf),
+		config.CheckCommands(references), garbledValues(config, references), neverTrue(config.Logic))
 }
 
 // sameUnit compares engineering units without case, except where case separates milli from mega, as in mW and MW.

@@ -93,8 +93,6 @@ func (s *stop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment
 	case !all.met, len(unverified) > 0:
 		// The supervised equipment is at standstill, but nothing proves that for the rest.
 		return equipment(runtimeapi.EquipmentUnsupervised, append(unverified, all.messages...))
-	case len(check.trusted) == 0 && len(a.deliveries) > 0:
-		return equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})
 	default:
 		return equipment(runtimeapi.EquipmentSafe, nil)
 	}

@@ -118,7 +118,8 @@ func validateTag(tag *physical.Tag, path *field.Path) field.ErrorList {
 func validateReadOnly(tag *physical.Tag, path *field.Path) field.ErrorList {
 	return forbid(path, "must be absent for access Read; set access to Write or ReadWrite",
 		choice{"role", tag.Role != ""}, choice{"safeValue", tag.SafeValue != nil}, choice{"pulse", tag.Pulse != nil},
-		choice{"onDifference", tag.OnDifference != ""}, choice{"refreshPeriod", tag.RefreshPeriod != nil})
+		choice{"onDifference", tag.OnDifference != ""}, choice{"refreshPeriod", tag.RefreshPeriod != nil},
+		choice{"stoppedBy", len(tag.StoppedBy) > 0})
 }
 
 // validateRole checks that a writable tag has a role, and only the fields of that role.
@@ -131,7 +132,8 @@ func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
 	switch physical.RoleOf(tag.Role, tag.SafeValue) {
 	case "":
 		return field.ErrorList{field.Required(path.Child("role"), "a writable tag needs one. For a button or a command word, "+
-			`set "role: Command". For an Output such as a valve, set a safeValue. For a value that may stay, set "role: Setpoint"`)}
+			`set "role: Command". For an Output such as a valve, set a safeValue. For a value that may stay, set "role: Setpoint". `+
+			`For an event that never starts anything, set "role: Trigger"`)}
 	case physical.TagRoleOutput:
 		if !safeValue.set {
 			errs = append(errs, field.Required(path.Child("safeValue"), "an Output needs the value that it gets when the Unit holds"))
@@ -141,18 +143,31 @@ func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
 		errs = forbid(path,
 			"must be absent for a Setpoint, which keeps its value in a hold: remove it if the value may stay, or else change the role",
 			safeValue, pulse)
-	case physical.TagRoleCommand:
-		errs = forbid(path, "must be absent for a Command, which is a momentary event. To release a button, set pulse",
+	case physical.TagRoleCommand, physical.TagRoleTrigger:
+		errs = forbid(path, "must be absent for a "+string(tag.Role)+", which is a momentary event. To release a button, set pulse",
 			safeValue, onDifference, refreshPeriod)
 	case physical.TagRoleWatchdog:
 		errs = forbid(path, "must be absent for a watchdog, which gets a new value in each period, even while the Unit holds",
 			safeValue, pulse, onDifference, refreshPeriod)
 	}
-	if len(errs) > 0 {
+	if errs = append(errs, validateStoppedBy(tag, path)...); len(errs) > 0 {
 		return errs
 	}
 	return append(validateDuration(path.Child("pulse"), tag.Pulse, minPulse, maxPulse),
 		validateDuration(path.Child("refreshPeriod"), tag.RefreshPeriod, minRefreshPeriod, maxTagPeriod)...)
+}
+
+// validateStoppedBy checks that only a Command names its stops, and that each is the name of a tag.
+func validateStoppedBy(tag *physical.Tag, path *field.Path) field.ErrorList {
+	if tag.Role != physical.TagRoleCommand {
+		return forbid(path, `must be absent unless the role is Command: remove it, or set "role: Command" if the tag starts something`,
+			choice{"stoppedBy", len(tag.StoppedBy) > 0})
+	}
+	var errs field.ErrorList
+	for i, stop := range tag.StoppedBy {
+		errs = append(errs, validateTagPath(path.Child("stoppedBy").Index(i), stop)...)
+	}
+	return errs
 }
 
 // validateWatchdog checks a watchdog tag. If it has no dataType, it has that of its channel.

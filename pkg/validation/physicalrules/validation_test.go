@@ -750,13 +750,15 @@ func TestEachRoleHasOnlyItsOwnFields(t *testing.T) {
 		pulse
 		onDifference
 		refreshPeriod
+		stoppedBy
 		all = 1<<iota - 1
 	)
 	for role, fields := range map[physical.TagRole]struct{ required, optional int }{
 		"":                       {safeValue, onDifference | refreshPeriod},
 		physical.TagRoleOutput:   {safeValue, onDifference | refreshPeriod},
 		physical.TagRoleSetpoint: {0, onDifference | refreshPeriod},
-		physical.TagRoleCommand:  {0, pulse},
+		physical.TagRoleCommand:  {0, pulse | stoppedBy},
+		physical.TagRoleTrigger:  {0, pulse},
 		physical.TagRoleWatchdog: {0, 0},
 	} {
 		for set := range all + 1 {
@@ -770,6 +772,9 @@ func TestEachRoleHasOnlyItsOwnFields(t *testing.T) {
 			if set&onDifference != 0 {
 				tag.OnDifference = physical.DifferenceReport
 			}
+			if set&stoppedBy != 0 {
+				tag.StoppedBy = []string{"motor/stop"}
+			}
 			if set&refreshPeriod != 0 {
 				tag.RefreshPeriod = duration(time.Second)
 			}
@@ -780,7 +785,7 @@ func TestEachRoleHasOnlyItsOwnFields(t *testing.T) {
 			} {
 				tag.Access = access
 				errs := validateTags([]physical.Tag{tag})
-				assert.Equal(t, valid, len(errs) == 0, "role %q, access %s, fields %04b: %v", role, access, set, errs)
+				assert.Equal(t, valid, len(errs) == 0, "role %q, access %s, fields %05b: %v", role, access, set, errs)
 			}
 		}
 	}

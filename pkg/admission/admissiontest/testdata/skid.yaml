@@ -11,12 +11,12 @@ metadata: {name: c}
 spec:
   unitRef: {name: skid}
   tags:
-  - {name: pump-start, ioModuleRef: {name: plc}, address: "coil:0", access: ReadWrite, role: Command, pulse: 300ms}
+  - {name: pump-start, ioModuleRef: {name: plc}, address: "coil:0", access: ReadWrite, role: Command, pulse: 300ms, stoppedBy: [c/pump-stop]}
   - {name: pump-stop, ioModuleRef: {name: plc}, address: "coil:1", access: ReadWrite, role: Command, pulse: 300ms}
   - {name: inlet, ioModuleRef: {name: plc}, address: "coil:3", access: ReadWrite, safeValue: "false"}
   - {name: drain, ioModuleRef: {name: plc}, address: "coil:4", access: ReadWrite, safeValue: "false"}
   - {name: tic-auto, ioModuleRef: {name: plc}, address: "coil:5", access: ReadWrite, safeValue: "false"}
-  - {name: clear, ioModuleRef: {name: plc}, address: "coil:6", access: ReadWrite, role: Command, pulse: 100ms}
+  - {name: clear, ioModuleRef: {name: plc}, address: "coil:6", access: ReadWrite, role: Trigger, pulse: 100ms}
   - {name: pump-runs, ioModuleRef: {name: plc}, address: "discrete:0"}
   - {name: inlet-open, ioModuleRef: {name: plc}, address: "discrete:2"}
   - {name: level, ioModuleRef: {name: plc}, address: "input:1", dataType: int16, scaling: {factor: 0.1}}

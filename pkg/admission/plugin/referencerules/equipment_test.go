@@ -31,6 +31,7 @@ import (
 // Parts of the manifest of admissiontest.Skid.
 const (
 	skidButton    = "role: Command, pulse: 300ms"
+	skidStoppedBy = ", stoppedBy: [c/pump-stop]"
 	skidPressStop = `stop: [{write: {tag: c/pump-stop, value: "true"}}, `
 	skidClear     = `write: {tag: c/clear, value: "true"}`
 	skidSafeWhen  = `safeWhen: [{tag: c/pump-runs, in: ["false"]}]`
@@ -41,18 +42,18 @@ const (
 var validSkids = map[string][]string{
 	"buttons": nil,
 	"relay": {
-		skidButton, `safeValue: "false"`, "role: Command, pulse: 100ms", `safeValue: "false"`, skidPressStop, "stop: [", skidSafeWhen, "",
-		skidClear, skidClear + "\n    - write: {tag: c/clear, value: \"false\"}",
+		skidButton, `safeValue: "false"`, "role: Trigger, pulse: 100ms", `safeValue: "false"`, skidPressStop, "stop: [", skidSafeWhen, "",
+		skidStoppedBy, "", skidClear, skidClear + "\n    - write: {tag: c/clear, value: \"false\"}",
 	},
 	"other names": {"pump-stop", "stop-button", "pump-runs", "running"},
 }
 
 // carelessSkids are versions that would not stop, or would not notice a problem.
 var carelessSkids = map[string][]string{
-	"buttons without a role":   {", " + skidButton, ""},
-	"buttons as Outputs":       {skidButton, `safeValue: "false"`, "role: Command, pulse: 100ms", `safeValue: "false"`, skidSafeWhen, ""},
-	"Outputs and safeWhen":     {skidButton, `safeValue: "false"`, "role: Command, pulse: 100ms", `safeValue: "false"`},
-	"buttons as Setpoints":     {skidButton, "role: Setpoint"},
+	"buttons without a role":   {", " + skidButton, "", skidStoppedBy, ""},
+	"buttons as Outputs":       {skidButton, `safeValue: "false"`, skidStoppedBy, "", skidSafeWhen, ""},
+	"Outputs and safeWhen":     {skidButton, `safeValue: "false"`, skidStoppedBy, ""},
+	"buttons as Setpoints":     {skidButton, "role: Setpoint", skidStoppedBy, ""},
 	"nothing presses stop":     {skidPressStop, "stop: ["},
 	"abort only closes":        {"restart: *fill", "restart: *fill\n    abort: [{write: {tag: c/inlet, value: \"false\"}}]"},
 	"stop opens the drain":     {skidPressStop, skidPressStop + `{write: {tag: c/drain, value: "true"}}, `},

@@ -1,6 +1,7 @@
 package referencerules
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -48,7 +51,11 @@ func (r *Plugin) validateReferences(ctx context.Context, a admission.Attributes)
 	modules := r.newModuleReader(a.GetNamespace())
 	errs := slices.DeleteFunc(checkReferences(after, controlModules, modules.lookup(ctx)), isMissingObject)
 	if len(errs) > 0 {
-		errs = addedErrors(checkReferences(before, controlModules, modules.lookup(ctx)), errs)
+		// A new Command is stored before the step that sends it. So the stored Unit already lacks its stop, but never starts it.
+		started := newlyCommanded(before, after, controlModules)
+		known := slices.DeleteFunc(checkReferences(before, controlModules, modules.lookup(ctx)),
+			func(err *field.Error) bool { return started.Has(err.Origin) })
+		errs = addedErrors(known, errs)
 	}
 	switch {
 	case modules.err != nil:
@@ -62,6 +69,18 @@ func (r *Plugin) validateReferences(ctx context.Context, a admission.Attributes)
 func checkReferences(unit *v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup) field.ErrorList {
 	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: controlModules})
 	return append(config.CheckReferences(plantconfig.ReferencesOf(&unit.Spec), specOf), lint.Unsafe(config, specOf)...)
+}
+
+// newlyCommanded returns the ControlModules with a Command that the Unit sends only after an edit. Stop commands do not count.
+func newlyCommanded(before, after *v1alpha1.Unit, controlModules []*v1alpha1.ControlModule) sets.Set[string] {
+	sentBy := func(unit *v1alpha1.Unit) sets.Set[runtimeapi.TagKey] {
+		return plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: controlModules}).SentCommands()
+	}
+	names := sets.New[string]()
+	for command := range sentBy(after).Difference(sentBy(before)) {
+		names.Insert(command.ControlModule)
+	}
+	return names
 }
 
 // controlModulesOf reads the ControlModules of a Unit. Those that are being deleted count as missing, because the user may be about to
@@ -108,7 +127,7 @@ func (r *Plugin) validateEffectOnUnit(ctx context.Context, modules *moduleReader
 		return append(config.CheckStop(modules.lookup(ctx)), lint.Unsafe(config, modules.lookup(ctx))...)
 	}
 	// Blame the ControlModule only for errors that the Unit does not have without this write.
-	if unsafe := addedErrors(errorsWith(stored), errorsWith(updated)); len(unsafe) > 0 {
+	if unsafe := addedErrors(errorsWith(stored), slices.DeleteFunc(errorsWith(updated), isMissingObject)); len(unsafe) > 0 {
 		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), updated.Name, field.ErrorList{field.Invalid(
 			field.NewPath("spec", "unitRef", "name"), unit.Name,
 			"correct the tags, or first this Unit: "+shortlist.JoinWith(plantconfig.Messages(unsafe), 3, "; "))})
@@ -122,9 +141,12 @@ func isMissingObject(err *field.Error) bool { return err.Type == field.ErrorType
 // listIndex matches an index in a field path, such as "[2]" in "spec.safeWhen[2]".
 var listIndex = regexp.MustCompile(`\[\d+\]`)
 
-// addedErrors returns the errors of after that before does not have. An error stays the same if its entry moves in a list.
+// addedErrors returns the errors of after that before does not have. An error stays the same if its entry moves in a list. One with
+// an Origin also stays the same if its message changes.
 func addedErrors(before, after field.ErrorList) field.ErrorList {
-	keyOf := func(err *field.Error) string { return listIndex.ReplaceAllString(err.Field, "") + err.ErrorBody() }
+	keyOf := func(err *field.Error) string {
+		return listIndex.ReplaceAllString(err.Field, "") + cmp.Or(err.Origin, err.ErrorBody())
+	}
 	known := map[string]int{}
 	for _, err := range before {
 		known[keyOf(err)]++

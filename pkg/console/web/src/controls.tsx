@@ -38,8 +38,9 @@ const forbiddenBy = ({ tag, unit }: Props) =>
 // manualRemark returns what an operator must know about a control in a manual run.
 export function manualRemark(props: Props) {
   const difference = numberOf(props.tag.value) - numberOf(commandedOf(props))
+  const isEvent = props.tag.role === 'Command' || props.tag.role === 'Trigger'
   // A device rounds what it gets.
-  if (props.tag.role !== 'Command' && Math.abs(difference) > Math.abs(numberOf(props.tag.value)) / 100) return 'differs from the command'
+  if (!isEvent && Math.abs(difference) > Math.abs(numberOf(props.tag.value)) / 100) return 'differs from the command'
   return forbiddenBy(props) && `locked by ${forbiddenBy(props)}`
 }
 

@@ -81,7 +81,7 @@ func (m *moment) addLogic(p *plan, u *v1alpha1.Unit) {
 	}
 	if spec.CompleteWhen != nil {
 		p.completion = m.conditionOf(p, &spec.CompleteWhen.TagCondition)
-		p.plain = p.plain && spec.CompleteWhen.Counter == ""
+		p.plain = p.plain && spec.CompleteWhen.Counter == "" && spec.CompleteWhen.AfterHold != v1alpha1.AfterHoldContinue
 	}
 	p.sequences = map[v1alpha1.SequenceName][]action{}
 	for _, name := range v1alpha1.SequenceNames() {

@@ -70,6 +70,10 @@ type tag struct {
 func (t *tag) String() string { return t.name }
 func (t *tag) readable() bool { return t.spec.Access != v1alpha1.AccessWrite }
 
+func (t *tag) isEvent() bool {
+	return t.spec.Role == v1alpha1.TagRoleCommand || t.spec.Role == v1alpha1.TagRoleTrigger
+}
+
 // rewritten reports whether an output is written again after a difference, if its device is in service.
 func (t *tag) rewritten() bool {
 	return cmp.Or(t.spec.OnDifference, v1alpha1.DifferenceRewrite) == v1alpha1.DifferenceRewrite
@@ -123,7 +127,7 @@ func (p *plan) add(t *tag) {
 	t.module.tags++
 	p.plain = p.plain && t.plain
 	// Only the rules for a process count stop commands and the ends of pulses.
-	p.complete = p.complete && t.spec.Role != v1alpha1.TagRoleCommand
+	p.complete = p.complete && !t.isEvent()
 	if t.spec.SafeValue != nil {
 		p.plain = p.plain && p.outputAt(t.devicePoint) == nil
 		p.outputs = append(p.outputs, t)

@@ -34,7 +34,7 @@ type arrival struct {
 	place
 }
 
-// placeOf returns the step that has sent a write. It fails for a Command, and if edits have given the same write to several steps.
+// placeOf returns the step that has sent a write. It fails for a Command, a Trigger, and a write that edits gave to several steps.
 func (u *unit) placeOf(w write) (found place, ok bool) {
 	if !isStepValue(w.Requested) {
 		return place{}, false
@@ -45,7 +45,7 @@ func (u *unit) placeOf(w write) (found place, ok bool) {
 				if !a.writes(w.target(), w.Requested) {
 					continue
 				}
-				if a.tag.spec.Role == v1alpha1.TagRoleCommand || (ok && found != (place{name, i})) {
+				if a.tag.isEvent() || (ok && found != (place{name, i})) {
 					return place{}, false
 				}
 				found = place{name, i}

@@ -190,7 +190,8 @@ func (i *Interruption) build() {
 	}
 	register := unit.path(unit.logicTag(registerTag))
 	second := unit.path(output)
-	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{v1alpha1.SequenceRestart: {{Wait: duration(time.Millisecond)}}}
+	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{}
+	unit.Sequences[v1alpha1.SequenceRestart] = []v1alpha1.Step{write(second, stepValue(0, v1alpha1.SequenceRestart, 0))}
 	if i.Sequence == v1alpha1.SequenceReset {
 		second = register
 	}

@@ -117,16 +117,15 @@ func (e *engineer) declareTank() {
 	}
 	e.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: full, Counter: v1alpha1.CounterBatch}
 	if e.design.Machine || e.design.Buttons {
-		e.add(v1alpha1.SequenceReset, e.press("clear", equipment.Clear))
+		e.add(v1alpha1.SequenceReset, write(e.event("clear", v1alpha1.TagRoleTrigger, equipment.Clear, pulseTime), true))
 		return
 	}
-	// A Command would need a stop command.
 	signal := e.output("clear", 0, equipment.Clear)
 	e.add(v1alpha1.SequenceReset, write(signal, true), v1alpha1.Step{Wait: duration(pulseTime)}, write(signal, false))
 }
 
 func (e *engineer) declareMachine() {
-	command := e.command("command", equipment.Command, 0)
+	command := e.event("command", v1alpha1.TagRoleCommand, equipment.Command, 0)
 	state := e.input(stateTag, 0, equipment.State)
 	isIn := func(states ...process.MachineState) v1alpha1.TagCondition {
 		condition := v1alpha1.TagCondition{Tag: state}
@@ -218,7 +217,7 @@ func (e *engineer) declareDryRun(dry v1alpha1.TagCondition, state string) {
 	}
 }
 
-// declare, input, command and output declare a tag, and return its name in conditions and steps.
+// declare, input, event and output declare a tag, and return its name in conditions and steps.
 func (e *engineer) declare(tag Tag) string {
 	tag.Period = cmp.Or(tag.Period, time.Second)
 	e.LogicTags = append(e.LogicTags, tag)
@@ -229,9 +228,9 @@ func (e *engineer) input(name string, device, point int) string {
 	return e.declare(Tag{Name: name, Device: device, Point: point, Access: v1alpha1.AccessRead})
 }
 
-func (e *engineer) command(name string, point int, pulse time.Duration) string {
+func (e *engineer) event(name string, role v1alpha1.TagRole, point int, pulse time.Duration) string {
 	access := pick(e.r, v1alpha1.AccessReadWrite, v1alpha1.AccessWrite)
-	return e.declare(Tag{Name: name, Point: point, Access: access, Role: v1alpha1.TagRoleCommand, Pulse: pulse, Period: time.Minute})
+	return e.declare(Tag{Name: name, Point: point, Access: access, Role: role, Pulse: pulse, Period: time.Minute})
 }
 
 func (e *engineer) output(name string, device, point int) string {
@@ -242,7 +241,7 @@ func (e *engineer) output(name string, device, point int) string {
 
 // press declares a button, and returns the step that presses it.
 func (e *engineer) press(name string, point int) v1alpha1.Step {
-	return write(e.command(name, point, pulseTime), true)
+	return write(e.event(name, v1alpha1.TagRoleCommand, point, pulseTime), true)
 }
 
 // parameter declares a parameter for which each START asks a value, and returns its name.

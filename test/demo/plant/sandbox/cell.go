@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"encoding/binary"
+	"math"
 	"strconv"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -20,6 +21,20 @@ func (c cell) setText(text string, scaling driver.Scaling) error {
 	if err != nil {
 		return err
 	}
+	return c.set(raw)
+}
+
+// setWrapped sets an integer that has counted up to a value, and has wrapped as often as its type requires.
+func (c cell) setWrapped(text string, scaling driver.Scaling) error {
+	wide, err := scaling.Raw(text, driver.Int64)
+	if err != nil {
+		return c.setText(text, scaling)
+	}
+	count := uint64(wide.(int64))
+	if c.dataType.BCD() {
+		count %= uint64(math.Pow10(2 * sizeOf(c.dataType)))
+	}
+	raw, _ := driver.FromBits(c.dataType, count)
 	return c.set(raw)
 }
 

@@ -38,6 +38,9 @@ func collectPoints(site *Site, modules map[string]*Module) (map[string]*point, e
 			p.examples = append(p.examples, examples[tag.TagKey]...)
 			named[p.Channel.Name] = p
 		}
+		if end := unit.Spec.CompleteWhen; end != nil && named[end.Tag] != nil {
+			named[end.Tag].total = end.Counter == v1alpha1.CounterTotal
+		}
 	}
 	for name, module := range modules {
 		if err := module.addHeartbeat(channels[name]); err != nil {

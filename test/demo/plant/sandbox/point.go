@@ -25,6 +25,8 @@ type point struct {
 	examples []string
 	// inferred is true if no manifest has its data type.
 	inferred bool
+	// total is true for the counter of a Unit that is a Total.
+	total bool
 }
 
 func (p *point) cell() cell { return p.module.cells[p.Channel] }
@@ -80,6 +82,8 @@ func (p *point) set(text string) error {
 		return target.set(raw)
 	case p.Exponent.Address != "":
 		return p.setWithExponent(text)
+	case p.total && target.dataType.Integer():
+		return target.setWrapped(text, p.Scaling)
 	default:
 		return target.setText(text, p.Scaling)
 	}
@@ -92,10 +96,9 @@ func (p *point) beat(count int) {
 	}
 }
 
-// makeValid moves a value that is outside validRange to the nearest bound. An integer may be unable to have that value, so it then tries
+// moveInto moves a value that is outside a range to the nearest bound. An integer may be unable to have that value, so it then tries
 // the next raw step, and the next whole number.
-func (p *point) makeValid() {
-	valid := *p.ValidRange
+func (p *point) moveInto(valid driver.Range) {
 	step := math.Abs(ptr.Deref(ptr.Deref(p.resolved.Scaling, v1alpha1.Scaling{}).Factor, 1))
 	for _, target := range []driver.Range{
 		valid,
@@ -127,9 +130,16 @@ func initialize(points []*point) {
 			_ = p.cell().setText("1", driver.Scaling{})
 		}
 	}
+	// A point without a range may have overwritten the value of one that shares its memory.
 	for _, p := range points {
-		if p.ValidRange != nil && p.cell().get != nil {
-			p.makeValid()
+		if p.cell().get == nil {
+			continue
+		}
+		for _, limit := range p.resolved.Limits {
+			p.moveInto(limit.In(p.Scaling))
+		}
+		if p.ValidRange != nil {
+			p.moveInto(*p.ValidRange)
 		}
 	}
 	// Safe values come last, because other points may share their memory.

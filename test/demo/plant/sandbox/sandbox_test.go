@@ -330,3 +330,58 @@ func TestSimulatedSensorBeginsValidAndCanFail(t *testing.T) {
 	require.NoError(t, s.Set("io/c", "-40"))
 	assert.Equal(t, "-40", get(t, s, "io/c"))
 }
+
+// Req: U-08
+func TestSensorsRestWithinTheirRange(t *testing.T) {
+	s := start(t, ioModule("io", "modbus", `channels: [
+  {name: a, address: "input:0", dataType: int16, range: {low: 800.5, high: 900}},
+  {name: b, address: "input:1", dataType: uint16, scaling: {factor: 0.1, offset: -25}, range: {low: 50, high: 150}},
+  {name: copy-of-b, address: "input:1", dataType: uint16, scaling: {factor: 0.1, offset: -25}},
+  {name: c, address: "input:2", dataType: int16, scaling: {factor: 0.01}, range: {low: -80, high: -20}}]`))
+	for name, want := range map[string]string{"io/a": "801", "io/b": "50", "io/c": "-20"} {
+		assert.Equal(t, want, get(t, s, name), name)
+	}
+	for _, brokenWire := range []string{"-25", "3251.7"} {
+		require.NoError(t, s.Set("io/b", brokenWire))
+		assert.Equal(t, brokenWire, get(t, s, "io/b"))
+	}
+}
+
+// Req: U-08
+func TestTotalWrapsLikeItsRegister(t *testing.T) {
+	for _, test := range []struct{ tag, counted, shown string }{
+		{"dataType: uint16, scaling: {factor: 0.01}", "655.35", "655.35"},
+		{"dataType: uint16, scaling: {factor: 0.01}", "660", "4.64"},
+		{"dataType: uint16", "131077", "5"},
+		{"dataType: uint16", "-1", "65535"},
+		{"dataType: int16", "32770", "-32766"},
+		{"dataType: uint32", "4294967300", "4"},
+		{"dataType: uint64", "18446744073709551615", "18446744073709551615"},
+		{"dataType: bcd16", "10007", "7"},
+		{"dataType: float32", "70000", "70000"},
+	} {
+		tags := `tags: [{name: total, ioModuleRef: {name: io}, address: "input:0", ` + test.tag + `}]`
+		s := start(t, ioModule("io", "modbus", "")+object("ControlModule", "m", "unitRef: {name: u}, "+tags)+
+			object("Unit", "u", "completeWhen: {tag: m/total, above: 10, counter: Total}"))
+		require.NoError(t, s.Set("m/total", test.counted), test)
+		assert.Equal(t, test.shown, get(t, s, "m/total"), test)
+		assert.Error(t, s.Set("m/total", "many"), test)
+	}
+}
+
+// Req: U-08
+func TestUnitKeepsItsTriggersStopsAndTimedDose(t *testing.T) {
+	button := func(name string, coil int, more string) string {
+		return fmt.Sprintf(`{name: %s, ioModuleRef: {name: io}, address: "coil:%d", access: Write, pulse: 200ms, %s},`, name, coil, more)
+	}
+	tags := button("start", 0, "role: Command, stoppedBy: [m/stop]") + button("stop", 1, "role: Command") +
+		button("sampler", 2, "role: Trigger") + `{name: runs, ioModuleRef: {name: io}, address: "discrete:0"}`
+	s := start(t, ioModule("io", "modbus", "")+object("ControlModule", "m", "unitRef: {name: u}, tags: ["+tags+"]")+
+		object("Unit", "u", `completeWhen: {tag: m/runs, in: ["true"], for: 40s, afterHold: Continue},
+  safeWhen: [{tag: m/runs, in: ["false"]}],
+  sequences: {start: &run [{write: {tag: m/start, value: "true"}}], restart: *run, stop: [{write: {tag: m/stop, value: "true"}}]}`))
+	simulated := s.Sites[0].ControlModules[0].Spec.Tags
+	assert.Equal(t, []string{"m/stop"}, simulated[0].StoppedBy)
+	assert.Equal(t, v1alpha1.TagRoleTrigger, simulated[2].Role)
+	assert.Equal(t, v1alpha1.AfterHoldContinue, s.Sites[0].Units[0].Spec.CompleteWhen.AfterHold)
+}

@@ -41,6 +41,8 @@ func (o *operator) perform(ctx context.Context, item any) bool {
 		o.suffer(ctx, item)
 	case scenario.Repair:
 		o.repair()
+	case []scenario.Step:
+		o.play(ctx, item)
 	case scenario.Step:
 		o.play(ctx, []scenario.Step{item})
 	default:

@@ -81,12 +81,17 @@ func (m *moment) dosedAt(at time.Time) float64 { return m.Process.Trace[m.sample
 func (b *batchAudit) batchHasItsSize(run batch) {
 	design := b.Process.Design
 	overrun := equipment.DoseRate*(inputPeriod+design.StoppingTime+b.slack).Seconds() + resolution
+	excess := run.amount > design.Dose+overrun
+	if design.Vessel.Time > 0 {
+		excess = b.doseIsTooLong(run)
+	}
 	exceeded := b.hadAlarm(run.Span, "AmountExceeded")
 	uncertain := b.hadAlarm(run.Span, "AmountUncertain")
 	alarmed := exceeded || uncertain
-	// Only a meter that has lost its count leaves an excess uncertain.
-	announced := exceeded || uncertain && b.hadIncident(run, equipment.MeterResets, equipment.ToppedUp)
 	troubles := count(b.Faults, run.Span) + count(b.Disturbances, run.Span)
+	// Only a meter that has lost its count, or can have wrapped in a gap, leaves an excess uncertain.
+	mayHideWrap := design.Vessel.Pulses > 0 && troubles > 0
+	announced := exceeded || uncertain && (mayHideWrap || b.hadIncident(run, equipment.MeterResets, equipment.ToppedUp))
 	// A meter that restarts at rest loses no flow.
 	disturbed := troubles > 0 || happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return i != equipment.MeterRestarts })
 	edited := requested(b.Edits, run.Span, func(history.Edit) bool { return true })
@@ -94,7 +99,7 @@ func (b *batchAudit) batchHasItsSize(run batch) {
 	switch {
 	case run.amount < design.Dose-resolution && !mayBeShort:
 		b.report(run.To, "Batch/short", "a batch of %v l is Complete with %.1f l", design.Dose, run.amount)
-	case run.amount > design.Dose+overrun && !announced:
+	case excess && !announced:
 		b.report(run.To, "Batch/excess", "a batch of %v l is Complete with %.1f l, and has no alarm", design.Dose, run.amount)
 	case alarmed && !disturbed && !edited:
 		b.report(run.To, "Batch/alarm", "an undisturbed batch has an alarm about its amount")

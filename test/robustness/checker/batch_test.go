@@ -67,6 +67,10 @@ func TestUncertainAmountsNeedAlarmAndCause(t *testing.T) {
 	uncertain := func(amount float64, text string, incident equipment.Incident) *script {
 		return completed(amount, text).suffers(5, incident).alarmsFor(11, "AmountUncertain")
 	}
+	wraps := func(s *script) *script {
+		s.Process.Design.Vessel.Pulses = 100
+		return s
+	}
 	checkBatches(t, map[string]expectation{
 		"a top-up":                  {uncertain(40, "about 21", equipment.ToppedUp), ""},
 		"a top-up without an alarm": {completed(40, "about 21").suffers(5, equipment.ToppedUp), "Batch/excessBatch/report"},
@@ -74,7 +78,31 @@ func TestUncertainAmountsNeedAlarmAndCause(t *testing.T) {
 		"a flush without an alarm":  {completed(10, "21").suffers(5, equipment.Flushed), "Batch/shortBatch/report"},
 		"a direction":               {uncertain(10, "at least 21", equipment.MeterReloads), "Batch/report"},
 		"too little after a drop":   {uncertain(10, "about 21", equipment.MeterResets), "Batch/shortBatch/report"},
+		"a wrap in a gap":           {wraps(uncertain(40, "about 21", equipment.Dry).fault(5, 9, history.Unresponsive)), ""},
+		"a wrap without a gap":      {wraps(uncertain(40, "about 21", equipment.Dry)), "Batch/excess"},
 		"a restart at rest":         {uncertain(21, "about 21", equipment.MeterRestarts), "Batch/alarm"},
+	})
+}
+
+func TestTimedDoseCountsOnlyObservedFlow(t *testing.T) {
+	// The machine doses for 40 s, and flows from second 1.
+	flowsUntil := func(end float64) *script {
+		s := newVessel().from(end, rests).from(end, func(s *equipment.Sample) { s.Dosed = (end - 1) / 2 })
+		s.Process.Design.Vessel = &equipment.Vessel{Time: 40 * time.Second}
+		s.state(end, v1alpha1.UnitComplete, yes)
+		for _, version := range s.Versions[len(s.Versions)-2:] {
+			version.Object.(*v1alpha1.Unit).Status.Run = &v1alpha1.UnitRun{ID: "run"}
+		}
+		s.Journal = []v1alpha1.JournalRecord{{RunID: "run", Action: v1alpha1.ActionResult}}
+		return s
+	}
+	checkBatches(t, map[string]expectation{
+		"its time":              {flowsUntil(42), ""},
+		"too short":             {flowsUntil(36), "Batch/short"},
+		"too long":              {flowsUntil(46), "Batch/excess"},
+		"a crash":               {flowsUntil(56).disturbs(20, 28, history.Runtime, history.Killed), ""},
+		"a repeat for a crash":  {flowsUntil(68).disturbs(20, 28, history.Runtime, history.Killed), "Batch/excess"},
+		"a long pause, to move": {flowsUntil(56).disturbs(20, 28, history.Runtime, history.Deleted), "Batch/excess"},
 	})
 }
 
@@ -139,6 +167,9 @@ func TestVesselRulesFindOnlyBrokenPromises(t *testing.T) {
 	}
 	check("True/bypassed", bypassed(flow), bypassed("level"))
 	check("Complete/bypassed", bypassed(flow).from(10, runs), bypassed(flow))
+
+	deadFlow := func(from float64) *script { return bypassed("level").loses(from, 100, equipment.Flow) }
+	check("True/sensor", deadFlow(5), deadFlow(20))
 
 	pending := func() *script {
 		s := newVessel().fault(5, 40, history.Unresponsive).state(12, v1alpha1.UnitHeld, no)

@@ -38,6 +38,8 @@ func processRules() []rule {
 		{"Awake/permissive", atSite(startsNeedPermission)},
 		{"Quiet/resumed", atSite(powerCutsStopEquipment)},
 		{"Quiet/once", atSite(startWritesComeOnce)},
+		{"Quiet/sampled", atSite(samplesNeedRequests)},
+		{"Quiet/gate", atSite(gatesFollowStops)},
 		{"Quiet/late", atSite(nothingStartsInAHold)},
 		{"Quiet/revived", atSite(failedEquipmentStaysOff)},
 		{"Quiet/unobserved", atSite(latchesNeedEvidence)},
@@ -163,7 +165,9 @@ func heaterHasFlow(s site, report suspect) {
 }
 
 func buttonsAreReleased(s site, report suspect) {
-	for point, name := range map[int]string{equipment.Button: "start", equipment.StopButton: "stop", equipment.Clear: "clear"} {
+	for point, name := range map[int]string{
+		equipment.Button: "start", equipment.StopButton: "stop", equipment.Clear: "clear", equipment.Sampler: "sampler",
+	} {
 		button := &tag{devicePoint: devicePoint{0, point}}
 		// The runtime cannot know that a write was discarded.
 		answered := s.lastEntry(button, s.now, func(e devices.Entry) bool { return e.Fate != devices.IgnoreWrites })

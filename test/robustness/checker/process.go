@@ -235,7 +235,10 @@ func isStopWrite(entry devices.Entry) bool {
 }
 
 func isStartWrite(entry devices.Entry) bool {
-	harmless := []int{equipment.Speed, equipment.Temperature, equipment.Watchdog, equipment.StopButton, equipment.Mixer}
+	harmless := []int{
+		equipment.Speed, equipment.Temperature, equipment.Watchdog, equipment.StopButton, equipment.Mixer,
+		equipment.Sampler, equipment.Gate,
+	}
 	return entry.Kind == devices.Write && !slices.Contains(harmless, entry.Point) && !isStopWrite(entry)
 }
 

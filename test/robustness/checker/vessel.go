@@ -18,9 +18,11 @@ func vesselRules() []rule {
 	return []rule{
 		{"True/safe", atSite(safeMeansSafe)},
 		{"True/bypassed", atSite(bypassesConfirmNothing)},
+		{"True/sensor", atSite(deadSensorsConfirmNothing)},
 		{"Complete/stopped", atSite(heldEquipmentStops)},
 		{"Complete/bypassed", atSite(bypassesPreventNoStop)},
 		{"Complete/run-on", atSite(runOnsDelayNothingElse)},
+		{"Awake/quality", atSite(deadSensorsStop)},
 		{"Awake/drain", atSite(batchesNeedClosedDrains)},
 		{"Awake/idle", atSite(overflowsInIdleHaveAlarms)},
 		{"Quiet/run-on", atSite(runOnsLast)},
@@ -38,6 +40,15 @@ func bypassesConfirmNothing(s site, report suspect) {
 	for _, condition := range s.unit.Spec.SafeWhen {
 		if s.unit.BypassAt(condition.Tag, s.now) != nil && s.unit.reportsSuccess() {
 			report(promptTime, "the Unit says that it is safe, but %s is bypassed", condition.Tag)
+		}
+	}
+}
+
+func deadSensorsConfirmNothing(s site, report suspect) {
+	for _, condition := range s.unit.Spec.SafeWhen {
+		since, dead := s.faultSince(s.now, s.unit.declared.tagNamed(condition.Tag).devicePoint, history.HasNoValue)
+		if dead && since.Before(s.unit.phaseBegan) && s.unit.reportsSuccess() {
+			report(0, "the Unit says that it is safe, but the sensor of %s is dead", condition.Tag)
 		}
 	}
 }

@@ -44,6 +44,8 @@ type Options struct {
 	Watchdogs []int
 	// FallsBack has the points that return to FallbackValue after FallbackTime without a write.
 	FallsBack []int
+	// BreaksHigh makes ReportNoValue show the highest int16, as a Siemens input with a broken wire does.
+	BreaksHigh bool
 	// Quirks apply only to Modbus. Spec has the settings for them.
 	Quirks Quirks
 }

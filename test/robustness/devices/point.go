@@ -2,6 +2,7 @@ package devices
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -217,10 +218,14 @@ func (p *point) shown() float64 {
 func (d *Device) read(point int) (float64, ReadQuirk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.points[point].onRead == ReportNoValue {
+	switch p := &d.points[point]; {
+	case p.onRead != ReportNoValue:
+		return p.shown(), p.onRead
+	case d.options.BreaksHigh:
+		return math.MaxInt16, ServeReads
+	default:
 		return NoValue, ServeReads
 	}
-	return d.points[point].shown(), d.points[point].onRead
 }
 
 // write executes and records a client's write. The result determines the reply.

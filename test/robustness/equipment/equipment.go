@@ -46,6 +46,9 @@ const (
 	// Pressure and Tripped have alarms. Only the test changes them.
 	Pressure
 	Tripped
+	// Sampler and Gate are Triggers without an effect.
+	Sampler
+	Gate
 	// Spare is the first point without a meaning.
 	Spare
 )
@@ -53,7 +56,7 @@ const (
 // Points returns the types of the points, with a number of spare ones.
 func Points(spare int) []v1alpha1.DataType {
 	types := slices.Repeat([]v1alpha1.DataType{v1alpha1.DataTypeInt16}, Spare+spare)
-	for _, point := range []int{Pump, Heater, Button, StopButton, Drain, Clear, Heartbeat, Mixer, Tripped} {
+	for _, point := range []int{Pump, Heater, Button, StopButton, Drain, Clear, Heartbeat, Mixer, Tripped, Sampler} {
 		types[point] = v1alpha1.DataTypeBool
 	}
 	return types
@@ -280,7 +283,7 @@ func (e *Equipment) showSensors() {
 		e.sensors.Show(Level, e.now.Level)
 	}
 	if !e.lasting[MeterSticks] {
-		e.sensors.Show(Meter, e.now.Meter)
+		e.sensors.Show(Meter, e.design.Vessel.register(e.now.Meter))
 	}
 	if vessel := e.design.Vessel; vessel != nil {
 		e.sensors.Show(SpareMeter, vessel.firstReading()+spareLead+e.now.Dosed)

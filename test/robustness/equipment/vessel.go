@@ -2,6 +2,7 @@ package equipment
 
 import (
 	"math"
+	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -24,10 +25,14 @@ const SpareMeter = Spare
 
 // Vessel describes a tank that keeps what it gets, until its drain is opened.
 type Vessel struct {
-	// Counter is empty if the level ends a batch.
+	// Counter is empty if the level or the time ends a batch.
 	Counter v1alpha1.CounterKind
 	// Exact means that the PLC cuts the flow when the vessel has its dose.
 	Exact bool
+	// Time is that of a timed dose, or 0. The flow is then so small that the dose takes this time.
+	Time time.Duration
+	// Pulses is 0, or the pulses per litre of a Total that first wraps after WrapsAfter litres.
+	Pulses, WrapsAfter float64
 }
 
 // Incidents of a vessel that happen once.
@@ -50,7 +55,26 @@ const (
 )
 
 func (v Vessel) firstReading() float64 {
+	if v.Pulses > 0 {
+		return (math.MaxInt16+1)/v.Pulses - v.WrapsAfter
+	}
 	return firstTotal * number(v.Counter == v1alpha1.CounterTotal)
+}
+
+// register returns what the meter shows for a number of litres. v may be nil.
+func (v *Vessel) register(litres float64) float64 {
+	if v == nil || v.Pulses == 0 {
+		return litres
+	}
+	return float64(int16(int64(litres * v.Pulses)))
+}
+
+// Rate returns the flow into a vessel.
+func (d Design) Rate() float64 {
+	if d.Vessel.Time > 0 {
+		return d.Dose / d.Vessel.Time.Seconds()
+	}
+	return DoseRate
 }
 
 // loadMeter keeps the fraction that the meter does not show, so that an exact count stays within one litre.
@@ -58,7 +82,7 @@ func (e *Equipment) loadMeter(value float64) { e.now.Meter = value + math.Mod(e.
 
 func (e *Equipment) fillVessel() {
 	s := &e.now
-	inflow := DoseRate * Scan.Seconds() * number(s.Flowing)
+	inflow := e.design.Rate() * Scan.Seconds() * number(s.Flowing)
 	if e.design.Vessel.Exact {
 		// The sensors show whole litres. The fraction keeps rounding errors from hiding the last one.
 		inflow = min(inflow, max(e.design.Dose+0.01-s.Level, 0))

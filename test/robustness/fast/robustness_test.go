@@ -274,6 +274,7 @@ func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 		runSeed(t, scenario.Generate(*firstSeed+count, scenario.Options{Rounds: rounds}), "-seeds 1")
 		if *duration > 0 {
 			runBatch(t, *firstSeed+count)
+			runVariant(t, *firstSeed+count)
 		}
 	}
 	t.Logf("%d seeds from %d", count, *firstSeed)

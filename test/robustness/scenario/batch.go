@@ -61,16 +61,21 @@ type batch struct {
 	transfers bool
 	// runsOn means that the mixer runs with the pump, and for runOnTime after STOP.
 	runsOn bool
-	script []any
+	// onlyRanges and breaksHigh are those of the Plant and its devices.
+	onlyRanges, breaksHigh bool
+	script                 []any
 }
 
 // UpsetCount returns the number of seeds in a row in which Batch has each upset once.
 func UpsetCount() uint64 { return uint64(len(upsets())) }
 
 // Batch returns the batch of a seed. An upset meets the next protocol each time that it comes.
-func Batch(seed uint64) Scenario {
-	index := seed % UpsetCount()
-	chosen := upsets()[index]
+func Batch(seed uint64) Scenario { return batchOf(upsets(), seed) }
+
+func batchOf(table []upset, seed uint64) Scenario {
+	count := uint64(len(table))
+	index := seed % count
+	chosen := table[index]
 	r := rand.New(rand.NewPCG(seed, 10))
 	b := &batch{engineer: engineer{Unit: Unit{Namespace: "north", Name: "unit0"}, r: r, design: generateDesign(r)}}
 	b.design.Dose = batchSize
@@ -84,11 +89,12 @@ func Batch(seed uint64) Scenario {
 	b.then(resultTime)
 
 	protocols := devices.Protocols()
-	protocol := protocols[(index+seed/UpsetCount())%uint64(len(protocols))]
-	plant := Plant{Equipment: &b.design, Units: []Unit{b.Unit}, UnitLast: true}
+	protocol := protocols[(index+seed/count)%uint64(len(protocols))]
+	plant := Plant{Equipment: &b.design, Units: []Unit{b.Unit}, UnitLast: true, OnlyRanges: b.onlyRanges}
 	for line := range b.design.Sensors + 1 {
 		device := Device{Line: line, Delay: pick(r, 2*time.Millisecond, 10*time.Millisecond), Declared: InTags}
 		device.Options = devices.Options{Protocol: protocol, Points: equipment.Points(1), OneConnection: oneIn(r, 6)}
+		device.BreaksHigh = b.breaksHigh
 		device.chooseFraming()
 		device.chooseFamily(r)
 		plant.Devices = append(plant.Devices, device)
@@ -133,6 +139,10 @@ func (b *batch) declareUnit() {
 }
 
 func (b *batch) declareEnd(level string) {
+	if b.design.Vessel.Time > 0 {
+		b.CompleteWhen = b.timedEnd()
+		return
+	}
 	end := &v1alpha1.CompleteWhen{Counter: b.design.Vessel.Counter}
 	b.CompleteWhen = end
 	end.Tag = level

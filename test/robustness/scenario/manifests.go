@@ -106,13 +106,7 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			declared.Range = &v1alpha1.ValueRange{Low: new(0.0), High: new(100.0)}
 		}
 		if p.Equipment != nil && slices.Contains([]string{levelTag, meterTag, flowTag}, tag.Name) {
-			// Both declarations make a dead sensor Bad, so the same rules apply. The random delay of the device chooses one.
-			// A counter cannot have validRange.
-			if tag.Name == meterTag || p.Devices[index].Delay > 2*time.Millisecond {
-				declared.NoValue = []string{strconv.Itoa(devices.NoValue)}
-			} else {
-				declared.ValidRange = &v1alpha1.ValueRange{Low: new(-100.0)}
-			}
+			p.declareSensor(&declared, index)
 		}
 		if p.Devices[index].Declared == InTags {
 			declared.Address = device.Addresses[tag.Point]
@@ -126,6 +120,23 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 		module.Spec.Tags = append(module.Spec.Tags, declared)
 	}
 	return module
+}
+
+// declareSensor declares how a dead sensor shows. The same rules apply to each way. The random delay of the device chooses between two.
+func (p Plant) declareSensor(tag *v1alpha1.Tag, device int) {
+	// A counter cannot have validRange.
+	counts := tag.Name == meterTag
+	switch vessel := p.Equipment.Vessel; {
+	case counts && vessel != nil && vessel.Pulses > 0:
+		// It passes through all values, so none can mean "no value".
+		tag.Scaling = &v1alpha1.Scaling{Factor: new(1 / vessel.Pulses)}
+	case !counts && p.OnlyRanges:
+		tag.Range = &v1alpha1.ValueRange{Low: new(0.0), High: new(100.0)}
+	case counts || p.Devices[device].Delay > 2*time.Millisecond:
+		tag.NoValue = []string{strconv.Itoa(devices.NoValue)}
+	default:
+		tag.ValidRange = &v1alpha1.ValueRange{Low: new(-100.0)}
+	}
 }
 
 // SetSafeValues puts the outputs of new devices at rest, as START requires.

@@ -26,6 +26,8 @@ type Plant struct {
 	Equipment *equipment.Design
 	// UnitLast creates the only Unit after its tags, so that the server can check their use.
 	UnitLast bool
+	// OnlyRanges declares only the range of level and flow, so that a broken wire gives an implausible reading.
+	OnlyRanges bool
 	// FaultTime is that of all IOModules, or 0 for the default.
 	FaultTime time.Duration
 }
@@ -184,7 +186,7 @@ func (p *Plant) addUnit(r *rand.Rand, namespace string) {
 func (p Plant) String() string {
 	var text strings.Builder
 	if p.Equipment != nil {
-		fmt.Fprintf(&text, "equipment: %+v\n", *p.Equipment)
+		fmt.Fprintf(&text, "equipment: %+v, only ranges %t\n", *p.Equipment, p.OnlyRanges)
 	}
 	if p.Equipment != nil && p.Equipment.Vessel != nil {
 		fmt.Fprintf(&text, "vessel: %+v\n", *p.Equipment.Vessel)
@@ -200,7 +202,7 @@ func (p Plant) String() string {
 		}
 		fmt.Fprintf(&text, "device%d: %s %v, line %d, delay %s, addresses in %s, scattered %t, by index %t, one connection %t, %+v\n",
 			i, kind, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection, d.Quirks)
-		fmt.Fprintf(&text, "  heartbeat %t, monitor only %t\n", d.Heartbeat != nil, d.MonitorOnly)
+		fmt.Fprintf(&text, "  heartbeat %t, monitor only %t, breaks high %t\n", d.Heartbeat != nil, d.MonitorOnly, d.BreaksHigh)
 	}
 	for _, unit := range p.Units {
 		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, unit.allTags(), unit.describe())

@@ -29,7 +29,7 @@ type Scenario struct {
 	Steps    []Step
 	Duration time.Duration
 	// Script replaces Steps and Duration in a Batch. Each item begins when the previous one has ended. It is a Step or its event,
-	// a Trouble, Repair, a history.Goal for the operator, or something to wait for: a time.Duration, a UnitState or Dosed.
+	// several Steps, a Trouble, Repair, a history.Goal for the operator, or something to wait for: a time.Duration, a UnitState or Dosed.
 	Script []any
 	// Careless means that the server may refuse the objects of the plant.
 	Careless bool
@@ -83,7 +83,7 @@ type generator struct {
 }
 
 // Generate returns the scenario of a seed. Odd seeds have a process, and even ones have many outputs and random edits.
-// Each fourth seed also has points that fall back.
+// Each fourth seed also has points that fall back. Each eighth has Triggers, and sensors that declare only their range.
 func Generate(seed uint64, options Options) Scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
 	g := generator{Scenario: Scenario{Seed: seed}, options: options, r: r, busy: map[string]time.Duration{}}
@@ -111,6 +111,12 @@ func Generate(seed uint64, options Options) Scenario {
 	g.addExcursions(alarms)
 	g.addOverrides(rand.New(rand.NewPCG(seed, 6)))
 	g.addCommits(rand.New(rand.NewPCG(seed, 7)))
+	if seed%8 == 1 {
+		triggers := rand.New(rand.NewPCG(seed, 11))
+		g.Plant.addTriggers(triggers)
+		g.addSamples(triggers)
+		g.Plant.OnlyRanges = true
+	}
 	return g.finish()
 }
 

@@ -6,12 +6,12 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-	"github.com/fieldplane/fieldplane/pkg/util/digits"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // addAmount adds the alarms of a batch whose amount is too high or uncertain. With spec.completeWhen, a run can end when a counter, such as
-// a flow meter, has counted a certain amount. Two things can go wrong:
-//   - Exceeded: the amount has passed the limit, because the counter was not observed or the stop came late.
+// a flow meter, has counted a certain amount, or after a time. Two things can go wrong:
+//   - Exceeded: the amount ends more than a quarter above the limit, or has passed it unobserved or because of a late stop.
 //   - Uncertain: the counted amount may be too high or too low, for example because the counter has fallen.
 //
 // The alarms end with RESET.
@@ -21,11 +21,14 @@ func (e *evaluation) addAmount(unit *v1alpha1.Unit) {
 	if !hasCount || stateOf(unit) == isa88.Resetting {
 		return
 	}
-	counted := fmt.Sprintf("%s has counted %s", run.Count.Tag, digits.Format(run.Count.Amount))
+	counted := fmt.Sprintf("%s has counted %s", run.Count.Tag, runtimeapi.FormatAmount(run.Count))
+	if run.Count.Timed {
+		counted = "The run has lasted " + runtimeapi.FormatAmount(run.Count)
+	}
 	if run.Count.Exceeded {
 		e.raise(ofUnit(unit, isa18.ReasonAmountExceeded), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "NAME has counted too much"),
-			instruction: "Check the batch before you use it.", details: counted + ". It was not observed, or the stop came late.",
+			instruction: "Check the batch before you use it.", details: counted + ", which is more than the limit.",
 		})
 	}
 	// A batch that is stopped or aborted is abandoned, so an uncertain amount needs no alarm. HoldOf also maps Stopping to Stopped, and

@@ -18,10 +18,12 @@ import (
 
 // This file follows completeWhen, the condition that ends a run. It is a plain comparison, or has a counter such as a flow meter.
 // With a counter, the run ends when the amount since START reaches the limit. counter.go computes that amount.
+// With "afterHold: Continue", the amount is a time, which timer.go adds up.
 
 // applyCounter creates, updates or removes the counter after a change of the config or the parameters. It reuses an existing counter, so
 // that an edit does not lose the amount of the run.
 func (m *Monitor) applyCounter() {
+	defer m.applyTimer()
 	when := m.logic.CompleteWhen
 	if when == nil {
 		m.counter = nil
@@ -90,8 +92,11 @@ func (m *Monitor) recordCompletion(readings []values.Reading) {
 	if !recorded || completion.unusable() {
 		return
 	}
-	if completion.met() && m.mayComplete() {
+	switch {
+	case m.timer == nil && completion.met() && m.mayComplete():
 		m.completed = cmp.Or(m.completed, m.describe(&completion.watch))
+	case m.timer != nil && m.recordTime():
+		m.completed = fmt.Sprintf("%s was %s in total", completion.condition.Tag, completion.condition.Comparison())
 	}
 }
 
@@ -114,6 +119,10 @@ func (m *Monitor) countReadings(readings []values.Reading) []values.Reading {
 		r.Good = false
 	}
 	if r.Good && !r.At.Before(c.last.at) {
+		c.wrap.span = 0
+		if c.kind == v1alpha1.CounterTotal {
+			c.wrap.span = r.Tag.Span(r.Raw)
+		}
 		m.completion.readAgain = c.record(sample{number, r.At}, r.Tag.Period, m.run)
 	}
 	// Replace the value by the amount. The amount is already in engineering units, so it needs no scaling.
@@ -178,6 +187,9 @@ func (m *Monitor) counterReadSince(since time.Time) bool {
 // countAfter returns the count that the run has if a START or RESTART is executed. START begins a new count, and RESTART continues the
 // open one. The result is nil until two readings of the meter agree, and for a manual run that counts nothing.
 func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
+	if m.timer != nil {
+		return m.timer.countAfter(start)
+	}
 	c := m.counter
 	if !m.counterReadSince(start.Since) || !c.confirmed() {
 		return nil
@@ -234,6 +246,9 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 	defer m.Changes.Notify()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.timer != nil {
+		return m.timer.finish()
+	}
 	c := m.counter
 	if c == nil || c.count.Phase == "" {
 		return nil
@@ -244,7 +259,7 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 		badQuality := meter.unusable || m.store.Current(runtimeapi.ParseTagKey(c.tag)).Status.Bad()
 		c.finishCounting(badQuality, m.run.StopLate)
 	case v1alpha1.CountPaused:
-		c.set(inPhase(c.count, v1alpha1.CountFinal))
+		c.set(finished(c.count, c.limit))
 	default:
 		// The count is already final.
 	}
@@ -258,7 +273,7 @@ func (c *counter) finishCounting(badQuality, stopLate bool) {
 	if badQuality || flowsAfterLateStop {
 		c.count.Uncertain = true
 	}
-	c.set(inPhase(c.count, v1alpha1.CountFinal))
+	c.set(finished(c.count, c.limit))
 	// Keep following a meter that is not known to be at rest, so that a later overrun is still reported.
 	c.mayStillFlow = badQuality || !c.isSteady()
 }

@@ -23,6 +23,8 @@ const (
 	restingStep    = 0.005
 	// maxOverrun is the largest rise, as a share of the batch size, with which a value outside the tag's range is accepted. See overruns.
 	maxOverrun = 0.25
+	// maxExcess is the share of its limit by which a final amount may exceed it without an alarm.
+	maxExcess = 0.25
 )
 
 // counter measures a batch, as in "fill 200 l". It turns the readings of a meter, the tag of completeWhen, into the amount of the run. The
@@ -54,6 +56,7 @@ type counter struct {
 	plausible sample
 	// pace is how fast the meter has risen in this run.
 	pace pace
+	wrap wrap
 	// readingsSinceGap is the number of readings since the last gap.
 	readingsSinceGap int
 	// resting is true if the Unit was Held and the meter was steady at the last plausible reading. A fall then loses no flow.
@@ -111,7 +114,7 @@ func (c *counter) amount() float64 {
 
 // confirmed reports whether the last two readings agree.
 func (c *counter) confirmed() bool {
-	agree := !c.previous.at.IsZero() && c.nearZero(c.last.value-c.previous.value)
+	agree := !c.previous.at.IsZero() && c.nearZero(c.last.value-c.wrap.nearest(c.previous.value, c.last.value))
 	return agree && !c.falling
 }
 
@@ -132,6 +135,9 @@ func (c *counter) record(next sample, period time.Duration, run Run) (readAgain 
 	}
 	c.previous = c.last
 	c.last = next
+	if decided := c.followWrap(period, run); !decided {
+		return false
+	}
 	readAgain = c.countLast(period, run)
 	// Measure the next jump from this reading, unless it is suspected of a fall, or only repeats the value of a meter that may be frozen.
 	mayBeFrozen := next.value == c.plausible.value && isa88.Holdable(run.State)
@@ -145,7 +151,7 @@ func (c *counter) record(next sample, period time.Duration, run Run) (readAgain 
 func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 	amount := difference(c.last.value, c.count.Base)
 	keepsAmount := amount >= c.count.Amount-c.tolerance()
-	jumps := isJump(c.plausible, c.last, c.limit)
+	jumps := isJump(c.plausible, c.last, c.limit) || c.roseByHalfSpan()
 	switch {
 	case !run.Active:
 		// A standby runtime does not count.
@@ -188,8 +194,7 @@ func (c *counter) recordPace(period time.Duration, state isa88.State) {
 		return
 	}
 	if isa88.Holds(state) && c.pace.stoppedCounting(c.previous, c.last, period) {
-		c.count.Uncertain = true
-		c.checkpoint = c.count
+		c.storeUncertain()
 	}
 	c.pace.record(c.previous, c.last)
 }
@@ -242,7 +247,18 @@ func (c *counter) updateCheckpoint(reachedLimit bool) {
 	if c.resting {
 		step = restingStep
 	}
-	if reachedLimit || amount-c.checkpoint.Amount >= step*max(c.limit, amount) {
+	distance := step * max(c.limit, amount)
+	if c.wrap.span > 0 {
+		distance = min(distance, spanStep*c.wrap.span)
+	}
+	if reachedLimit || amount-c.checkpoint.Amount >= distance {
+		c.checkpoint = c.count
+	}
+}
+
+func (c *counter) storeUncertain() {
+	if !c.count.Uncertain {
+		c.count.Uncertain = true
 		c.checkpoint = c.count
 	}
 }
@@ -318,8 +334,7 @@ func (c *counter) recordInPause(state isa88.State) {
 	case state != isa88.Held, math.IsNaN(rise), rise > maxJump*c.limit:
 		c.pausedValue = value
 	case rise > c.tolerance():
-		c.count.Uncertain = true
-		c.checkpoint = c.count
+		c.storeUncertain()
 	}
 }
 

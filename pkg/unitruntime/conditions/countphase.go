@@ -29,6 +29,9 @@ func (c *counter) set(count runtimeapi.Count) {
 
 // merge takes a count of the same run from the server or a previous runtime, if it is newer.
 func (c *counter) merge(other runtimeapi.Count) {
+	if other.Timed {
+		other = ofOtherKind(other)
+	}
 	if other.RunID == c.count.RunID && other.NewerThan(c.count.RunCount) {
 		c.set(other)
 	}
@@ -40,10 +43,12 @@ func (c *counter) follow(run Run) {
 	if run.ID != c.count.RunID {
 		c.set(runtimeapi.Count{RunID: run.ID})
 		c.pace = pace{}
+		c.wrap.gap = 0
 	}
 	if run.Count != nil {
 		c.merge(runtimeapi.Count{RunID: run.ID, RunCount: *run.Count})
 	}
+	c.wrap.follow(run)
 	needsCount := run.isAutomatic() || c.hasOpenCount()
 	awaitsRestart := c.count.Phase == v1alpha1.CountPaused && c.count.Uncertain
 	if needsCount && c.count.Tag != c.tag && !awaitsRestart {
@@ -53,8 +58,7 @@ func (c *counter) follow(run Run) {
 		c.set(inPhase(c.count, v1alpha1.CountPaused))
 	}
 	if c.mayMissFlow(run) {
-		c.count.Uncertain = true
-		c.checkpoint = c.count
+		c.storeUncertain()
 	}
 }
 
@@ -157,6 +161,22 @@ func (c *counter) holdCause(run Run) string {
 	default:
 		return ""
 	}
+}
+
+// ofOtherKind returns what remains of a count after an edit has replaced a counter by a time, or the reverse: an unknown amount. The count
+// of a finished run is of no use, so nothing remains of it.
+func ofOtherKind(count runtimeapi.Count) runtimeapi.Count {
+	rest := runtimeapi.Count{RunID: count.RunID}
+	if count.Phase == v1alpha1.CountCounting || count.Phase == v1alpha1.CountPaused {
+		rest.RunCount = v1alpha1.RunCount{Tag: count.Tag, Phase: v1alpha1.CountPaused, Revision: count.Revision + 1, Uncertain: true}
+	}
+	return rest
+}
+
+// finished returns the count as the result of a run with a limit.
+func finished(count runtimeapi.Count, limit float64) runtimeapi.Count {
+	count.Exceeded = count.Exceeded || count.Amount > limit*(1+maxExcess)
+	return inPhase(count, v1alpha1.CountFinal)
 }
 
 // inPhase returns the count in another phase. The higher revision marks it as newer than the copies with the previous phase.

@@ -32,6 +32,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 		m.Changes.Notify()
 	}
 	m.followCounter(previous.State)
+	m.followTimer(now)
 	m.followManual(now)
 	if run.State != previous.State {
 		m.followState(previous, now)
@@ -55,7 +56,8 @@ func (m *Monitor) followState(previous Run, now time.Time) {
 		}
 	}
 	if m.completion != nil && isa88.Holdable(run.State) {
-		// Restart the delay of completeWhen, because the time of a hold or a start sequence does not count towards it.
+		// Restart the delay of completeWhen, because the time of a hold or a start sequence does not count towards it. With
+		// "afterHold: Continue", the timer keeps the time of the run.
 		m.completion.restart(now)
 	}
 	if isa88.Holds(run.State) && !isa88.Holds(previous.State) {

@@ -179,6 +179,7 @@ var editsOfSameMeter = []meterEdit{
 	with("tag.refreshPeriod", "5s"),
 	with("tag.description", "Total"),
 	with("tag.pulse", "1s"),
+	with("tag.stoppedBy", "[m/stop]"),
 }
 
 // appliesTo reports whether an edit is possible with a protocol. The first protocol that it names decides.

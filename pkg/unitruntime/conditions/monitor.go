@@ -41,7 +41,8 @@ type Run struct {
 	// Bypasses has the interlocks and tags that a user has suspended, each with the time at which the bypass ends.
 	Bypasses map[string]time.Time
 	// StopLate is true while the equipment may have missed its stop. An amount that then rises above the batch size raises an alarm.
-	StopLate bool
+	// StopFails is true if that is because of a failed write or device, and not only because the time to stop is over.
+	StopLate, StopFails bool
 }
 
 // isAutomatic reports whether an automatic run starts or runs.
@@ -101,6 +102,8 @@ type Monitor struct {
 	manualID string
 	// counter is nil unless completeWhen ends the run by a metered amount.
 	counter *counter
+	// timer is nil unless completeWhen ends the run by a time that adds up.
+	timer *timer
 	// startedAt is when the Unit last began to start or restart.
 	startedAt  time.Time
 	interlocks []*interlock
@@ -123,7 +126,7 @@ type Monitor struct {
 	// previousDelays has the elapsed delays, by condition, of the runtime pod that this one replaces. previousCounts has the amounts that
 	// such pods have counted. Evaluate applies and clears both (progress.go).
 	previousDelays map[string]previousDelay
-	previousCounts []runtimeapi.Count
+	previousCounts []previousCount
 	// firstTripBy is the latest possible time of the trip that caused the last hold. Another trip that may have happened before this time
 	// is marked as simultaneous (events.go).
 	firstTripBy time.Time
@@ -251,6 +254,9 @@ func (m *Monitor) Evaluate(run Run) Verdict {
 	if m.counter != nil {
 		verdict.CounterProblem = m.counter.holdCause(run)
 		verdict.Count = m.counter.checkpoint
+	}
+	if m.timer != nil {
+		verdict.Count = m.timer.checkpoint
 	}
 	m.reportTrips(&verdict, now)
 	return verdict

@@ -5,8 +5,10 @@ import (
 	"encoding/hex"
 	"time"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // This file carries the progress of a run from one runtime to the next: the elapsed delays of conditions, and the counted amount.
@@ -21,6 +23,13 @@ type previousDelay struct {
 	digest string
 	// receivedAt is when this runtime learned of the delay.
 	from, until, receivedAt time.Time
+}
+
+// previousCount is the amount that a previous runtime had counted at a time. isTrue is true if the delay of completeWhen was running then.
+type previousCount struct {
+	runtimeapi.Count
+	at     time.Time
+	isTrue bool
 }
 
 // digest identifies the condition of a watch.
@@ -62,11 +71,12 @@ func (m *Monitor) Continue(previous runtimeapi.PreviousProgress) {
 	defer m.mu.Unlock()
 	now := m.clock.Now()
 	until := now.Add(-previous.Age)
-	m.previousCounts = append(m.previousCounts, previous.Count)
 	m.previousDelays = map[string]previousDelay{}
 	for _, d := range previous.Delays {
 		m.previousDelays[d.Name] = previousDelay{digest: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
 	}
+	isTrue := m.previousDelays[v1alpha1.ObjectCompleteWhen].from.Before(m.previousDelays[v1alpha1.ObjectCompleteWhen].until)
+	m.previousCounts = append(m.previousCounts, previousCount{Count: previous.Count, at: until, isTrue: isTrue})
 	for _, name := range previous.Tripped {
 		// Take over the trip only if this runtime has not recorded an event of its own for the interlock.
 		if m.recorded[name].by == nil {
@@ -88,8 +98,11 @@ func (m *Monitor) continueProgress() {
 		}
 	}
 	if m.counter != nil {
-		for _, count := range m.previousCounts {
-			m.counter.merge(count)
+		for _, previous := range m.previousCounts {
+			m.counter.merge(previous.Count)
+			if previous.RunID == m.run.ID {
+				m.counter.wrap.countedAt = times.Later(m.counter.wrap.countedAt, previous.at)
+			}
 		}
 		// Check the inherited count against the current run and config. For example, it may be from another meter.
 		m.counter.follow(m.run)
@@ -104,11 +117,14 @@ func (m *Monitor) Progress() runtimeapi.Progress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	progress := runtimeapi.Progress{Tripped: m.recordedAsTripped()}
-	if m.counter != nil {
+	switch n := len(m.previousCounts); {
+	case m.counter != nil:
 		progress.Count = m.counter.count
-	} else if n := len(m.previousCounts); n > 0 {
+	case m.timer != nil:
+		progress.Count = m.timer.progress(m.clock.Now())
+	case n > 0:
 		// The inherited counts are not applied yet. Pass on the last one, so that another failover does not lose it.
-		progress.Count = m.previousCounts[n-1]
+		progress.Count = m.previousCounts[n-1].Count
 	}
 	for _, i := range m.holdConditions() {
 		if i.condition.Delay() > 0 && m.run.State == isa88.Running {

@@ -22,8 +22,10 @@ func (o *Outputs) saveProgress(ctx context.Context) {
 	file := o.options.State.Progress()
 	for notify.Tick(ctx, o.options.Clock, progressPeriod, nil) {
 		progress := o.options.Conditions.Progress()
-		// Save the count of the last verdict, because the exact amount would change the file every second.
-		progress.Count = o.mode().verdict.Count
+		if !progress.Count.Timed {
+			// Save the count of the last verdict, because the exact amount would change the file every second. The meter has the rest.
+			progress.Count = o.mode().verdict.Count
+		}
 		file.Save(progress)
 	}
 }

@@ -87,18 +87,19 @@ func (r *runResult) setOutcome(m *mode) {
 // pending reports whether the result only waits for the equipment to come to rest.
 func (r *runResult) pending() bool { return !r.stoppedAt.IsZero() && !r.recorded }
 
-// stopIsLate reports whether the equipment may have missed its stop: a write has failed, the time to stop is over, or a device does not
-// respond as it should. The counter of the batch uses this to tell an overrun from the normal flow while a valve closes. The caller holds
-// the lock.
+// stopIsLate reports whether the equipment may have missed its stop: the stop fails, or the time to stop is over. The counter of the batch
+// uses this to tell an overrun from the normal flow while a valve closes. The caller holds the lock.
 func (o *Outputs) stopIsLate() bool {
+	// After the time to stop, count any further flow as a leak, even if no sensor of safeWhen shows it.
+	return o.stopFails() || o.current.goal == v1alpha1.SequenceHold && o.stop.isOverdue(&o.current, o.now())
+}
+
+// stopFails reports whether a write of the stop has failed, or a device does not respond to it as it should. The caller holds the lock.
+func (o *Outputs) stopFails() bool {
 	if !o.current.goal.EndsWithSafeValues() {
 		return false
 	}
 	if e := o.current.execution; e != nil && e.failedWrite != nil {
-		return true
-	}
-	if o.current.goal == v1alpha1.SequenceHold && o.stop.isOverdue(&o.current, o.now()) {
-		// After the time to stop, count any further flow as a leak, even if no sensor of safeWhen shows it.
 		return true
 	}
 	notSafe := o.stop.attempt != nil && o.stop.attempt.notSafe
@@ -192,8 +193,10 @@ func (o *Outputs) recordResult() {
 		Outcome: string(result.outcome), Message: result.why,
 	}
 	if count != nil {
-		unit := o.options.Store.Current(runtimeapi.ParseTagKey(count.Tag)).Unit
-		amount := strings.TrimSpace(digits.Format(count.Amount) + " " + unit)
+		amount := runtimeapi.FormatAmount(count)
+		if !count.Timed {
+			amount = strings.TrimSpace(amount + " " + o.options.Store.Current(runtimeapi.ParseTagKey(count.Tag)).Unit)
+		}
 		if count.Uncertain {
 			amount = "about " + amount
 		}

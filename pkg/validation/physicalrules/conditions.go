@@ -81,6 +81,13 @@ func (s scope) validateCompleteWhen(when *physical.CompleteWhen, path *field.Pat
 	if when.Counter != "" && !when.Comparisons()[0].IsAbove() {
 		errs = append(errs, field.Forbidden(path.Child("counter"), "needs above or aboveParameter: a counter only counts up"))
 	}
+	switch {
+	case when.AfterHold != "" && when.Delay() == 0:
+		errs = append(errs, field.Forbidden(path.Child("afterHold"), `applies to the time in "for": set that, or remove afterHold`))
+	case when.AfterHold == physical.AfterHoldContinue && when.Counter != "":
+		errs = append(errs, field.Invalid(path.Child("afterHold"), when.AfterHold,
+			"must be Repeat with a counter: a run adds up either an amount or a time. The amount always continues"))
+	}
 	return errs
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // These rules of status.advice choose between the two ways forward after a hold. RESTART continues the run, and so saves the batch. A new
@@ -73,12 +74,16 @@ func (a advisor) endFailedRun() *v1alpha1.UnitAdvice {
 func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 	count := ptr.Deref(a.status.Run, v1alpha1.UnitRun{}).Count
 	switch cause := a.nonDeviceCause(); {
+	case count != nil && count.Uncertain && count.Timed:
+		return checkStep(count.Tag, "Measure the batch, because its time of "+runtimeapi.FormatAmount(count)+" may be wrong.")
 	case count != nil && count.Uncertain:
 		return checkStep(count.Tag, "Measure the batch, because the count of "+count.Tag+" may be too high or too low.")
 	case cause.Cause == v1alpha1.HoldCauseOutput:
 		return checkStep(cause.Object, "Find out what has changed "+cause.Object+".")
 	case cause.Cause == v1alpha1.HoldCauseInterlock && a.inEffect(cause.Object):
 		return checkStep(cause.Object, instructionOf(a.interlock(cause.Object)))
+	case count != nil && a.status.Run.Manual != nil && count.Timed:
+		return checkStep(count.Tag, "Check the batch: the time of the manual run counts too.")
 	case count != nil && a.status.Run.Manual != nil:
 		return checkStep(count.Tag, "Check the batch: if you have removed a part of it manually, "+count.Tag+" still counts that part.")
 	default:

@@ -9,7 +9,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/util/digits"
 )
 
 // spec.completeWhen can end a run after a counter, such as a flow meter, has risen by an amount. The runtime counts. The server stores the
@@ -56,9 +55,10 @@ func (b *statusBuilder) countCauses() []v1alpha1.UnitHoldCause {
 	if count.Phase != v1alpha1.CountPaused || !count.Uncertain {
 		return nil
 	}
-	amount := digits.Format(count.Amount)
-	return []v1alpha1.UnitHoldCause{{
-		Cause: v1alpha1.HoldCauseInterlock, Object: v1alpha1.ObjectCompleteWhen,
-		Message: fmt.Sprintf("completeWhen: %s has fallen, jumped or been replaced after it had counted %s", count.Tag, amount),
-	}}
+	amount := runtimeapi.FormatAmount(count)
+	message := fmt.Sprintf("completeWhen: %s has fallen, jumped or been replaced after it had counted %s", count.Tag, amount)
+	if count.Timed {
+		message = fmt.Sprintf("completeWhen: the time of %s may be wrong, because %s was not observed", amount, count.Tag)
+	}
+	return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseInterlock, Object: v1alpha1.ObjectCompleteWhen, Message: message}}
 }

@@ -66,13 +66,16 @@ func (f *ProgressFile) Save(progress runtimeapi.Progress) {
 	f.last = progress
 }
 
-// onlyTimePassed reports whether the progress is the same, except for delays that have advanced.
+// onlyTimePassed reports whether the progress is the same, except for delays and the time of a run that have advanced.
 func onlyTimePassed(before, after runtimeapi.Progress) bool {
 	sameDelays := slices.EqualFunc(before.Delays, after.Delays, func(earlier, later runtimeapi.Delay) bool {
 		sameCondition := earlier.Name == later.Name && earlier.Condition == later.Condition
 		return sameCondition && earlier.Elapsed <= later.Elapsed
 	})
 	before.Delays = after.Delays
+	if before.Count.Timed {
+		before.Count.Amount = max(before.Count.Amount, after.Count.Amount)
+	}
 	return sameDelays && reflect.DeepEqual(before, after)
 }
 

@@ -145,9 +145,13 @@ func (p commandPlan) stopsOf(command *Tag) []*Tag {
 	return stops
 }
 
-// needsStop reports whether a Command can start something. One that another tag names as its stop cannot, unless a start shows otherwise.
+// needsStop reports whether a Command can start something. A button that another tag names as its stop cannot. A word can have both a stop
+// value and a start value.
 func (p commandPlan) needsStop(command *Tag) bool {
-	return len(command.stoppedBy) > 0 || !p.named.Has(command.Path()) || p.starts(command)
+	if len(command.stoppedBy) > 0 || !p.named.Has(command.Path()) {
+		return true
+	}
+	return p.starts(command) && (command.Pulse == nil || p.sent(command, stopSequences...))
 }
 
 // checkStops checks that each stop sequence sends the stop of each Command. noCommand has the errors of the sequences that send no Command
@@ -199,7 +203,8 @@ func (p commandPlan) checkSendsStops(name v1alpha1.SequenceName, commands []*Tag
 		default:
 			reported.Insert(groupOf(command))
 			problem = fmt.Sprintf("tag %s is a Command, so %s must send its stop. "+
-				"If that is an Output, or in another ControlModule or device, name it in the tag's stoppedBy. %s", command.Path(), name, orTrigger)
+				"If that is an Output, or in another ControlModule or device, name it in the tag's stoppedBy. %s",
+				command.Path(), name, orTrigger)
 		}
 		errs = append(errs, field.Required(path, problem).WithOrigin(command.ControlModule))
 	}

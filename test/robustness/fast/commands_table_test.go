@@ -36,8 +36,8 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		mistakes: []mistake{
 			{"button m/stop", "button", "name it in the stoppedBy of the start Command"},
 			{"button m/stop", "button m/stpo", "must be a Command, a Trigger or an Output"},
-			{"button m/stop; m/stop button; sensor; start: m/stop m/start; stop: m/stop", "button m/start; sensor; start: m/start; stop: m/start",
-				"use a stop button"},
+			{"button m/stop; m/stop button; sensor; start: m/stop m/start; stop: m/stop",
+				"button m/start; sensor; start: m/start; stop: m/start", "use a stop button"},
 		},
 	},
 	"run bit with a fault reset": {
@@ -78,12 +78,16 @@ var ordinaryEquipment = map[string]declaredEquipment{
 				p.on["motor"] = p.values["m/code"] == 1
 			}
 		},
-		mistakes: []mistake{{"stop: m/code=2 ", "stop: ", "start writes the same value"}, {"m/code=2", "m/code=1", "start writes the same value"}},
+		mistakes: []mistake{
+			{"stop: m/code=2 ", "stop: ", "start writes the same value"},
+			{"m/code=2", "m/code=1", "start writes the same value"},
+		},
 	},
 	"PackML": {
-		declaration: "m/command word; sensor; start: m/command=2; hold: m/command=4; restart: m/command=5; stop: m/command=3; abort: m/command=8",
-		wiring:      codes("m/command", map[uint16]bool{2: true, 5: true, 3: false, 4: false, 8: false}),
-		mistakes:    []mistake{{"hold: m/command=4", "hold: m/command=5", "restart writes the same value"}},
+		declaration: "m/command word; sensor; " +
+			"start: m/command=2; hold: m/command=4; restart: m/command=5; stop: m/command=3; abort: m/command=8",
+		wiring:   codes("m/command", map[uint16]bool{2: true, 5: true, 3: false, 4: false, 8: false}),
+		mistakes: []mistake{{"hold: m/command=4", "hold: m/command=5", "restart writes the same value"}},
 	},
 	"PackML with buttons": {
 		declaration: "m/start button m/hold,m/stop; m/unhold button m/hold,m/stop; m/hold button; m/stop button; sensor; " +
@@ -97,9 +101,10 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		mistakes:    []mistake{{"m/reverse button m/stop", "m/reverse button", "Name the tag that stops this one"}},
 	},
 	"two motors": {
-		declaration: "m/start button; m/stop button; fan/start button; fan/stop button; sensor; start: m/start fan/start; stop: m/stop fan/stop",
-		wiring:      all(latch("motor", "m/start", "m/stop"), latch("fan", "fan/start", "fan/stop")),
-		runs:        "fan motor",
+		declaration: "m/start button; m/stop button; fan/start button; fan/stop button; sensor; " +
+			"start: m/start fan/start; stop: m/stop fan/stop",
+		wiring: all(latch("motor", "m/start", "m/stop"), latch("fan", "fan/start", "fan/stop")),
+		runs:   "fan motor",
 		mistakes: []mistake{
 			{"stop: m/stop fan/stop", "stop: m/stop", "fan/start is a Command, so stop must send its stop"},
 			{"sensor", "sensor; abort: m/stop", "fan/start is a Command, so abort must send its stop"},
@@ -108,10 +113,11 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		},
 	},
 	"two motors with one stop": {
-		declaration: "m/start button line/stop; fan/start button line/stop; line/stop button; sensor; start: m/start fan/start; stop: line/stop",
-		wiring:      all(latch("motor", "m/start", "line/stop"), latch("fan", "fan/start", "line/stop")),
-		runs:        "fan motor",
-		mistakes:    []mistake{{"fan/start button line/stop", "fan/start button", "name it in the tag's stoppedBy"}},
+		declaration: "m/start button line/stop; fan/start button line/stop; line/stop button; sensor; " +
+			"start: m/start fan/start; stop: line/stop",
+		wiring:   all(latch("motor", "m/start", "line/stop"), latch("fan", "fan/start", "line/stop")),
+		runs:     "fan motor",
+		mistakes: []mistake{{"fan/start button line/stop", "fan/start button", "name it in the tag's stoppedBy"}},
 	},
 	"two motors in one ControlModule": {
 		declaration: "m/start1 button m/stop1; m/stop1 button; m/start2 button m/stop2; m/stop2 button; sensor; " +

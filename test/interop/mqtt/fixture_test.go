@@ -56,6 +56,9 @@ type site struct {
 	ca        *probetest.Authority
 	link      *faultproxy.Proxy
 	settings  v1alpha1.UnitPublish
+	// user is the account of the runtimes.
+	user    string
+	metrics *prometheus.Registry
 
 	mu sync.Mutex
 	// last has the last value of each tag that is not historical, and the last message of each kind by "KIND TAG".
@@ -79,11 +82,29 @@ func inBothVersions(t *testing.T, format v1alpha1.PublishFormat, test func(t *te
 // newSite starts a Mosquitto. options are further lines of its configuration.
 func newSite(t *testing.T, version v1alpha1.MQTTVersion, format v1alpha1.PublishFormat, options ...string) *site {
 	t.Helper()
+	s := prepareSite(t, version, format)
+	s.write("mosquitto.conf", fmt.Sprintf(
+		"user root\nlistener %s 127.0.0.1\ncertfile certificate.pem\nkeyfile key.pem\npassword_file passwords\n%s\n",
+		s.port, strings.Join(options, "\n")))
+	s.setPassword(password)
+	s.run(s.command("mosquitto_passwd", "-c", "-b", "passwords", "plant", password))
+	s.start(s.command("/usr/sbin/mosquitto", "-c", "mosquitto.conf"))
+	patiently.NoError(t, func() error { return s.client("mosquitto_pub", "-t", "ready", "-r", "-m", "1").Run() })
+	s.subscribe(s.client("mosquitto_sub", "-t", "#", "-q", "1"))
+	patiently.For(t, "the subscriber", func() bool { return s.get("ready ").Kind != "" })
+	return s
+}
+
+// prepareSite creates the address and the certificates of a site, but starts no broker.
+func prepareSite(t *testing.T, version v1alpha1.MQTTVersion, format v1alpha1.PublishFormat) *site {
+	t.Helper()
 	require.NoError(t, installDecoder())
 	address, release, err := testnet.Reserve()
 	require.NoError(t, err)
 	t.Cleanup(release)
-	s := &site{t: t, dir: t.TempDir(), ca: probetest.NewAuthority(t), link: faultproxy.Start(t, address), last: map[string]value{}}
+	s := &site{
+		t: t, dir: t.TempDir(), ca: probetest.NewAuthority(t), link: faultproxy.Start(t, address), user: "plant", last: map[string]value{},
+	}
 	_, s.port, _ = net.SplitHostPort(address)
 	_, linkPort, _ := net.SplitHostPort(s.link.Addr())
 	s.settings = v1alpha1.UnitPublish{
@@ -94,14 +115,6 @@ func newSite(t *testing.T, version v1alpha1.MQTTVersion, format v1alpha1.Publish
 	s.write("ca.pem", string(s.ca.CA))
 	s.write("certificate.pem", string(pair.Certificate))
 	s.write("key.pem", string(pair.Key))
-	s.write("mosquitto.conf", fmt.Sprintf(
-		"user root\nlistener %s 127.0.0.1\ncertfile certificate.pem\nkeyfile key.pem\npassword_file passwords\n%s\n",
-		s.port, strings.Join(options, "\n")))
-	s.setPassword(password)
-	s.run(s.command("mosquitto_passwd", "-c", "-b", "passwords", "plant", password))
-	s.start(s.command("/usr/sbin/mosquitto", "-c", "mosquitto.conf"))
-	patiently.NoError(t, func() error { return s.client("mosquitto_pub", "-t", "ready", "-r", "-m", "1").Run() })
-	s.subscribe()
 	return s
 }
 
@@ -110,7 +123,7 @@ func (s *site) write(name, text string) {
 }
 
 func (s *site) setPassword(text string) {
-	s.write("plant", fmt.Sprintf("brokers: [%s]\nusername: plant\npassword: %s\nca: %q\n", s.settings.Broker, text, s.ca.CA))
+	s.write("plant", fmt.Sprintf("brokers: [%s]\nusername: %s\npassword: %s\nca: %q\n", s.settings.Broker, s.user, text, s.ca.CA))
 }
 
 func (s *site) command(name string, args ...string) *exec.Cmd {
@@ -120,7 +133,11 @@ func (s *site) command(name string, args ...string) *exec.Cmd {
 }
 
 func (s *site) client(name string, args ...string) *exec.Cmd {
-	return s.command(name, append(args, "-h", "localhost", "-p", s.port, "--cafile", "ca.pem", "-u", "plant", "-P", password)...)
+	return s.clientAs(s.user, name, args...)
+}
+
+func (s *site) clientAs(user, name string, args ...string) *exec.Cmd {
+	return s.command(name, append(args, "-h", "localhost", "-p", s.port, "--cafile", "ca.pem", "-u", user, "-P", password)...)
 }
 
 func (s *site) run(command *exec.Cmd) {
@@ -140,8 +157,9 @@ func (s *site) start(command *exec.Cmd) {
 	})
 }
 
-func (s *site) subscribe() {
-	subscriber := s.client("mosquitto_sub", "-t", "#", "-q", "1", "-F", "%t %x")
+// subscribe starts a mosquitto_sub, and receives its messages.
+func (s *site) subscribe(subscriber *exec.Cmd) {
+	subscriber.Args = append(subscriber.Args, "-F", "%t %x")
 	decoder := exec.CommandContext(s.t.Context(), "node", "decoder/decode.js")
 	var err error
 	decoder.Stdin, err = subscriber.StdoutPipe()
@@ -161,7 +179,6 @@ func (s *site) subscribe() {
 			s.receive(v)
 		}
 	})
-	patiently.For(s.t, "the subscriber", func() bool { return s.get("ready ").Kind != "" })
 }
 
 func (s *site) receive(v value) {
@@ -223,11 +240,12 @@ func (s *site) config(tags ...string) *config.Config {
 
 // startRuntime runs the active runtime of a running Unit. It gets only one desired state.
 func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ...string) *unitruntime.Runtime {
+	s.metrics = prometheus.NewRegistry()
 	r := unitruntime.New(unitruntime.Options{
 		Open:  func(config.Module) (driver.Device, error) { return fakeDevice{read: read}, nil },
 		Clock: clock.RealClock{}, NewID: func() string { return "id" }, StateFile: filepath.Join(s.t.TempDir(), "state.json"),
 		Namespace: "site-a", Brokers: publish.Network{Dial: (&net.Dialer{}).DialContext, Credentials: device.CredentialFiles(s.dir).Read},
-		Registry: prometheus.NewRegistry(),
+		Registry: s.metrics,
 	})
 	r.Apply(s.config(tags...))
 	_, refusal := r.PutDesiredState(s.t.Context(), runtimeapi.DesiredState{UID: "1", Revision: 1, State: isa88.Running})

@@ -62,11 +62,7 @@ func newExportCommand(env connection.Environment) *cobra.Command {
 				return frontend.NewError(frontend.Clean(name)+" has no channels",
 					"See its state with: kubectl fieldplane device doctor "+frontend.Clean(name))
 			}
-			text, err := channellist.Format(channels)
-			if err != nil {
-				return err
-			}
-			_, err = terminal.Verbatim(env.Out).Write(text)
+			_, err = terminal.Verbatim(env.Out).Write(channellist.Format(channels))
 			return err
 		},
 	}

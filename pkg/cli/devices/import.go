@@ -42,6 +42,7 @@ A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4
   offset, rawOffset            added after the factor; added before it
   rawLow, rawHigh, scaledLow, scaledHigh, scalingMode, negate
                                two-point scaling, as in Kepware
+  rawSpan                      the raw values at the ends of the range, such as 0..4095; or none
   min, max, range              limits of writes and gauges, after scaling
   rawMin, rawMax, rawRange     the same, before scaling
   validLow, validHigh          validRange, after scaling: other readings are Bad

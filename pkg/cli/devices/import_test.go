@@ -79,6 +79,17 @@ func TestRefusalPrintsTheNextCommand(t *testing.T) {
 }
 
 // Req: F-10
+func TestRawRangeNeedsOneFlag(t *testing.T) {
+	file := fileOf(t, "skid.csv", `Tag,Address,Type,Range,Unit,Remark
+inlet,input:0,uint16,0-300,PSI,raw 0-4095
+pulses,input:1,uint16,,,
+temperature,input:2,uint16,-40-250,°F,raw 0-4095
+`)
+	assert.NotZero(t, newSession().Run(t, "device", "import", file).Code)
+	newSession().Run(t, "device", "import", file, "--set", "2,4:rawSpan=0..4095").WantOK(t)
+}
+
+// Req: F-10
 func TestRefusalOfLongListFitsOneScreen(t *testing.T) {
 	const modbus, columns = "--table holding --first-register 0", "Name,Address,Type,Remark"
 	// Each list repeats two lines, in which N is a number. So the lines of one cause form no range.

@@ -157,6 +157,18 @@ func TestSpreadsheetKeepsTextsThatLookLikeNumbers(t *testing.T) {
 	newSession(night()).Run(t, "journal", "--spreadsheet", "-o", "json").WantRefused(t)
 }
 
+// Req: R-06
+func TestCSVHasTheTypedReason(t *testing.T) {
+	for _, reason := range []string{`Frost; -5 °C at the 2" pipe`, "ポンプ\u3000交換", "5\u00a0bar", `-5 °C; see "D:\log"`} {
+		for _, flag := range []string{"--spreadsheet", "-ocsv"} {
+			s := newSession(newJournal(record{Type: "Write", Reason: reason, OccurredAt: ago(time.Minute)}))
+			rows, err := csv.NewReader(strings.NewReader(s.RunUnrecorded("journal", flag).WantOK(t).Out)).ReadAll()
+			require.NoError(t, err)
+			assert.Equal(t, reason, strings.TrimPrefix(rows[1][slices.Index(rows[0], "reason")], "'"))
+		}
+	}
+}
+
 // Req: R-06, R-07
 func TestReportOfBatchHasEachRunInOrder(t *testing.T) {
 	j := newJournal()

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"bytes"
-	"encoding/csv"
 	"io"
 	"regexp"
 	"slices"
@@ -124,7 +123,8 @@ func csvPrinter(out io.Writer, noHeaders, spreadsheet bool) printer {
 		for i := range records {
 			rows = append(rows, csvRow(&records[i], spreadsheet))
 		}
-		return csv.NewWriter(out).WriteAll(rows)
+		_, err := out.Write(terminal.CSV(rows))
+		return err
 	}
 }
 

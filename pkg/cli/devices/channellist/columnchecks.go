@@ -12,6 +12,7 @@ import (
 
 // checkColumns asks about columns that are repeated, ambiguous or missing.
 func (p *parser) checkColumns() {
+	p.askAboutRawColumns()
 	for _, c := range p.columns {
 		// Channels need names. If no column has them, use the descriptions, unless the user has chosen that meaning.
 		assumedDescription := !c.confirmed && c.meaning == columnDescription
@@ -25,6 +26,19 @@ func (p *parser) checkColumns() {
 	}
 	if p.column(columnAddress) == nil && !p.hasUnclearColumn() {
 		p.ask("Which column has the addresses?", "column", "<COLUMN>=address")
+	}
+}
+
+// askAboutRawColumns asks about columns such as "Raw min". Until the answer, they count as points of the scaling, so that they do not
+// compete with a column such as "Min".
+func (p *parser) askAboutRawColumns() {
+	points := map[meaning]meaning{columnRawMin: columnRawLow, columnRawMax: columnRawHigh, columnRawRange: columnRawSpan}
+	for _, c := range p.columns {
+		if limit := c.meaning; points[limit] != "" && !c.confirmed {
+			c.meaning = points[limit]
+			question := fmt.Sprintf("can be scaled to the range (%s), or only limit the raw value (%s). Which one?", c.meaning, limit)
+			p.askColumn(c, question, limit)
+		}
 	}
 }
 
@@ -65,8 +79,6 @@ func (p *parser) ambiguityOf(c *column) string {
 		if !slices.ContainsFunc(c.values, beginsAtBitZero) {
 			return "has no bit 0. Is the lowest bit 0 (bit) or 1 (bitFrom1)?"
 		}
-	case columnRawMin, columnRawMax, columnRawRange:
-		return "can be a limit, or a point of the scaling (rawLow, rawHigh). Which one?"
 	}
 	// Exports of the OPC server Kepware have the columns "Clamp Low", "Clamp High" and "Scaled Data Type". They are ignored without a
 	// question only if they change no value.

@@ -231,14 +231,14 @@ func (p *parser) recognize(c *column) {
 	c.confirmed = p.exported
 }
 
-// askColumn asks once for the meaning of a column.
-func (p *parser) askColumn(c *column, text string) {
+// askColumn asks once for the meaning of a column. It offers the alternatives of its present meaning, and others.
+func (p *parser) askColumn(c *column, text string, others ...meaning) {
 	if c.unclear {
 		return
 	}
 	c.unclear = true
 	var choices []string
-	for _, m := range c.meaning.group() {
+	for _, m := range slices.Concat(c.meaning.group(), others) {
 		choices = append(choices, string(m))
 	}
 	if c.meaning == "" || c.meaning == columnIgnore {

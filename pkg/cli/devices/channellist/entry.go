@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
 // entry is a line of the list while it is converted to a channel. Methods such as readType fill the channel from the cells.
@@ -22,6 +23,10 @@ type entry struct {
 	registers int
 	// awaitsAnswer is set if the channel depends on an open question.
 	awaitsAnswer bool
+	// asksForSpan is set if one of these questions is about the rawSpan.
+	asksForSpan bool
+	// scaledSpan has the values to which the raw span is scaled, or nil without one.
+	scaledSpan *span
 }
 
 // source finds the line's raw text for a meaning, which is the purpose of a column. Some meanings have alternatives: a list can state a
@@ -53,7 +58,10 @@ func (e *entry) cell(m meaning) string {
 		e.awaitsAnswer = true
 		return ""
 	}
-	return unescape(text)
+	if !e.exported && isLiteral(text) {
+		text = strings.TrimSpace(text)
+	}
+	return terminal.UnescapeCell(text)
 }
 
 // variant returns the alternative of a meaning that the line has. For columnFactor, that may be columnDivisor.

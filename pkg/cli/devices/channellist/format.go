@@ -1,8 +1,6 @@
 package channellist
 
 import (
-	"bytes"
-	"encoding/csv"
 	"encoding/json"
 	"maps"
 	"regexp"
@@ -55,7 +53,7 @@ var formats = []struct {
 }
 
 // Format returns channels as CSV that Parse reads. It has only the columns that are used.
-func Format(channels []v1alpha1.Channel) ([]byte, error) {
+func Format(channels []v1alpha1.Channel) []byte {
 	// Build the table column by column, so that empty columns can be left out. Index 0 of rows and of cells is the header.
 	rows := make([][]string, len(channels)+1)
 	for _, format := range formats {
@@ -76,9 +74,7 @@ func Format(channels []v1alpha1.Channel) ([]byte, error) {
 		}
 	}
 	// Without a byte order mark, Excel reads the file in the code page of Windows.
-	out := bytes.NewBufferString("\uFEFF")
-	err := csv.NewWriter(out).WriteAll(rows)
-	return out.Bytes(), err
+	return append([]byte("\uFEFF"), terminal.CSV(rows)...)
 }
 
 func numberCell(f *float64) string {
@@ -110,9 +106,12 @@ func textsCell(texts map[string]string) string {
 	if cell := strings.Join(entries, "; "); maps.Equal(textsOf(cell), texts) {
 		return cell
 	}
+	var object strings.Builder
+	encoder := json.NewEncoder(&object)
+	encoder.SetEscapeHTML(false)
 	// Maps of strings always have a JSON form.
-	object, _ := json.Marshal(texts)
-	return string(object)
+	_ = encoder.Encode(texts)
+	return strings.TrimSpace(object.String())
 }
 
 // referenceHeader replaces the header "address" if the column has Modbus reference numbers, such as 40001 for holding:0. It tells Parse
@@ -131,31 +130,35 @@ var (
 )
 
 // escape makes a cell harmless in spreadsheets and terminals. If Parse or a spreadsheet would change the text, escape marks it as literal
-// with a leading apostrophe. For example, Parse reads "n/a" as an empty cell, and removes outer spaces.
+// with a leading apostrophe.
 func escape(column meaning, cell string) string {
-	parseWouldChange := isEmpty(cell) || clean(cell) != cell || isBetweenDittos(cell, ",") || isBetweenDittos(cell, ";")
-	spreadsheetWouldChange := slices.Contains(textColumns, column) && convertible.MatchString(cell) && !shortInteger.MatchString(cell)
-	if column == columnUnit {
-		// Parse also splits a unit such as "10 V" into a factor and a name.
-		name, _, err := decimal('.').unit(cell)
-		plainUnit := err == nil && name == cell
-		parseWouldChange = parseWouldChange || !plainUnit
+	// A spreadsheet that splits at semicolons reads a whole line as one cell, so a line must not begin with a sign.
+	beginsLineWithSign := column == columnName && strings.HasPrefix(cell, "-")
+	converted := slices.Contains(textColumns, column) && convertible.MatchString(cell) && !shortInteger.MatchString(cell)
+	escaped := terminal.EscapeCell(cell)
+	literal := isLiteral(escaped) || beginsLineWithSign || converted || parseWouldChange(column, cell)
+	if cell != "" && literal {
+		return terminal.ReversibleCell(cell)
 	}
-	if cell != "" && (parseWouldChange || spreadsheetWouldChange) {
-		return terminal.LiteralCell(cell)
-	}
-	return terminal.EscapeCell(cell)
+	return escaped
 }
 
-// unescape reverses escape.
-func unescape(cell string) string {
-	if rest, found := strings.CutPrefix(cell, "'"); found {
-		if text, err := strconv.Unquote(`"` + rest + `"`); err == nil {
-			return text
+// parseWouldChange reports whether Parse would change a cell, or ask about it. For example, it reads "n/a" as an empty cell, and removes
+// outer spaces.
+func parseWouldChange(column meaning, cell string) bool {
+	if column == columnUnit {
+		// Parse also splits a unit such as "10 V" into a factor and a name.
+		if name, _, err := decimal('.').unit(cell); err != nil || printable(name) != cell {
+			return true
 		}
 	}
-	return cell
+	looksLikeRows := isBetweenDittos(cell, ",") || isBetweenDittos(cell, ";")
+	mentionsRaw := column.isFreeText() && rawRemarkOf(cell).evidence != noEvidence
+	return isEmpty(cell) || clean(cell) != cell || looksLikeRows || mentionsRaw
 }
+
+// isLiteral reports whether a cell has the apostrophe that escape adds.
+func isLiteral(cell string) bool { return strings.HasPrefix(cell, "'") }
 
 // isExport reports whether a list has the headers and the addresses that Format writes. The cells of such a list mean the same as the
 // fields of the API, so the parser need not ask about their notation.

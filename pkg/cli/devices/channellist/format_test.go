@@ -1,10 +1,13 @@
 package channellist
 
 import (
+	"encoding/csv"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,6 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
 // randomChannel returns a valid channel of a Modbus device.
@@ -82,8 +86,7 @@ func TestImportOfExportIsSame(t *testing.T) {
 		for n := range r.IntN(8) + 1 {
 			channels = append(channels, randomChannel(r, n, reference))
 		}
-		text, err := Format(channels)
-		require.NoError(t, err)
+		text := Format(channels)
 		list := parse(t, string(text), "")
 		require.Empty(t, list.Questions, "%s", text)
 		require.Equal(t, channels, list.Channels, "%s", text)
@@ -106,8 +109,7 @@ func TestShippedProfilesSurviveSpreadsheet(t *testing.T) {
 		for i := range profile.Spec.Channels {
 			profile.Spec.Channels[i].WordOrder = ptr.Deref(profile.Spec.Modbus, v1alpha1.ModbusSettings{}).WordOrder
 		}
-		list, err := Format(profile.Spec.Channels)
-		require.NoError(t, err)
+		list := Format(profile.Spec.Channels)
 		have := parse(t, string(list), "")
 		assert.Empty(t, have.Questions, "%s: %s", file, list)
 		assert.Equal(t, profile.Spec.Channels, have.Channels, file)
@@ -123,16 +125,55 @@ func TestExportProtectsTextsFromSpreadsheets(t *testing.T) {
 		{"MAR1", "holding:1.10", "'MAR1,holding:1.10"},
 		{"1E3", "coil:1", "'1E3,coil:1"},
 		{",", "coil:1", `"',",coil:1`},
+		{"-1", "coil:1", "'-1,coil:1"},
+		{"a;b", "coil:1", `"a;b",coil:1`},
 	} {
 		channels := []v1alpha1.Channel{{Name: tc.name, Address: tc.address, DataType: v1alpha1.DataTypeBool}}
 		if tc.address == "40001" {
 			channels[0].DataType = v1alpha1.DataTypeInt16
 		}
-		text, err := Format(channels)
-		require.NoError(t, err)
+		text := Format(channels)
 		assert.Regexp(t, "^\uFEFFname,", string(text))
 		assert.Contains(t, string(text), "\n"+tc.want+",")
 		assert.Equal(t, channels, parse(t, string(text), "").Channels)
+	}
+}
+
+// exportedCells imports an export with a text in each free column, and returns its cells as a spreadsheet reads them.
+func exportedCells(t *testing.T, text string) []string {
+	t.Helper()
+	channels := []v1alpha1.Channel{{Name: text, Address: "ns=2;s=A", EngineeringUnit: text, Description: text}}
+	file := string(Format(channels))
+	list := parse(t, file, "--protocol opcua")
+	require.Empty(t, list.Questions, "%q", text)
+	require.Equal(t, channels, list.Channels, "%q", text)
+	rows, err := csv.NewReader(strings.NewReader(file)).ReadAll()
+	require.NoError(t, err)
+	return slices.Delete(rows[1], 1, 2)
+}
+
+// Req: F-07
+func TestExportHasTheTypedText(t *testing.T) {
+	for _, text := range []string{`Frost; -5 °C, 2"`, "温度\u3000A", "l\u00a0/h", `-K1 "on"`, `-C:\new`, "'a'", "a  b"} {
+		for _, cell := range exportedCells(t, text) {
+			assert.Contains(t, []string{text, "'" + text}, cell)
+		}
+	}
+}
+
+// Req: F-07
+func TestAnyDescriptionSurvivesExport(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	parts := []string{";", ",", ",", " ", "\u3000", `"`, "'", "=", "-", "a", "1", `\`, "x3b", "raw 0-4095"}
+	for range 2000 {
+		channels := []v1alpha1.Channel{{Name: "a", Address: "ns=2;s=A"}, {Name: "b", Address: "ns=2;s=B"}}
+		for i := range 2 + r.IntN(12) {
+			channels[i%2].Description += parts[r.IntN(len(parts))]
+		}
+		file := string(Format(channels))
+		list := parse(t, file, "--protocol opcua")
+		require.Empty(t, list.Questions, "%q", file)
+		require.Equal(t, channels, list.Channels, "%q", file)
 	}
 }
 
@@ -143,9 +184,7 @@ func FuzzExportedCell(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		cell := escape(columnName, text)
-		assert.Equal(t, text, unescape(clean(cell)))
-		if !plainNumber.MatchString(cell) {
-			assert.NotRegexp(t, `(^|;) *[-=+@]|\pC`, cell)
-		}
+		assert.Equal(t, text, terminal.UnescapeCell(clean(cell)))
+		assert.NotRegexp(t, `(^|;)([-+@]| *=)|\pC`, cell)
 	})
 }

@@ -11,8 +11,17 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// readLimits sets the range of the channel from a minimum and a maximum, or from one cell such as "0..100".
+// readLimits sets the range of the channel. Without limits in the list, that is the span to which its raw span is scaled.
 func (e *entry) readLimits() {
+	limits := e.limits()
+	if s := e.scaledSpan; s != nil && limits == (v1alpha1.ValueRange{}) {
+		limits = v1alpha1.ValueRange{Low: new(min(s.low, s.high)), High: new(max(s.low, s.high))}
+	}
+	e.setRange(limits)
+}
+
+// limits reads a minimum and a maximum, or one cell such as "0..100".
+func (e *entry) limits() v1alpha1.ValueRange {
 	low := e.cell(columnMin)
 	high := e.cell(columnMax)
 	bothZero := low == "0" && high == "0"
@@ -26,7 +35,7 @@ func (e *entry) readLimits() {
 		hasMinOrMax := low != "" || high != ""
 		e.readRangeCell(text, hasMinOrMax, &limits)
 	}
-	e.setRange(limits)
+	return limits
 }
 
 // noBounds in the column validLow means "validRange: {}".
@@ -58,6 +67,23 @@ func (p *parser) noteMissingValidRange() {
 	}
 }
 
+// noteMissingRange names the sensors that no condition or alarm can compare yet. Two points of a scaling need not be limits, so they do
+// not become the range.
+func (p *parser) noteMissingRange() {
+	var lines []int
+	for _, e := range p.entries {
+		hasOffset := e.channel.Scaling != nil && ptr.Deref(e.channel.Scaling.Offset, 0) != 0
+		_, hasRange := spanOf(boundsOf(e.channel.Range))
+		if hasOffset && !hasRange && e.channel.ValidRange == nil && !e.channel.Access.Writable() {
+			lines = append(lines, e.row.line)
+		}
+	}
+	if len(lines) > 0 {
+		p.note("A condition or alarm on a value with an offset needs its range. Add --set LINES:range=LOW..HIGH for line " +
+			shorten(FormatLines(lines), 30))
+	}
+}
+
 // readRangeCell stores a range such as "0..100 bar" in limits. Some lists use the same column for texts such as "0=Off; 1=On".
 func (e *entry) readRangeCell(text string, hasMinOrMax bool, limits *v1alpha1.ValueRange) {
 	if parts := rangeOfValues.FindStringSubmatch(text); parts != nil && !hasMinOrMax {
@@ -85,7 +111,9 @@ func (e *entry) limit(m meaning, text string) *float64 {
 	if n == nil || !isScaled(s) {
 		return n
 	}
-	e.askToConfirmColumn(m, "has limits of scaled values. Do they apply after the scaling, or to the raw value?")
+	if !e.hasRawSpan() {
+		e.askToConfirmColumn(m, "has limits of scaled values. Do they apply after the scaling, or to the raw value?")
+	}
 	alreadyScaled := e.variant(m) == m // For example min, and not rawMin.
 	if alreadyScaled {
 		return n
@@ -135,13 +163,17 @@ func (e *entry) isImpossibleLimit(m meaning, value float64) bool {
 	limits := boundsOf(e.channel.Range)
 	outsideRange := value < ptr.Deref(limits.Low, value) || value > ptr.Deref(limits.High, value)
 	s := ptr.Deref(e.channel.Scaling, v1alpha1.Scaling{})
-	raw := (value - ptr.Deref(s.Offset, 0)) / ptr.Deref(s.Factor, 1)
+	return outsideRange || !e.typeHolds((value-ptr.Deref(s.Offset, 0))/ptr.Deref(s.Factor, 1))
+}
+
+// typeHolds reports whether a raw value is within the integer type of the channel. Other types hold any value.
+func (e *entry) typeHolds(raw float64) bool {
 	sign, bits, isInteger := strings.Cut(string(e.channel.DataType), "int")
 	values := math.Exp2(float64(atoi(bits)))
 	if sign != "u" {
 		raw += values / 2
 	}
-	return outsideRange || isInteger && (raw < 0 || raw >= values)
+	return !isInteger || raw >= 0 && raw < values
 }
 
 // unitsAgree reports whether two units are equal, or one of them is missing.

@@ -37,6 +37,7 @@ const (
 	columnScalingMode meaning = "scalingMode"
 	columnRawLow      meaning = "rawLow"
 	columnRawHigh     meaning = "rawHigh"
+	columnRawSpan     meaning = "rawSpan"
 	columnScaledLow   meaning = "scaledLow"
 	columnScaledHigh  meaning = "scaledHigh"
 	columnNegate      meaning = "negate"
@@ -98,6 +99,7 @@ var headers = map[meaning]*regexp.Regexp{
 	columnScalingMode: oneOf("scaling(mode)?"),
 	columnRawLow:      oneOf("rawlow"),
 	columnRawHigh:     oneOf("rawhigh"),
+	columnRawSpan:     oneOf("rawspan"),
 	columnScaledLow:   oneOf("scaledlow"),
 	columnScaledHigh:  oneOf("scaledhigh"),
 	columnNegate:      oneOf("negate(value)?"),

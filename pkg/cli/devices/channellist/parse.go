@@ -3,8 +3,8 @@
 // The user answers with flags in the next run.
 //
 // A file becomes records (text.go, workbook.go, studio.go). Each column gets a meaning (header.go, meanings.go, columns.go). Each line
-// becomes a channel (row.go, address.go, encoding.go, scaling.go, siemens.go). checks.go and remarks.go look for contradictions. budget.go
-// limits time and memory.
+// becomes a channel (row.go, address.go, encoding.go, scaling.go, rawspan.go, siemens.go). checks.go, remarks.go and rawremark.go look for
+// contradictions. budget.go limits time and memory.
 package channellist
 
 import (
@@ -80,6 +80,10 @@ type parser struct {
 	width int
 	// sectionTable is the table that the last title names.
 	sectionTable string
+	// listRemark and sectionRemark are what titles say about raw values. The section begins at the index sectionStart of entries.
+	listRemark    rawRemark
+	sectionRemark rawRemark
+	sectionStart  int
 	// addressUses counts the lines of each address.
 	addressUses map[string]int
 	// blockOffsets has the offset of the last line of each data block.
@@ -180,6 +184,7 @@ func (p *parser) result() List {
 		p.list.Channels = nil
 	} else {
 		p.noteMissingValidRange()
+		p.noteMissingRange()
 	}
 	// An answer for --set begins with the lines of its question, which are complete only now: "7-9:factor=<VALUE>".
 	for i, question := range p.list.Questions {

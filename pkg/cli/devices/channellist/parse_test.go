@@ -43,8 +43,7 @@ func cellsOf(t *testing.T, list List) string {
 	for i := range list.Channels {
 		list.Channels[i].Description = ""
 	}
-	text, err := Format(list.Channels)
-	require.NoError(t, err)
+	text := Format(list.Channels)
 	var lines []string
 	for _, row := range split(string(text), ',')[1:] {
 		lines = append(lines, strings.Join(row.filled(), " "))

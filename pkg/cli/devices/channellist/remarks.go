@@ -55,6 +55,7 @@ func (p *parser) readTitle(row record) {
 	text := strings.Join(row.filled(), " ")
 	p.noteLine(row.line, "Skipped (title or remark)")
 	p.rememberSectionTable(text)
+	p.rememberRawTitle(text)
 	for _, hint := range []*regexp.Regexp{factorHint, encodingHint, typeHint, radixHint} {
 		p.askIfRemarkMatches(row.line, text, hint)
 	}
@@ -81,6 +82,10 @@ func (e *entry) checkRemarks() {
 			continue
 		}
 		text := c.cell(e.row)
+		if e.hasRawSpan() {
+			// The question about the raw range covers its numbers.
+			text = rawRemarkOf(text).rest
+		}
 		if !hasFactor {
 			e.askIfRemarkMatches(e.row.line, text, factorHint)
 		}
@@ -96,7 +101,7 @@ func (e *entry) checkRemarks() {
 
 // hasFactor reports whether the channel is scaled, or whether the user decides its factor. A remark about a factor then needs no question.
 func (e *entry) hasFactor() bool {
-	if isScaled(e.channel.Scaling) || e.channel.ScaleFrom != "" {
+	if isScaled(e.channel.Scaling) || e.channel.ScaleFrom != "" || e.asksForSpan {
 		return true
 	}
 	text, _, c := e.source(columnFactor)

@@ -24,6 +24,7 @@ var unusedName = oneOf("reserved?|reserviert|notused|unused|保留|预留")
 // readRows turns each line below the header into a channel, a note or a question.
 func (p *parser) readRows() error {
 	p.inspectAddresses()
+	p.readRawNotes()
 	p.width = max(len(p.header.cells), commonWidth(p.rows))
 	previousAddress := ""
 	for _, row := range p.rows {

@@ -155,7 +155,9 @@ func (e *entry) readScaling() {
 		// The list adds the offset before the factor, but the API adds it afterwards: (raw + 40) × 0.1 is raw × 0.1 + 4.
 		s.Offset = ptr.To(scaleValue(*s.Offset, ptr.Deref(s.Factor, 1), 0))
 	}
-	e.readTwoPoints(&s)
+	if !e.readRawSpan(&s) {
+		e.readTwoPoints(&s)
+	}
 	// Store the scaling if it changes values. A scaling without effect, such as the factor 1, is stored only for a number. Many lists also
 	// have that factor in the lines of bools and strings, which cannot be scaled.
 	declaresScaling := s != (v1alpha1.Scaling{}) && e.isScalable()
@@ -229,20 +231,32 @@ func (e *entry) readTwoPoints(s *v1alpha1.Scaling) {
 	needsPoints := linear && s.Factor == nil
 	// A straight line needs all four numbers, and rawLow must differ from rawHigh.
 	twoPoints := len(points) == 4 && points[0] != points[1]
+	raw, hasRaw := spanOf(v1alpha1.ValueRange{Low: e.number(columnRawLow), High: e.number(columnRawHigh)})
+	onlyRaw := hasRaw && len(points) == 2 && !modeDecides
 	switch {
 	case len(points) == 0 && !needsPoints:
 		// The line does not use this kind of scaling.
+	case onlyRaw && strings.EqualFold(e.cell(columnRawSpan), noSpan):
+		// The user keeps the raw values.
+	case onlyRaw && !isScaled(s):
+		e.askToConfirmColumn(columnRawLow, "has no scaled points. Are the raw values scaled to each line's range?")
+		e.scaleToRange(s, raw)
 	case !twoPoints || isScaled(s):
 		e.askLine(columnScalingMode, "needs two different points (rawLow, rawHigh, scaledLow, scaledHigh) and no factor, or the mode None")
 	default:
-		rawLow, rawHigh, scaledLow, scaledHigh := points[0], points[1], points[2], points[3]
-		span := rawHigh - rawLow
-		s.Factor = ptr.To(quotient(scaledHigh-scaledLow, span))
-		if offset := quotient(scaledLow*rawHigh-scaledHigh*rawLow, span); offset != 0 {
-			s.Offset = &offset
-		}
+		*s = lineThrough(raw, span{points[2], points[3]})
 	}
 	e.readNegation(s)
+}
+
+// lineThrough returns the scaling that turns the ends of raw into those of scaled.
+func lineThrough(raw, scaled span) v1alpha1.Scaling {
+	width := raw.high - raw.low
+	s := v1alpha1.Scaling{Factor: new(quotient(scaled.high-scaled.low, width))}
+	if offset := quotient(scaled.low*raw.high-scaled.high*raw.low, width); offset != 0 {
+		s.Offset = &offset
+	}
+	return s
 }
 
 // readNegation reverses the sign of the scaled value if the line asks for that.

@@ -73,7 +73,7 @@ func noValueCell(values []string) string {
 	items := slices.Clone(values)
 	for i, value := range values {
 		if _, err := driver.ParseNoValue(value, ""); err != nil {
-			items[i] = strconv.Quote(value)
+			items[i] = strconv.QuoteToGraphic(value)
 		}
 	}
 	return strings.Join(items, " ")

@@ -212,8 +212,11 @@ func withoutEmptyEnd(text string, separator rune) string {
 
 var errNotText = errors.New("the file is not text, or has an unknown encoding: save the list as xlsx, or as CSV in UTF-8")
 
-// clean removes outer spaces, and the form ="00001" with which Excel keeps leading zeros.
+// clean removes outer spaces, and the form ="00001" with which Excel keeps leading zeros. A literal cell keeps its final spaces.
 func clean(cell string) string {
+	if isLiteral(cell) {
+		return cell
+	}
 	cell = strings.TrimSpace(cell)
 	if inner, ok := strings.CutPrefix(cell, `="`); ok && strings.HasSuffix(inner, `"`) {
 		cell = strings.TrimSuffix(inner, `"`)

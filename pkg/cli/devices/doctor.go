@@ -22,6 +22,7 @@ const doctorLong = `Check the connection to a field device step by step: probe, 
 timing.
 
 It also reports a device that has failed or whose program is stopped, and a device that only the probe can reach.
+It names each reading outside its range, and fails if one is implausible.
 
 For the first check that fails, the command shows the cause and what to do. It skips later checks.
 
@@ -116,6 +117,11 @@ func diagnoseDevice(ctx context.Context, target frontend.Target, name string) (*
 		d.Checks = append(d.Checks, checkRuntimes(ctx, target, module)...)
 	}
 	d.Hints = slices.Concat(otherQuirks, runtimeHints(ctx, target, module))
+	if module.Status.State == v1alpha1.ModuleOnline {
+		checks, outside := checkRanges(ctx, target, module)
+		d.Checks = append(d.Checks, checks...)
+		d.Hints = append(d.Hints, outside...)
+	}
 	return d, nil
 }
 

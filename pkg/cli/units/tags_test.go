@@ -42,6 +42,13 @@ func TestOnlyWideTagsHaveAllDigits(t *testing.T) {
 	}
 }
 
+// Req: F-16
+func TestImplausibleTagHasANote(t *testing.T) {
+	level := plugintest.Tag("tank", "level", "-25", v1alpha1.QualityGood, func(tag *v1alpha1.TagValue) { tag.Implausible = true })
+	tags := &v1alpha1.UnitTags{Items: []v1alpha1.TagValue{level}}
+	assert.Contains(t, newSession(plugintest.Mixer()).HandleUnits(nil, tags, nil).Run(t, "tags", "mixer").WantOK(t).Out, "implausible")
+}
+
 func TestMissingTagsAreReported(t *testing.T) {
 	newSession(plugintest.Mixer()).HandleUnits(nil, &v1alpha1.UnitTags{}, nil).Run(t, "tags", "mixer").WantOK(t)
 	for _, args := range []string{"pump-4", "pump-3/sped pump-3/speed pump-4/speed", "pump-3/sped -o name", "pump-3/sped -o json"} {

@@ -24,7 +24,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 	for i := range tags {
 		tag := &tags[i]
 		quality := terminal.Quality(string(tag.Quality))
-		status := terminal.Span{Text: tag.Status}
+		status := terminal.Span{Text: reasonOf(tag)}
 		if !live {
 			quality = terminal.Span{Text: "was " + quality.Text, Severity: terminal.Dim}
 			status = terminal.Span{Text: "was " + status.Text, Severity: terminal.Dim}
@@ -44,6 +44,14 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 		table.Add(row...)
 	}
 	return table
+}
+
+// reasonOf returns the status of a tag, with a note if its value is implausible.
+func reasonOf(tag *v1alpha1.TagValue) string {
+	if tag.Implausible {
+		return tag.Status + ", implausible"
+	}
+	return tag.Status
 }
 
 // tagAge returns the age of a value. If the device's clock is ahead, it returns a text such as "in 5s".

@@ -109,7 +109,7 @@ func (v *tagLines) Changed(cache *frontend.TagCache, event watch.EventType, tags
 			continue
 		}
 		table.Add(terminal.Cells(v.timestamp(), tag.Tag, terminal.Value(tag.Value, tag.Text), tag.EngineeringUnit, string(tag.Quality),
-			tag.Status, tag.IOModule, tag.Address, tag.Message)...)
+			reasonOf(tag), tag.IOModule, tag.Address, tag.Message)...)
 	}
 	for _, tag := range cache.RemovedTags {
 		table.Add(terminal.Cells(v.timestamp(), tag.Tag, "", "", "removed")...)
@@ -133,6 +133,6 @@ func (v *tagLines) Changed(cache *frontend.TagCache, event watch.EventType, tags
 // sameReading reports whether two readings differ only in time.
 func sameReading(a, b *v1alpha1.TagValue) bool {
 	sameValue := ptr.Equal(a.Value, b.Value) && a.Quality == b.Quality
-	sameStatus := a.Status == b.Status && a.StatusCode == b.StatusCode
+	sameStatus := a.Status == b.Status && a.StatusCode == b.StatusCode && a.Implausible == b.Implausible
 	return sameValue && sameStatus
 }

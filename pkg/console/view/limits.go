@@ -45,6 +45,9 @@ func annotate(
 		// Compare only Good values with their limits. On the page, a Good value has an empty Quality.
 		if good := v.Quality == ""; good {
 			v.markOutside(interlocks)
+			if v.implausible && !v.Tripped {
+				v.Outside = "implausible"
+			}
 			v.Unsafe = slices.Contains(unit.Status.UnsafeTags, v.Name)
 		}
 	}

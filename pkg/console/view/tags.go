@@ -18,7 +18,8 @@ type TagValue struct {
 	Text    string `json:"text,omitempty"`
 	Unit    string `json:"unit,omitempty"`
 	Quality string `json:"quality,omitempty"`
-	// Problem is a short sentence about a value that is not Good. Status and Message are its details. At is the time of the value.
+	// Problem is a short sentence about a value that is not Good, or implausible. Status and Message are its details. At is the time of
+	// the value.
 	Problem string   `json:"problem,omitempty"`
 	Status  string   `json:"status,omitempty"`
 	Message string   `json:"message,omitempty"`
@@ -48,7 +49,8 @@ type TagValue struct {
 	// Label names the tag among all tags of its Unit. It is empty without a description.
 	Label string `json:"label,omitempty"`
 
-	device string
+	device      string
+	implausible bool
 }
 
 func valueOf(tag *physical.TagValue, declared snapshot.Declaration) TagValue {
@@ -67,6 +69,11 @@ func valueOf(tag *physical.TagValue, declared snapshot.Declaration) TagValue {
 	if tag.Value != nil {
 		v.Value = *tag.Value
 		v.Text = cmp.Or(v.Text, wordFor(declared, v.Value))
+	}
+	if tag.Implausible {
+		v.Problem = "The value is far outside its range. Check the sensor and its wiring."
+		v.Message = tag.Message
+		v.implausible = true
 	}
 	// Leave these fields empty for a Good value. The page does not show its timestamp, which would cause an update after each read.
 	if tag.Quality != physical.QualityGood {

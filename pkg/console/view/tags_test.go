@@ -188,3 +188,14 @@ func TestTileFollowsOnlyTheTagsThatItNeeds(t *testing.T) {
 	assert.Equal(t, []string{"mixing/g", "mixing/a", "mixing/b", "mixing/c", "mixing/f"},
 		names(followed, func(key physical.TagReference) string { return key.Tag }))
 }
+
+// Req: F-16
+func TestImplausibleValueKeepsQualityAndGetsNote(t *testing.T) {
+	tag := good("mixing/level", "-25")
+	tag.Implausible = true
+	level := judged(plantOf(mixer("mixing")), tag)[0]
+	assert.Equal(t, "-25", level.Value)
+	assert.Empty(t, level.Quality)
+	assert.Equal(t, "implausible", level.Outside)
+	assert.NotEmpty(t, level.Problem)
+}

@@ -53,8 +53,9 @@ func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field
 	return nil
 }
 
-// CheckRanges returns an error for each condition whose limit is outside the declared range of its tag. These errors block a start. They
-// do not block an edit, because the limit and the range are in different objects, which users may apply in either order.
+// CheckRanges returns an error for each condition whose limit is outside the declared range of its tag, or is passed by no value in it.
+// These errors block a start. They do not block an edit, because the limit and the range are in different objects, which users may apply
+// in either order.
 func (c Config) CheckRanges(specOf SpecLookup) field.ErrorList {
 	references := c.Logic.References()
 	channelsOf := specOf.Channels()
@@ -76,9 +77,16 @@ func (c Config) CheckRanges(specOf SpecLookup) field.ErrorList {
 	return errs
 }
 
+// OriginRangeEnd marks the error for a limit at the end of the range. A run that has begun with such a limit can continue.
+const OriginRangeEnd = "rangeEnd"
+
 // CheckRange returns the error of CheckRanges for one condition, or nil.
 func (l Logic) CheckRange(r Reference, tag *Resolved) *field.Error {
-	fieldName, limits := l.LimitsOf(r.Condition.Comparisons()[0])
+	comparison := r.Condition.Comparisons()[0]
+	fieldName, limits := l.LimitsOf(comparison)
+	// A counter ends its run when it reaches the limit. All other values must pass it.
+	counts := l.CompleteWhen != nil && l.CompleteWhen.Counter != "" && r.Parent.String() == "spec.completeWhen"
+	var atEnd *field.Error
 	for _, declared := range tag.Limits {
 		values := declared.In(ScalingOf(tag.Scaling))
 		for _, limit := range limits {
@@ -86,9 +94,14 @@ func (l Logic) CheckRange(r Reference, tag *Resolved) *field.Error {
 				return field.Invalid(r.Parent.Child(fieldName), limit, fmt.Sprintf(
 					"is outside the range of tag %s, %s, so the Unit cannot start: correct the limit or the range", r.Tag.Path(), values))
 			}
+			if !counts && ConstantOutcome(comparison, limit, values) == "never" {
+				atEnd = field.Invalid(r.Parent.Child(fieldName), limit, fmt.Sprintf(
+					"is never passed in the range of tag %s, %s, so the Unit cannot start: move the limit inside the range",
+					r.Tag.Path(), values)).WithOrigin(OriginRangeEnd)
+			}
 		}
 	}
-	return nil
+	return atEnd
 }
 
 // LimitsOf returns the name of the field that sets the limit of a comparison, and the values to check. For "above: 80", these are "above"

@@ -154,7 +154,10 @@ func TestLimitOutsideDeclaredRangeIsFound(t *testing.T) {
 			}
 			tag.IOModuleRef.Name = "plc"
 			v.tank.Spec.Tags = []v1alpha1.Tag{tag}
-			assert.Equal(t, outside, len(v.config().CheckRanges(v.specOf)) > 0, condition.Describe())
+			neverPassed := condition.Above != nil && limit == 5 || condition.Below != nil && limit == 1
+			errs := v.config().CheckRanges(v.specOf)
+			assert.Equal(t, outside || neverPassed, len(errs) > 0, condition.Describe())
+			assert.Equal(t, neverPassed, len(errs) > 0 && errs[0].Origin == OriginRangeEnd, condition.Describe())
 		}
 	}
 }

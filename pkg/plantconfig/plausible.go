@@ -75,3 +75,33 @@ func (r *Resolved) OptsOut() bool { return r.ValidRange != nil && !r.HasValidRan
 
 // HasOffset reports whether the raw value 0 is scaled to another value.
 func (r *Resolved) HasOffset() bool { return r.Scaling != nil && ptr.Deref(r.Scaling.Offset, 0) != 0 }
+
+// AtRawZero returns the reading for the raw value 0, which a broken wire gives at most inputs.
+func (r *Resolved) AtRawZero() float64 {
+	reading, _ := ScalingOf(r.Scaling).ScaleInt(0, noExponent)
+	return reading
+}
+
+// PassesRawZero reports whether a read-only tag scales the raw value 0 to another reading, whose quality is Good.
+func (r *Resolved) PassesRawZero() bool {
+	valid := r.ValidReadings()
+	isValid := valid.Low <= r.AtRawZero() && r.AtRawZero() <= valid.High
+	return r.HasOffset() && !r.Access.Writable() && isValid && !driver.IsNoValue(0.0, r.NoValue)
+}
+
+// ReliesOnPlausibility returns the first tag of a condition whose broken wire shows only as an implausible reading, or "".
+func (c Config) ReliesOnPlausibility(channelsOf func(module string) Channels) string {
+	references := c.Logic.References()
+	tags := c.FindTags(references, channelsOf)
+	for _, r := range references {
+		tag := tags[r.Tag]
+		if r.Condition == nil || tag == nil {
+			continue
+		}
+		resolved, problem := channelsOf(tag.IOModule).Resolve(tag)
+		if problem == nil && resolved.PassesRawZero() && resolved.Plausibility().Excludes(resolved.AtRawZero()) {
+			return tag.Path()
+		}
+	}
+	return ""
+}

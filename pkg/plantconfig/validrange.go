@@ -15,7 +15,7 @@ import (
 // A reading outside validRange is Bad, so no condition or alarm ever compares it. This file resolves the validRange of a tag, and refuses
 // the limits that it would hide.
 
-// HasValidRange reports whether validRange has a bound. A tag sets "validRange: {}" to ignore that of its channel.
+// HasValidRange reports whether validRange has a bound.
 func (r *Resolved) HasValidRange() bool {
 	return r.ValidRange != nil && *r.ValidRange != v1alpha1.ValueRange{}
 }
@@ -50,7 +50,7 @@ func (r *Resolved) inheritValidRange(part string) *field.Error {
 func (l Logic) checkValidRange(r Reference, tag *Resolved) field.ErrorList {
 	if end := l.CompleteWhen; end != nil && end.Counter != "" && end.Tag == r.Tag.Path() && tag.HasValidRange() {
 		return field.ErrorList{field.Invalid(r.Path, r.Tag.Path(),
-			`is a counter, which cannot have validRange: use a second tag here, a copy with "validRange: {}"`)}
+			`is a counter, which cannot have validRange: remove it, or give the tag "validRange: {}" if its channel has one`)}
 	}
 	comparison := r.Condition.Comparisons()[0]
 	fieldName, limits := l.LimitsOf(comparison)

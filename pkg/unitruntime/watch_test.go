@@ -105,6 +105,23 @@ func TestWatchSendsOnlySelectedChanges(t *testing.T) {
 }
 
 // Req: R-01
+func TestWatchReportsImplausibleValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		d := s.Device("uid-io")
+		d.Set("level", int16(50))
+		s.Configure(ConfigFile([]string{ModuleEntry("io", 1)}, TagEntry("m/level", "io", `"range":{"low":0,"high":100}`)))
+		c := s.watchTags(t)
+		for _, level := range []int16{50, -25, -26, 50} {
+			d.Set("level", level)
+			c.readFor(2 * time.Second)
+			assert.Equal(t, level < 0, c.tags[0].Implausible, level)
+			assert.Equal(t, level < 0, c.tags[0].Message != "", level)
+		}
+	})
+}
+
+// Req: R-03
 func TestSlowClientGetsNewestValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 3000

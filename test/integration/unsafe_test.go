@@ -38,7 +38,7 @@ metadata: {name: input-%[3]d}
 spec:
   protocol: modbus
   channels:
-  - {name: pressure, address: "input:0", dataType: int16, scaling: {factor: 0.000625, offset: -2.5}, range: {low: 0, high: 10}, %[2]s}
+  - {name: pressure, address: "input:0", dataType: int16, scaling: {factor: 0.000625, offset: -2.5}, %[2]s}
 `, tag, channel, len(channel)), "kind: ", "apiVersion: physical.fieldplane.dev/v1alpha1\nkind: ")
 }
 
@@ -74,7 +74,7 @@ func TestEmptyValidRangeSurvivesEachApply(t *testing.T) {
 			apply(none, empty, false)
 			output, err := env.Kubectl(t, loopPlant(none, none), "apply", flag, "-n", u.namespace, "-f", "-")
 			require.Error(t, err)
-			assert.Contains(t, output+err.Error(), "validRange: {low: -0.24}")
+			assert.Contains(t, output+err.Error(), "on a wire break")
 		})
 	}
 }

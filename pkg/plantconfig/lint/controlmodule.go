@@ -56,6 +56,7 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 	}
 	_, errs := plantconfig.CheckSources(m, c.specOf.Channels())
 	c.fail(errs...)
+	c.fail(UncheckedAlarms(m, c.specOf.Channels())...)
 	c.outputs(m)
 }
 

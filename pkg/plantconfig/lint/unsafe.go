@@ -1,11 +1,8 @@
 package lint
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
-	"golang.org/x/text/unicode/norm"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -19,14 +16,8 @@ func Unsafe(config plantconfig.Config, specOf plantconfig.SpecLookup) field.Erro
 	references := config.Logic.References()
 	channelsOf := specOf.Channels()
 	tags := config.FindTags(references, channelsOf)
-	return slices.Concat(WireBreaks(config, channelsOf), differentUnits(config.Logic, references, tags, channelsOf),
+	return slices.Concat(UncheckedConditions(config, channelsOf), differentUnits(config.Logic, references, tags, channelsOf),
 		config.CheckCommands(references), garbledValues(config, references), neverTrue(config.Logic))
-}
-
-// sameUnit compares engineering units without case, except where case separates milli from mega, as in mW and MW.
-func sameUnit(a, b string) bool {
-	milliAndMega := a[0] != b[0] && strings.ContainsAny(a[:1], "mM") && a[1:] == b[1:] && a[1:] != strings.ToLower(a[1:])
-	return strings.EqualFold(a, b) && !milliAndMega
 }
 
 // differentUnits returns an error for each parameter and limit tag with another engineering unit than the tag that it applies to.
@@ -34,32 +25,14 @@ func differentUnits(
 	logic plantconfig.Logic, references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag,
 	channelsOf func(string) plantconfig.Channels,
 ) (errs field.ErrorList) {
-	// unitOf has parameters and tags. Only the name of a tag has a slash.
-	unitOf := map[string]string{}
-	for _, parameter := range logic.Parameters {
-		unitOf[parameter.Name] = parameter.EngineeringUnit
-	}
+	units := map[runtimeapi.TagKey]string{}
 	for key, tag := range tags {
 		resolved, _ := channelsOf(tag.IOModule).Resolve(tag)
-		unitOf[key.Path()] = resolved.EngineeringUnit
+		units[key] = resolved.EngineeringUnit
 	}
-	for _, r := range references {
-		compare := func(member, name string) {
-			own, other := unitOf[r.Tag.Path()], unitOf[name]
-			if own != "" && other != "" && !sameUnit(norm.NFKC.String(own), norm.NFKC.String(other)) {
-				errs = append(errs, field.Invalid(r.Parent.Child(member), name, fmt.Sprintf(
-					"is in %q, but tag %s is in %q: if they mean the same, spell them alike. Otherwise scale the tag to %[1]q",
-					other, r.Tag.Path(), own)))
-			}
-		}
-		if r.Write != nil {
-			compare("valueParameter", r.Write.ValueParameter)
-		}
-		if r.Condition != nil {
-			// The first comparison is that of this tag. The others come from the field "and", and have their own Reference.
-			comparison := r.Condition.Comparisons()[0]
-			compare(plantconfig.SideOf(comparison)+"Parameter", comparison.Parameter())
-			compare(plantconfig.SideOf(comparison)+"Tag", comparison.LimitTag())
+	for _, operand := range logic.Operands(references) {
+		if err := operand.CheckUnit(func(key runtimeapi.TagKey) string { return units[key] }, "spell them alike"); err != nil {
+			errs = append(errs, err)
 		}
 	}
 	return errs

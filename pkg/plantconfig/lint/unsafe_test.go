@@ -2,7 +2,6 @@ package lint
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -48,58 +47,41 @@ func interlocks(conditions ...string) string {
 }
 
 // Req: F-16
-func TestWireBreakMustNotGoUnnoticed(t *testing.T) {
+func TestComparedTagWithOffsetDeclaresItsReadings(t *testing.T) {
 	const (
-		high     = "tag: m/a, above: 9"
-		reversed = "scaling: {factor: -0.000625, offset: 12.5}, range: {low: 0, high: 10}"
-		low      = "low: -0.24"
+		offset = "scaling: {factor: 0.000625, offset: -2.5}"
+		high   = "tag: m/a, above: 9"
+		alarm  = "alarm: {high: 8, instruction: Look.}"
 	)
-	advice := regexp.MustCompile(`give (the tag|its channel) "(validRange: \{(.*?)\})"`)
-	// bounds are those that the error advises. They are empty for a correct plant.
-	for _, c := range []struct{ name, channel, tag, unit, bounds string }{
-		{"high limit", "", loop, interlocks(high), low},
-		{"inherited scaling", loop, "", interlocks(high), low},
-		{"tagsFrom", loop, "", interlocks("tag: all/p, above: 9"), low},
-		{"parameter", loop, "", interlocks("tag: m/a, aboveParameter: limit"), low},
-		{"limit tag", loop, "", interlocks("tag: m/a, aboveTag: m/b"), low},
-		{"in and", loop, "", interlocks("tag: m/b, below: 5, and: [{" + high + "}]"), low},
-		{"band", loop, "", interlocks("tag: m/a, below: 5, and: [{tag: m/a, above: 2}]"), low},
-		{"listed value", loop, "", interlocks(`tag: m/a, in: ["10"]`), low},
-		{"another input trips", loop, "", interlocks(high, "tag: m/b, below: 2"), low},
-		{"safeWhen", loop, "", "safeWhen: [{tag: m/a, below: 1}]", low},
-		{"safeWhen, although it trips", loop, "", interlocks("tag: m/a, below: 1") + ", safeWhen: [{tag: m/a, below: 2}]", low},
-		{"reversed", reversed, "", interlocks("tag: m/a, below: 1"), "high: 10.24"},
-		{"reversed, parameter", reversed, "", interlocks("tag: m/a, belowParameter: limit"), "high: 10.24"},
-		{"other bound", loop + ", validRange: {high: 10.6}", "", interlocks(high), low + ", high: 10.6"},
-		{"bound too far out", loop + ", validRange: {low: -3}", "", interlocks(high), low},
-		{"other marker", loop + `, noValue: ["32767"]`, "", interlocks(high), low},
-		{"open range", "scaling: {factor: 0.000625, offset: -2.5}, range: {low: 0}", "", interlocks(high), "low: -1.25"},
-		{"small offset", "scaling: {factor: 0.001, offset: -0.1}, range: {low: 0, high: 10}", "", interlocks(high), "low: -0.05"},
-		{"never complete", loop, "", "completeWhen: {" + high + "}", low},
-		{"complete early", loop, "", "completeWhen: {tag: m/a, below: 1}", low},
-		{"complete at a parameter", loop, "", "completeWhen: {tag: m/a, aboveParameter: limit}", low},
-		{"complete in and", loop, "", "completeWhen: {tag: m/b, above: 5, and: [{" + high + "}]}", low},
-		{"complete, another input trips", loop, "", interlocks("tag: m/b, below: 2") + ", completeWhen: {" + high + "}", low},
+	for _, c := range []struct {
+		name, channel, tag, unit string
+		refused                  bool
+	}{
+		{"interlock", "", offset, interlocks(high), true},
+		{"inherited scaling", offset, "", interlocks(high), true},
+		{"tagsFrom", offset, "", interlocks("tag: all/p, above: 9"), true},
+		{"in and", offset, "", interlocks("tag: m/b, below: 5, and: [{" + high + "}]"), true},
+		{"listed value", offset, "", interlocks(`tag: m/a, in: ["10"]`), true},
+		{"completeWhen", offset, "", "completeWhen: {" + high + "}", true},
+		{"counter", offset, "", "completeWhen: {" + high + ", counter: Total}", true},
+		{"safeWhen", offset, "", "safeWhen: [{tag: m/a, below: 1}]", true},
+		{"until", offset, "", "sequences: {reset: [{until: {tag: m/a, below: 1, timeout: 5s}}]}", true},
+		{"alarm", offset, alarm, "", true},
+		{"reversed", "scaling: {factor: -0.000625, offset: 12.5}", "", interlocks(high), true},
+		{"open range", offset + ", range: {low: 0}", "", interlocks(high), true},
+		{"other bound", offset + ", validRange: {high: 10.6}", "", interlocks("tag: m/a, below: 1"), true},
+		{"bound too far out", offset + ", validRange: {low: -3}", "", interlocks(high), true},
+		{"other marker", offset + `, noValue: ["32767"]`, "", interlocks(high), true},
 
-		{"complete, but it trips", loop, "", interlocks("tag: m/a, below: 1") + ", completeWhen: {" + high + "}", ""},
-		{"complete, but an interlock is Bad", loop, "", interlocks("tag: m/copy, above: 9.5") + ", completeWhen: {" + high + "}", ""},
-		{"second tag in completeWhen", loop, "", "completeWhen: {" + high + ", and: [{tag: m/copy, above: 1}]}", ""},
-		{"counter", loop, "", "completeWhen: {" + high + ", counter: Total}", ""},
-		{"no condition", loop, "", "keyValues: [m/a]", ""},
-		{"no offset", "scaling: {factor: 0.001}, range: {low: 1, high: 10}", "", interlocks(high), ""},
-		{"no range", "scaling: {factor: 0.000625, offset: -2.5}", "", interlocks(high), ""},
-		{"raw 0 in the range", "scaling: {factor: 0.01, offset: -40}, range: {low: -40, high: 80}", "", interlocks(high), ""},
-		{"writable", loop, "access: ReadWrite, role: Setpoint", interlocks(high), ""},
-		{"marker", loop + `, noValue: ["0"]`, "", interlocks(high), ""},
-		{"marker in bits", loop, `noValue: ["0x0000"]`, interlocks(high), ""},
-		{"low limit", loop, "", interlocks("tag: m/a, below: 1"), ""},
-		{"low parameter", loop, "", interlocks(high, "tag: m/a, belowParameter: limit"), ""},
-		{"low limit in and", loop, "", interlocks(high, "tag: m/b, above: 2, and: [{tag: m/a, below: 1}]"), ""},
-		{"second tag is Bad", loop, "", interlocks(high, "tag: m/copy, above: 9"), ""},
-		{"only a limit", loop, "", interlocks("tag: m/b, aboveTag: m/a"), ""},
-		{"safeWhen is false", loop, "", "safeWhen: [{tag: m/a, below: 5}, {tag: m/a, above: 1}]", ""},
-		{"second tag in safeWhen", loop, "", "safeWhen: [{tag: m/a, below: 1}, {tag: m/copy, below: 1}]", ""},
-		{"the profile opts out", loop + ", validRange: {}", "", interlocks(high), ""},
+		{"range", "", loop + ", " + alarm, interlocks(high), false},
+		{"range of the channel", loop, alarm, interlocks(high), false},
+		{"raw 0 in the range", "scaling: {factor: 0.01, offset: -40}, range: {low: -40, high: 80}", "", interlocks(high), false},
+		{"validRange", offset + ", validRange: {low: -0.24}", alarm, interlocks(high), false},
+		{"marker", offset + `, noValue: ["0"]`, "", interlocks(high), false},
+		{"the profile opts out", offset + ", validRange: {}", alarm, interlocks(high), false},
+		{"not compared", offset, "", "keyValues: [m/a]", false},
+		{"no offset", "scaling: {factor: 0.001}", alarm, interlocks(high), false},
+		{"writable", offset, "access: ReadWrite, role: Setpoint", interlocks(high), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			objects := loopPlant(t, c.channel, c.tag, c.unit)
@@ -107,28 +89,42 @@ func TestWireBreakMustNotGoUnnoticed(t *testing.T) {
 			for i, last := range objects {
 				findings := newServer().apply(t, append(slices.Delete(slices.Clone(objects), i, i+1), last)...)
 				// Without an error in the whole plant, no part of it has one.
-				if isAbout := func(text string) bool { return strings.Contains(text, "wire break") }; c.bounds == "" {
-					assert.False(t, slices.ContainsFunc(texts(findings), isAbout), "%s last", last.GetName())
-				} else {
-					assert.Subset(t, texts(findings), errs, "%s last", last.GetName())
-				}
+				isAbout := func(text string) bool { return strings.Contains(text, "wire break") }
+				assert.Equal(t, c.refused, slices.ContainsFunc(texts(findings), isAbout), "%s last", last.GetName())
 			}
-			if c.bounds == "" {
+			if !c.refused {
 				require.Empty(t, errs)
 				return
 			}
 			require.Len(t, errs, 1)
 			golden.Record(t, errs[0])
-			advised := advice.FindStringSubmatch(errs[0])
-			require.Equal(t, c.bounds, advised[3])
-			for _, validRange := range []string{advised[2], "validRange: {}"} {
-				channel, tag := c.channel, strings.TrimPrefix(c.tag+", "+validRange, ", ")
-				if advised[1] == "its channel" {
-					channel, tag = c.channel+", "+validRange, c.tag
+			for _, advised := range []string{"range: {low: 0, high: 10}", "validRange: {}"} {
+				channel, tag := c.channel, strings.TrimPrefix(c.tag+", "+advised, ", ")
+				if strings.Contains(errs[0], "give its channel") {
+					channel, tag = c.channel+", "+advised, c.tag
 				}
-				assert.Empty(t, errorsIn(All(t.Context(), loopPlant(t, channel, tag, c.unit))), validRange)
+				assert.Empty(t, errorsIn(All(t.Context(), loopPlant(t, channel, tag, c.unit))), advised)
 			}
 		})
+	}
+}
+
+// Req: A-14
+func TestLimitAtEndOfRangeBlocksStart(t *testing.T) {
+	for unit, blocked := range map[string]bool{
+		"completeWhen: {tag: m/a, above: 9}":                               true,
+		"completeWhen: {tag: m/a, aboveParameter: limit}":                  true,
+		"completeWhen: {tag: m/b, above: 5, and: [{tag: m/a, below: 0}]}":  true,
+		interlocks("tag: m/a, below: 0"):                                   true,
+		"safeWhen: [{tag: m/a, below: 0}]":                                 true,
+		"sequences: {reset: [{until: {tag: m/a, above: 9, timeout: 5s}}]}": true,
+		"completeWhen: {tag: m/a, above: 8.9}":                             false,
+		"completeWhen: {tag: m/a, below: 9}":                               false,
+		"completeWhen: {tag: m/a, above: 9, counter: Batch}":               false,
+		"completeWhen: {tag: m/a, aboveParameter: limit, counter: Total}":  false,
+	} {
+		findings := strings.Join(texts(All(t.Context(), loopPlant(t, "range: {low: 0, high: 9}", "", unit))), "\n")
+		assert.Equal(t, blocked, strings.Contains(findings, "cannot start"), "%s: %s", unit, findings)
 	}
 }
 

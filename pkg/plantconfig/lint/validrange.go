@@ -2,10 +2,11 @@ package lint
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -14,8 +15,8 @@ import (
 )
 
 // This file warns about a bound of validRange on the side where an interlock trips. With "above: 80" and "validRange: {high: 100}", a jump
-// to 105 is Bad. It then holds the Unit only after the fault time, although 95 would hold it at once. The advice is a second tag without
-// that bound. It is never to remove the bound: other conditions and the alarm of the tag need it to detect a failed sensor.
+// to 105 is Bad. It then holds the Unit only after the fault time, although 95 would hold it at once. The advice is to remove that bound,
+// and to leave the side to the range of the tag: an implausible reading trips at once, and other conditions still do not trust it.
 
 // side is the upper or the lower end of the readings of one input.
 type side struct {
@@ -28,6 +29,8 @@ type limitCheck struct {
 	side
 	reference plantconfig.Reference
 	tag       plantconfig.Resolved
+	// ownBounds is false if the tag inherits its validRange.
+	ownBounds bool
 }
 
 // boundsOfConditions checks the interlocks and safeWhen. In completeWhen, in steps, and on the safe side of safeWhen, a bound is welcome: a
@@ -37,15 +40,10 @@ func (c *check) boundsOfConditions(
 ) {
 	const mattersIfTrue, mattersIfFalse = true, false
 	for _, l := range boundedChecks(plantconfig.Logic{Interlocks: unit.Spec.Interlocks}, mattersIfTrue, tags, channelsOf) {
-		fix := "use a second tag here"
-		device := cmp.Or(c.specOf(l.ioModule), &v1alpha1.IOModuleSpec{})
-		if !tripsLikeBadValue(unit, l, plantconfig.FaultTime(device)) {
-			fix = "keep this interlock, and repeat it with a second tag"
-		}
-		c.adviseSecondTag(l, "trips only after faultTime", fix)
+		c.adviseRemoval(l, "trips only after faultTime")
 	}
 	for _, l := range boundedChecks(plantconfig.Logic{SafeWhen: unit.Spec.SafeWhen}, mattersIfFalse, tags, channelsOf) {
-		c.adviseSecondTag(l, "cannot show a failed stop", "use a second tag here")
+		c.adviseRemoval(l, "cannot show a failed stop")
 	}
 }
 
@@ -67,7 +65,7 @@ func boundedChecks(
 		if !hasLimit || problem != nil {
 			continue
 		}
-		l := limitCheck{side{tag.IOModule, r.Address, comparison.IsAbove() == mattersIf}, reference, r}
+		l := limitCheck{side{tag.IOModule, r.Address, comparison.IsAbove() == mattersIf}, reference, r, tag.ValidRange != nil}
 		if bound, _ := l.bounds(); driver.Finite(bound) {
 			all = append(all, l)
 		} else {
@@ -86,31 +84,49 @@ func (l limitCheck) bounds() (own, other float64) {
 	return valid.Low, valid.High
 }
 
-// tripsLikeBadValue reports whether an interlock needs no bound on the side where it trips. A failed sensor then reads as a real
-// excursion, so the comparison must hold the Unit as soon as a Bad value would, and refuse each start.
-func tripsLikeBadValue(unit *v1alpha1.Unit, l limitCheck, faultTime time.Duration) bool {
-	for n := range unit.Spec.Interlocks {
-		if i := &unit.Spec.Interlocks[n]; &i.TagCondition == l.reference.Condition {
-			return len(i.And) == 0 && len(i.Allows) == 0 && i.Armed != v1alpha1.ArmedRunning && i.Delay() < faultTime
-		}
+// needsBound reports whether only the bound shows a broken wire, because the raw value 0 would be plausible without it.
+func (l limitCheck) needsBound() bool {
+	own, _ := l.bounds()
+	zero := l.tag.AtRawZero()
+	if excluded := l.upper && zero > own || !l.upper && zero < own; !excluded {
+		return false
 	}
-	// The comparison is an entry of "and".
-	return false
+	unbounded := l.tag
+	unbounded.ValidRange = nil
+	if plausible := unbounded.Plausibility(); plausible != nil {
+		return !plausible.Excludes(zero)
+	}
+	// The range that the advice asks for shows the break only if the tag has an offset.
+	return !l.tag.HasOffset()
 }
 
-// adviseSecondTag names the whole validRange of the second tag, because it replaces both bounds of a channel.
-func (c *check) adviseSecondTag(l limitCheck, effect, fix string) {
+// adviseRemoval never advises an edit that leaves "validRange: {}", because that would make every reading plausible.
+func (c *check) adviseRemoval(l limitCheck, effect string) {
+	if l.needsBound() {
+		return
+	}
 	own, other := l.bounds()
 	beyond, kept := "below", "high"
 	if l.upper {
 		beyond, kept = "above", "low"
 	}
-	validRange := ""
-	if driver.Finite(other) {
-		validRange = kept + ": " + v1alpha1.FormatNumber(other)
+	_, hasRange := l.tag.MeasuringRange()
+	owner, removal := "the tag", "remove its validRange"
+	switch channel := l.tag.Declared; {
+	case driver.Finite(other):
+		removal = fmt.Sprintf(`remove that bound with "validRange: {%s: %s}"`, kept, v1alpha1.FormatNumber(other))
+	case !l.ownBounds:
+		// The channel needs the range itself, because other tags may inherit the bound.
+		owner = "channel " + channel.Name
+		hasRange = channel.Range != nil && channel.Range.Low != nil && channel.Range.High != nil
+	case channel != nil && ptr.Equal(channel.ValidRange, &v1alpha1.ValueRange{}):
+		removal += ", and that of channel " + channel.Name
 	}
-	c.warn(l.reference.Parent, l.tag.Name, `is Bad %s %s, and then %s: %s, a copy with "validRange: {%s}"`,
-		beyond, v1alpha1.FormatNumber(own), effect, fix, validRange)
+	fix := "on " + owner + ", " + removal
+	if !hasRange {
+		fix = "give " + owner + " the range of its sensor, and " + removal
+	}
+	c.warn(l.reference.Parent, l.tag.Name, "is Bad %s %s, and then %s: %s", beyond, v1alpha1.FormatNumber(own), effect, fix)
 }
 
 // unreachableBounds warns about a bound that excludes no value of the tag's data type and scaling.

@@ -62,6 +62,8 @@ func TestValidRangeMustNotHideOrDelayTrips(t *testing.T) {
 		{"bound of a limit tag", "range: {low: 0, high: 9}", interlock("tag: m/b, aboveTag: m/a"), ""},
 		{"bound of completeWhen", "", "completeWhen: {tag: m/a, below: 20}", ""},
 		{"bounds of an alarm", "validRange: {low: -4, high: 100}, alarm: {low: 0, high: 70}", "", ""},
+		{"only the bound excludes 0", "range: {low: 4, high: 20}, validRange: {low: 3.6}", interlock("tag: m/a, below: 5"), ""},
+		{"own and inherited bound", "range: {low: 0, high: 9}, validRange: {low: -1}", interlock("tag: m/a, below: 5"), Warning},
 		{"inherited bound", "", interlock("tag: m/a, below: 5"), Warning},
 		{"reversed bound", "scaling: {factor: -1}", interlock("tag: m/a, above: 2"), Warning},
 		{"bound in and", "", interlock("tag: m/b, above: 1, and: [{tag: m/a, belowParameter: p}]"), Warning},

@@ -71,6 +71,8 @@ type ReportedState struct {
 	Equipment *Equipment `json:"equipment,omitempty"`
 	// HoldPlan is a digest of the settings that decide what a hold does. It is empty if the Unit has no safe values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
+	// ChecksPlausibility is true if the runtime distrusts a reading far outside its range. HoldPlan does not show that.
+	ChecksPlausibility bool `json:"checksPlausibility,omitempty"`
 	// BeforeSafeValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
 	BeforeSafeValues bool `json:"beforeSafeValues,omitempty"`
 	// Confirmed is the number of outputs that show their safe value now.

@@ -350,7 +350,6 @@ func TestHealthyReadingsStopNothing(t *testing.T) {
 		"opt-out of the channel":  {signal{channel: loop + `,"validRange":{}`, at50: int16(12000)}, int16(0)},
 		"opt-out over a channel":  {signal{channel: loop, tag: `"validRange":{}`, at50: int16(12000)}, int16(0)},
 		"wider validRange":        {signal{tag: plcFloat + `,"validRange":{"high":800}`, at50: float32(50)}, float32(600)},
-		"wider than its channel":  {signal{channel: plcFloat, tag: `"range":{"low":0,"high":800}`, at50: float32(50)}, float32(600)},
 		"range of a writable tag": {signal{tag: plcFloat + `,"access":"ReadWrite","role":"Setpoint"`, at50: float32(50)}, float32(600)},
 	} {
 		inBubble(t, name, func(t *testing.T, s *Site) {

@@ -32,6 +32,8 @@ type Config struct {
 	// Logic has the interlocks, completeWhen and the sequences. References are its uses of tags.
 	Logic      plantconfig.Logic
 	References []plantconfig.Reference
+	// Operands are the parameters and limit tags of the references.
+	Operands []plantconfig.Operand
 	// NotUnderstood is the error of the first part that this version cannot decode, or nil.
 	NotUnderstood error
 	// Published are the tags whose values are published as metrics. Unpublished is the number of selected tags beyond the limit.

@@ -62,6 +62,7 @@ func ParseNext(previous *Config, data []byte) (*Config, error) {
 		c.noteUnknown("logic", device.Decode(file.Logic, &c.Logic))
 	}
 	c.References = c.Logic.References()
+	c.Operands = c.Logic.Operands(c.References)
 	planned := plantconfig.Config{Logic: c.Logic}
 	planned.Tags = c.addTags(file.Tags, channels)
 	planned.Sources = c.addSources(file.TagsFrom, channels, previous)

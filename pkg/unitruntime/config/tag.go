@@ -207,7 +207,9 @@ func (t *Tag) CheckRange(text string, limits []plantconfig.Limit) error {
 
 // Implausible reports whether a value is far outside the range of the tag. A counter has its own rules for that, because a batch can run on
 // beyond the range.
-func (t *Tag) Implausible(value reading.Value) bool { return !t.isCounter && t.Point.Implausible(value) }
+func (t *Tag) Implausible(value reading.Value) bool {
+	return !t.isCounter && t.Point.Implausible(value)
+}
 
 // InheritsUnit reports whether the tag has the unit that the device reports. A scaled value has another one.
 func (t *Tag) InheritsUnit() bool {

@@ -84,6 +84,7 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 		}
 		m.readAll(ctx, keys)
 	}
+	m.readUnits(ctx, check)
 	o.confirmCounter(ctx, m, keys, start.Since)
 	result := o.options.Conditions.Permissive(start)
 	// Do not wait for a second reading of a wrong Setpoint, because the device may have restarted and forgotten it a moment ago.
@@ -191,9 +192,10 @@ func (w *writer) requiresValue(p *schedule.Point, command v1alpha1.UnitCommandNa
 }
 
 // startBlockers returns a blocker for each needed Output or Setpoint that does not have its expected value. An Output blocks after one
-// reading of another value, and a Setpoint after setpointReadings of them in a row. The caller holds the lock.
+// reading of another value, and a Setpoint after setpointReadings of them in a row. It includes the unitBlockers. The caller holds the
+// lock.
 func (o *Outputs) startBlockers(check runtimeapi.Check, setpointReadings int) []v1alpha1.UnitBlocker {
-	var blockers []v1alpha1.UnitBlocker
+	blockers := o.unitBlockers(check)
 	for _, p := range o.current.requiredPoints(check) {
 		switch v := p.Commanded; {
 		case len(blockers) >= v1alpha1.MaxBlockers:

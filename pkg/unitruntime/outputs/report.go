@@ -34,6 +34,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.LocalDecision = m.Decision
 	reported.FailedStop = o.stop.failed
 	reported.HoldPlan = m.config.HoldPlan
+	reported.ChecksPlausibility = true
 	// Report a handover only after the last write has ended, because the server then lets the next runtime start equipment.
 	reported.SteppedDown = m.SteppedDown && drained
 	reported.IsActiveRuntime = m.NamedByServer()

@@ -86,6 +86,13 @@ func (d *Device) updateRanges(ctx context.Context, tags []*config.Tag) bool {
 	return true
 }
 
+// ReadUnits stores the units that the device reports now for tags.
+func (d *Device) ReadUnits(ctx context.Context, tags []*config.Tag) {
+	if d.hasProperties() {
+		d.readUnits(ctx, tags)
+	}
+}
+
 // readUnits stores the units of tags until the device fails. It returns the remaining tags.
 func (d *Device) readUnits(ctx context.Context, tags []*config.Tag) []*config.Tag {
 	for len(tags) > 0 && !d.State().Failing {

@@ -122,7 +122,7 @@ func (r *Plugin) validateEffectOnUnit(ctx context.Context, modules *moduleReader
 		members := slices.DeleteFunc(append(slices.Clone(others), version), func(m *v1alpha1.ControlModule) bool { return m == nil })
 		config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: members})
 		if stored != nil {
-			return lint.WireBreaks(config, modules.lookup(ctx).Channels())
+			return lint.UncheckedConditions(config, modules.lookup(ctx).Channels())
 		}
 		return append(config.CheckStop(modules.lookup(ctx)), lint.Unsafe(config, modules.lookup(ctx))...)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/request"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 )
 
 // validateControlModule checks the tags of a ControlModule, and their effect on its Unit.
@@ -30,7 +31,23 @@ func (r *Plugin) validateControlModule(ctx context.Context, a admission.Attribut
 	if err := validateTags(ctx, modules, updated); err != nil {
 		return err
 	}
+	if err := validateAlarms(ctx, modules, stored, updated); err != nil {
+		return err
+	}
 	return r.validateEffectOnUnit(ctx, modules, stored, updated)
+}
+
+// validateAlarms refuses a new alarm that would not notice a broken wire. stored is nil for a new ControlModule.
+func validateAlarms(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) error {
+	channelsOf := modules.lookup(ctx).Channels()
+	errs := lint.UncheckedAlarms(updated, channelsOf)
+	if stored != nil {
+		errs = addedErrors(lint.UncheckedAlarms(stored, channelsOf), errs)
+	}
+	if len(errs) > 0 {
+		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), updated.Name, errs)
+	}
+	return nil
 }
 
 // validateTags refuses tags that can never be read, or whose range or safe value is outside the range of their channel. If the IOModule

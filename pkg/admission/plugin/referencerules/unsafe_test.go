@@ -1,6 +1,7 @@
 package referencerules
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ import (
 const (
 	skidLevel = `"input:1", dataType: int16, scaling: {factor: 0.1}`
 	skidTotal = `"input:3", dataType: int16, scaling: {factor: 0.1}`
-	liveZero  = `"input:1", dataType: int16, scaling: {factor: 0.00625, offset: -25}, range: {low: 0, high: 100}`
+	liveZero  = `"input:1", dataType: int16, scaling: {factor: 0.00625, offset: -25}`
 )
 
 // unsafeSkids are versions that a runtime can execute, but with a wrong result. Each has its replacements, and a part of its refusal.
@@ -24,7 +25,7 @@ var unsafeSkids = map[string]struct {
 	replacements []string
 	refusal      string
 }{
-	"blind interlock": {[]string{skidLevel, liveZero}, "validRange: {low: -2.4}"},
+	"blind interlock": {[]string{skidLevel, liveZero}, "on a wire break"},
 	"other unit":      {[]string{skidTotal, skidTotal + ", engineeringUnit: m3"}, "spell them alike"},
 	"toggle":          {[]string{"tag: c/pump-stop", "tag: c/pump-start"}, "use a stop button"},
 	"never trips":     {[]string{"above: 90,", "above: 90, and: [{tag: c/level, below: 5}],"}, "use two interlocks"},
@@ -37,7 +38,7 @@ func TestUnsafeLogicCannotStartInAnyOrder(t *testing.T) {
 		for _, order := range skidOrders {
 			s := newStore()
 			err := s.apply(t, unsafe.In(order)...)
-			// An IOModule may have the validRange, and is never refused for the mistake of a Unit.
+			// An IOModule may have the range, and is never refused for the mistake of a Unit.
 			if name == "blind interlock" && strings.HasSuffix(order, "I") {
 				require.NoError(t, err, order)
 				assert.Contains(t, strings.Join(s.warnings, "\n"), c.refusal, order)
@@ -83,8 +84,26 @@ func TestStoredUnsafeLogicStaysEditable(t *testing.T) {
 func TestEditCannotRemoveNeededValidRange(t *testing.T) {
 	s := newStore()
 	require.NoError(t, s.apply(t, admissiontest.ReadSkid(t, skidLevel, liveZero+", validRange: {low: -2.4}").In("ICU")...))
-	assert.ErrorContains(t, s.apply(t, admissiontest.ReadSkid(t, skidLevel, liveZero).ControlModule), "validRange: {low: -2.4}")
+	assert.ErrorContains(t, s.apply(t, admissiontest.ReadSkid(t, skidLevel, liveZero).ControlModule), "on a wire break")
 	assert.NoError(t, s.apply(t, admissiontest.ReadSkid(t, skidLevel, liveZero+", validRange: {}").ControlModule))
+}
+
+// Req: F-16
+func TestOnlyNewUncheckedAlarmIsRefused(t *testing.T) {
+	withTags := func(tags ...string) admissiontest.Skid {
+		const tag = `  - {name: %s, ioModuleRef: {name: plc}, address: "input:9", dataType: int16, scaling: {offset: -25},
+     alarm: {high: 80, instruction: Look.}}` + "\n"
+		listed := "  tags:\n"
+		for _, name := range tags {
+			listed += fmt.Sprintf(tag, name)
+		}
+		return admissiontest.ReadSkid(t, "  tags:\n", listed)
+	}
+	s := newStore()
+	require.ErrorContains(t, s.apply(t, withTags("a").In("IC")...), "on a wire break")
+	require.NoError(t, s.client.Tracker().Add(withTags("a", "b").ControlModule))
+	assert.NoError(t, s.apply(t, withTags("b").In("CU")...))
+	assert.ErrorContains(t, s.apply(t, withTags("b", "c").ControlModule), "on a wire break")
 }
 
 // Req: A-14
@@ -101,6 +120,7 @@ func TestOneApplyChangesUnitOfTagAndParameter(t *testing.T) {
 func TestTagAndNewConditionNeedTwoCommits(t *testing.T) {
 	for name, c := range map[string]struct{ before, after, condition string }{
 		"validRange":      {liveZero, liveZero + ", validRange: {low: -2.4}", "above: 90"},
+		"range":           {liveZero, liveZero + ", range: {low: 0, high: 100}", "above: 90"},
 		"opt-out":         {liveZero, liveZero + ", validRange: {}", "above: 90"},
 		"engineeringUnit": {skidLevel + ", engineeringUnit: m3", skidLevel + ", engineeringUnit: l", "aboveParameter: size"},
 	} {

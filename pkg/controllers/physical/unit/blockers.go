@@ -56,8 +56,8 @@ func (b *statusBuilder) blockers(c *v1alpha1.UnitCommandRecord, fromReadings []v
 	}
 	if setsInMotion(b.unit, c) {
 		devices := append(b.serviceBlockers(c), b.moduleBlockers()...)
-		// b.outages has the blockers for operations of machines, and b.invalid those for errors in the configuration.
-		all = slices.Concat(all, b.unitBlockers(), b.outages, devices, b.runtimeBlockers(), b.invalid, fromReadings)
+		// b.outages has the blockers for operations of machines.
+		all = slices.Concat(all, b.unitBlockers(), b.outages, devices, b.runtimeBlockers(), b.configBlockers(), fromReadings)
 	}
 	if c.Command != v1alpha1.CommandStart || c.ManualFor != nil {
 		// Operators must be able to finish a run, and to empty the equipment, before an engineer corrects the manifests.
@@ -287,7 +287,7 @@ func reportedBlockers(reported []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	for i := range all {
 		blocker := &all[i]
 		blocker.Overridable = false
-		known := []string{v1alpha1.ReasonValueLost, v1alpha1.ReasonOutputDiffers, v1alpha1.ReasonAlreadyComplete}
+		known := []string{v1alpha1.ReasonValueLost, v1alpha1.ReasonOutputDiffers, v1alpha1.ReasonAlreadyComplete, v1alpha1.ReasonLogicUnsafe}
 		if !slices.Contains(known, blocker.Reason) {
 			blocker.Reason = v1alpha1.ReasonPermissiveNotMet
 		}

@@ -45,10 +45,15 @@ func (c *Controller) findConfigErrors(
 	// Sort the ControlModules, so that those from the cache and those from the store give the same result.
 	members = slices.SortedFunc(slices.Values(members), func(a, b *v1alpha1.ControlModule) int { return strings.Compare(a.Name, b.Name) })
 	var all []v1alpha1.UnitBlocker
+	channelsOf := specOf.Channels()
 	seen := map[plantconfig.Conflict]bool{}
 	for _, member := range members {
 		if plantconfig.IsMonitorOnly(unit, member) {
 			continue
+		}
+		for _, err := range lint.UncheckedAlarms(member, channelsOf) {
+			message := fmt.Sprintf("ControlModule %s: %s: %s", member.Name, err.Field, lint.Problem(err))
+			all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicUnsafe, Message: message})
 		}
 		resolved := meta.FindStatusCondition(member.Status.Conditions, v1alpha1.ConditionReferencesResolved)
 		if resolved != nil && resolved.Reason == v1alpha1.ReasonTagInvalid {
@@ -74,13 +79,32 @@ func (c *Controller) findConfigErrors(
 	if len(errs) == 0 {
 		errs = config.CheckRanges(specOf)
 	}
+	unsafe := lint.Unsafe(config, specOf)
 	for _, err := range errs {
+		if err.Origin == plantconfig.OriginRangeEnd {
+			unsafe = append(unsafe, err)
+			continue
+		}
 		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicInvalid, Message: err.Error()})
 	}
-	for _, err := range lint.Unsafe(config, specOf) {
+	for _, err := range unsafe {
 		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicUnsafe, Message: err.Field + ": " + lint.Problem(err)})
 	}
+	if tag := config.ReliesOnPlausibility(channelsOf); tag != "" {
+		all = append(all, v1alpha1.UnitBlocker{
+			Reason: v1alpha1.ReasonLogicUnsafe, Object: v1alpha1.ObjectRuntime,
+			Message: "the runtime is too old to notice a wire break at " + tag + ". Wait for its new pod",
+		})
+	}
 	return all
+}
+
+// configBlockers returns the errors in the configuration. The one about the runtime applies only if that checks no plausibility.
+func (b *statusBuilder) configBlockers() []v1alpha1.UnitBlocker {
+	tooOld := b.runtimeReports() && !b.runtime.reported.ChecksPlausibility
+	return slices.DeleteFunc(slices.Clone(b.invalid), func(blocker v1alpha1.UnitBlocker) bool {
+		return blocker.Reason == v1alpha1.ReasonLogicUnsafe && blocker.Object == v1alpha1.ObjectRuntime && !tooOld
+	})
 }
 
 // configErrorCache has the result of findConfigErrors for each Unit until an edit concerns it. The search reads all tags, so a

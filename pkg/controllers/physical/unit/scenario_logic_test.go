@@ -94,6 +94,10 @@ func logicEvents() []phrase[eventFunc] {
 		{"logic unsafe", func(s *scene, _ []string) {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicUnsafe, Message: "give the tag a validRange"}}
 		}},
+		{"relies on plausibility", func(s *scene, _ []string) {
+			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicUnsafe, Object: v1alpha1.ObjectRuntime, Message: "too old"}}
+		}},
+		{"runtime checks plausibility", func(s *scene, _ []string) { s.runtime().Reported.ChecksPlausibility = true }},
 		{"completeWhen true", func(s *scene, _ []string) {
 			s.activeRuntime().Reported.LocalDecision = &runtimeapi.LocalDecision{ID: "decision", Completion: "tank/level is 93, above 90"}
 		}},

@@ -3,7 +3,6 @@ package conditions_test
 import (
 	"fmt"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -55,32 +54,19 @@ func newBath(t *testing.T, inherited bool, logic string) *bath {
 	return b
 }
 
-var secondTagAdvice = regexp.MustCompile(`(use|repeat it with) a second tag.*a copy with "(validRange: .*)"$`)
+var boundAdvice = regexp.MustCompile(`give the tag the range of its sensor, and remove that bound with "(validRange: .*)"$`)
 
 // obey does what the only warning says, and requires that none remains.
 func (b *bath) obey(t *testing.T) {
 	objects := []metav1.Object{&b.device, &b.tags, &b.unit}
 	findings := lint.All(t.Context(), objects)
 	require.Len(t, findings, 1)
-	advice := secondTagAdvice.FindStringSubmatch(findings[0].String())
+	advice := boundAdvice.FindStringSubmatch(findings[0].String())
 	require.NotNil(t, advice, findings[0].String())
 
-	second := b.tags.Spec.Tags[0].DeepCopy()
-	second.Name = "second"
-	second.ValidRange = nil
-	require.NoError(t, yaml.UnmarshalStrict([]byte(advice[2]), second))
-	b.tags.Spec.Tags = append(b.tags.Spec.Tags, *second)
-	switch spec := &b.unit.Spec; {
-	case strings.HasPrefix(findings[0].Err.Field, "spec.safeWhen"):
-		spec.SafeWhen[0].Tag = "m/second"
-	case advice[1] == "use":
-		spec.Interlocks[0].Tag = "m/second"
-	default:
-		repeated := spec.Interlocks[0]
-		repeated.Name = "repeated"
-		repeated.Tag = "m/second"
-		spec.Interlocks = append(spec.Interlocks, repeated)
-	}
+	temp := &b.tags.Spec.Tags[0]
+	temp.ValidRange = nil
+	require.NoError(t, yaml.UnmarshalStrict([]byte("{range: {low: 0, high: 160}, "+advice[1]+"}"), temp))
 	require.Empty(t, lint.All(t.Context(), objects))
 }
 
@@ -103,10 +89,8 @@ func (b *bath) run(s *Site, lid bool) *FakeDevice {
 }
 
 // Req: F-16
-func TestSecondTagTripsSoonerAndLosesNothing(t *testing.T) {
-	const (
-		withLid = `, and: [{tag: m/lid, in: ["true"]}]`
-	)
+func TestRemovedBoundTripsSoonerAndLosesNothing(t *testing.T) {
+	const withLid = `, and: [{tag: m/lid, in: ["true"]}]`
 	for name, c := range map[string]struct {
 		condition string
 		lid       bool
@@ -131,7 +115,7 @@ func TestSecondTagTripsSoonerAndLosesNothing(t *testing.T) {
 					plc.Set("input:0", c.reading)
 					After(c.stopsIn)
 					assert.Contains(t, plc.Writes(), heaterOff)
-					assert.NotEmpty(t, s.ReportedState().Interlocks, "a hold, and not the end of the batch")
+					assert.True(t, s.ReportedState().LocalDecision.Holds(), "a hold, and not the end of the batch")
 				})
 			})
 		}
@@ -139,11 +123,11 @@ func TestSecondTagTripsSoonerAndLosesNothing(t *testing.T) {
 }
 
 // Req: F-16
-func TestSecondTagOfSafeWhenDetectsBothFaults(t *testing.T) {
+func TestSafeWhenWithoutBoundDetectsBothFaults(t *testing.T) {
 	for _, inherited := range []bool{false, true} {
 		b := newBath(t, inherited, "safeWhen: [{tag: m/temp, below: 60}]")
 		b.obey(t)
-		for reading, want := range map[int16]string{brokenWire: "m/second has no good value", at175Degrees: "not below 60"} {
+		for reading, want := range map[int16]string{brokenWire: "m/temp has no good value", at175Degrees: "not below 60"} {
 			Bubble(t, func(t *testing.T, s *Site) {
 				plc := b.run(s, false)
 				plc.Set("input:0", reading)

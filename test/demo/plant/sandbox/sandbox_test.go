@@ -355,10 +355,10 @@ func TestTotalWrapsLikeItsRegister(t *testing.T) {
 		{"dataType: uint16", "131077", "5"},
 		{"dataType: uint16", "-1", "65535"},
 		{"dataType: int16", "32770", "-32766"},
-		{"dataType: uint32", "4294967300", "4"},
-		{"dataType: uint64", "18446744073709551615", "18446744073709551615"},
+		{"dataType: uint32, wordOrder: CDAB", "4294967300", "4"},
+		{"dataType: uint64, wordOrder: ABCD", "18446744073709551615", "18446744073709551615"},
 		{"dataType: bcd16", "10007", "7"},
-		{"dataType: float32", "70000", "70000"},
+		{"dataType: float32, wordOrder: ABCD", "70000", "70000"},
 	} {
 		tags := `tags: [{name: total, ioModuleRef: {name: io}, address: "input:0", ` + test.tag + `}]`
 		s := start(t, ioModule("io", "modbus", "")+object("ControlModule", "m", "unitRef: {name: u}, "+tags)+

@@ -32,8 +32,8 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 		{
 			name:    "runs, and has no standby runtime",
 			state:   isa88.Running,
-			least:   runtimeapi.SwitchoverLimit,
-			most:    runtimeapi.SwitchoverLimit + 2*time.Second,
+			least:   15 * time.Second,
+			most:    17 * time.Second,
 			written: true,
 		},
 		{
@@ -45,7 +45,14 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 			written: true,
 		},
 		{name: "runs, and then becomes inactive", state: isa88.Running, then: isa88.Idle, least: 5 * time.Second, most: 7 * time.Second},
-		{name: "runs without the server", state: isa88.Running, serverDown: true, most: 2 * time.Second, written: true},
+		{
+			name:       "runs without the server",
+			state:      isa88.Running,
+			serverDown: true,
+			least:      15 * time.Second,
+			most:       17 * time.Second,
+			written:    true,
+		},
 		{
 			name:       "runs without the server and a device",
 			state:      isa88.Running,

@@ -20,9 +20,9 @@ const (
 	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for safe values
 	// before it removes the runtime of a deleted Unit.
 	EndLimit = 30 * time.Second
-	// SwitchoverLimit is how long a runtime that was asked to end waits for a standby runtime. After that it holds the Unit while it still
-	// can.
-	SwitchoverLimit = 15 * time.Second
+	// StopLimit is when a runtime that was asked to end sends all safe values and stop commands, even in the middle of a sequence. A node
+	// that shuts down does not wait for EndLimit: Talos kills its pods after 20 s.
+	StopLimit = 16 * time.Second
 )
 
 // DesiredState is the state of a Unit that the server has stored, and what the runtime needs to pursue it. The controllers repeat it every
@@ -39,6 +39,8 @@ type DesiredState struct {
 	// State of the Unit. A state that ends in -ing begins with its sequence. In the states of isa88.Holds, the runtime then pursues the
 	// safe state.
 	State isa88.State `json:"state"`
+	// Deleted is true if the Unit no longer exists. State is then Aborting, and no other state follows.
+	Deleted bool `json:"deleted,omitempty"`
 	// Steps limits the sequence of State.
 	Steps StepPolicy `json:"steps,omitempty"`
 	// Run is the Unit's run, or nil.

@@ -19,10 +19,6 @@ import (
 // A local decision either holds the Unit (stops the equipment because of a fault, and lists the causes), or completes the run (the Unit's
 // condition completeWhen is true). This file collects the findings for permit.Role.Decide, and applies the result.
 
-// stepsGrace is how long the process still executes the steps of a sequence after its pod was asked to terminate. The remaining 4 s are
-// reserved for writing the safe values of the Outputs.
-const stepsGrace = runtimeapi.EndLimit - 4*time.Second
-
 // supervise holds or completes the Unit when that is due, and evaluates its stop, until ctx ends.
 func (o *Outputs) supervise(ctx context.Context) {
 	changed, cancel := o.options.Conditions.Changes.Subscribe()
@@ -30,10 +26,6 @@ func (o *Outputs) supervise(ctx context.Context) {
 	for o.options.Conditions.Wait(ctx, wakeup.UntilTick(o.now(), tick), changed) {
 		o.decideIfDue()
 		o.superviseRunOn()
-		// o.waits ends stepsGrace after a request to terminate. Fail a sequence that still runs then, so that the safe values follow.
-		if m := o.mode(); m.executes() && o.waits.Err() != nil {
-			o.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil /* failedWrite */)
-		}
 	}
 }
 

@@ -28,7 +28,7 @@
 //   - The mode: desired.go, localdecision.go, mode.go, transition.go, sequence.go.
 //   - What each tag must have: commanded.go, runon.go, writeinputs.go.
 //   - How it is written: writer.go, tasks.go, write.go, enforce.go, steps.go, repeatstop.go.
-//   - The stop: stopattempt.go, stop.go, failedstop.go, service.go, pendingstop.go.
+//   - The stop: stopattempt.go, stop.go, failedstop.go, service.go, pendingstop.go, shutdown.go.
 package outputs
 
 import (
@@ -42,7 +42,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
@@ -103,7 +102,7 @@ type Outputs struct {
 	commandsDue chan struct{}
 	// pendingStops wakes the goroutine that sends stop commands to devices that were taken out of service before they had stopped.
 	pendingStops notify.Broadcaster
-	// waits is cancelled at shutdown, when no time is left for the waits of a sequence.
+	// waits is cancelled at shutdown, when no time is left for the waits between stop commands.
 	waits    context.Context
 	endWaits context.CancelFunc
 
@@ -235,35 +234,6 @@ func (w *writer) hasPendingPulseEnd() bool {
 		return true
 	}
 	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.HasOpenPulse() && p.Pulse.Pending })
-}
-
-// AwaitEnd is called when the pod is asked to terminate. It returns when the process may exit, at the latest after runtimeapi.EndLimit.
-// Equipment must not keep running without a runtime, so it waits until another runtime has taken over, or the equipment has stopped.
-//
-// Normally the server arranges one of the two. If it has not within runtimeapi.SwitchoverLimit, or is not in contact, the runtime holds the
-// Unit itself (see permit.Role.Decide).
-func (o *Outputs) AwaitEnd(ctx context.Context) {
-	o.locked(func() { o.current.EndRequested = o.now() })
-	if done := o.await(ctx, stepsGrace, o.mayEnd); done || ctx.Err() != nil {
-		return
-	}
-	// Time is running out. Cut the running sequence short, so that the remaining seconds are left for the safe values.
-	o.endWaits()
-	if done := o.await(ctx, runtimeapi.EndLimit-stepsGrace, o.mayEnd); !done && ctx.Err() == nil {
-		o.options.Log.Info("Time limit reached: the program ends although devices may not have their safe values")
-	}
-	o.locked(o.recordResult)
-}
-
-// mayEnd reports whether the Unit is at rest, another runtime has taken over, or the equipment is in its safe state.
-func (o *Outputs) mayEnd() bool {
-	m := &o.current
-	o.assessStop(o.now())
-	if !m.IsActive() || !isa88.Active(m.Desired.State) {
-		return true
-	}
-	holdInEffect := m.holds() && m.stored
-	return holdInEffect && o.reportSafeState().AtGoal()
 }
 
 // observe passes new readings to the writer of their device. The store calls it with the readings of one device at a time.

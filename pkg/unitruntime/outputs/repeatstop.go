@@ -3,6 +3,7 @@ package outputs
 import (
 	"context"
 	"maps"
+	"sync"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -117,6 +118,8 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 	steps := r.steps
 	due := maps.Clone(r.modules)
 	withheld := withheldEvents{}
+	var others sync.WaitGroup
+	defer others.Wait()
 	for i := range steps {
 		if len(due) == 0 || ctx.Err() != nil {
 			break
@@ -129,12 +132,16 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
 		if t == nil || !due[t.IOModule] {
 			continue
 		}
+		endSplit := o.splitAtShutdown(ctx, m, r, steps[i:], due, &others)
 		var result delivery.Result
 		if r.refused[t.IOModule] {
 			result = o.retryStopCommand(ctx, m, &steps[i], t.IOModule, withheld)
 		} else {
 			result = o.sendStopCommand(ctx, m, &steps[i], o.recordEvent)
 			o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.Outcome())
+		}
+		if split := endSplit(); split {
+			due = map[string]bool{t.IOModule: true}
 		}
 		// The attempt for a device ends with its first failure or its last command.
 		if result.Response != delivery.Accepted || m.lastCommand(steps, t.IOModule) == i {

@@ -27,11 +27,19 @@ const runOnDelay = physicalrules.MaxStopTime - time.Second
 
 // duration returns how long a sequence can take: the sum of its waits, timeouts and pulses.
 func (p *plan) duration(name v1alpha1.SequenceName) time.Duration {
-	sequences := p.config.Logic.Sequences
-	total := sequences.TotalWait(name)
-	for _, step := range sequences.Steps(name) {
-		if t := permit.CommandOf(p.config, step); t != nil {
+	return p.durationOf(p.config.Logic.Sequences.Steps(name)...)
+}
+
+// durationOf is like duration for some steps.
+func (p *plan) durationOf(steps ...v1alpha1.Step) (total time.Duration) {
+	for _, step := range steps {
+		switch t := permit.CommandOf(p.config, step); {
+		case t != nil:
 			total += t.Pulse
+		case step.Wait != nil:
+			total += step.Wait.Duration
+		case step.Until != nil && step.Until.Timeout != nil:
+			total += step.Until.Timeout.Duration
 		}
 	}
 	return total

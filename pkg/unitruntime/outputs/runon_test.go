@@ -172,8 +172,8 @@ func TestRunOnEndsBeforeTheProgram(t *testing.T) {
 	withCooler(t, time.Second, func(t *testing.T, c cooler) {
 		c.Next(isa88.Stopping)
 		c.AwaitEnd(t.Context())
-		c.expect(c.first, "fan=false", 26*time.Second)
-		c.expect(c.first, "command=4", 26*time.Second)
+		c.expect(c.first, "fan=false", 16*time.Second)
+		c.expect(c.first, "command=4", 16*time.Second)
 	})
 }
 

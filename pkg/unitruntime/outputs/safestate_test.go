@@ -398,7 +398,7 @@ func TestProgramEndsOnlyWhenEquipmentIsSafe(t *testing.T) {
 	Bubble(t, func(t *testing.T, s *Site) {
 		plc := commandMachine(s, stopsWith(WriteStep("command", "4")))
 		obey(plc, false)
-		s.Next(isa88.Holding)
+		s.Next(isa88.Aborting, func(d *runtimeapi.DesiredState) { d.Deleted = true })
 		time.AfterFunc(5*time.Second, func() { obey(plc, true) })
 		began := time.Now()
 		s.AwaitEnd(context.Background())

@@ -63,7 +63,8 @@ type sequencing struct {
 type execution struct {
 	v1alpha1.SequenceStatus
 	steps []v1alpha1.Step
-	began time.Time
+	// began is when the sequence began, and stepBegan when its current step did.
+	began, stepBegan time.Time
 	// duration is how long the sequence can take: the sum of its waits, timeouts and pulses.
 	duration time.Duration
 	// goalNumber is the value of sequencing.goalNumber when the sequence began.
@@ -76,6 +77,7 @@ type execution struct {
 func (e execution) advanced(phase v1alpha1.SequencePhase, step int32, message string, now time.Time) *execution {
 	e.Phase = phase
 	e.Step = step
+	e.stepBegan = now
 	e.Message = message
 	e.ChangedAt = new(metav1.NewTime(now).Rfc3339Copy())
 	return &e

@@ -1,7 +1,6 @@
 package outputs_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -352,19 +351,6 @@ func TestStepObeysRangeOfTag(t *testing.T) {
 		After(time.Second)
 		assert.Equal(t, "H", Commands(plc))
 		assert.Contains(t, s.ReportedState().LocalDecision.Causes[0].Message, "outside the range")
-	})
-}
-
-// Req: E-02
-func TestHoldSequenceFitsAfterSIGTERM(t *testing.T) {
-	Bubble(t, func(t *testing.T, s *Site) {
-		plc := s.Equip(`"sequences":{"hold":[{"wait":"10s"},`+WriteStep("command", "4")+`]}`, time.Second)
-		s.Next(isa88.Running)
-		defer s.KeepAlive()()
-		began := time.Now()
-		s.AwaitEnd(context.Background())
-		assert.Less(t, time.Since(began), runtimeapi.EndLimit)
-		assert.Equal(t, "4 H", Commands(plc))
 	})
 }
 

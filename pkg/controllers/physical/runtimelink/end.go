@@ -72,7 +72,7 @@ func (s *session) atRest() bool {
 // and then from the controller's last state, which may be newer. The revision is higher than both, because the runtime refuses an old
 // revision.
 func (s *session) abortingState() *runtimeapi.DesiredState {
-	desired := &runtimeapi.DesiredState{UID: string(s.pod.unitUID), State: isa88.Aborting}
+	desired := &runtimeapi.DesiredState{UID: string(s.pod.unitUID), State: isa88.Aborting, Deleted: true}
 	continueFrom := func(before *runtimeapi.DesiredState) {
 		desired.ActiveRuntime = before.ActiveRuntime
 		desired.Phase = before.Phase

@@ -101,6 +101,7 @@ func TestLastDesiredStateKeepsWhatTheAbortNeeds(t *testing.T) {
 			l.abortingSince = time.Unix(1e9, 0)
 			want := *before
 			want.State = isa88.Aborting
+			want.Deleted = true
 			want.Revision = l.current().Revision
 			assert.Equal(t, &want, l.current(), state)
 		}

@@ -58,7 +58,7 @@ func (r *Role) Decide(found Findings, now time.Time) *runtimeapi.LocalDecision {
 			decision.Causes = append(decision.Causes, runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: name, Message: message})
 		}
 		return decision
-	case r.Unsupervised(now) && !r.EndRequested.IsZero():
+	case r.Ending:
 		// The pod is terminating, and no other runtime has taken over. Equipment must not keep running without a runtime.
 		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime,
 			"the runtime held the Unit because it had to end before a standby runtime took over")

@@ -39,7 +39,7 @@ func TestCausesEndTheRunByPriority(t *testing.T) {
 		{"completion", func() { found.Completion = "full" }, "full"},
 		{"manual run", func() { r.Desired.Run = &v1alpha1.UnitRun{Manual: &v1alpha1.ManualRun{}} }, v1alpha1.ObjectCompleteWhen},
 		{"no server", func() { r.LastContact = testTime.Add(-time.Hour) }, "plc " + v1alpha1.ObjectCompleteWhen},
-		{"terminating pod", func() { r.EndRequested = testTime }, "plc " + v1alpha1.ObjectRuntime},
+		{"terminating pod", func() { r.Ending = true }, "plc " + v1alpha1.ObjectRuntime},
 		{"failed start", func() { found.FailedSequence = &v1alpha1.SequenceStatus{Name: "start"} }, "start"},
 		{"faulty counter", func() { found.CounterProblem = "dropped" }, v1alpha1.ObjectCompleteWhen},
 		{"trips", func() { found.Tripped = []v1alpha1.TrippedInterlock{{Name: "door"}, {Name: "heat"}} }, "door heat"},

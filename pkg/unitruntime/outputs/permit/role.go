@@ -30,8 +30,8 @@ type Role struct {
 	// LastContact is when the server sent the last desired state.
 	// LeaseEnd is when the lease expires, unless another desired state renews it.
 	LastContact, LeaseEnd time.Time
-	// EndRequested is when the process was asked to end, or zero.
-	EndRequested time.Time
+	// Ending is true once the process was asked to end, and can no longer wait for a standby runtime.
+	Ending bool
 }
 
 // IsNamed reports whether the desired state names this pod as the active runtime.
@@ -57,15 +57,7 @@ func (r *Role) LeaseLeft(now time.Time) time.Duration {
 // Unsupervised reports whether the runtime cannot count on the server: the server has been unresponsive for too long, or has not moved the
 // Unit to another runtime in time after this pod was asked to terminate.
 func (r *Role) Unsupervised(now time.Time) bool {
-	return now.Sub(r.LastContact) > runtimeapi.ContactTimeout || r.sinceEndRequest(now) > runtimeapi.SwitchoverLimit
-}
-
-// sinceEndRequest returns the time since the process was asked to end, or 0.
-func (r *Role) sinceEndRequest(now time.Time) time.Duration {
-	if r.EndRequested.IsZero() {
-		return 0
-	}
-	return now.Sub(r.EndRequested)
+	return now.Sub(r.LastContact) > runtimeapi.ContactTimeout || r.Ending
 }
 
 // Authority is what this runtime may write. A Unit can have two runtime pods during a failover, and the server names one of them as active.

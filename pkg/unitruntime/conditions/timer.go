@@ -36,9 +36,11 @@ type timer struct {
 	stopping bool
 }
 
-func (t *timer) elapsed() time.Duration {
-	return time.Duration(math.Round(t.count.Amount * float64(time.Second)))
+func seconds(amount float64) time.Duration {
+	return time.Duration(math.Round(amount * float64(time.Second)))
 }
+
+func (t *timer) elapsed() time.Duration { return seconds(t.count.Amount) }
 
 func (t *timer) reached() bool { return t.count.Phase != v1alpha1.CountFinal && t.elapsed() >= t.limit }
 
@@ -73,6 +75,10 @@ func (t *timer) merge(other runtimeapi.Count) {
 	}
 	if other.NewerThan(t.count.RunCount) {
 		other.Amount = max(other.Amount, t.count.Amount)
+		if !t.at.IsZero() && other.Revision == t.count.Revision {
+			// The added time must not count again at the next reading.
+			t.at = t.at.Add(seconds(other.Amount - t.count.Amount))
+		}
 		other.Uncertain = other.Uncertain || t.count.Uncertain
 		t.set(other)
 	}
@@ -81,10 +87,14 @@ func (t *timer) merge(other runtimeapi.Count) {
 // continueFrom takes the count of a previous runtime, unless the timer already knows a later one.
 func (t *timer) continueFrom(previous previousCount) {
 	t.merge(previous.Count)
-	isCurrent := previous.RunID == t.count.RunID && previous.Timed && previous.Amount >= t.count.Amount
-	if isCurrent && previous.at.After(t.at) {
-		t.at = previous.at
-		t.isTrue = previous.isTrue
+	if previous.RunID != t.count.RunID || !previous.Timed || previous.Revision != t.count.Revision {
+		return
+	}
+	// The server may have stored a step after the last progress was saved.
+	ahead := seconds(t.count.Amount - previous.Amount)
+	if t.at.IsZero() || ahead == 0 && !previous.at.Before(t.at) {
+		t.at = previous.at.Add(ahead)
+		t.isTrue = previous.isTrue || ahead > 0
 	}
 }
 

@@ -56,6 +56,20 @@ func TestTimedDoseKeepsItsTimeAtTheDevice(t *testing.T) {
 	}
 }
 
+// Req: E-06, E-12
+func TestStoredTimeMayBeAheadOfProgress(t *testing.T) {
+	withTimedDose(t, "failover", pumpFor40s, func(t *testing.T, d *dosing) {
+		d.serve(7 * time.Second)
+		progress := runtimeapi.PreviousProgress{Progress: d.ReportedState().Progress, Age: 8 * time.Second}
+		d.serve(2 * time.Second)
+		require.Greater(t, d.run.Count.Amount, progress.Count.Amount)
+		d.replacePodAfter(6 * time.Second)
+		d.Next(isa88.Running, d.stored, func(desired *runtimeapi.DesiredState) { desired.Previous = &progress })
+		assert.Equal(t, "40s", d.finish())
+		assert.InDelta(t, 40, d.pumped(), 0.3)
+	})
+}
+
 // Req: E-03, E-12
 func TestTimedDoseSurvivesRandomUpsets(t *testing.T) {
 	upsets := harmlessUpsets()

@@ -30,7 +30,7 @@ const (
 // and the default value. In safeWhen it also refuses a comparison that is always true.
 func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field.ErrorList {
 	low, high, known := c.ReadableRange(resolved)
-	if !known {
+	if !known || logic.CountsThroughWrap(r, resolved) && c.fieldMax(resolved) == 0 {
 		return nil
 	}
 	// The first comparison is that of this tag. The others come from the field "and", and have their own Reference.
@@ -82,6 +82,9 @@ const OriginRangeEnd = "rangeEnd"
 
 // CheckRange returns the error of CheckRanges for one condition, or nil.
 func (l Logic) CheckRange(r Reference, tag *Resolved) *field.Error {
+	if l.CountsThroughWrap(r, tag) {
+		return nil
+	}
 	comparison := r.Condition.Comparisons()[0]
 	fieldName, limits := l.LimitsOf(comparison)
 	// A counter ends its run when it reaches the limit. All other values must pass it.
@@ -195,15 +198,21 @@ func (c Channels) rangeWithScaleFrom(r *Resolved, scaling driver.Scaling) (low, 
 	return min(atZero, atInfinity), max(atZero, atInfinity), unsigned
 }
 
+// fieldMax returns the highest unscaled value of a bit field, or 0 for another tag.
+func (c Channels) fieldMax(r *Resolved) uint64 {
+	if c.registers == nil {
+		return 0
+	}
+	return uint64(c.registers.FieldMax(protocol.DriverChannel(&r.Channel)))
+}
+
 // rawRange returns the lowest and the highest unscaled value of an integer or bit field, without the markers in r.NoValue.
 func (c Channels) rawRange(r *Resolved) (low int64, high uint64) {
 	dataType := driver.DataType(r.DataType)
 	low, high = dataType.Limits()
-	if c.registers != nil {
-		if fieldMax := c.registers.FieldMax(protocol.DriverChannel(&r.Channel)); fieldMax > 0 {
-			low = 0
-			high = uint64(fieldMax)
-		}
+	if fieldMax := c.fieldMax(r); fieldMax > 0 {
+		low = 0
+		high = fieldMax
 	}
 	isNoValue := func(bits uint64) bool {
 		raw, _ := driver.FromBits(dataType, bits)

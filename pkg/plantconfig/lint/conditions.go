@@ -50,7 +50,7 @@ func (c *check) reference(
 	if reference.Write != nil && tag.Role == v1alpha1.TagRoleCommand {
 		c.warnIfNoText(reference.Parent.Child("value"), reference.Write.Value, &r)
 	}
-	if reference.Condition == nil {
+	if reference.Condition == nil || config.Logic.CountsThroughWrap(reference, &r) {
 		return
 	}
 	// The first comparison is that of this tag. The others come from the field "and", and have their own Reference.

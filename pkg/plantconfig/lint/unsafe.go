@@ -17,7 +17,8 @@ func Unsafe(config plantconfig.Config, specOf plantconfig.SpecLookup) field.Erro
 	channelsOf := specOf.Channels()
 	tags := config.FindTags(references, channelsOf)
 	return slices.Concat(UncheckedConditions(config, channelsOf), differentUnits(config.Logic, references, tags, channelsOf),
-		config.CheckCommands(references), garbledValues(config, references), neverTrue(config.Logic))
+		config.CheckCommands(references), garbledValues(config, references), neverTrue(config.Logic),
+		SlowTags(config, specOf), missingAfterHold(config.Logic))
 }
 
 // differentUnits returns an error for each parameter and limit tag with another engineering unit than the tag that it applies to.

@@ -164,6 +164,13 @@ func TestInterlocksAndCountersAreChecked(t *testing.T) {
 	counter := func(c physical.TagCondition) physical.UnitSpec {
 		return physical.UnitSpec{CompleteWhen: &physical.CompleteWhen{TagCondition: c, Counter: physical.CounterBatch}}
 	}
+	timed := func(delay time.Duration, policy physical.AfterHoldPolicy, kind physical.CounterKind) physical.UnitSpec {
+		when := &physical.CompleteWhen{TagCondition: high, AfterHold: policy, Counter: kind}
+		if delay > 0 {
+			when.For = lasting(delay)
+		}
+		return physical.UnitSpec{CompleteWhen: when}
+	}
 	trips := func(c physical.TagCondition) physical.UnitSpec {
 		return physical.UnitSpec{Interlocks: []physical.Interlock{{TagCondition: c}}}
 	}
@@ -186,6 +193,10 @@ func TestInterlocksAndCountersAreChecked(t *testing.T) {
 		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), ""},
 		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "c"}), "spec.interlocks[0].aboveTag: Invalid"},
 		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "a/b"}), "spec.interlocks[0].tag: Invalid"},
+		{timed(time.Second, physical.AfterHoldContinue, ""), ""},
+		{timed(time.Minute, physical.AfterHoldRepeat, physical.CounterTotal), ""},
+		{timed(time.Minute, physical.AfterHoldContinue, physical.CounterTotal), "spec.completeWhen.afterHold: Invalid"},
+		{timed(0, physical.AfterHoldRepeat, ""), "spec.completeWhen.afterHold: Forbidden"},
 		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), "spec.completeWhen.aboveTag: Forbidden"},
 		{counter(physical.TagCondition{Tag: "a/b", Below: new(1.)}), "spec.completeWhen.counter: Forbidden"},
 		{counter(physical.TagCondition{Tag: "a/b", In: []string{"1"}}), "spec.completeWhen.counter: Forbidden"},

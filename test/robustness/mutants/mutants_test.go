@@ -196,9 +196,9 @@ func mutants() []mutant {
 		rule:    `Recorded/first`,
 	}, {
 		name:    "a late stop hides a batch that is too large",
-		file:    "pkg/unitruntime/conditions/counter.go",
-		correct: `c.count.Exceeded = true`,
-		faulty:  `c.count.Exceeded = false`,
+		file:    "pkg/controllers/alarm/amount.go",
+		correct: `if run.Count.Exceeded {`,
+		faulty:  `if false {`,
 		rule:    `Batch/excess`,
 	}, {
 		name:    "a device that is out of service gets no pending stop",

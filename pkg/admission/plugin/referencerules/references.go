@@ -104,8 +104,8 @@ func (r *Plugin) controlModulesOf(ctx context.Context, namespace, unit string) (
 // and the stop sequences send none. validateReferences normally finds such a mistake in the Unit. But it cannot if the Unit is applied
 // first, because the tags are then unknown.
 //
-// An update is refused only if it hides a wire break. Other errors may end with the user's next request, which adapts the Unit. stored is
-// nil for a new ControlModule.
+// An update is refused only if it hides a wire break, or slows down a condition. Other errors may end with the user's next request, which
+// adapts the Unit. stored is nil for a new ControlModule.
 func (r *Plugin) validateEffectOnUnit(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) error {
 	// If a read fails, admit the ControlModule. Any errors still block START.
 	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, updated.Spec.UnitRef.Name, metav1.GetOptions{})
@@ -122,7 +122,7 @@ func (r *Plugin) validateEffectOnUnit(ctx context.Context, modules *moduleReader
 		members := slices.DeleteFunc(append(slices.Clone(others), version), func(m *v1alpha1.ControlModule) bool { return m == nil })
 		config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: members})
 		if stored != nil {
-			return lint.UncheckedConditions(config, modules.lookup(ctx).Channels())
+			return append(lint.UncheckedConditions(config, modules.lookup(ctx).Channels()), lint.SlowTags(config, modules.lookup(ctx))...)
 		}
 		return append(config.CheckStop(modules.lookup(ctx)), lint.Unsafe(config, modules.lookup(ctx))...)
 	}

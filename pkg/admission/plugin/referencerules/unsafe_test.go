@@ -28,6 +28,8 @@ var unsafeSkids = map[string]struct {
 	"blind interlock": {[]string{skidLevel, liveZero}, "on a wire break"},
 	"other unit":      {[]string{skidTotal, skidTotal + ", engineeringUnit: m3"}, "spell them alike"},
 	"toggle":          {[]string{"tag: c/pump-stop", "tag: c/pump-start"}, "use a stop button"},
+	"slow interlock":  {[]string{skidLevel, skidLevel + ", period: 10m"}, "set its period"},
+	"timed run":       {[]string{"for: 10s", "for: 40s"}, "Continue for a dose"},
 	"never trips":     {[]string{"above: 90,", "above: 90, and: [{tag: c/level, below: 5}],"}, "use two interlocks"},
 }
 
@@ -38,8 +40,8 @@ func TestUnsafeLogicCannotStartInAnyOrder(t *testing.T) {
 		for _, order := range skidOrders {
 			s := newStore()
 			err := s.apply(t, unsafe.In(order)...)
-			// An IOModule may have the range, and is never refused for the mistake of a Unit.
-			if name == "blind interlock" && strings.HasSuffix(order, "I") {
+			// An IOModule may have the range or the fault time, and is never refused for the mistake of a Unit.
+			if strings.HasSuffix(name, " interlock") && strings.HasSuffix(order, "I") {
 				require.NoError(t, err, order)
 				assert.Contains(t, strings.Join(s.warnings, "\n"), c.refusal, order)
 				assert.ErrorContains(t, s.blockers(t, unsafe).ToAggregate(), c.refusal, order)
@@ -86,6 +88,22 @@ func TestEditCannotRemoveNeededValidRange(t *testing.T) {
 	require.NoError(t, s.apply(t, admissiontest.ReadSkid(t, skidLevel, liveZero+", validRange: {low: -2.4}").In("ICU")...))
 	assert.ErrorContains(t, s.apply(t, admissiontest.ReadSkid(t, skidLevel, liveZero).ControlModule), "on a wire break")
 	assert.NoError(t, s.apply(t, admissiontest.ReadSkid(t, skidLevel, liveZero+", validRange: {}").ControlModule))
+}
+
+// Req: E-01
+func TestEditCannotSlowDownInterlock(t *testing.T) {
+	withPeriod := func(period string) admissiontest.Skid {
+		return admissiontest.ReadSkid(t, skidLevel, skidLevel+", period: "+period)
+	}
+	s := newStore()
+	require.NoError(t, s.apply(t, withPeriod("5s").In("ICU")...))
+	assert.ErrorContains(t, s.apply(t, withPeriod("10m").ControlModule), "set its period")
+
+	s = newStore()
+	for _, object := range withPeriod("10m").In("ICU") {
+		require.NoError(t, s.client.Tracker().Add(object))
+	}
+	assert.NoError(t, s.apply(t, withPeriod("1m").ControlModule), "a stored mistake stays editable")
 }
 
 // Req: F-16

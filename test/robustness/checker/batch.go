@@ -137,11 +137,15 @@ func (b *batchAudit) reportHasTheAmount(run batch) {
 		b.report(run.To, "Batch/result", "a Complete batch has %d results", len(results))
 		return
 	}
-	if b.Process.Design.Vessel.Counter == "" {
+	describes := b.describesAmount
+	switch vessel := b.Process.Design.Vessel; {
+	case vessel.Time > 0:
+		describes = b.describesTime
+	case vessel.Counter == "":
 		return
 	}
 	text := find(results[0].Changes, func(c v1alpha1.RecordChange) bool { return c.Field == "amount" }).To
-	if !b.describesAmount(text, run) {
+	if !describes(text, run) {
 		b.report(run.To, "Batch/report", "the result of a batch of %.1f l has the amount %q", run.amount, text)
 	}
 }

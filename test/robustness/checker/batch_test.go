@@ -24,7 +24,11 @@ func newVessel() *script {
 
 // completed returns a batch with a true amount, and a result for each text.
 func completed(amount float64, reported ...string) *script {
-	s := newVessel().from(10, func(s *equipment.Sample) { s.Dosed = amount }).state(10, v1alpha1.UnitComplete, yes)
+	return newVessel().from(10, func(s *equipment.Sample) { s.Dosed = amount }).completes(10, reported...)
+}
+
+func (s *script) completes(second float64, reported ...string) *script {
+	s.state(second, v1alpha1.UnitComplete, yes)
 	for _, version := range s.Versions[len(s.Versions)-2:] {
 		version.Object.(*v1alpha1.Unit).Status.Run = &v1alpha1.UnitRun{ID: "run"}
 	}
@@ -84,25 +88,25 @@ func TestUncertainAmountsNeedAlarmAndCause(t *testing.T) {
 	})
 }
 
-func TestTimedDoseCountsOnlyObservedFlow(t *testing.T) {
+func TestTimedDoseHasTheTimeOfItsFlow(t *testing.T) {
 	// The machine doses for 40 s, and flows from second 1.
-	flowsUntil := func(end float64) *script {
+	flowsUntil := func(end float64, reported string) *script {
 		s := newVessel().from(end, rests).from(end, func(s *equipment.Sample) { s.Dosed = (end - 1) / 2 })
 		s.Process.Design.Vessel = &equipment.Vessel{Time: 40 * time.Second}
-		s.state(end, v1alpha1.UnitComplete, yes)
-		for _, version := range s.Versions[len(s.Versions)-2:] {
-			version.Object.(*v1alpha1.Unit).Status.Run = &v1alpha1.UnitRun{ID: "run"}
-		}
-		s.Journal = []v1alpha1.JournalRecord{{RunID: "run", Action: v1alpha1.ActionResult}}
-		return s
+		return s.completes(end, reported)
 	}
+	crashes := func(s *script) *script { return s.disturbs(20, 28, history.Runtime, history.Killed) }
+	uncertain := func(s *script) *script { return crashes(s).alarmsFor(70, "AmountUncertain") }
 	checkBatches(t, map[string]expectation{
-		"its time":              {flowsUntil(42), ""},
-		"too short":             {flowsUntil(36), "Batch/short"},
-		"too long":              {flowsUntil(46), "Batch/excess"},
-		"a crash":               {flowsUntil(56).disturbs(20, 28, history.Runtime, history.Killed), ""},
-		"a repeat for a crash":  {flowsUntil(68).disturbs(20, 28, history.Runtime, history.Killed), "Batch/excess"},
-		"a long pause, to move": {flowsUntil(56).disturbs(20, 28, history.Runtime, history.Deleted), "Batch/excess"},
+		"its time":               {flowsUntil(42, "40s"), ""},
+		"too short":              {flowsUntil(36, "35s"), "Batch/short"},
+		"too long":               {flowsUntil(46, "45s"), "Batch/excess"},
+		"time without a flow":    {flowsUntil(42, "50s"), "Batch/report"},
+		"a counted gap":          {crashes(flowsUntil(42, "40s")), ""},
+		"an uncounted gap":       {crashes(flowsUntil(50, "40s")), "Batch/report"},
+		"the same with an alarm": {uncertain(flowsUntil(50, "about 40s")), ""},
+		"a repetition":           {uncertain(flowsUntil(68, "about 40s")), "Batch/excess"},
+		"a move":                 {flowsUntil(50, "49s").disturbs(20, 28, history.Runtime, history.Deleted), "Batch/excess"},
 	})
 }
 

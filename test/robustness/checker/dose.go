@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -8,35 +9,53 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
+// These rules compare a timed dose with the time in which the equipment has really flowed.
+
 // storedSteps is the number of steps in which the server stores the time of a dose. A lost runtime can lose one step.
 const storedSteps = 10
 
-// doseIsTooLong reports whether a timed dose has flowed longer than its time, while a runtime could count it.
+// doseIsTooLong ignores flow that no runtime could stop. describesTime checks that it has counted all the same.
 func (b *batchAudit) doseIsTooLong(run batch) bool {
 	dose := b.Process.Design.Vessel.Time
-	losses := count(b.Disturbances, run.Span)
-	allowed := dose + time.Duration(losses)*dose/storedSteps
-	var states []history.During[v1alpha1.UnitState]
+	var lost time.Duration
+	if b.hadAlarm(run.Span, "AmountUncertain") {
+		lost = time.Duration(count(b.Disturbances, run.Span)) * dose / storedSteps
+	}
+	return b.certainFlow(run, b.observed) > dose+lost
+}
+
+// describesTime reports whether a text such as "40s" or "about 40s" is true. "about" needs the alarm.
+func (b *batchAudit) describesTime(text string, run batch) bool {
+	number, uncertain := strings.CutPrefix(text, "about ")
+	reported, err := time.ParseDuration(number)
+	if err != nil || reported.Seconds()*b.Process.Design.Rate() > run.amount+resolution {
+		return false
+	}
+	if uncertain {
+		return b.hadAlarm(run.Span, "AmountUncertain")
+	}
+	return reported >= b.certainFlow(run, func(time.Time) bool { return true })
+}
+
+// certainFlow returns the time of the flow in Running, at the selected times. It omits what the readings can miss of each stretch.
+func (b *batchAudit) certainFlow(run batch, selected func(time.Time) bool) (total time.Duration) {
+	var running []history.During[bool]
 	for _, version := range b.Versions {
 		if u, ok := version.Object.(*v1alpha1.Unit); ok {
-			states = follow(states, u.Status.State, version.At)
+			running = follow(running, u.Status.State == v1alpha1.UnitRunning, version.At)
 		}
 	}
-	var counted time.Duration
-	countedBefore := false
+	var stretch time.Duration
 	for _, sample := range b.Process.Trace[b.sampleAt(run.From):b.sampleAt(run.To)] {
-		running := happened(states, instant(sample.At), func(state v1alpha1.UnitState) bool { return state == v1alpha1.UnitRunning })
-		counts := sample.Flowing && running && b.observed(sample.At)
-		if counts {
-			counted += equipment.Scan
+		stretch += equipment.Scan
+		if !sample.Flowing || !selected(sample.At) || !happened(running, instant(sample.At), func(is bool) bool { return is }) {
+			stretch = 0
 		}
-		if counts && !countedBefore {
-			// The readings show the beginning and the end of each stretch late.
-			allowed += inputPeriod + b.slack
+		if stretch > inputPeriod+b.slack {
+			total += equipment.Scan
 		}
-		countedBefore = counts
 	}
-	return counted > allowed
+	return total
 }
 
 // observed reports whether a runtime has had readings at a time. A planned move leaves no gap.

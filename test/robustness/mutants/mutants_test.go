@@ -236,6 +236,30 @@ func mutants() []mutant {
 		correct: `advisor.clearByHand,`,
 		faulty:  ``,
 		rule:    `Way/stuck`,
+	}, {
+		name:    "a Trigger has no pulse",
+		file:    "pkg/plantconfig/config.go",
+		correct: `if role == v1alpha1.TagRoleTrigger {`,
+		faulty:  `if role == v1alpha1.TagRoleTrigger { tag = tag.DeepCopy(); tag.Pulse = nil;`,
+		rule:    `Complete/released`,
+	}, {
+		name:    "a timed dose begins again after a hold",
+		file:    "pkg/unitruntime/conditions/timer.go",
+		correct: `when.AfterHold != v1alpha1.AfterHoldContinue`,
+		faulty:  `true`,
+		rule:    `Batch/(excess|report)`,
+	}, {
+		name:    "a wrap is a drop",
+		file:    "pkg/device/reading/span.go",
+		correct: `high == 0 ||`,
+		faulty:  `true ||`,
+		rule:    `Way/expected|Batch/alarm`,
+	}, {
+		name:    "each reading is plausible",
+		file:    "pkg/plantconfig/plausible.go",
+		correct: `reading < p.Low || reading > p.High`,
+		faulty:  `false`,
+		rule:    `Awake/quality`,
 	}}
 }
 

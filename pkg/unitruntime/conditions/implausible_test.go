@@ -412,12 +412,14 @@ func TestShortOrDeclaredExcursionsAreTolerated(t *testing.T) {
 		After(7 * time.Second)
 		assert.NotEmpty(t, s.ReportedState().LocalDecision.Completion)
 	})
-	inBubble(t, "failure at the end of a timed run", func(_ *testing.T, s *Site) {
-		r := g.equip(s, `"completeWhen":{"tag":"m/x","above":10,"for":"10s"}`, "").run()
-		After(8 * time.Second)
-		r.read(float32(600), nextReading)
-		r.requireHeld("completeWhen", true)
-	})
+	for _, afterHold := range []string{"Repeat", "Continue"} {
+		inBubble(t, "failure at the end of a timed run, "+afterHold, func(_ *testing.T, s *Site) {
+			r := g.equip(s, `"completeWhen":{"tag":"m/x","above":10,"for":"10s","afterHold":"`+afterHold+`"}`, "").run()
+			After(8 * time.Second)
+			r.read(float32(600), nextReading)
+			r.requireHeld("completeWhen", true)
+		})
+	}
 	inBubble(t, "single spikes in a step", func(t *testing.T, s *Site) {
 		r := g.equip(s, opensLidWhen(`"tag":"m/x","below":10`), "")
 		s.Next(isa88.Starting)

@@ -53,34 +53,27 @@ func (e *entry) readValidRange() {
 	}
 }
 
-// noteMissingValidRange names the lines that may be sensors, but have no validRange. Users may assume that range checks the readings.
-func (p *parser) noteMissingValidRange() {
-	var lines []int
-	for _, e := range p.entries {
-		if e.isScalable() && !e.channel.Access.Writable() && e.channel.Texts == nil && e.channel.ValidRange == nil {
-			lines = append(lines, e.row.line)
-		}
-	}
-	if len(lines) > 0 {
-		p.note("No validRange, so a failed sensor can read as Good, even beyond its limits: line " + shorten(FormatLines(lines), 30))
-		p.note("To detect that, add what a working sensor can read: --set LINES:validLow=NUMBER --set LINES:validHigh=NUMBER")
-	}
-}
-
-// noteMissingRange names the sensors that no condition or alarm can compare yet. Two points of a scaling need not be limits, so they do
-// not become the range.
+// noteMissingRange names the lines that may be sensors, but declare no readings. Two points of a scaling need not be limits, so they do not
+// become the range.
 func (p *parser) noteMissingRange() {
-	var lines []int
+	var unchecked, withOffset []int
 	for _, e := range p.entries {
-		hasOffset := e.channel.Scaling != nil && ptr.Deref(e.channel.Scaling.Offset, 0) != 0
 		_, hasRange := spanOf(boundsOf(e.channel.Range))
-		if hasOffset && !hasRange && e.channel.ValidRange == nil && !e.channel.Access.Writable() {
-			lines = append(lines, e.row.line)
+		switch {
+		case hasRange || e.channel.ValidRange != nil || e.channel.Access.Writable():
+		case e.channel.Scaling != nil && ptr.Deref(e.channel.Scaling.Offset, 0) != 0:
+			withOffset = append(withOffset, e.row.line)
+		case e.isScalable() && e.channel.Texts == nil:
+			unchecked = append(unchecked, e.row.line)
 		}
 	}
-	if len(lines) > 0 {
+	if len(unchecked) > 0 {
+		p.note("Without its range, a failed sensor can go unnoticed. Add --set LINES:range=LOW..HIGH for line " +
+			shorten(FormatLines(unchecked), 30))
+	}
+	if len(withOffset) > 0 {
 		p.note("A condition or alarm on a value with an offset needs its range. Add --set LINES:range=LOW..HIGH for line " +
-			shorten(FormatLines(lines), 30))
+			shorten(FormatLines(withOffset), 30))
 	}
 }
 

@@ -183,7 +183,6 @@ func (p *parser) result() List {
 	if len(p.list.Questions) > 0 {
 		p.list.Channels = nil
 	} else {
-		p.noteMissingValidRange()
 		p.noteMissingRange()
 	}
 	// An answer for --set begins with the lines of its question, which are complete only now: "7-9:factor=<VALUE>".

@@ -307,24 +307,27 @@ func TestNoValueTextsSurviveTheirCell(t *testing.T) {
 }
 
 // Req: F-07, F-16
-func TestSensorWithoutValidRangeGetsANote(t *testing.T) {
-	const sensor = "Name,Address,Type,Min,Max\nlevel,input:0,uint16,0,130"
+func TestSensorWithoutRangeGetsANote(t *testing.T) {
+	const sensor = "Name,Address,Type\nlevel,input:0,uint16"
 	for name, c := range map[string]struct {
 		text, flags string
 		noted       bool
 	}{
-		"limits":         {sensor, "", true},
+		"no limits":      {sensor, "", true},
+		"one limit":      {"Name,Address,Type,Min\nlevel,input:0,uint16,0", "", true},
+		"limits":         {"Name,Address,Type,Min,Max\nlevel,input:0,uint16,0,130", "", false},
+		"advice is used": {sensor, "--set 2:range=0..130", false},
 		"scaled":         {"Name,Address,Type,Factor\na,input:0,int16,0.1", "", true},
 		"TIA Portal":     {"Name,Data type,Offset\na,Int,0.0", "--protocol s7 --table DB5", true},
 		"Logix":          {"Name,Address\na,Level", "--protocol ethernetip", true},
-		"advice is used": {sensor, "--set 2:validLow=1 --set 2:validHigh=135", false},
+		"validRange":     {sensor, "--set 2:validLow=1 --set 2:validHigh=135", false},
 		"bool":           {"Name,Address,Type\na,coil:0,bool", "", false},
 		"writable":       {"Name,Address,Type,Access\na,holding:0,uint16,RW", "", false},
 		"states":         {"Name,Address,Type,Texts\na,input:0,uint16,0=Off; 1=On", "", false},
 	} {
 		list := parse(t, c.text, c.flags)
 		require.Empty(t, list.Questions, name)
-		assert.Equal(t, c.noted, strings.Contains(strings.Join(list.Notes, "\n"), "validRange"), name)
-		assert.Equal(t, name == "advice is used", list.Channels[0].ValidRange != nil, name)
+		assert.Equal(t, c.noted, strings.Contains(strings.Join(list.Notes, "\n"), "failed sensor"), name)
+		assert.Equal(t, name == "validRange", list.Channels[0].ValidRange != nil, name)
 	}
 }

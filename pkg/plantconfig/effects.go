@@ -49,6 +49,8 @@ type Effects struct {
 	rewritten, rewrittenInSteps []string
 	// changedWrites are the writes that the edit removes, adds or changes.
 	changedWrites []deviceWrite
+	// changedAccess has the edited fields that decide how a device is reached, by the name of its IOModule or by allDevices.
+	changedAccess map[string][]string
 }
 
 // Rewrites returns the tags for which the edit would make the runtime write another value, or write to another address, although no user

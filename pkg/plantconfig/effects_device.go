@@ -61,12 +61,15 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 	subject := reflect.TypeOf(object).Elem().Name() + " " + object.GetName()
 	previous := newResolver(func(name string) *v1alpha1.IOModule { return oldModules[name] })
 	updated := newResolver(func(name string) *v1alpha1.IOModule { return newModules[name] })
+	changedAccess := edit.changedAccess(before, after)
 
 	effects := map[string]*Effects{}
 	for _, user := range x.affectedUsers(object.GetNamespace(), edit) {
 		unit := user.Spec.UnitRef.Name
 		if effects[unit] == nil {
-			effects[unit] = &Effects{Active: describe(subject, changes, "a line that the Unit uses: same host and port")}
+			effects[unit] = &Effects{
+				Active: describe(subject, changes, "a line that the Unit uses: same host and port"), changedAccess: changedAccess,
+			}
 		}
 		e := effects[unit]
 		if user.direct {

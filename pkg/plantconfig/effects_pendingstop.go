@@ -10,7 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// A device can wait for its pending stop for weeks, so only the edits that remove or redirect this stop are locked meanwhile.
+// A device can wait for its pending stop for weeks, so only the edits that can keep this stop from it are locked meanwhile. They change a
+// write of the stop, or how the device is reached (effects_access.go).
 
 // deviceWrite is a write that the stop of a device can contain.
 type deviceWrite struct {

@@ -1,6 +1,7 @@
 package plantconfig
 
 import (
+	"maps"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -35,6 +36,10 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 		}
 	}
 	e.compareWrites(x.stopCommands(before.(*v1alpha1.Unit)), x.stopCommands(after.(*v1alpha1.Unit)))
+	if !maps.Equal(previous.NodeSelector, updated.NodeSelector) {
+		// The runtime may move to a node that does not reach the devices.
+		e.changedAccess = map[string][]string{allDevices: {"nodeSelector"}}
+	}
 	atRest := describe("spec", objectChanges(before, after, harmlessAtRest(updated)...), effect)
 	// These changes concern outputs only if the Unit has a tag that the runtime writes at rest.
 	for _, m := range x.membersOf(keyOf(before)) {

@@ -151,7 +151,7 @@ func unitCases() []ruleCase {
 		{"bypassed", unit(tripped, bypassed), "x.full.interlock-bypassed Medium"},
 		{"bypassed at rest", unit(bypassed, in("")), "x.full.interlock-bypassed Low"},
 		{"sensor bypassed", unit(sensorBypassed, with("SafeState", "Unknown", "Bypassed", time.Hour)), "x.safe-when-bypassed Medium"},
-		{"pending stop", unit(in("Idle"), withPendingStop(v1alpha1.PendingStopPending)), ""},
+		{"pending stop without a runtime", unit(in("Idle"), withPendingStop(v1alpha1.PendingStopPending)), "x.not-safe High†"},
 		{"overdue stop", unit(in("Idle"), withPendingStop(v1alpha1.PendingStopOverdue)), "x.not-safe High"},
 		{"not safe at rest", unit(in("Stopped"), with("SafeState", "False", "NotReached", 0)), "x.not-safe High"},
 		{"safe values unreachable", unit(with("SafeState", "False", "SafeValuesUnreachable", 0)), "x.not-safe High"},

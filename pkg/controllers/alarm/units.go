@@ -66,7 +66,7 @@ func (e *evaluation) addNotSafe(unit *v1alpha1.Unit) {
 	if safe == nil || plantconfig.NotSupervised(safe) {
 		// The Unit need not be stopped now, or the condition cannot evaluate some equipment, such as a device that is out of service.
 		// Neither is an alarm by itself.
-		e.addOverdueStop(unit)
+		e.addPendingStops(unit)
 		return
 	}
 	if safe.Status == metav1.ConditionTrue {
@@ -117,33 +117,6 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	default:
 		return cmp.Or(plantconfig.AdvisedSteps(unit), plantconfig.MakeSafeLocally)
 	}
-}
-
-// addOverdueStop adds the alarm NotSafe for a device that has missed a stop while it was out of service, and that responds now but still
-// does not accept that stop.
-func (e *evaluation) addOverdueStop(unit *v1alpha1.Unit) {
-	for _, device := range unit.Status.OutOfService {
-		if device.PendingStop == v1alpha1.PendingStopOverdue {
-			e.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
-				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
-				details:     e.describeOverdueStop(unit, device.Name),
-				instruction: plantconfig.MakeSafeLocally + " Then send STOP, with the device in service.",
-			})
-			return
-		}
-	}
-}
-
-func (e *evaluation) describeOverdueStop(unit *v1alpha1.Unit, device string) string {
-	details := "The device " + device + " responds, but does not accept the stop that it has missed."
-	for _, c := range e.Contacts(work.Key(unit)) {
-		for _, refusal := range c.Reported.Refusals {
-			if c.InContact && refusal.IOModule == device {
-				return details + " It refuses " + refusal.Message
-			}
-		}
-	}
-	return details
 }
 
 // failedSequence returns the Unit's hold, stop, abort or complete sequence if it has failed, and otherwise nil. The other sequences need no

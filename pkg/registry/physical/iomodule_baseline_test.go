@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -42,6 +44,27 @@ func TestOnlyAnotherAddressResetsBaseline(t *testing.T) {
 			strategy.PrepareForUpdate(t.Context(), module, stored)
 			assert.Equal(t, i == j, module.Status.Baseline != nil, "from device %d to %d", i, j)
 		}
+	}
+}
+
+// Req: E-13
+func TestOnlyConnectionEditsAreUnproven(t *testing.T) {
+	strategy := object.Main[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{Parts: ioModuleParts()}
+	for name, c := range map[string]struct {
+		edit     func(*physical.IOModuleSpec)
+		unproven bool
+	}{
+		"framing":      {func(s *physical.IOModuleSpec) { s.Modbus.Framing = physical.ModbusFramingRTU }, true},
+		"unit ID":      {func(s *physical.IOModuleSpec) { s.Modbus.UnitID = new(int32(2)) }, true},
+		"default port": {func(s *physical.IOModuleSpec) { s.Modbus.Endpoint += ":502" }, false},
+		"description":  {func(s *physical.IOModuleSpec) { s.Description = "pump" }, false},
+	} {
+		stored := &physical.IOModule{Spec: modbusSpec("tcp://plc", 1)}
+		module := stored.DeepCopy()
+		c.edit(&module.Spec)
+		strategy.PrepareForUpdate(t.Context(), module, stored)
+		assert.Equal(t, c.unproven, meta.IsStatusConditionTrue(module.Status.Conditions, plantconfig.ConditionConnectionUnproven), name)
+		assert.Empty(t, ioModuleParts().ValidateStatus(module, stored), name)
 	}
 }
 

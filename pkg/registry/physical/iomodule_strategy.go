@@ -20,7 +20,7 @@ func ioModuleParts() object.SpecStatus[*physical.IOModule, physical.IOModuleSpec
 		InitialStatus: func(*physical.IOModule) physical.IOModuleStatus {
 			return physical.IOModuleStatus{State: physical.ModuleUnknown, Reason: string(driver.ReasonNotMeasured)}
 		},
-		Record:         resetBaseline,
+		Record:         recordConnectionEdit,
 		ValidateUpdate: physicalrules.ValidateIOModuleUpdate,
 		ValidateStatus: physicalrules.ValidateIOModuleStatusUpdate,
 	}

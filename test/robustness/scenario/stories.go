@@ -74,7 +74,7 @@ func serviceOverride(module string) history.Override {
 // Stories returns the table of stories about a stop that is owed.
 func Stories() []Story {
 	return slices.Concat(samples(), missedStops(), confirmedStops(), overriddenStops(), refusedWatchdogs(), twoDevices(), deletedUnits(),
-		restoredStores())
+		obstructedStops(), restoredStores())
 }
 
 // tell returns one story for each plant.

@@ -149,7 +149,7 @@ func endLast(steps []Step, event any, at time.Duration) {
 // durationOf returns how long an event lasts unless an act ends it.
 func durationOf(event any) time.Duration {
 	switch event := event.(type) {
-	case history.Fault:
+	case history.Fault, misconfigure:
 		return time.Hour
 	case history.Disturbance:
 		return map[history.DisturbanceKind]time.Duration{

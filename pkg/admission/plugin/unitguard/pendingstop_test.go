@@ -49,6 +49,7 @@ func newDrive(name string, host int) drive {
 	d.module.Spec.Modbus.Endpoint = fmt.Sprint("tcp://192.0.2.", host)
 	d.module.Spec.ProfileRef = &physical.DeviceProfileReference{Name: name}
 	d.module.Spec.ControllerRef = &physical.ControllerReference{Name: name}
+	d.module.Spec.AllowedIdentities = []physical.DeviceIdentity{{Product: "spare"}}
 	d.profile.Spec.Protocol = physical.ProtocolModbus
 	d.profile.Spec.Channels = []physical.Channel{{Name: "hours", Address: "input:0", DataType: "uint16"}}
 	return d
@@ -102,6 +103,16 @@ func editsOf(unit *physical.Unit, d drive) (ofStop, others []write) {
 		module("another endpoint", func(s *physical.IOModuleSpec) { s.Modbus.Endpoint = "tcp://192.0.2.9" }),
 		module("another unit ID", func(s *physical.IOModuleSpec) { s.Modbus.UnitID = new(int32(9)) }),
 		module("a missing profile", func(s *physical.IOModuleSpec) { s.ProfileRef.Name = "missing" }),
+		module("another framing", func(s *physical.IOModuleSpec) { s.Modbus.Framing = physical.ModbusFramingRTU }),
+		module("a shorter timeout", func(s *physical.IOModuleSpec) { s.Probe.Timeout.Duration /= 2 }),
+		module("no Controller", func(s *physical.IOModuleSpec) { s.ControllerRef = nil }),
+		module("no allowed identity", func(s *physical.IOModuleSpec) { s.AllowedIdentities = nil }),
+		{name: "another write function", stored: d.profile, updated: changed(d.profile, func(p *physical.DeviceProfile) {
+			p.Spec.Modbus = &physical.ModbusSettings{RegisterWriteFunction: new(int32(6))}
+		})},
+		{name: "another node", stored: d.controller, updated: changed(d.controller, func(c *physical.Controller) {
+			c.Spec.NodeName = "far"
+		})},
 		steps("remove the step", func(s *physical.Sequences, i int) { s.Stop = slices.Delete(s.Stop, i, i+1) }),
 		steps("another value of the step", func(s *physical.Sequences, i int) { s.Stop[i].Write.Value = "2" }),
 		steps("keep the step only in abort", func(s *physical.Sequences, i int) {
@@ -113,7 +124,10 @@ func editsOf(unit *physical.Unit, d drive) (ofStop, others []write) {
 		remove("remove a sensor", levelTag),
 		remove("remove a Setpoint", limitTag),
 		tags("another period", func(s *physical.ControlModuleSpec) { s.Tags[speedTag].Period.Duration *= 2 }),
-		module("another timeout", func(s *physical.IOModuleSpec) { s.Probe.Timeout.Duration *= 2 }),
+		module("accept a replacement", func(s *physical.IOModuleSpec) {
+			s.AllowedIdentities = append(s.AllowedIdentities, physical.DeviceIdentity{Product: "replacement"})
+		}),
+		module("a longer timeout", func(s *physical.IOModuleSpec) { s.Probe.Timeout.Duration *= 2 }),
 		steps("a start sequence", func(s *physical.Sequences, i int) { s.Start = []physical.Step{s.Stop[i]} }),
 		{name: "another channel", stored: d.profile, updated: changed(d.profile, func(p *physical.DeviceProfile) {
 			p.Spec.Channels[0].Address = "input:9"
@@ -133,6 +147,8 @@ func TestDroppingPendingStopNeedsUnlock(t *testing.T) {
 		for _, stop := range []physical.PendingStopState{physical.PendingStopPending, physical.PendingStopOverdue} {
 			unit, pump, _, p := twoDrives(state, stop)
 			ofStop, _ := editsOf(unit, pump)
+			moved := changed(unit, func(u *physical.Unit) { u.Spec.NodeSelector = map[string]string{"hall": "far"} })
+			ofStop = append(ofStop, write{name: "another node selector", stored: unit, updated: moved})
 			for _, w := range append(ofStop, write{name: "delete the Unit", stored: unit}) {
 				p.overrides = nil
 				err := p.write(t, w.stored, w.updated, "flux", true)
@@ -178,4 +194,6 @@ func TestRefusalNamesThePendingStop(t *testing.T) {
 	for _, object := range []runtime.Object{unit, pump.module} {
 		golden.Record(t, fmt.Sprint(p.write(t, object, nil, "flux", true)))
 	}
+	serial := changed(pump.module, func(m *physical.IOModule) { m.Spec.Modbus.Framing = physical.ModbusFramingRTU })
+	golden.Record(t, fmt.Sprint(p.write(t, pump.module, serial, "flux", true)))
 }

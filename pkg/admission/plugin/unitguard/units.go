@@ -24,7 +24,7 @@ type affectedUnit struct {
 	notSafe bool
 	// pendingStops are the devices that have not received the Unit's stop yet.
 	pendingStops []string
-	// losesStop is true if the edit removes or changes one of these stops.
+	// losesStop is true if the edit removes, changes or obstructs one of these stops.
 	losesStop bool
 	effects   []string
 }
@@ -70,7 +70,7 @@ func needsUnlock(u *v1alpha1.Unit, effects *plantconfig.Effects) bool {
 	return stopUnconfirmed(u) || len(effects.Rewrites(u)) > 0
 }
 
-// effectsOnPendingStops describes how an edit removes or changes a pending stop. That needs an unlock in every state.
+// effectsOnPendingStops describes how an edit removes, changes or obstructs a pending stop. That needs an unlock in every state.
 func effectsOnPendingStops(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []string {
 	switch tags := effects.ChangedPendingStops(u); {
 	case u.DeletionTimestamp != nil:
@@ -80,7 +80,7 @@ func effectsOnPendingStops(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effec
 	case len(tags) > 0:
 		return []string{"the edit removes or changes the pending stop of tag " + shortlist.JoinWith(tags, 3, ", ")}
 	default:
-		return nil
+		return effects.ChangedAccessToPendingStops(u)
 	}
 }
 

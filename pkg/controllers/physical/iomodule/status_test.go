@@ -14,11 +14,24 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 func begin() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
+
+// Req: E-13
+func TestConnectionIsUnprovenUntilTheFirstResponse(t *testing.T) {
+	module := &v1alpha1.IOModule{}
+	for _, step := range []struct {
+		state    v1alpha1.ModuleState
+		unproven bool
+	}{{v1alpha1.ModuleUnknown, true}, {v1alpha1.ModuleFault, true}, {v1alpha1.ModuleOnline, false}, {v1alpha1.ModuleFault, false}} {
+		module.Status = nextStatus(module, assessment{state: step.state}, metav1.NewTime(begin()))
+		assert.Equal(t, step.unproven, meta.IsStatusConditionTrue(module.Status.Conditions, plantconfig.ConditionConnectionUnproven), step)
+	}
+}
 
 // Req: P-06
 func TestNextStatus(t *testing.T) {

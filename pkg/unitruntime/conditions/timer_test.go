@@ -142,6 +142,13 @@ func TestTimedDoseAccountsForEachInterruption(t *testing.T) {
 		d.serve(time.Minute)
 		assert.Equal(t, "about 40s", d.finish())
 	})
+	withTimedDose(t, "the pump refuses its stop", pumpFor40s, func(t *testing.T, d *dosing) {
+		d.serve(10 * time.Second)
+		d.plc.With(func(f *FakeDevice) { f.RefusesWrite = func(string) bool { return true } })
+		d.enter(isa88.Holding)
+		d.serve(8 * time.Second)
+		assert.True(t, d.run.Count.Uncertain)
+	})
 	withTimedDose(t, "the device is switched off in Held", levelFor40s, func(t *testing.T, d *dosing) {
 		d.serve(10 * time.Second)
 		d.enter(isa88.Holding)

@@ -96,7 +96,7 @@ func TestTotalOfEachIntegerTypeWraps(t *testing.T) {
 func TestWrapAtAnyMomentChangesNoBatch(t *testing.T) {
 	// The upset comes after 10.4 l of 30. The wrap is in the first reading, before, in and after the upset, and at the end.
 	for name, upset := range harmlessUpsets() {
-		for _, wrapsAfter := range []int{5, 950, 1020, 1100, 1250, 2990} {
+		for _, wrapsAfter := range testkit.Cases([]int{5, 1100}, []int{5, 950, 1020, 1100, 1250, 2990}) {
 			meter := register{first: -wrapsAfter, perSecond: 1}
 			withRegister(t, fmt.Sprint(name, "/", wrapsAfter), meter, 30, func(t *testing.T, r *register) {
 				r.serve(10400 * time.Millisecond)

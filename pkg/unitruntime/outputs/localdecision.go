@@ -47,7 +47,10 @@ func (o *Outputs) decideIfDue() {
 // current mode, or a mode that is about to apply. As a side effect, it stores what it has observed in o.current. The caller holds commitMu.
 func (o *Outputs) nextDecision(m *mode) *runtimeapi.LocalDecision {
 	run := m.run()
-	o.locked(func() { run.StopLate = o.stopIsLate() })
+	o.locked(func() {
+		run.StopLate = o.stopIsLate()
+		run.StopFails = o.stopFails()
+	})
 	verdict := o.options.Conditions.Evaluate(run)
 	found := m.findings(verdict, o.options.Failed())
 	now := o.now()

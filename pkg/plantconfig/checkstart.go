@@ -59,12 +59,11 @@ func (p commandPlan) checkRestart() (errs field.ErrorList) {
 	}
 	var checked []*Tag
 	for _, w := range p.writes[v1alpha1.SequenceStart] {
-		if !w.tag.isCommand() || !w.sends() || slices.Contains(checked, w.tag) {
+		if !w.tag.isCommand() || !w.sends() || !p.needsStop(w.tag) || slices.Contains(checked, w.tag) {
 			continue
 		}
 		checked = append(checked, w.tag)
-		// A Command without a stop has its own error.
-		if stops := p.stopsOf(w.tag); len(stops) > 0 && !p.resumes(w.tag, stops) {
+		if !p.resumes(w.tag) && !slices.ContainsFunc(w.tag.stoppedBy, p.mayComeLater) {
 			errs = append(errs, field.Required(path, fmt.Sprintf(
 				"start sends Command %s, and a hold stops its equipment. Send it in restart too. To leave the equipment off, send its stop",
 				w.tag.Path())))
@@ -74,11 +73,12 @@ func (p commandPlan) checkRestart() (errs field.ErrorList) {
 }
 
 // resumes reports whether restart sends a Command, one of its stops, or another Command with one of these stops.
-func (p commandPlan) resumes(command *Tag, stops []*Tag) bool {
+func (p commandPlan) resumes(command *Tag) bool {
+	stops := p.stopsOf(command)
 	isStop := func(tag *Tag) bool { return tag == command || slices.Contains(stops, tag) }
 	return p.anyWrite(func(w tagWrite) bool {
-		sharesStop := w.tag.isCommand() && slices.ContainsFunc(p.stopsOf(w.tag), isStop)
-		return w.sends() && (isStop(w.tag) || sharesStop)
+		sharesStop := w.tag.isCommand() && p.needsStop(w.tag) && slices.ContainsFunc(p.stopsOf(w.tag), isStop)
+		return w.sends() && !w.switchesOn() && (isStop(w.tag) || sharesStop)
 	}, v1alpha1.SequenceRestart)
 }
 
@@ -87,7 +87,7 @@ func (p commandPlan) leftOn() []*Tag {
 	var outputs []*Tag
 	for _, w := range p.writes[v1alpha1.SequenceStart] {
 		outputs = slices.DeleteFunc(outputs, func(tag *Tag) bool { return tag == w.tag })
-		if w.tag.SafeValue != nil && (w.Write.ValueParameter != "" || !SameValue(w.Write.Value, *w.tag.SafeValue)) {
+		if w.switchesOn() {
 			outputs = append(outputs, w.tag)
 		}
 	}

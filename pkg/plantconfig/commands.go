@@ -36,6 +36,11 @@ type tagWrite struct {
 // sends reports whether the device acts on the write. A pulsed 0 only releases a button.
 func (w tagWrite) sends() bool { return w.tag.Pulse == nil || !SameValue(w.Write.Value, "0") }
 
+// switchesOn reports whether the write gives an Output another value than its safe value.
+func (w tagWrite) switchesOn() bool {
+	return w.tag.SafeValue != nil && (w.Write.ValueParameter != "" || !SameValue(w.Write.Value, *w.tag.SafeValue))
+}
+
 // commandPlan has the Commands of a Unit, and the writes of its sequences.
 type commandPlan struct {
 	Config
@@ -45,16 +50,18 @@ type commandPlan struct {
 	// incomplete has the sequences that write an unknown tag. That has its own error, and the tag may be what a rule asks for.
 	incomplete sets.Set[v1alpha1.SequenceName]
 	// named has the tags in the stoppedBy of another tag.
-	named sets.Set[string]
+	named          sets.Set[string]
+	controlModules sets.Set[string]
 }
 
 func (c Config) commandPlan(references []Reference) commandPlan {
 	p := commandPlan{
 		Config: c, writable: map[runtimeapi.TagKey]*Tag{}, writes: map[v1alpha1.SequenceName][]tagWrite{},
-		incomplete: sets.New[v1alpha1.SequenceName](), named: sets.New[string](),
+		incomplete: sets.New[v1alpha1.SequenceName](), named: sets.New[string](), controlModules: sets.New[string](),
 	}
 	for i := range c.Tags {
 		tag := &c.Tags[i]
+		p.controlModules.Insert(tag.ControlModule)
 		if tag.writes() {
 			p.writable[tag.TagKey] = tag
 		}
@@ -132,12 +139,12 @@ func (p commandPlan) stopsOf(command *Tag) []*Tag {
 		}
 		return stops
 	}
-	// Of two Commands that each start and stop, such as the run bits of two motors, neither stops the other.
-	stopsItself := p.starts(command) && p.sent(command, stopSequences...)
+	// Of two words that each start something, such as the control words of two drives, neither stops the other.
+	isStartWord := p.starts(command) && p.isWord(command)
 	for _, name := range stopSequences {
 		for _, w := range p.writes[name] {
 			isNeighbour := w.tag.isCommand() && w.sends() && groupOf(w.tag) == groupOf(command)
-			if isNeighbour && (w.tag == command || !stopsItself || !p.starts(w.tag)) {
+			if isNeighbour && (w.tag == command || !isStartWord || !p.starts(w.tag)) {
 				stops = append(stops, w.tag)
 			}
 		}
@@ -151,11 +158,16 @@ func (p commandPlan) needsStop(command *Tag) bool {
 	if len(command.stoppedBy) > 0 || !p.named.Has(command.Path()) {
 		return true
 	}
-	return p.starts(command) && (command.Pulse == nil || p.sent(command, stopSequences...))
+	return p.starts(command) && p.isWord(command)
 }
 
-// checkStops checks that each stop sequence sends the stop of each Command. noCommand has the errors of the sequences that send no Command
-// at all, and missing the others.
+// isWord reports whether a Command that starts something can also have a stop value, unlike a start button.
+func (p commandPlan) isWord(command *Tag) bool {
+	return command.Pulse == nil || p.sent(command, stopSequences...)
+}
+
+// checkStops checks that each stop sequence sends the stop of each Command. noCommand has the errors of the sequences that send neither a
+// Command nor a Trigger, and missing the others.
 func (p commandPlan) checkStops() (noCommand, missing field.ErrorList) {
 	commands := slices.DeleteFunc(slices.Clone(p.commands), func(command *Tag) bool { return !p.needsStop(command) })
 	for _, name := range stopSequences {
@@ -164,14 +176,15 @@ func (p commandPlan) checkStops() (noCommand, missing field.ErrorList) {
 		if omitted || p.incomplete.Has(name) {
 			continue
 		}
-		if errs := p.checkSendsStops(name, commands); p.anyWrite(func(w tagWrite) bool { return w.tag.isCommand() && w.sends() }, name) {
+		isEvent := func(w tagWrite) bool { return w.tag.Role == v1alpha1.TagRoleCommand && w.sends() }
+		if errs := p.checkSendsStops(name, commands); p.anyWrite(isEvent, name) {
 			missing = append(missing, errs...)
 		} else {
 			noCommand = append(noCommand, errs...)
 		}
 	}
-	if len(noCommand)+len(missing) == 0 && !p.incomplete.HasAny(stopSequences...) {
-		missing = p.checkAmbiguousStops(commands)
+	if !p.incomplete.HasAny(stopSequences...) {
+		missing = append(missing, p.checkAmbiguousStops(commands)...)
 	}
 	return noCommand, append(p.checkStoppedBy(), missing...)
 }
@@ -196,6 +209,8 @@ func (p commandPlan) checkSendsStops(name v1alpha1.SequenceName, commands []*Tag
 			continue
 		case len(command.stoppedBy) > 0 && len(stops) == 0:
 			problem = fmt.Sprintf("tag %s is a Command, so %s must send its stop. Correct its stoppedBy", command.Path(), name)
+		case len(command.stoppedBy) > 0 && p.sent(command, stopSequences...) && !p.starts(command):
+			problem = fmt.Sprintf("tag %s is a stop command: move its stoppedBy to the Command that starts the equipment", command.Path())
 		case len(command.stoppedBy) > 0:
 			problem = fmt.Sprintf("%s must stop Command %s: add a step that writes %s", name, command.Path(), stops[0].Path())
 		case reported.Has(groupOf(command)):
@@ -203,10 +218,14 @@ func (p commandPlan) checkSendsStops(name v1alpha1.SequenceName, commands []*Tag
 		default:
 			reported.Insert(groupOf(command))
 			problem = fmt.Sprintf("tag %s is a Command, so %s must send its stop. "+
-				"If that is an Output, or in another ControlModule or device, name it in the tag's stoppedBy. %s",
+				"If the stop is an Output, or in another ControlModule or device, name it in the tag's stoppedBy. %s",
 				command.Path(), name, orTrigger)
 		}
-		errs = append(errs, field.Required(path, problem).WithOrigin(command.ControlModule))
+		err := field.Required(path, problem).WithOrigin(command.ControlModule)
+		if slices.ContainsFunc(command.stoppedBy, p.mayComeLater) {
+			err.Type = field.ErrorTypeNotFound
+		}
+		errs = append(errs, err)
 	}
 	return errs
 }
@@ -219,7 +238,8 @@ func (p commandPlan) checkAmbiguousStops(commands []*Tag) (errs field.ErrorList)
 		count[groupOf(command)]++
 	}
 	for _, command := range unsent {
-		if len(command.stoppedBy) == 0 && count[groupOf(command)] > 1 {
+		// A Command without any stop has its own error.
+		if len(command.stoppedBy) == 0 && count[groupOf(command)] > 1 && len(p.stopsOf(command)) > 0 {
 			errs = append(errs, field.Required(stoppedByOf(command), fmt.Sprintf(
 				`several Commands here can start equipment. Name the tag that stops this one, as in "stoppedBy: [%s/TAG]". %s`,
 				command.ControlModule, orTrigger)).WithOrigin(command.ControlModule))
@@ -228,28 +248,27 @@ func (p commandPlan) checkAmbiguousStops(commands []*Tag) (errs field.ErrorList)
 	return errs
 }
 
-// checkStoppedBy checks that each entry of stoppedBy is a tag that can stop equipment. The error has the type field.ErrorTypeNotFound if
-// the ControlModule of that tag may come later.
+// checkStoppedBy checks that each entry of stoppedBy is a tag that can stop equipment.
 func (p commandPlan) checkStoppedBy() (errs field.ErrorList) {
-	controlModules := sets.New[string]()
-	for key := range p.writable {
-		controlModules.Insert(key.ControlModule)
-	}
 	for _, command := range p.commands {
 		for i, path := range command.stoppedBy {
-			key := runtimeapi.ParseTagKey(path)
-			if p.writable[key].canStop() {
+			if p.writable[runtimeapi.ParseTagKey(path)].canStop() {
 				continue
 			}
 			err := field.Invalid(stoppedByOf(command).Index(i), physicalrules.Cut(path),
 				"must be a Command, a Trigger or an Output of this Unit: correct the name, or apply its ControlModule")
-			if !controlModules.Has(key.ControlModule) {
+			if p.mayComeLater(path) {
 				err.Type = field.ErrorTypeNotFound
 			}
 			errs = append(errs, err)
 		}
 	}
 	return errs
+}
+
+// mayComeLater reports whether the ControlModule of a tag is missing. Admission tolerates errors of the type field.ErrorTypeNotFound.
+func (p commandPlan) mayComeLater(path string) bool {
+	return !p.controlModules.Has(runtimeapi.ParseTagKey(path).ControlModule)
 }
 
 func stoppedByOf(command *Tag) *field.Path { return field.NewPath("tag "+command.Path(), "stoppedBy") }

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
@@ -46,12 +47,16 @@ func (m *Monitor) applyCounter() {
 	m.counter.follow(m.run)
 }
 
-// switchesEquipment reports whether the device of a tag has an Output or a Command.
+// switchesEquipment reports whether the device of a tag has an Output, or gets a stop command. Any other Command there may only
+// clear the counter.
 func (m *Monitor) switchesEquipment(tag string) bool {
 	own := m.set.Config.Tag(runtimeapi.ParseTagKey(tag))
+	stopSteps := m.set.Config.Logic.Sequences.Declared(v1alpha1.SequenceStop)
 	return own != nil && slices.ContainsFunc(m.set.Config.Tags, func(t *config.Tag) bool {
-		switches := t.Role == v1alpha1.TagRoleOutput || t.Role == v1alpha1.TagRoleCommand
-		return switches && t.IOModule == own.IOModule
+		if t.IOModule != own.IOModule || !t.Writable() {
+			return false
+		}
+		return t.Role == v1alpha1.TagRoleOutput || plantconfig.WritesTag(stopSteps, t.Path())
 	})
 }
 

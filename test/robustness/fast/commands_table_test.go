@@ -13,6 +13,7 @@ var ordinaryEquipment = map[string]declaredEquipment{
 			{"stop: m/stop", "stop: m/stop=0", "stop must send its stop"},
 			{"stop: m/stop", "stop: m/stop; abort: m/start=0", "abort must send its stop"},
 			{"stop: m/stop", "stop: m/start", "use a stop button"},
+			{"m/stop button", "m/stop button m/start", "move its stoppedBy"},
 			{"sensor; ", "", "Add a condition that shows the stop"},
 			{"m/start button; m/stop button; sensor; start: m/start; stop: m/stop", "m/start output; start: m/start m/start=0",
 				`For a start button, set "role: Command`},
@@ -59,7 +60,10 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		wiring: func(p *plcState, _ string, _ uint16) {
 			p.on["motor"] = p.values["m/enable"] == 1 && (p.on["motor"] || p.values["m/start"] == 1)
 		},
-		mistakes: []mistake{{"button m/enable", "button", "If that is an Output"}},
+		mistakes: []mistake{
+			{"button m/enable", "button", "If the stop is an Output"},
+			{"sensor", "sensor; restart: m/enable", "start sends Command m/start"},
+		},
 	},
 	"control word": {
 		declaration: "m/word word; sensor; start: m/word=6 m/word=7 m/word=15; stop: m/word=7 m/word=0; abort: m/word=2",
@@ -127,6 +131,7 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		mistakes: []mistake{
 			{"m/start2 button m/stop2", "m/start2 button", "Name the tag that stops this one"},
 			{"stop: m/stop1 m/stop2", "stop: m/stop1", "add a step that writes m/stop2"},
+			{"sensor", "sensor; restart: m/stop1 m/start1", "start sends Command m/start2"},
 			{"sensor", "sensor; restart: m/start1", "start sends Command m/start2"},
 		},
 	},
@@ -135,6 +140,7 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		wiring:      all(follow("motor", "m/one"), follow("fan", "m/two")),
 		runs:        "fan motor",
 		mistakes: []mistake{
+			{" m/two=0", "", "m/two is a Command, so stop must send its stop"},
 			{"sensor", "sensor; abort: m/one=0", "m/two is a Command, so abort must send its stop"},
 			{"sensor", "sensor; restart: m/one", "start sends Command m/two"},
 		},

@@ -110,6 +110,22 @@ func TestAddedMotorNeedsItsStop(t *testing.T) {
 	})
 }
 
+// Req: E-08, A-14
+func TestStopMayBeAppliedLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := ordinaryEquipment["enable bit and start button"]
+		line := startLine(t, e)
+		m := declare("line/enable output; m/start button line/enable; sensor; start: line/enable m/start", line.plc.Endpoint())
+		last := m.controlModules[0]
+		m.controlModules = m.controlModules[1:]
+		require.NoError(t, line.create(m))
+		require.Error(t, line.command(v1alpha1.CommandStart))
+		must(line.client.ControlModules(lineNamespace).Create(t.Context(), last, metav1.CreateOptions{}))
+		time.Sleep(lineSettles)
+		line.send(v1alpha1.CommandStart, v1alpha1.UnitRunning, "motor")
+	})
+}
+
 const (
 	lineNamespace = "line"
 	lineUnit      = "line"

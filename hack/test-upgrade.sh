@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Upgrades from another release, with its own binaries, while a Unit runs, and rolls back.
+# Upgrades from another release, with its own binaries, while a Unit runs. It rolls back if both have the same store format.
 #
 #   hack/test-upgrade.sh COMMIT|TAG
 set -euo pipefail
@@ -16,4 +16,8 @@ remove
 git worktree add --detach "$source" "$previous"
 mkdir -p "$programs"
 (cd "$source" && GOWORK=off hack/build.sh "$programs/" -ldflags "-s -w" ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime)
-FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run '^TestUpgrade' -v ./test/e2e/units
+git diff --quiet -G'^const Format = ' "$previous" -- pkg/etcd || export FIELDPLANE_NEW_FORMAT=true
+# Each test needs its own cluster, because the previous release may refuse a store that this one has used.
+for name in TestUpgradeHoldsNoUnit TestUpgradeKeepsTheQueueForMosquitto; do
+	FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run "^$name\$" -v ./test/e2e/units
+done

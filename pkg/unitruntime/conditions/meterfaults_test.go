@@ -163,6 +163,7 @@ func TestMeterWithoutPowerMakesAmountUncertain(t *testing.T) {
 			s.Device("uid-drive").Set("pump", false)
 			config := ConfigFile([]string{ModuleEntry("plc", 1), ModuleEntry("drive", 1)},
 				TagEntry("m/meter", "plc", `"dataType":"uint32","scaling":{"factor":0.1}`),
+				TagEntry("m/clear", "plc", `"dataType":"bool","access":"Write","role":"Command"`),
 				TagEntry("m/pump", tc.pumpAt, `"dataType":"bool","access":"ReadWrite","safeValue":"false"`))
 			s.Configure(strings.TrimSuffix(config, "}") + `,"logic":{"completeWhen":{"tag":"m/meter","above":60,"counter":"Batch"}}}`)
 			After(3 * time.Second)

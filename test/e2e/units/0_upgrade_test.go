@@ -46,7 +46,12 @@ func TestUpgradeHoldsNoUnit(t *testing.T) {
 	unit := harness.RecordObject[*v1alpha1.Unit](t, "mixing", s.units().Watch)
 	meter := harness.RecordObject[*v1alpha1.IOModule](t, "meter", s.modules().Watch)
 
-	for _, version := range []string{"", previous} {
+	versions := []string{"", previous}
+	if os.Getenv("FIELDPLANE_NEW_FORMAT") != "" {
+		// The previous release refuses the store, so there is no way back.
+		versions = []string{""}
+	}
+	for _, version := range versions {
 		startVersion(t, version)
 		harness.Within(contactLimit).Until(t, func() string { return s.otherVersion(t, version) })
 		s.ready(t, "mixing")

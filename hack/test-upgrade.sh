@@ -16,7 +16,8 @@ remove
 git worktree add --detach "$source" "$previous"
 mkdir -p "$programs"
 (cd "$source" && GOWORK=off hack/build.sh "$programs/" -ldflags "-s -w" ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime)
-git diff --quiet -G'^const Format = ' "$previous" -- pkg/etcd || export FIELDPLANE_NEW_FORMAT=true
+format_in() { grep -rh '^const Format = ' "$1/pkg/etcd"; }
+[ "$(format_in .)" = "$(format_in "$source")" ] || export FIELDPLANE_NEW_FORMAT=true
 # Each test needs its own cluster, because the previous release may refuse a store that this one has used.
 for name in TestUpgradeHoldsNoUnit TestUpgradeKeepsTheQueueForMosquitto; do
 	FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run "^$name\$" -v ./test/e2e/units

@@ -70,7 +70,8 @@ func (d *dosing) pumped() (seconds float64) {
 func (d *dosing) stored(desired *runtimeapi.DesiredState) {
 	d.batch.stored(desired)
 	if desired.State == isa88.Running {
-		desired.Written = []runtimeapi.WrittenValue{{TagWrite: runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey("m/pump"), Value: "true"}}}
+		pumpOn := runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey("m/pump"), Value: "true"}
+		desired.Written = []runtimeapi.WrittenValue{{TagWrite: pumpOn}}
 	}
 }
 

@@ -2,10 +2,12 @@ package frontend
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // Req: E-12
@@ -20,5 +22,16 @@ func TestCompletionExplainsTheValueOfTheCounter(t *testing.T) {
 		unit := physical.Unit{Spec: physical.UnitSpec{CompleteWhen: &when}}
 		unit.Status.Run = &physical.UnitRun{Count: &count}
 		assert.Equal(t, "a/b has counted at least 60 (Total)"+want, DescribeCompletion(&unit))
+	}
+}
+
+// Req: E-12
+func TestCompletionShowsTheTimeOfTheDose(t *testing.T) {
+	pumps := physical.TagCondition{Tag: "a/b", In: []string{"true"}, For: &scalar.Duration{Duration: 2 * time.Minute}}
+	when := physical.CompleteWhen{TagCondition: pumps, AfterHold: physical.AfterHoldContinue}
+	for phase, want := range map[physical.CountPhase]string{physical.CountCounting: "at least 1m12.5s", physical.CountPaused: "1m12.5s"} {
+		unit := physical.Unit{Spec: physical.UnitSpec{CompleteWhen: &when}}
+		unit.Status.Run = &physical.UnitRun{Count: &physical.RunCount{Phase: phase, Amount: 72.512, Timed: true}}
+		assert.Equal(t, "a/b is true for 2m0s in total; so far: "+want, DescribeCompletion(&unit))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
 )
 
@@ -37,13 +38,18 @@ func WithParameters(unit *physical.Unit, values []physical.ParameterValue) *phys
 }
 
 // DescribeCompletion describes the completeWhen of a Unit. If the run's amount differs from the value of the counter tag, for example
-// because the counter did not begin at 0, it adds how to get the amount.
+// because the counter did not begin at 0, it adds how to get the amount. For a timed dose, it adds the time of the run.
 func DescribeCompletion(unit *physical.Unit) string {
 	text := unit.Spec.CompleteWhen.Describe()
 	if unit.Status.Run == nil || unit.Status.Run.Count == nil {
 		return text
 	}
 	switch count := unit.Status.Run.Count; {
+	case count.Timed && count.Phase == physical.CountCounting:
+		// The stored time lags behind.
+		return text + "; so far: at least " + runtimeapi.FormatAmount(count)
+	case count.Timed:
+		return text + "; so far: " + runtimeapi.FormatAmount(count)
 	case count.Phase != physical.CountCounting:
 		return text + "; counted: " + digits.Format(count.Amount)
 	case count.Base > 0:

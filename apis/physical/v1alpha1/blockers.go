@@ -28,6 +28,7 @@ const (
 const (
 	ReasonBypassed         = "Bypassed"
 	ReasonStartUnfinished  = "StartUnfinished"
+	ReasonTimeContinues    = "TimeContinues"
 	ReasonAlarmsActive     = "AlarmsActive"
 	ReasonEquipmentMayMove = "EquipmentMayMove"
 )

@@ -29,12 +29,13 @@ func (c *TagCondition) Describe() string { return c.Tag + " is " + c.Comparison(
 
 // Describe returns a string such as "dosing/dosed has counted at least parameter size (Batch)".
 func (c *CompleteWhen) Describe() string {
+	afterHold := map[AfterHoldPolicy]string{AfterHoldContinue: " in total", AfterHoldRepeat: " without a break"}[c.AfterHold]
 	if c.Counter == "" {
-		return c.TagCondition.Describe()
+		return c.TagCondition.Describe() + afterHold
 	}
 	// Users write the target of a counter as "above", but the run already ends when the amount equals it. So the text says "at least".
 	target := strings.TrimPrefix(c.Comparison(), "above ")
-	return fmt.Sprintf("%s has counted at least %s (%s)", c.Tag, target, c.Counter)
+	return fmt.Sprintf("%s has counted at least %s%s (%s)", c.Tag, target, afterHold, c.Counter)
 }
 
 // Comparison returns the text of Describe without the leading "TAG is", such as "below 1 and dosing/pump-running is true for 3s".

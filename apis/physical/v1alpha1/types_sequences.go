@@ -97,12 +97,13 @@ type CompleteWhen struct {
 	// When the run ends.
 	TagCondition `json:",inline" protobuf:"bytes,1,opt,name=tagCondition"`
 	// Set it to Total or Batch if the tag counts up, as a flow meter does. The run then ends when the counted amount reaches the limit in
-	// above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit. A reading outside the range of the tag
-	// counts as missing.
+	// above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit, unless a Total of an integer type has
+	// wrapped. A reading outside the range of the tag counts as missing.
 	// +optional
 	// +k8s:optional
 	Counter CounterKind `json:"counter,omitempty" protobuf:"bytes,3,opt,name=counter,casttype=CounterKind"`
-	// What a hold does to the time in the field "for": Continue or Repeat. Required if that time is above 10s.
+	// What a hold does to the time in the field "for": Continue or Repeat. Required if that time is above 10s. With a counter, only
+	// Repeat is possible.
 	// +optional
 	// +k8s:optional
 	AfterHold AfterHoldPolicy `json:"afterHold,omitempty" protobuf:"bytes,4,opt,name=afterHold,casttype=AfterHoldPolicy"`
@@ -132,9 +133,10 @@ const (
 	CounterBatch CounterKind = "Batch"
 )
 
-// RunCount is what the counter of completeWhen has counted in a run. It survives restarts of the runtime and the server.
+// RunCount is what the counter of completeWhen has counted in a run, or the time of a run with "afterHold: Continue". It survives restarts
+// of the runtime and the server.
 type RunCount struct {
-	// The counter, as CONTROLMODULE/TAG.
+	// Tag of completeWhen, as CONTROLMODULE/TAG.
 	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
@@ -142,11 +144,13 @@ type RunCount struct {
 	// +required
 	// +k8s:required
 	Phase CountPhase `json:"phase" protobuf:"bytes,2,opt,name=phase,casttype=CountPhase"`
-	// Sequence number that increases with each phase change. The server and the runtimes use it to find the newer of two counts.
+	// Sequence number that increases with each phase change and each wrap. The server and the runtimes use it to find the newer of two
+	// counts.
 	// +optional
 	// +k8s:optional
 	Revision int32 `json:"revision,omitempty" protobuf:"varint,3,opt,name=revision"`
-	// Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.
+	// Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30. Each wrap of
+	// the counter lowers it.
 	// +optional
 	// +k8s:optional
 	Base float64 `json:"base,omitempty" protobuf:"fixed64,4,opt,name=base"`
@@ -158,7 +162,8 @@ type RunCount struct {
 	// +optional
 	// +k8s:optional
 	Uncertain bool `json:"uncertain,omitempty" protobuf:"varint,6,opt,name=uncertain"`
-	// Whether the amount has passed the limit while the counter was not observed, or because the stop came late.
+	// Whether the amount has ended more than a quarter above the limit, or has passed the limit while the counter was not observed, or
+	// because the stop came late.
 	// +optional
 	// +k8s:optional
 	Exceeded bool `json:"exceeded,omitempty" protobuf:"varint,7,opt,name=exceeded"`

@@ -86,6 +86,8 @@ func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 		return checkStep(count.Tag, "Check the batch: the time of the manual run counts too.")
 	case count != nil && a.status.Run.Manual != nil:
 		return checkStep(count.Tag, "Check the batch: if you have removed a part of it manually, "+count.Tag+" still counts that part.")
+	case describeTime(a.unit, count) != "":
+		return checkStep(wholeUnit, "Check the equipment. So far, "+describeTime(a.unit, count)+".")
 	default:
 		return checkStep(wholeUnit, "Check the equipment.")
 	}

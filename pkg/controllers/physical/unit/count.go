@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// spec.completeWhen can end a run after a counter, such as a flow meter, has risen by an amount. The runtime counts. The server stores the
-// count in status.run, so that it outlives the runtime.
+// spec.completeWhen can end a run after a counter, such as a flow meter, has risen by an amount, or after a time that adds up. The runtime
+// counts. The server stores the count in status.run, so that it outlives the runtime.
 
 // setCount stores what the active runtime has counted in the run.
 func (b *statusBuilder) setCount() {
@@ -39,6 +39,20 @@ func (b *statusBuilder) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count
 	if count.NewerThan(ptr.Deref(run.Count, v1alpha1.RunCount{})) {
 		run.Count = &count.RunCount
 	}
+}
+
+// describeTime returns how much of its time a run with "afterHold: Continue" has had, such as "the run has lasted 33s of 40s". It returns
+// "" for other runs. count may be nil.
+func describeTime(unit *v1alpha1.Unit, count *v1alpha1.RunCount) string {
+	when := unit.Spec.CompleteWhen
+	if when == nil || when.AfterHold != v1alpha1.AfterHoldContinue || count == nil || !count.Timed {
+		return ""
+	}
+	lasted := runtimeapi.FormatAmount(count)
+	if count.Uncertain {
+		lasted = "about " + lasted
+	}
+	return fmt.Sprintf("the run has lasted %s of %s", lasted, when.Delay())
 }
 
 // countCauses returns a further cause for an existing hold if the count is paused and uncertain, for example after a drop. The operator

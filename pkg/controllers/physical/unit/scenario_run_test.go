@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -75,6 +77,12 @@ func runEvents() []phrase[eventFunc] {
 			count.Base, _ = strconv.ParseFloat(args[0], 64)
 			s.permissive = &runtimeapi.Permissive{Count: &count}
 		}},
+		{"has a timed dose", func(s *scene, _ []string) {
+			pumps := v1alpha1.TagCondition{Tag: "pump/run", In: []string{"true"}, For: &scalar.Duration{Duration: 40 * time.Second}}
+			s.unit.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: pumps, AfterHold: v1alpha1.AfterHoldContinue}
+		}},
+		{"dose pauses", pausesDose(false)},
+		{"dose pauses unobserved", pausesDose(true)},
 		{"counter falls", reportsCount(v1alpha1.RunCount{Phase: v1alpha1.CountPaused, Revision: 2, Amount: 36, Uncertain: true})},
 		{"completeWhen gets another counter", func(s *scene, _ []string) {
 			count := runtimeapi.Count{RunID: s.unit.Status.Run.ID, RunCount: *s.unit.Status.Run.Count}
@@ -117,6 +125,14 @@ func reportsCount(count v1alpha1.RunCount) func(*scene, []string) {
 		reported := runtimeapi.Count{RunID: s.unit.Status.Run.ID, RunCount: count}
 		reported.Tag = s.unit.Spec.CompleteWhen.Tag
 		s.runtime().Reported.Count = reported
+	}
+}
+
+// pausesDose reports a timed dose that has run for 33 s.
+func pausesDose(uncertain bool) eventFunc {
+	return func(s *scene, args []string) {
+		reportsCount(v1alpha1.RunCount{Phase: v1alpha1.CountPaused, Revision: 3, Amount: 33, Timed: true, Uncertain: uncertain})(s, args)
+		s.permissive = &runtimeapi.Permissive{Count: new(s.runtime().Reported.Count.RunCount)}
 	}
 }
 

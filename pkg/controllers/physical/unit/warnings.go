@@ -36,6 +36,9 @@ func (b *statusBuilder) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.Comma
 			Reason: v1alpha1.ReasonStartUnfinished, Message: "the start sequence did not end, and RESTART does not continue it",
 		})
 	}
+	if lasted := describeTime(b.unit, ptr.Deref(b.permissive(), runtimeapi.Permissive{}).Count); lasted != "" && automaticRestart {
+		all = append(all, v1alpha1.CommandWarning{Reason: v1alpha1.ReasonTimeContinues, Message: lasted + ", and continues from there"})
+	}
 	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, unlistedAlarms)
 	add(v1alpha1.ReasonBypassed, "bypassed", otherBypasses, 0)
 	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",

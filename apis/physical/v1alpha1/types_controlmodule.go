@@ -159,7 +159,8 @@ type Tag struct {
 	// +k8s:maxLength=256
 	SafeValue *string `json:"safeValue,omitempty" protobuf:"bytes,9,opt,name=safeValue"`
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe
-	// value and condition limits must be in the range too.
+	// value and condition limits must be in the range too. For a read-only tag, it is the span of the sensor: a reading more than 20 % of
+	// the span below it, or 15 % above it, is implausible, and conditions and alarms do not trust it.
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,10,opt,name=range"`
@@ -192,8 +193,8 @@ type Tag struct {
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,15,rep,name=noValue"`
 	// Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not
-	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. To trip at once beyond a
-	// bound, keep the interlock, and repeat it with a second tag without that bound.
+	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. On a side without a bound,
+	// range decides which readings are implausible. With {}, none is.
 	// +optional
 	// +k8s:optional
 	ValidRange *ValueRange `json:"validRange,omitempty" protobuf:"bytes,23,opt,name=validRange"`

@@ -675,7 +675,8 @@ type Channel struct {
 	// +k8s:optional
 	// +k8s:maxLength=32
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,8,opt,name=engineeringUnit"`
-	// Values that users may write, in engineering units. Safe values must be in the range too.
+	// Values that users may write, in engineering units. Safe values must be in the range too. For a read-only tag, it is the span of the
+	// sensor, and a reading far outside it is implausible.
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,9,opt,name=range"`
@@ -687,7 +688,7 @@ type Channel struct {
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,10,rep,name=noValue"`
 	// Valid measuring range of the sensor, in engineering units. Outside it, the value has quality Bad, for example after a wire break in a
-	// 4 to 20 mA loop. Only for read-only numbers.
+	// 4 to 20 mA loop. Only for read-only numbers. With {}, no reading is Bad or implausible because of its value.
 	// +optional
 	// +k8s:optional
 	ValidRange *ValueRange `json:"validRange,omitempty" protobuf:"bytes,14,opt,name=validRange"`

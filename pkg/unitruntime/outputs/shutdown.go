@@ -28,6 +28,8 @@ const (
 	maxStandbyWait = runtimeapi.StopLimit - stepsOverrun
 	// stepsOverrun is how long after runtimeapi.StopLimit a sequence may end. Its writes take a moment in addition to its waits.
 	stepsOverrun = time.Second
+	// deletedStopLimit leaves the last seconds for the safe values.
+	deletedStopLimit = runtimeapi.EndLimit - 4*time.Second
 )
 
 // AwaitEnd is called when the pod is asked to terminate. It returns when the process may exit, at the latest after runtimeapi.EndLimit.
@@ -43,10 +45,20 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 			o.locked(func() { o.current.Ending = true })
 			o.decideIfDue()
 		}
+		m := o.mode()
+		limit := m.stopLimit()
+		deadline := asked.Add(limit + stepsOverrun)
+		// Each pulse delays the next stop command of its device, so a sequence with pulses is cut short earlier.
+		late := m.executes() && elapsed >= limit-m.remainingPulses() && !m.stepsEndBefore(deadline, o.now())
+		if late || elapsed >= limit {
+			o.endWaits()
+		}
+		if late {
+			// The safe values and the remaining stop commands follow.
+			o.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil /* failedWrite */)
+		}
 		if elapsed >= runtimeapi.StopLimit {
 			next = runtimeapi.EndLimit
-			o.endWaits()
-			o.dropLateSteps(asked.Add(runtimeapi.StopLimit + stepsOverrun))
 		}
 		if done := o.await(ctx, min(tick, next-o.now().Sub(asked)), o.mayEnd); done {
 			break
@@ -85,11 +97,21 @@ func (m *mode) serverAwaitsResult(now time.Time) bool {
 	return inContact && m.execution != nil && m.Desired.State != isa88.Held && !m.Desired.Deleted
 }
 
-// dropLateSteps fails the running sequence, unless it can end by a deadline. The safe values and the remaining stop commands then follow.
-func (o *Outputs) dropLateSteps(deadline time.Time) {
-	if m := o.mode(); m.executes() && !m.stepsEndBefore(deadline, o.now()) {
-		o.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil /* failedWrite */)
+// stopLimit returns how long after SIGTERM a sequence may wait. The pod of a deleted Unit gets its whole grace period.
+func (m *mode) stopLimit() time.Duration {
+	if m.Desired != nil && m.Desired.Deleted {
+		return deletedStopLimit
 	}
+	return runtimeapi.StopLimit
+}
+
+// remainingPulses returns the sum of the pulses that a running stop sequence has yet to begin.
+func (m *mode) remainingPulses() time.Duration {
+	if !m.execution.Name.EndsWithSafeValues() {
+		return 0
+	}
+	steps := slices.Clone(m.execution.steps[m.execution.Step:])
+	return m.durationOf(slices.DeleteFunc(steps, func(step v1alpha1.Step) bool { return step.Write == nil })...)
 }
 
 // stepsEndBefore reports whether the remaining waits of the sequence end before a deadline, and no device delays its current step.

@@ -151,6 +151,39 @@ func TestSilentDeviceDelaysNoOtherAfterSIGTERM(t *testing.T) {
 	}
 }
 
+// The garbage collector deletes the pod with its Unit.
+//
+// Req: S-05
+func TestDeletedUnitKeepsItsTimeToStop(t *testing.T) {
+	for wait, want := range map[time.Duration]time.Duration{20 * time.Second: 20 * time.Second, time.Minute: 26 * time.Second} {
+		withEndingUnit(t, wait, 0, func(u *endingUnit) {
+			u.Next(isa88.Stopping, func(d *runtimeapi.DesiredState) { d.Deleted = true })
+			u.terminate()
+			u.expect(want, want+time.Second, "burner", "fan")
+		})
+	}
+}
+
+// Req: E-02, S-05
+func TestPulsedStopsFitAfterSIGTERM(t *testing.T) {
+	const button = CommandWord + `,"pulse":"2s"`
+	steps := fmt.Sprintf(`[{"wait":"30s"},%s,%s,%s]`, WriteStep("a", "1"), WriteStep("b", "1"), WriteStep("c", "1"))
+	Bubble(t, func(t *testing.T, s *Site) {
+		u := &endingUnit{Site: s, first: map[string]time.Duration{}}
+		s.RunDevices([]string{ModuleEntry("plc", 1)}, fmt.Sprintf(`"sequences":{"hold":%s,"stop":%[1]s,"abort":%[1]s}`, steps),
+			TagEntry("m/a", "plc", button), TagEntry("m/b", "plc", button), TagEntry("m/c", "plc", button))
+		s.Device("uid-plc").With(func(d *FakeDevice) {
+			d.OnWrite = func(address string, value any) {
+				if value != uint16(0) {
+					u.record(address, value)
+				}
+			}
+		})
+		u.terminate()
+		u.expect(9*time.Second, runtimeapi.StopLimit, "a", "b", "c")
+	})
+}
+
 // The next runtime reports a sequence as failed if the server has not stored its result.
 //
 // Req: E-02, S-11

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
 	"github.com/fieldplane/fieldplane/test/robustness"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/equipment"
@@ -18,10 +19,13 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
-// withoutStandby is a cluster in which no pod can start during a disturbance.
+// withoutStandby is a cluster in which no pod can start during a disturbance of a runtime.
 type withoutStandby struct{ *Cluster }
 
 func (c withoutStandby) Disturb(ctx context.Context, d history.Disturbance) (end func(), err error) {
+	if d.Program != history.Runtime {
+		return c.Cluster.Disturb(ctx, d)
+	}
 	cordon := func(cordoned bool) {
 		c.kubelet.locked(func() {
 			for _, n := range c.kubelet.nodes {
@@ -39,18 +43,27 @@ func (c withoutStandby) Disturb(ctx context.Context, d history.Disturbance) (end
 //test:extended
 func TestHoldSequenceSucceedsAfterSIGTERM(t *testing.T) {
 	const s = time.Second
-	for _, c := range []struct {
+	type shutdown struct {
 		wait, holdBefore time.Duration
 		standby          bool
+		// busyServer freezes the server for a second, while the sequence ends.
+		busyServer bool
 		// pumpOff and mixerOff count from SIGTERM.
 		pumpOff, mixerOff time.Duration
-	}{
+	}
+	cases := []shutdown{
 		{wait: 8 * s, pumpOff: 8 * s, mixerOff: 16 * s},
 		{wait: 3 * s, pumpOff: 13 * s, mixerOff: 16 * s},
 		{wait: time.Millisecond, pumpOff: 15 * s, mixerOff: 15 * s},
-		{wait: 8 * s, holdBefore: 2 * s, pumpOff: -2 * s, mixerOff: 6 * s},
-		{wait: 8 * s, holdBefore: 2 * s, standby: true, pumpOff: -2 * s, mixerOff: 6 * s},
-	} {
+		{wait: 8 * s, busyServer: true, pumpOff: 8 * s, mixerOff: 16 * s},
+		{wait: 8 * s, holdBefore: 2 * s, busyServer: true, pumpOff: -2 * s, mixerOff: 6 * s},
+		{wait: 8 * s, holdBefore: 2 * s, standby: true, busyServer: true, pumpOff: -2 * s, mixerOff: 6 * s},
+	}
+	// A runtime reports its step down at its next tick, which can follow the last step at once.
+	for early := time.Duration(0); early < unitruntime.WatchPeriod; early += 15 * time.Millisecond {
+		cases = append(cases, shutdown{wait: 3 * s, holdBefore: s + early, pumpOff: -s, mixerOff: 2 * s})
+	}
+	for _, c := range cases {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -59,7 +72,12 @@ func TestHoldSequenceSucceedsAfterSIGTERM(t *testing.T) {
 				if c.standby {
 					form = cluster
 				}
-				h, err := robustness.Run(t.Context(), form, scenario.Shutdown(c.wait, c.holdBefore))
+				story := scenario.Shutdown(c.wait, c.holdBefore)
+				if c.busyServer {
+					frozen := history.Disturbance{Kind: history.Frozen, Program: history.Server}
+					story.Steps = append(story.Steps, scenario.Step{At: scenario.ShutdownAt + c.mixerOff - s/2, For: s, Event: frozen})
+				}
+				h, err := robustness.Run(t.Context(), form, story)
 				require.NoError(t, err)
 				signalAt := h.From.Add(scenario.ShutdownAt)
 				assert.WithinDuration(t, signalAt.Add(c.pumpOff), switchedOff(h.Devices[0], equipment.Pump), s/2, "the pump")

@@ -7,13 +7,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-const ConditionConnectionUnproven = "ConnectionUnproven"
-
 // SetConnectionUnproven records that a device has not responded with the connection settings of a generation. A device that is off looks
 // like one that ignores wrong settings, and only this history distinguishes them.
 func SetConnectionUnproven(status *v1alpha1.IOModuleStatus, generation int64, now metav1.Time) {
 	meta.SetStatusCondition(&status.Conditions, metav1.Condition{
-		Type: ConditionConnectionUnproven, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonNeverSeen,
+		Type: v1alpha1.ConditionConnectionUnproven, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonNeverSeen,
 		Message: "the device has not responded since its connection settings were set", ObservedGeneration: generation,
 		LastTransitionTime: now,
 	})

@@ -12,6 +12,8 @@ const ConditionReconcileFailed = "ReconcileFailed"
 const (
 	// ConditionControllerFound is False when the Controller that spec.controllerRef names does not exist.
 	ConditionControllerFound = "ControllerFound"
+	// ConditionConnectionUnproven is True until the device responds with its present connection settings. Then it is absent.
+	ConditionConnectionUnproven = "ConnectionUnproven"
 	// ConditionDeviceReplaced is True while the device identity is not allowed. Otherwise it is absent.
 	ConditionDeviceReplaced = "DeviceReplaced"
 	// ConditionNamespacesChanged is True while an OPC UA namespace has a different index, or no longer exists. Otherwise it is absent.

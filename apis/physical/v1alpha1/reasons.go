@@ -37,7 +37,8 @@ const (
 	ReasonControllerAlive = "ControllerAlive"
 	// ReasonControllerUnresponsive: the last heartbeat of the simulation Controller is too old.
 	ReasonControllerUnresponsive = "ControllerUnresponsive"
-	// ReasonNeverSeen: the simulation Controller has no heartbeat yet, or none since the server started.
+	// ReasonNeverSeen: the simulation Controller has no heartbeat yet, or none since the server started. It is also the reason of
+	// ConnectionUnproven.
 	ReasonNeverSeen = "NeverSeen"
 )
 

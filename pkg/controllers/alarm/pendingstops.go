@@ -107,7 +107,7 @@ func obstacleAt(module *v1alpha1.IOModule, c *runtimeapi.ModuleConnection) *obst
 		if probe := module.Spec.Probe; probe != nil && probe.Period != nil {
 			found.wait += 2 * probe.Period.Duration
 		}
-	case hostResponds(module, reason) && meta.IsStatusConditionTrue(module.Status.Conditions, plantconfig.ConditionConnectionUnproven):
+	case hostResponds(module, reason) && meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionConnectionUnproven):
 		found.cause = "its host responds, but the device has never done so with these connection settings (" + c.Reason + ")"
 		found.todo = "Check the last edit of the IOModule. " + found.todo
 	default:

@@ -8,7 +8,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -63,7 +62,7 @@ func TestOnlyConnectionEditsAreUnproven(t *testing.T) {
 		module := stored.DeepCopy()
 		c.edit(&module.Spec)
 		strategy.PrepareForUpdate(t.Context(), module, stored)
-		assert.Equal(t, c.unproven, meta.IsStatusConditionTrue(module.Status.Conditions, plantconfig.ConditionConnectionUnproven), name)
+		assert.Equal(t, c.unproven, meta.IsStatusConditionTrue(module.Status.Conditions, physical.ConditionConnectionUnproven), name)
 		assert.Empty(t, ioModuleParts().ValidateStatus(module, stored), name)
 	}
 }

@@ -105,7 +105,7 @@ func nextStatus(module *v1alpha1.IOModule, result assessment, now metav1.Time) v
 
 	setConditions(&status, result, now)
 	if result.state == v1alpha1.ModuleOnline {
-		meta.RemoveStatusCondition(&status.Conditions, plantconfig.ConditionConnectionUnproven)
+		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionConnectionUnproven)
 	} else if module.Status.LastTransitionTime == nil {
 		// The IOModule is new. The registry sets the condition for an edit.
 		plantconfig.SetConnectionUnproven(&status, module.Generation, now)

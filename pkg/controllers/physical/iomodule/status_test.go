@@ -14,7 +14,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -29,7 +28,7 @@ func TestConnectionIsUnprovenUntilTheFirstResponse(t *testing.T) {
 		unproven bool
 	}{{v1alpha1.ModuleUnknown, true}, {v1alpha1.ModuleFault, true}, {v1alpha1.ModuleOnline, false}, {v1alpha1.ModuleFault, false}} {
 		module.Status = nextStatus(module, assessment{state: step.state}, metav1.NewTime(begin()))
-		assert.Equal(t, step.unproven, meta.IsStatusConditionTrue(module.Status.Conditions, plantconfig.ConditionConnectionUnproven), step)
+		assert.Equal(t, step.unproven, meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionConnectionUnproven), step)
 	}
 }
 

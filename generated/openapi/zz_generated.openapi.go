@@ -1049,7 +1049,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users may write, in engineering units. Safe values must be in the range too.",
+							Description: "Values that users may write, in engineering units. Safe values must be in the range too. For a read-only tag, it is the span of the sensor, and a reading far outside it is implausible.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -1074,7 +1074,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"validRange": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the value has quality Bad, for example after a wire break in a 4 to 20 mA loop. Only for read-only numbers.",
+							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the value has quality Bad, for example after a wire break in a 4 to 20 mA loop. Only for read-only numbers. With {}, no reading is Bad or implausible because of its value.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -1309,7 +1309,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 					},
 					"counter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Set it to Total or Batch if the tag counts up, as a flow meter does. The run then ends when the counted amount reaches the limit in above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit. A reading outside the range of the tag counts as missing.\n\nPossible enum values:\n - `\"Batch\"` : the counter is cleared for each run. START needs a reading near 0, unless a start step waits for one.\n - `\"Total\"` : the counter keeps a running total. The amount is its increase since START.",
+							Description: "Set it to Total or Batch if the tag counts up, as a flow meter does. The run then ends when the counted amount reaches the limit in above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit, unless a Total of an integer type has wrapped. A reading outside the range of the tag counts as missing.\n\nPossible enum values:\n - `\"Batch\"` : the counter is cleared for each run. START needs a reading near 0, unless a start step waits for one.\n - `\"Total\"` : the counter keeps a running total. The amount is its increase since START.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Batch", "Total"},
@@ -1317,7 +1317,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 					},
 					"afterHold": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What a hold does to the time in the field \"for\": Continue or Repeat. Required if that time is above 10s.\n\nPossible enum values:\n - `\"Continue\"` : the time adds up, as for a dose. A hold or a false condition pauses it.\n - `\"Repeat\"` : the time must be unbroken, as for a soak. After a hold or a false condition, it starts at 0.",
+							Description: "What a hold does to the time in the field \"for\": Continue or Repeat. Required if that time is above 10s. With a counter, only Repeat is possible.\n\nPossible enum values:\n - `\"Continue\"` : the time adds up, as for a dose. A hold or a false condition pauses it.\n - `\"Repeat\"` : the time must be unbroken, as for a soak. After a hold or a false condition, it starts at 0.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Continue", "Repeat"},
@@ -4588,12 +4588,12 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RunCount is what the counter of completeWhen has counted in a run. It survives restarts of the runtime and the server.",
+				Description: "RunCount is what the counter of completeWhen has counted in a run, or the time of a run with \"afterHold: Continue\". It survives restarts of the runtime and the server.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The counter, as CONTROLMODULE/TAG.",
+							Description: "Tag of completeWhen, as CONTROLMODULE/TAG.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4610,14 +4610,14 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 					},
 					"revision": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Sequence number that increases with each phase change. The server and the runtimes use it to find the newer of two counts.",
+							Description: "Sequence number that increases with each phase change and each wrap. The server and the runtimes use it to find the newer of two counts.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"base": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.",
+							Description: "Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30. Each wrap of the counter lowers it.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
@@ -4638,7 +4638,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 					},
 					"exceeded": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the amount has passed the limit while the counter was not observed, or because the stop came late.",
+							Description: "Whether the amount has ended more than a quarter above the limit, or has passed the limit while the counter was not observed, or because the stop came late.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -5150,7 +5150,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe value and condition limits must be in the range too.",
+							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe value and condition limits must be in the range too. For a read-only tag, it is the span of the sensor: a reading more than 20 % of the span below it, or 15 % above it, is implausible, and conditions and alarms do not trust it.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -5205,7 +5205,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"validRange": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. To trip at once beyond a bound, keep the interlock, and repeat it with a second tag without that bound.",
+							Description: "Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. On a side without a bound, range decides which readings are implausible. With {}, none is.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},

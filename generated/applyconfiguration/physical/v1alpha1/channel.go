@@ -37,13 +37,14 @@ type ChannelApplyConfiguration struct {
 	Scaling *ScalingApplyConfiguration `json:"scaling,omitempty"`
 	// Engineering unit, for example "bar" or "°C".
 	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
-	// Values that users may write, in engineering units. Safe values must be in the range too.
+	// Values that users may write, in engineering units. Safe values must be in the range too. For a read-only tag, it is the span of the
+	// sensor, and a reading far outside it is implausible.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
 	// Valid measuring range of the sensor, in engineering units. Outside it, the value has quality Bad, for example after a wire break in a
-	// 4 to 20 mA loop. Only for read-only numbers.
+	// 4 to 20 mA loop. Only for read-only numbers. With {}, no reading is Bad or implausible because of its value.
 	ValidRange *ValueRangeApplyConfiguration `json:"validRange,omitempty"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.

@@ -15,10 +15,11 @@ type CompleteWhenApplyConfiguration struct {
 	// When the run ends.
 	TagConditionApplyConfiguration `json:""`
 	// Set it to Total or Batch if the tag counts up, as a flow meter does. The run then ends when the counted amount reaches the limit in
-	// above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit. A reading outside the range of the tag
-	// counts as missing.
+	// above or aboveParameter. The Unit is held if the reading falls by more than 2 % of that limit, unless a Total of an integer type has
+	// wrapped. A reading outside the range of the tag counts as missing.
 	Counter *physicalv1alpha1.CounterKind `json:"counter,omitempty"`
-	// What a hold does to the time in the field "for": Continue or Repeat. Required if that time is above 10s.
+	// What a hold does to the time in the field "for": Continue or Repeat. Required if that time is above 10s. With a counter, only
+	// Repeat is possible.
 	AfterHold *physicalv1alpha1.AfterHoldPolicy `json:"afterHold,omitempty"`
 }
 

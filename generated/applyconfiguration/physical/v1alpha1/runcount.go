@@ -9,21 +9,25 @@ import (
 // RunCountApplyConfiguration represents a declarative configuration of the RunCount type for use
 // with apply.
 //
-// RunCount is what the counter of completeWhen has counted in a run. It survives restarts of the runtime and the server.
+// RunCount is what the counter of completeWhen has counted in a run, or the time of a run with "afterHold: Continue". It survives restarts
+// of the runtime and the server.
 type RunCountApplyConfiguration struct {
-	// The counter, as CONTROLMODULE/TAG.
+	// Tag of completeWhen, as CONTROLMODULE/TAG.
 	Tag *string `json:"tag,omitempty"`
 	// Counting, Paused or Final.
 	Phase *physicalv1alpha1.CountPhase `json:"phase,omitempty"`
-	// Sequence number that increases with each phase change. The server and the runtimes use it to find the newer of two counts.
+	// Sequence number that increases with each phase change and each wrap. The server and the runtimes use it to find the newer of two
+	// counts.
 	Revision *int32 `json:"revision,omitempty"`
-	// Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30.
+	// Counter reading that corresponds to the amount 0, while Counting. With base 1000, the reading 1030 is the amount 30. Each wrap of
+	// the counter lowers it.
 	Base *float64 `json:"base,omitempty"`
 	// Counted amount, in engineering units. This is not a live value: while Counting, it is updated in steps of a tenth of the limit.
 	Amount *float64 `json:"amount,omitempty"`
 	// Whether the amount may be too high or too low, for example because the counter has decreased.
 	Uncertain *bool `json:"uncertain,omitempty"`
-	// Whether the amount has passed the limit while the counter was not observed, or because the stop came late.
+	// Whether the amount has ended more than a quarter above the limit, or has passed the limit while the counter was not observed, or
+	// because the stop came late.
 	Exceeded *bool `json:"exceeded,omitempty"`
 	// Whether the amount is the time of a run with "afterHold: Continue", in seconds.
 	Timed *bool `json:"timed,omitempty"`

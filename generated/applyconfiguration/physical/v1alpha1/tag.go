@@ -33,7 +33,8 @@ type TagApplyConfiguration struct {
 	// "false"). A tag with a safe value is an Output.
 	SafeValue *string `json:"safeValue,omitempty"`
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The safe
-	// value and condition limits must be in the range too.
+	// value and condition limits must be in the range too. For a read-only tag, it is the span of the sensor: a reading more than 20 % of
+	// the span below it, or 15 % above it, is implausible, and conditions and alarms do not trust it.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
 	// Role of a writable tag: Output, Setpoint, Command, Trigger or Watchdog. A tag with a safeValue is an Output. Every other writable tag
 	// must declare its role.
@@ -49,8 +50,8 @@ type TagApplyConfiguration struct {
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
 	// Valid measuring range of the sensor, in engineering units. Outside it, the tag has quality Bad. Only for read-only numbers, and not
-	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. To trip at once beyond a
-	// bound, keep the interlock, and repeat it with a second tag without that bound.
+	// for counters. It replaces the validRange of the channel. A Bad value takes effect only after faultTime. On a side without a bound,
+	// range decides which readings are implausible. With {}, none is.
 	ValidRange *ValueRangeApplyConfiguration `json:"validRange,omitempty"`
 	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.

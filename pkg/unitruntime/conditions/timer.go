@@ -152,6 +152,15 @@ func (t *timer) record(at time.Time, isTrue bool, run Run) {
 	}
 }
 
+// skip applies a reading that adds no time, although the equipment may run. A dose that has begun is then Uncertain.
+func (t *timer) skip(at time.Time, run Run) {
+	t.isTrue = false
+	t.record(at, false, run)
+	if run.Active && t.count.Phase == v1alpha1.CountCounting && t.elapsed() > 0 && !t.reached() {
+		t.storeUncertain()
+	}
+}
+
 func (t *timer) recordInRun(at time.Time, isTrue bool) {
 	wasReached := t.reached()
 	switch apart := at.Sub(t.at); {
@@ -251,6 +260,11 @@ func (m *Monitor) followTimer(now time.Time) {
 func (m *Monitor) recordTime() (isOver bool) {
 	t, w := m.timer, m.completion
 	if w.readAt.IsZero() {
+		return false
+	}
+	if w.tolerated && !w.wasFalse {
+		// The condition was true before this manual run, so it does not show whether the operator doses.
+		t.skip(w.readAt, m.run)
 		return false
 	}
 	wasReached := t.reached()

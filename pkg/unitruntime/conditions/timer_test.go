@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -185,6 +186,44 @@ func TestFinishedDoseStartsNoPump(t *testing.T) {
 		After(10 * time.Second)
 		assert.Nil(t, d.ReportedState().LocalDecision)
 	})
+}
+
+// runManually holds the dose for a pause. It then switches a tag on in a manual run, which must last for its duration.
+func (d *dosing) runManually(pause time.Duration, name, value string, duration time.Duration) {
+	d.enter(isa88.Holding)
+	d.serve(pause)
+	permissive := d.Permissive(isa88.Held, d.stored, ChecksManual(v1alpha1.CommandRestart))
+	require.Empty(d.T, permissive.Blockers)
+	d.Next(isa88.Running, d.batch.stored, ManualRun(permissive.Tolerated...))
+	After(500 * time.Millisecond)
+	d.WriteTag("m/"+name, value)
+	After(duration)
+	d.plc.With(func(f *FakeDevice) { assert.Equal(d.T, value, fmt.Sprint(f.Values[name])) })
+	d.enter(isa88.Holding)
+}
+
+// Req: E-11, E-12
+func TestManualRunCountsOnlyWhatItDoses(t *testing.T) {
+	for _, pause := range []time.Duration{2 * time.Second, 20 * time.Second} {
+		withTimedDose(t, fmt.Sprint("drain/", pause), levelFor40s, func(t *testing.T, d *dosing) {
+			d.serve(10 * time.Second)
+			d.runManually(pause, "valve", "1", 35*time.Second)
+			assert.Equal(t, "about 40s", d.finish())
+			assert.InDelta(t, 40, d.pumped(), 0.3)
+		})
+		withTimedDose(t, fmt.Sprint("drain while the pump is off/", pause), pumpFor40s, func(t *testing.T, d *dosing) {
+			d.serve(10 * time.Second)
+			d.runManually(pause, "valve", "1", 35*time.Second)
+			assert.Equal(t, "40s", d.finish())
+			assert.InDelta(t, 40, d.pumped(), 0.3)
+		})
+		withTimedDose(t, fmt.Sprint("pump/", pause), pumpFor40s, func(t *testing.T, d *dosing) {
+			d.serve(10 * time.Second)
+			d.runManually(pause, "pump", "true", 15*time.Second)
+			assert.Equal(t, "40s", d.finish())
+			assert.InDelta(t, 40, d.pumped(), 1)
+		})
+	}
 }
 
 // Req: E-12

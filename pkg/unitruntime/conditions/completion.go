@@ -86,15 +86,18 @@ func (m *Monitor) followCounter(previous isa88.State) {
 	}
 }
 
-// recordCompletion passes readings to completeWhen. If they meet the condition, it sets m.completed, which ends the run. The message of the
-// first such reading stays.
-func (m *Monitor) recordCompletion(readings []values.Reading) {
-	completion := m.completion
+// recordCompletion passes readings to completeWhen. It returns false if completeWhen has ignored them all.
+func (m *Monitor) recordCompletion(readings []values.Reading) (recorded bool) {
 	if m.counter != nil {
 		readings = m.countReadings(readings)
 	}
-	recorded := completion.record(readings)
-	if !recorded || completion.unusable() {
+	return m.completion.record(readings)
+}
+
+// completeIfMet sets m.completed, which ends the run, if the last readings meet completeWhen. The message of the first such reading stays.
+func (m *Monitor) completeIfMet() {
+	completion := m.completion
+	if completion.unusable() {
 		return
 	}
 	switch {

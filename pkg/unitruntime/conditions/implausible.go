@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -18,7 +19,8 @@ import (
 //	until          two in a row fail the step         two in a row fail the step
 //
 // If the reading trips an interlock, that interlock explains it. The operator then has one cause to clear, such as an overfilled tank, and
-// the other interlocks and completeWhen take the reading as it is.
+// the other interlocks and completeWhen take the reading as it is. The hold may end a comparison such as "and the inlet is open". The
+// interlock then stays true until the reading is plausible again.
 
 // implausibleProblem has no live value, because the server stores each change of a message.
 const implausibleProblem = "it is far outside its range"
@@ -39,12 +41,21 @@ func (w *watch) doubts(in input) bool {
 	case !in.implausible || in.explained:
 		return false
 	case w.purpose == protects:
-		return !w.matches()
+		return !w.matchesAll() && !w.staysTrueBy(in)
 	case w.purpose == proves:
 		return w.matches()
 	default:
 		return true
 	}
+}
+
+// staysTrueBy reports whether the implausible value of an input keeps the watch true, whatever its other tags are.
+func (w *watch) staysTrueBy(in input) bool {
+	fails := func(c v1alpha1.TagComparison) bool {
+		isTrue, _ := Compare(c, in.value, w.limit(c))
+		return runtimeapi.ParseTagKey(c.Tag) == in.key && !isTrue
+	}
+	return w.mayExplain && in.implausible && !slices.ContainsFunc(w.comparisons, fails)
 }
 
 // canEvaluate reports whether the values of all inputs give a result.
@@ -74,11 +85,14 @@ func (m *Monitor) makesTrue(key runtimeapi.TagKey, counts func(*interlock) bool)
 	})
 }
 
-// explains reports whether a true interlock holds the Unit, or restricts the manual run that clears it. At rest, an interlock with
-// "armed: Running" has no trip, but will restrict that run.
+// permitsManualRun reports whether a manual run can begin while the interlock is true.
+func (i *interlock) permitsManualRun() bool { return i.hasAllows || i.ignoredInManual }
+
+// explains reports whether a true interlock holds the Unit, or is what a manual run is to clear. At rest, it needs no trip: the hold
+// disarms an interlock with "armed: Running", and a manual run may begin before a delay ends.
 func (m *Monitor) explains(i *interlock) bool {
-	awaitsManualRun := i.hasAllows && !isa88.Holdable(m.run.State)
-	return i.trippedByValue() || i.tolerated || awaitsManualRun
+	waits := (i.whileRunning || i.hasAllows) && !isa88.Holdable(m.run.State)
+	return i.trippedByValue() || i.tolerated || i.ignoredSinceStart || waits
 }
 
 // explainImplausible lets the interlocks and completeWhen use the implausible values that an interlock explains.
@@ -120,16 +134,17 @@ func (m *Monitor) holdIfImplausiblyComplete(wasTrue bool) {
 
 // lacksPlausibleValue reports whether a tag has an implausible value that would refuse a start as bad quality.
 func (m *Monitor) lacksPlausibleValue(key runtimeapi.TagKey) bool {
-	applies := func(i *interlock) bool { return i.armed(m.run) || i.hasAllows }
+	applies := func(i *interlock) bool { return i.armed(m.run) || i.permitsManualRun() }
 	return m.store.Current(key).Implausible != "" && !m.makesTrue(key, applies)
 }
 
 // unexplainedAtStart returns why an implausible value of a watch refuses a start, or "". A value that makes an interlock true is left to
-// that interlock, if it refuses the start or restricts the manual run.
+// that interlock, if it refuses the start or permits the manual run.
 func (m *Monitor) unexplainedAtStart(w *watch, start Start) string {
 	decides := func(i *interlock) bool {
-		restricts := start.Manual && i.hasAllows
-		return start.checks(i) && (!i.whileRunning || restricts)
+		refuses := !i.whileRunning && i.matchesAll()
+		permits := start.Manual && i.permitsManualRun()
+		return !start.Bypassed(i.name) && (refuses || permits)
 	}
 	for _, in := range w.inputs {
 		if in.implausible && !m.makesTrue(in.key, decides) {

@@ -393,6 +393,111 @@ func TestManualRunDrainsTankBeyondItsRange(t *testing.T) {
 	}
 }
 
+// overfills are interlocks that an overfill trips, and that leave a manual run to drain the tank.
+func overfills() map[string]string {
+	all := map[string]string{}
+	for name, condition := range map[string]string{
+		"level":          `"tag":"m/x","above":90`,
+		"level and pump": `"tag":"m/x","above":90,"and":[{"tag":"m/pump","in":["true"]}]`,
+		"pump and level": `"tag":"m/pump","in":["true"],"and":[{"tag":"m/x","above":90}]`,
+	} {
+		all[name+", allows"] = condition + `,"allows":["m/drain"]`
+		all[name+", Running, allows"] = condition + `,"armed":"Running","allows":["m/drain"]`
+		all[name+", Running, Ignore"] = condition + `,"armed":"Running","manual":"Ignore"`
+	}
+	return all
+}
+
+// overfill holds the Unit by the interlock i1, with a level far above its range. i0 is the low level.
+func overfill(s *Site, high string) sensorRig {
+	r := signals()["scaled by the PLC"].equip(s, interlocks(`"tag":"m/x","below":10`, high), "").run()
+	r.read(float32(118), nextReading)
+	r.requireHeld("i1", false)
+	s.Next(isa88.Holding)
+	After(time.Second)
+	s.Next(isa88.Held)
+	After(2 * afterFaultTime)
+	return r
+}
+
+func (r sensorRig) requireOneCause() {
+	r.T.Helper()
+	for _, trip := range r.ReportedState().Interlocks {
+		require.Equal(r.T, "i1", trip.Name, trip.Message)
+		require.Empty(r.T, trip.BadQualityTag)
+	}
+	require.NotEmpty(r.T, r.Permissive(isa88.Held, Checks(v1alpha1.CommandRestart)).Blockers, "an automatic run")
+}
+
+// Req: F-16, E-11
+func TestManualRunDrainsTankAfterItsHold(t *testing.T) {
+	for name, high := range overfills() {
+		for _, moves := range []bool{false, true} {
+			inBubble(t, fmt.Sprint(name, "/", moves), func(t *testing.T, s *Site) {
+				r := overfill(s, high)
+				if moves {
+					s.TakeOver(isa88.Held, runtimeapi.PhaseFailover)
+					After(2 * afterFaultTime)
+				}
+				r.requireOneCause()
+				assert.Empty(t, s.ReportedState().Outlook.BadQualityTags)
+				permissive := s.Permissive(isa88.Held, ChecksManual(v1alpha1.CommandRestart))
+				require.Empty(t, permissive.Blockers)
+				s.Next(isa88.Running, ManualRun(permissive.Tolerated...))
+				r.switchOn("drain")
+				for level := float32(118); level > 80; level -= 0.25 {
+					r.read(level, time.Second)
+				}
+				require.True(t, r.isOn("drain"), s.Causes())
+			})
+		}
+	}
+}
+
+// Req: F-16
+func TestDisarmedInterlockAddsNoSecondCause(t *testing.T) {
+	for _, and := range []string{"", `,"and":[{"tag":"m/pump","in":["true"]}]`} {
+		inBubble(t, and, func(_ *testing.T, s *Site) {
+			overfill(s, `"tag":"m/x","above":90,"armed":"Running"`+and).requireOneCause()
+		})
+	}
+}
+
+// Req: F-16, E-11
+func TestSensorThatFailsHoldsManualRun(t *testing.T) {
+	for name, high := range overfills() {
+		inBubble(t, name, func(t *testing.T, s *Site) {
+			r := signals()["scaled by the PLC"].equip(s, interlocks(`"tag":"m/x","below":10`, high), "")
+			s.Next(isa88.Running, ManualRun())
+			r.switchOn("drain")
+			After(nextReading)
+			r.read(float32(118), afterFaultTime)
+			assert.False(t, r.isOn("drain"))
+		})
+	}
+}
+
+// Req: F-16, E-12
+func TestOverfillLeavesTimedDoseCertain(t *testing.T) {
+	for _, armed := range []string{"Always", "Running"} {
+		inBubble(t, armed, func(t *testing.T, s *Site) {
+			level := float32(50)
+			const dose = `{"tag":"m/meter","above":10,"for":"40s","afterHold":"Continue"}`
+			high := interlocks(`"tag":"m/meter","above":90,"armed":"` + armed + `"`)
+			d := newDosing(s, dose+","+high, plcFloat+`,"period":"1s"`, func(time.Duration) any { return level })
+			d.begin()
+			d.serve(10 * time.Second)
+			d.plc.With(func(*FakeDevice) { level = 118 })
+			d.serve(time.Minute)
+			require.Equal(t, isa88.Held, d.state)
+			assert.False(t, d.run.Count.Uncertain)
+			d.plc.With(func(*FakeDevice) { level = 50 })
+			assert.Equal(t, "40s", d.finish())
+			assert.InDelta(t, 40, d.pumped(), 1)
+		})
+	}
+}
+
 // Req: F-16
 func TestShortOrDeclaredExcursionsAreTolerated(t *testing.T) {
 	g := signals()["scaled by the PLC"]

@@ -195,8 +195,9 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 // record passes the readings of one request to all conditions.
 func (m *Monitor) record(readings []values.Reading) {
 	for _, i := range m.interlocks {
+		i.mayExplain = m.explains(i)
 		recorded := i.record(readings)
-		met := recorded && i.met()
+		met := recorded && i.met() && i.matchesAll()
 		canTrip := i.armed(m.run) && !i.trippedByValue()
 		if met && canTrip {
 			delay := i.condition.Delay()
@@ -206,10 +207,11 @@ func (m *Monitor) record(readings []values.Reading) {
 		}
 	}
 	wasTrue := m.completion != nil && m.completion.isTrue()
-	if m.completion != nil {
-		m.recordCompletion(readings)
-	}
+	recorded := m.completion != nil && m.recordCompletion(readings)
 	m.explainImplausible()
+	if recorded {
+		m.completeIfMet()
+	}
 	if m.completion != nil {
 		m.holdIfImplausiblyComplete(wasTrue)
 	}

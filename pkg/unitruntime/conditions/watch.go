@@ -39,6 +39,8 @@ type watch struct {
 	inputs []input
 	// purpose decides what an implausible value does (implausible.go).
 	purpose purpose
+	// mayExplain is true for an interlock that explains an implausible value which meets its comparisons (implausible.go).
+	mayExplain bool
 	// delayRunsInGaps is true if a gap counts towards the delay. It does for an interlock, which must not trip late. For other conditions
 	// the delay pauses, so that unobserved time does not shorten a soak time, for example.
 	delayRunsInGaps bool
@@ -211,8 +213,11 @@ func (w *watch) record(readings []values.Reading) (recorded bool) {
 // isGap reports whether a tag with a period was not observed between two readings.
 func isGap(apart, period time.Duration) bool { return apart > max(gapPeriods*period, minGap) }
 
-// matches reports whether all comparisons are true for the last values.
-func (w *watch) matches() bool {
+// matches reports whether the last values make the condition true.
+func (w *watch) matches() bool { return w.matchesAll() || slices.ContainsFunc(w.inputs, w.staysTrueBy) }
+
+// matchesAll reports whether all comparisons are true for the last values.
+func (w *watch) matchesAll() bool {
 	for n, c := range w.comparisons {
 		value := w.input(runtimeapi.ParseTagKey(c.Tag)).value
 		isTrue, _ := Compare(c, value, w.limit(c))

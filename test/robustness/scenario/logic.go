@@ -86,18 +86,19 @@ func (p *Plant) addLogic(r *rand.Rand, unit *Unit) {
 			unit.Sequences[name] = append(unit.Sequences[name], p.step(r, *unit, name))
 		}
 	}
-	p.completeRestart(unit)
 }
 
-// completeRestart lets the restart sequence write each Output that the start sequence leaves on, as the server requires.
-func (p *Plant) completeRestart(unit *Unit) {
+// completeRestarts lets each restart sequence write the Outputs that the start sequence leaves on, as the server requires.
+func (p *Plant) completeRestarts() {
 	const restart = v1alpha1.SequenceRestart
-	for _, tag := range unit.Tags {
-		path := unit.path(tag)
-		writes := func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == path }
-		steps := unit.Sequences[restart]
-		if slices.ContainsFunc(unit.Sequences[v1alpha1.SequenceStart], writes) && !slices.ContainsFunc(steps, writes) {
-			unit.Sequences[restart] = append(steps, write(path, stepValue(len(p.Units), restart, len(steps))))
+	for i, unit := range p.Units {
+		for _, tag := range unit.Tags {
+			path := unit.path(tag)
+			writes := func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == path }
+			steps := unit.Sequences[restart]
+			if slices.ContainsFunc(unit.Sequences[v1alpha1.SequenceStart], writes) && !slices.ContainsFunc(steps, writes) {
+				unit.Sequences[restart] = append(steps, write(path, stepValue(i, restart, len(steps))))
+			}
 		}
 	}
 }

@@ -92,6 +92,13 @@ type Tag struct {
 }
 
 func generatePlant(r *rand.Rand) Plant {
+	plant := draftPlant(r)
+	plant.completeRestarts()
+	return plant
+}
+
+// draftPlant returns a plant that still needs completeRestarts.
+func draftPlant(r *rand.Rand) Plant {
 	var plant Plant
 	namespaces := pick(r, []string{"north"}, []string{"north"}, []string{"north", "north"}, []string{"north", "south"})
 	for range pick(r, 1, 2, 2, 3) {

@@ -94,13 +94,14 @@ func Generate(seed uint64, options Options) Scenario {
 		g.options.Without = append(slices.Clone(options.Without), history.NewerConfig)
 		round = shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}.round
 	} else {
-		g.Plant = generatePlant(r)
+		g.Plant = draftPlant(r)
 	}
 	alarms := rand.New(rand.NewPCG(seed, 5))
 	g.Plant.addAlarmTags(alarms)
 	if seed%4 == 0 {
 		g.Plant.addRefreshedTags(rand.New(rand.NewPCG(seed, 4)))
 	}
+	g.Plant.completeRestarts()
 	g.Plant.addPublishing(rand.New(rand.NewPCG(seed, 1)))
 	for range options.Rounds {
 		round()

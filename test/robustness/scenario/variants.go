@@ -32,7 +32,7 @@ func variants() []upset {
 		{"broken-flow", deadFlow, needs{onlyRanges, aSkid}},
 		{"timed-crash", lose(history.Killed), needs{aTimedDose}},
 		{"many-wraps", (*batch).twoBatches, needs{manyWraps}},
-		{"level-breaks-high", (*batch).mendWire, needs{onlyRanges, aHighBreak, noMeter}},
+		{"level-breaks-high", (*batch).breakBeforeTrip, needs{onlyRanges, aHighBreak, noMeter}},
 		{"timed-hang", lose(history.Hangs), needs{aTimedDose}},
 		{"timed-two-batches", (*batch).twoBatches, needs{aTimedDose}},
 		{"timed-dry-supply", (*batch).runDry, needs{aTimedDose, aSkid}},
@@ -123,6 +123,12 @@ func (b *batch) mendWire() {
 	b.beginBriefly()
 	b.then(Trouble{Event: b.noValue(equipment.Level)}, v1alpha1.UnitHeld, upTo(b.r, clearTime), Repair{})
 	b.goOn()
+}
+
+// breakBeforeTrip delays the interlock, so that completeWhen is the first to act on a high reading.
+func (b *batch) breakBeforeTrip() {
+	b.Interlocks[0].For = duration(levelDelay)
+	b.mendWire()
 }
 
 // breakWhileDraining shows a low level to the step that waits for an empty vessel.

@@ -93,9 +93,6 @@ func (m *Monitor) followManual(now time.Time) {
 	for _, i := range m.holdConditions() {
 		mayBeTolerated := begins || i.tolerated
 		i.tolerated = mayBeTolerated && slices.Contains(manual.Tolerated, i.name)
-		if begins {
-			i.ignoredSinceStart = m.run.Manual != nil && i.ignoredInManual
-		}
 		if begins && i.tolerated {
 			// A new runtime does not know when the condition was last true, so the whole off delay applies.
 			i.clearsAt = now.Add(OffDelay)

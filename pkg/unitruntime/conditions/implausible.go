@@ -85,14 +85,15 @@ func (m *Monitor) makesTrue(key runtimeapi.TagKey, counts func(*interlock) bool)
 	})
 }
 
-// permitsManualRun reports whether a manual run can begin while the interlock is true.
-func (i *interlock) permitsManualRun() bool { return i.hasAllows || i.ignoredInManual }
+// permitsManualRun reports whether a manual run can begin on an implausible value that makes the interlock true. The value may come from a
+// broken wire, so the interlock must limit that run to the tags that it allows.
+func (i *interlock) permitsManualRun() bool { return i.hasAllows && !i.ignoredInManual }
 
 // explains reports whether a true interlock holds the Unit, or is what a manual run is to clear. At rest, it needs no trip: the hold
 // disarms an interlock with "armed: Running", and a manual run may begin before a delay ends.
 func (m *Monitor) explains(i *interlock) bool {
 	waits := (i.whileRunning || i.hasAllows) && !isa88.Holdable(m.run.State)
-	return i.trippedByValue() || i.tolerated || i.ignoredSinceStart || waits
+	return i.trippedByValue() || i.tolerated || waits
 }
 
 // explainImplausible lets the interlocks and completeWhen use the implausible values that an interlock explains.

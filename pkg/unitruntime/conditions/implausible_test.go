@@ -403,7 +403,6 @@ func overfills() map[string]string {
 	} {
 		all[name+", allows"] = condition + `,"allows":["m/drain"]`
 		all[name+", Running, allows"] = condition + `,"armed":"Running","allows":["m/drain"]`
-		all[name+", Running, Ignore"] = condition + `,"armed":"Running","manual":"Ignore"`
 	}
 	return all
 }
@@ -452,6 +451,18 @@ func TestManualRunDrainsTankAfterItsHold(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A wire that breaks makes the dry-run interlock true, which manual runs ignore. The overfill interlock would be blind.
+//
+// Req: F-16, E-11
+func TestIgnoredInterlockPermitsNoBlindManualRun(t *testing.T) {
+	inBubble(t, "broken wire", func(t *testing.T, s *Site) {
+		const dryRun = `"tag":"m/x","below":10,"armed":"Running","manual":"Ignore"`
+		r := signals()["scaled by the PLC"].equip(s, interlocks(dryRun, `"tag":"m/x","above":90`), "")
+		r.read(float32(-25), afterFaultTime)
+		assert.NotEmpty(t, s.Permissive(isa88.Idle, ChecksManual(v1alpha1.CommandStart)).Blockers)
+	})
 }
 
 // Req: F-16

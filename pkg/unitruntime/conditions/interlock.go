@@ -36,8 +36,6 @@ type interlock struct {
 	// tolerated is true if a manual run began with a true condition, for example to drain a full tank. The interlock then does not hold the
 	// Unit, until its condition has once been false for OffDelay.
 	tolerated bool
-	// ignoredSinceStart is like tolerated, for an interlock that manual runs ignore. A sensor that fails later in the run is not explained.
-	ignoredSinceStart bool
 	// clearsAt is OffDelay after the last time at which the condition was true.
 	clearsAt time.Time
 	// badSince has the time at which each tag lost its usable value.
@@ -117,7 +115,6 @@ func (i *interlock) followOffDelay(now time.Time) {
 	}
 	if i.isFalse() && !i.recentlyTrue(now) {
 		i.tolerated = false
-		i.ignoredSinceStart = false
 	}
 }
 

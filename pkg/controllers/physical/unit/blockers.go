@@ -287,7 +287,12 @@ func reportedBlockers(reported []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	for i := range all {
 		blocker := &all[i]
 		blocker.Overridable = false
-		known := []string{v1alpha1.ReasonValueLost, v1alpha1.ReasonOutputDiffers, v1alpha1.ReasonAlreadyComplete, v1alpha1.ReasonLogicUnsafe}
+		known := []string{
+			v1alpha1.ReasonValueLost,
+			v1alpha1.ReasonOutputDiffers,
+			v1alpha1.ReasonAlreadyComplete,
+			v1alpha1.ReasonLogicUnsafe,
+		}
 		if !slices.Contains(known, blocker.Reason) {
 			blocker.Reason = v1alpha1.ReasonPermissiveNotMet
 		}

@@ -16,6 +16,7 @@ remove
 git worktree add --detach "$source" "$previous"
 mkdir -p "$programs"
 (cd "$source" && GOWORK=off hack/build.sh "$programs/" -ldflags "-s -w" ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime)
+ln -s ../kubectl "$programs/"
 format_in() { grep -rh '^const Format = ' "$1/pkg/etcd"; }
 [ "$(format_in .)" = "$(format_in "$source")" ] || export FIELDPLANE_NEW_FORMAT=true
 # Each test needs its own cluster, because the previous release may refuse a store that this one has used.

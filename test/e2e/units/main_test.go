@@ -33,6 +33,8 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	os.Exit(harness.Run(m, harness.Options{
+		// The previous release may refuse a store that this one has created.
+		Release:    os.Getenv("FIELDPLANE_PREVIOUS"),
 		ServerArgs: []string{"--v=1"},
 		// Notice a stopped kubelet sooner.
 		ComponentArgs: map[string][]string{"kube-controller-manager": {"--node-monitor-grace-period=20s"}},

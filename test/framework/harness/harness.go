@@ -32,6 +32,8 @@ const ProgramsVariable = "FIELDPLANE_PROGRAMS"
 type Options struct {
 	// Nodes are the nodes of the cluster. The default is node-1 in zone a and node-2 in zone b.
 	Nodes []localcluster.Node
+	// Release is the subdirectory of the binaries that has the first server, and kubectl. The default is the version under test.
+	Release string
 	// ServerArgs are additional flags of the server.
 	ServerArgs []string
 	// ComponentArgs are additional flags of the host cluster's components, by component name.
@@ -107,7 +109,7 @@ func Start(options Options) (*Env, error) {
 		return nil, fmt.Errorf("%w (logs in %s)", err, logs)
 	}
 	install, err := installation.Start(ctx, installation.Options{
-		Cluster: cluster, BinDir: bin, RepoDir: repo, Dir: dir, LogDir: logs, ExtraArgs: options.ServerArgs,
+		Cluster: cluster, BinDir: filepath.Join(bin, options.Release), RepoDir: repo, Dir: dir, LogDir: logs, ExtraArgs: options.ServerArgs,
 	})
 	if err != nil {
 		cluster.Stop()

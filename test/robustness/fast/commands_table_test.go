@@ -36,7 +36,7 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		wiring:      latch("motor", "m/start", "m/stop"),
 		mistakes: []mistake{
 			{"button m/stop", "button", "name it in the stoppedBy of the start Command"},
-			{"button m/stop", "button m/stpo", "must be a Command, a Trigger or an Output"},
+			{"button m/stop", "button m/halt", "must be a Command, a Trigger or an Output"},
 			{"button m/stop; m/stop button; sensor; start: m/stop m/start; stop: m/stop",
 				"button m/start; sensor; start: m/start; stop: m/start", "use a stop button"},
 		},

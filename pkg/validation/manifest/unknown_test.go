@@ -21,10 +21,10 @@ import (
 // Req: A-01
 func TestUnknownFieldIsNamedWithAHint(t *testing.T) {
 	for body, want := range map[string]string{
-		`{"spec": {"Interlocks": []}}`:                  `unknown field "spec.Interlocks". Did you mean "interlocks"?`,
+		`{"spec": {"Interlocks": []}}`:                   `unknown field "spec.Interlocks". Did you mean "interlocks"?`,
 		`{"spec": {"interlocks": [{}, {"namme": "a"}]}}`: `unknown field "spec.interlocks[1].namme". Did you mean "name"?`,
-		`{"spec": {"sequences": {"interlocks": []}}}`:   `unknown field "spec.sequences.interlocks". The known fields here are start, `,
-		`{"` + strings.Repeat("a", 999) + `": 1}`:       `unknown field "` + strings.Repeat("a", 200) + `". `,
+		`{"spec": {"sequences": {"interlocks": []}}}`:    `unknown field "spec.sequences.interlocks". The known fields here are start, `,
+		`{"` + strings.Repeat("a", 999) + `": 1}`:        `unknown field "` + strings.Repeat("a", 200) + `". `,
 
 		`{"spec": {"sequences": {"interlocks": null}}}`:   "",
 		`{"spec": {"$setElementOrder/interlocks": []}}`:   "",

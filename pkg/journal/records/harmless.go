@@ -46,7 +46,7 @@ var harmlessFields = map[string]string{
 	"Deadband":               "tags",
 	"UnitPublish":            "format tags credentialsKey primaryHost queueSize protocolVersion topic clientID",
 	"Interlock":              "name armed allows manual instruction",
-	"CompleteWhen":           "counter",
+	"CompleteWhen":           "counter afterHold",
 	"UnitParameter":          "name engineeringUnit description",
 	"MachineRejection":       "reason",
 	"TagCondition":           "tag in aboveParameter belowParameter aboveTag belowTag",
@@ -54,7 +54,7 @@ var harmlessFields = map[string]string{
 	"WriteStep":              "tag value valueParameter",
 	"ControlModuleSpec":      "description",
 	"Tag": "name address dataType access engineeringUnit safeValue role channel wordOrder " +
-		"noValue scaleFrom texts onDifference description",
+		"noValue scaleFrom texts onDifference description stoppedBy",
 	"Channel": "name address dataType access engineeringUnit safeValue role channel wordOrder " +
 		"noValue scaleFrom texts onDifference description",
 	"TagSource":          "channels prefix",

@@ -241,8 +241,8 @@ func (p commandPlan) checkAmbiguousStops(commands []*Tag) (errs field.ErrorList)
 		// A Command without any stop has its own error.
 		if len(command.stoppedBy) == 0 && count[groupOf(command)] > 1 && len(p.stopsOf(command)) > 0 {
 			errs = append(errs, field.Required(stoppedByOf(command), fmt.Sprintf(
-				`several Commands here can start equipment. Name the tag that stops this one, as in "stoppedBy: [%s/TAG]". %s`,
-				command.ControlModule, orTrigger)).WithOrigin(command.ControlModule))
+				`its ControlModule has several Commands that can start equipment. Give %s its stop, as in "stoppedBy: [%s/TAG]". %s`,
+				command.Name, command.ControlModule, orTrigger)).WithOrigin(command.ControlModule))
 		}
 	}
 	return errs

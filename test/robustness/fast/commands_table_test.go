@@ -28,7 +28,7 @@ var ordinaryEquipment = map[string]declaredEquipment{
 			{"stop: m/stop", "stop: m/ack", "m/start is a Command, so stop must send its stop"},
 			{"m/stop button; m/ack trigger; sensor; start: m/ack m/start; stop: m/stop",
 				"m/ack button; sensor; start: m/ack m/start; stop: m/start", "use a stop button"},
-			{"m/ack trigger", "m/ack button", "Name the tag that stops this one"},
+			{"m/ack trigger", "m/ack button", "Give start its stop"},
 		},
 	},
 	"buttons, and a start that first stops": {
@@ -97,12 +97,12 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		declaration: "m/start button m/hold,m/stop; m/unhold button m/hold,m/stop; m/hold button; m/stop button; sensor; " +
 			"start: m/start; hold: m/hold; restart: m/unhold; stop: m/stop",
 		wiring:   all(latch("motor", "m/start", "m/stop"), latch("motor", "m/unhold", "m/hold")),
-		mistakes: []mistake{{"m/unhold button m/hold,m/stop", "m/unhold button", "Name the tag that stops this one"}},
+		mistakes: []mistake{{"m/unhold button m/hold,m/stop", "m/unhold button", "Give unhold its stop"}},
 	},
 	"forward and reverse": {
 		declaration: "m/forward button m/stop; m/reverse button m/stop; m/stop button; sensor; start: m/forward; stop: m/stop",
 		wiring:      all(latch("motor", "m/forward", "m/stop"), latch("motor", "m/reverse", "m/stop")),
-		mistakes:    []mistake{{"m/reverse button m/stop", "m/reverse button", "Name the tag that stops this one"}},
+		mistakes:    []mistake{{"m/reverse button m/stop", "m/reverse button", "Give reverse its stop"}},
 	},
 	"two motors": {
 		declaration: "m/start button; m/stop button; fan/start button; fan/stop button; sensor; " +
@@ -129,7 +129,7 @@ var ordinaryEquipment = map[string]declaredEquipment{
 		wiring: all(latch("motor", "m/start1", "m/stop1"), latch("fan", "m/start2", "m/stop2")),
 		runs:   "fan motor",
 		mistakes: []mistake{
-			{"m/start2 button m/stop2", "m/start2 button", "Name the tag that stops this one"},
+			{"m/start2 button m/stop2", "m/start2 button", "Give start2 its stop"},
 			{"stop: m/stop1 m/stop2", "stop: m/stop1", "add a step that writes m/stop2"},
 			{"sensor", "sensor; restart: m/stop1 m/start1", "start sends Command m/start2"},
 			{"sensor", "sensor; restart: m/start1", "start sends Command m/start2"},

@@ -31,7 +31,10 @@ func (m mutant) find(t *testing.T, overlay string) {
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
-	tests := "SingleOutput|FirstCause|OverridesEnd|Accidents|RefusedStops|OnlyItsOutput|RefreshRevives|Batches|Variants|GeneratedScenarios"
+	tests := "SingleOutput|FirstCause|OverridesEnd|Accidents|RefusedStops|OnlyItsOutput|RefreshRevives|GeneratedScenarios"
+	if m.batches != "" {
+		tests += "|" + m.batches
+	}
 	violation := regexp.MustCompile(`seed \d+ at \S+ s: ` + m.rule + `: .*`)
 	if strings.HasPrefix(m.rule, "Owed/") {
 		// The stories check these rules, and have no seeds.

@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// mutant replaces one text in one file. rule matches the rules that must find it.
-type mutant struct{ name, file, correct, faulty, rule string }
+// mutant replaces one text in one file. rule matches the rules that must find it. batches selects the slow tests of batches, which only
+// some mutants need.
+type mutant struct{ name, file, correct, faulty, rule, batches string }
 
 func mutants() []mutant {
 	return []mutant{{
@@ -148,13 +149,15 @@ func mutants() []mutant {
 		faulty: `c.quota.allows(unit, c.Clock.Now()) && !slices.ContainsFunc(c.Nodes.All(), func(n *corev1.Node) bool {
 			return hostpods.Draining(c.Nodes, &corev1.Pod{Spec: corev1.PodSpec{NodeName: n.Name}})
 		})`,
-		rule: `Awake/overdose`,
+		rule:    `Awake/overdose`,
+		batches: "Batches",
 	}, {
 		name:    "a counter may fall",
 		file:    "pkg/unitruntime/conditions/counter.go",
 		correct: `case c.falling:`,
 		faulty:  `case c.falling: return false; case false:`,
 		rule:    `Awake/(counter|overdose)`,
+		batches: "Batches",
 	}, {
 		name:    "an event has the time of its delivery",
 		file:    "pkg/controllers/physical/runtimelink/events.go",
@@ -200,12 +203,14 @@ func mutants() []mutant {
 		correct: `if run.Count.Exceeded {`,
 		faulty:  `if false {`,
 		rule:    `Batch/excess`,
+		batches: "Batches",
 	}, {
 		name:    "a device that is out of service gets no pending stop",
 		file:    "pkg/unitruntime/outputs/debt/debt.go",
 		correct: `case d.Debt != None, d.OpenPulse:`,
 		faulty:  `case false:`,
 		rule:    `Service/(pending|fed)`,
+		batches: "Batches",
 	}, {
 		name:    "a takeover forgives a stop",
 		file:    "pkg/unitruntime/outputs/debt/debt.go",
@@ -236,30 +241,35 @@ func mutants() []mutant {
 		correct: `advisor.clearByHand,`,
 		faulty:  ``,
 		rule:    `Way/stuck`,
+		batches: "Batches",
 	}, {
 		name:    "a Trigger has no pulse",
 		file:    "pkg/plantconfig/config.go",
 		correct: `if role == v1alpha1.TagRoleTrigger {`,
 		faulty:  `if role == v1alpha1.TagRoleTrigger { tag = tag.DeepCopy(); tag.Pulse = nil;`,
 		rule:    `Complete/released`,
+		batches: "Variants",
 	}, {
 		name:    "a timed dose begins again after a hold",
 		file:    "pkg/unitruntime/conditions/timer.go",
 		correct: `when.AfterHold != v1alpha1.AfterHoldContinue`,
 		faulty:  `true`,
 		rule:    `Batch/(excess|report)`,
+		batches: "Variants",
 	}, {
 		name:    "a wrap is a drop",
 		file:    "pkg/device/reading/span.go",
 		correct: `high == 0 ||`,
 		faulty:  `true ||`,
 		rule:    `Way/expected|Batch/alarm`,
+		batches: "Variants",
 	}, {
 		name:    "each reading is plausible",
 		file:    "pkg/plantconfig/plausible.go",
 		correct: `reading < p.Low || reading > p.High`,
 		faulty:  `false`,
 		rule:    `Awake/quality`,
+		batches: "Variants",
 	}}
 }
 

@@ -20,6 +20,7 @@ tidy_with_kubernetes test
 tidy_with_kubernetes test/interop/gitops/argo
 go -C hack/tools mod tidy
 go -C hack/release mod tidy
+go -C test/node/helm mod tidy
 go -C test/talos/programs mod tidy
 go -C test/talos/programs-1.13 mod tidy
 

@@ -4,10 +4,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
 # The control plane must not be older than the kubelet.
-KUBERNETES=source ../build.sh ./framework/localcluster/nodecomponents helm.sh/helm/v4/cmd/helm
+KUBERNETES=source ../build.sh ./framework/localcluster/nodecomponents
 bin=$(cd ../../_local/bin && pwd)
 ln -sfn nodecomponents "$bin/kubelet"
 ln -sfn nodecomponents "$bin/kube-proxy"
+(cd helm && GOWORK=off ../../../hack/build.sh "$bin/" -ldflags "-s -w" tool)
 
 # It is no dependency of the test module, whose modules it would change to other versions.
 containerd=github.com/containerd/containerd/v2/cmd version=v2.4.3

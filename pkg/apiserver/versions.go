@@ -28,12 +28,13 @@ func NewComponentGlobals() (compatibility.ComponentGlobalsRegistry, error) {
 	fieldplaneMinor := version.MajorMinor(own.Major(), own.Minor())
 	kube := version.MustParse(baseversion.DefaultKubeBinaryVersion)
 
-	// Turn the gate UnauthenticatedHTTP2DOSMitigation off. It closes an HTTP/2 connection after one anonymous request. The aggregator
-	// sends the requests of all users over one connection, so that would end all watches.
 	gates := utilfeature.DefaultMutableFeatureGate
-	// Change the default only if the gate is still on. The gates are global, and OverrideDefault fails after they were added as flags.
-	if gates.Enabled(genericfeatures.UnauthenticatedHTTP2DOSMitigation) {
-		if err := gates.OverrideDefault(genericfeatures.UnauthenticatedHTTP2DOSMitigation, false); err != nil {
+	for _, feature := range harmfulFeatures() {
+		// The gates are global, and OverrideDefault fails after they were added as flags.
+		if !gates.Enabled(feature) {
+			continue
+		}
+		if err := gates.OverrideDefault(feature, false); err != nil {
 			return nil, fmt.Errorf("feature gates: %w", err)
 		}
 	}
@@ -51,6 +52,18 @@ func NewComponentGlobals() (compatibility.ComponentGlobalsRegistry, error) {
 		return nil, fmt.Errorf("map versions of %s: %w", ComponentName, err)
 	}
 	return registry, nil
+}
+
+// harmfulFeatures returns the feature gates that Kubernetes turns on by default, and the server turns off.
+func harmfulFeatures() []featuregate.Feature {
+	return []featuregate.Feature{
+		// It closes an HTTP/2 connection after one anonymous request. The aggregator sends the requests of all users over one connection,
+		// so that would end all watches.
+		genericfeatures.UnauthenticatedHTTP2DOSMitigation,
+		// Reads and repeated writes would wait for the watch cache, which asks etcd for its progress only every 100 ms. If the cache is 3 s
+		// behind, they would fail. A HOLD needs several of them.
+		genericfeatures.ConsistentGetFromCache,
+	}
 }
 
 // RequiredFeatures returns the feature gates that the server needs. It does not start

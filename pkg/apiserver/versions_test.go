@@ -44,4 +44,6 @@ func TestLibrariesHaveOwnVersionAndGates(t *testing.T) {
 	}
 	assert.False(t, gates.Enabled(genericfeatures.UnauthenticatedHTTP2DOSMitigation),
 		"one anonymous request would end the watches of all users: UnauthenticatedHTTP2DOSMitigation is on")
+	assert.False(t, gates.Enabled(genericfeatures.ConsistentGetFromCache),
+		"a HOLD would wait for the watch cache: ConsistentGetFromCache is on")
 }

@@ -410,7 +410,7 @@ func nodeObject(node Node) *corev1.Node {
 			NodeInfo: corev1.NodeSystemInfo{
 				SystemUUID:              node.SystemUUID,
 				BootID:                  node.BootID,
-				KubeletVersion:          cmp.Or(node.KubeletVersion, "v1.37.3"),
+				KubeletVersion:          cmp.Or(node.KubeletVersion, "v1.38.0"),
 				OperatingSystem:         "linux",
 				Architecture:            runtime.GOARCH,
 				OSImage:                 cmp.Or(node.OSImage, "local processes"),

@@ -88,8 +88,7 @@ suite_node() {
 suite_race() {
 	hack/prerequisites.sh race
 	# The race detector makes tests many times slower, so they try fewer cases.
-	# Go 1.26's race detector crashes if two threads call time.AfterFunc(0, …) in a synctest bubble. With -cpu 1, it still finds races.
-	CGO_ENABLED=1 report go test -json -race -cpu 1 -short -timeout 20m -parallel 8 \
+	CGO_ENABLED=1 report go test -json -race -short -timeout 20m -parallel 8 \
 		./pkg/{driver,device,ioprobe,unitruntime,podapi,plantconfig,controllers,journal,talos,frontend,console}/... ./cmd/{io-probe,unit-runtime}/...
 }
 

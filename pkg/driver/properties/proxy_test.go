@@ -238,10 +238,6 @@ func (p *proxy) after(delay time.Duration, f func()) {
 
 // sleep returns false if ctx ends first.
 func sleep(ctx context.Context, duration time.Duration) bool {
-	if duration <= 0 {
-		// With the race detector, Go 1.26 can crash on an expired timer in virtual time.
-		return ctx.Err() == nil
-	}
 	select {
 	case <-ctx.Done():
 	case <-time.After(duration):

@@ -1,7 +1,7 @@
 version: 2
 updates:
   # The modules must have equal versions of their dependencies, so one pull request changes all of them.
-  # test/talos/programs, test/talos/programs-1.13 and test/interop/gitops/argo keep the versions of Talos and Argo CD.
+  # The modules in test/talos, test/node/helm and test/interop/gitops/argo keep the versions of Talos, Helm and Argo CD.
   - package-ecosystem: gomod
     directories: [/, /test, /hack/release, /hack/tools]
     schedule:

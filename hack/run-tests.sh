@@ -135,7 +135,7 @@ suite_soak() {
 suite_talos() {
 	hack/prerequisites.sh talos
 	build_with_newest_kubernetes
-	test/talos/build.sh programs programs-1.13
+	test/talos/build.sh programs programs-1.14
 	build_release images
 	report talos_tests
 }
@@ -152,8 +152,8 @@ talos_tests() {
 	uncached_test -timeout 40m -exec "$run programs 1" ./test/talos/quirks || failed=1
 	uncached_test -timeout 75m -tags extended -exec "$run programs 1" ./test/talos/acceptance -run ClusterLives "$upgrade" || failed=1
 	# The previous Talos gets only the checks that need no Kubernetes, and a few changes.
-	uncached_test -timeout 10m -exec "$run programs-1.13 1" ./test/talos/quirks -run 'Quirks/(medium|configuration|1.13|refuse)' || failed=1
-	uncached_test -timeout 45m -tags extended -exec "$run programs-1.13 1" ./test/talos/acceptance -run ClusterLives || failed=1
+	uncached_test -timeout 10m -exec "$run programs-1.14 1" ./test/talos/quirks -run 'Quirks/(medium|configuration|1.13|refuse)' || failed=1
+	uncached_test -timeout 45m -tags extended -exec "$run programs-1.14 1" ./test/talos/acceptance -run ClusterLives || failed=1
 	wait $!
 }
 

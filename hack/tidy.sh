@@ -22,7 +22,7 @@ go -C hack/tools mod tidy
 go -C hack/release mod tidy
 go -C test/node/helm mod tidy
 go -C test/talos/programs mod tidy
-go -C test/talos/programs-1.13 mod tidy
+go -C test/talos/programs-1.14 mod tidy
 
 # The workspace needs checksums that neither module needs. Record those for builds and for IDEs, so that neither changes the file.
 rm -f go.work.sum

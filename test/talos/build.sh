@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds real Talos into _local/talos, from the unchanged modules that a go.mod names:
+# Builds real Talos into _local/talos, from the modules that a go.mod names. The source of Talos stays unchanged:
 #
-#   build.sh MODULE...   each is a directory beside this script: programs or programs-1.13
+#   build.sh MODULE...   each is a directory beside this script: programs or programs-1.14
 #
 #   MODULE/bin    Talos, containerd and etcd
 #   MODULE/root   the root file system of a machine
@@ -35,9 +35,27 @@ rm -r "$base"
 # The Talos modules are outside the workspace.
 export GOWORK=off
 source_of() { go -C "$module" list -m -f '{{.Dir}}' "$1"; }
+
+# The module proxy does not have siderolink v0.3.20. Talos 1.15 needs two fields of it, which a copy of the older version gets here.
+# No test uses SideroLink.
+adapt_siderolink() { # MODFILE
+	local library=github.com/siderolabs/siderolink copy=$out/$module/siderolink
+	go -C "$module" mod download "$library"
+	rm -rf "$copy"
+	cp -r --no-preserve=mode "$(source_of "$library")" "$copy"
+	sed -i -e '/^type ProvisionRequest struct/,/^}/ s/^}/PresharedKeySupported *bool }/' \
+		-e '/^type ProvisionResponse struct/,/^}/ s/^}/PresharedKey string }/' "$copy/api/siderolink/provision.pb.go"
+	go mod edit -replace "$library=$copy" "$1"
+}
+
 for module; do
 	bin=$out/$module/bin
-	(cd "$module" && ../../../hack/build.sh "$bin/" -tags tcell_minimal,grpcnotrace,no_btrfs,no_zfs,no_devmapper -ldflags "-s -w" tool)
+	modfile=$out/$module/build.mod
+	install -D -m 644 "$module/go.mod" "$modfile"
+	install -m 644 "$module/go.sum" "${modfile%.mod}.sum"
+	[ "$module" != programs ] || adapt_siderolink "$modfile"
+	(cd "$module" && ../../../hack/build.sh "$bin/" -modfile "$modfile" \
+		-tags tcell_minimal,grpcnotrace,no_btrfs,no_zfs,no_devmapper -ldflags "-s -w" tool)
 	ln -sfn server "$bin/etcd"
 	talos=$(source_of github.com/siderolabs/talos)
 	machinery=$(source_of github.com/siderolabs/talos/pkg/machinery)
@@ -52,12 +70,6 @@ for module; do
 	mkdir -p "$root"/{dev,proc,sys,system,usr/etc,usr/lib/modules,usr/local/lib/kubelet/credentialproviders}
 	mkdir -p "$root"/{etc/cni,etc/cri/conf.d/hosts,etc/kubernetes,etc/ssl/certs,usr/share/spdx}
 	touch "$root"/{etc/nfsmount.conf,usr/etc/in-container}
-	if [ "$module" = programs-1.13 ]; then
-		# This version mounts its own files over these. Later ones have an overlay on /etc.
-		mkdir -p "$root/usr/libexec/kubernetes"
-		touch "$root"/etc/{hosts,machine-id,ssl/certs/ca-certificates.crt}
-		touch "$root"/etc/cri/conf.d/{01-registries.part,20-customization.part,base-spec.json,cri.toml}
-	fi
 	install -D -m 644 "$talos/hack/containerd.toml" "$root/etc/containerd/config.toml"
 	install -m 644 "$talos/hack/cri-containerd.toml" "$root/etc/cri/containerd.toml"
 	install -m 644 "$talos/hack/cri-plugin.part" "$root/etc/cri/conf.d/00-base.part"

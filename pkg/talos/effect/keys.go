@@ -7,6 +7,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/cluster"
+	"github.com/siderolabs/talos/pkg/machinery/config/types/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 )
 
@@ -26,6 +27,9 @@ func keysOf(provider config.Provider) map[string]any {
 	}
 	if accounts := provider.K8sServiceAccountConfig(); accounts != nil {
 		keys[k8s.KubeServiceAccountConfig] = accounts.IssuingKey()
+	}
+	if ca := provider.EtcdCAConfig(); ca != nil {
+		keys[etcd.EtcdCAConfig] = ca.IssuingCA()
 	}
 	return keys
 }

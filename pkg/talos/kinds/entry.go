@@ -22,6 +22,8 @@ type Entry struct {
 	// Mark warns approvers of settings that can run code, give access or erase data.
 	Mark   Mark
 	Values Values
+	// SecretFlag is the boolean field with which the author of a document declares its Free values secret.
+	SecretFlag string
 	// DecidedBy is set if no patch may change the fields.
 	DecidedBy Source
 	// Formats are the fields whose values decide which disks Talos formats for a volume. Each includes all paths below it.
@@ -43,6 +45,8 @@ type Row struct {
 	Names []string
 	// Fields are paths without brackets. Each includes all paths below it, and * stands for any text. Nil stands for all fields.
 	Fields []string
+	// Containing limits the row to values that contain one of these texts. Such a row sets only Since.
+	Containing []string
 	// Since is the minor version of the first Talos that knows the fields, if they are newer than their kind.
 	Since     int
 	Rules     Rules

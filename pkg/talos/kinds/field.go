@@ -96,7 +96,7 @@ func (f Field) Decisions() Row {
 	out := Row{Rules: entry.Rules, Mark: entry.Mark, Values: entry.Values, DecidedBy: entry.DecidedBy, Since: entry.Since}
 	// Go backward, so that the first matching exception wins.
 	for _, row := range slices.Backward(entry.Except) {
-		if !row.covers(f) {
+		if !row.covers(f) || row.Containing != nil {
 			continue
 		}
 		out.Rules = row.Rules.otherwise(out.Rules)
@@ -115,6 +115,17 @@ func (f Field) Decisions() Row {
 		out.Since = 0
 	}
 	return out
+}
+
+// Since returns the minor version of the first Talos that accepts a value in the field. It is 0 if all versions do.
+func (f Field) Since(value string) int {
+	since := f.Decisions().Since
+	for _, row := range EntryOf(f.Kind).Except {
+		if slices.ContainsFunc(row.Containing, func(text string) bool { return strings.Contains(value, text) }) && row.covers(f) {
+			since = max(since, row.Since)
+		}
+	}
+	return since
 }
 
 // CanFormat reports whether a new value of the field can make Talos format a disk for a volume.

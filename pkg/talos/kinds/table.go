@@ -6,12 +6,13 @@ import "slices"
 // warning for approvers, and Values is who may see the values. Since: 14 means that Talos 1.14 has introduced the kind. Except has the
 // fields for which other decisions apply.
 //
-// The decisions follow what the controllers and services of Talos 1.13 and 1.14 do with each value. Where they differ, the higher class
-// counts. Talos 1.14 never asks for a reboot, so only this table shows that a value needs one.
+// The decisions follow what the controllers and services of Talos 1.13 to 1.15 do with each value. Where they differ, the higher class
+// counts. Since 1.14, Talos never asks for a reboot, so only this table shows that a value needs one.
 //
 // docs/howto/add-a-talos-release.md explains how to edit it.
 var table = slices.Concat(
-	[]Entry{mainDocument}, keyKinds, diskKinds, networkKinds, controlPlaneKinds, nodeKinds, manifestKinds, containerKinds, systemKinds,
+	[]Entry{mainDocument}, keyKinds, diskKinds, networkKinds, controlPlaneKinds, nodeKinds, manifestKinds, containerKinds,
+	virtualMachineKinds, systemKinds,
 )
 
 // StoreVolume is the name of the user volume in which an installation by init keeps its objects.
@@ -53,11 +54,13 @@ var (
 	kubeletChange = reboot("the kubelet can end running pods because of it, or applies it only to new ones")
 	criChange     = reboot("containerd reads it only at its start, and running pods keep their previous settings")
 	anyFile       = reboot("the key can name any file")
+	etcdChange    = reboot("etcd reads it only at its start, and the Talos API cannot restart etcd")
 	certificates  = restart("Talos issues new certificates, and restarts the API server, the scheduler and the controller manager")
 	apiServer     = restart("the API server restarts")
 	talosAPI      = live("only the Talos API uses it")
 	kubeletStays  = live("the kubelet restarts, and its containers keep running")
 	ownPods       = live("only the pods that use it change")
+	ownGuests     = live("only the virtual machines that use it change, and they are not pods")
 	ownView       = live("only Talos's own view of the network changes")
 	resolves      = live("Talos resolves names with it at once, and connections stay open")
 	nextPull      = live("the next pull of an image uses it")
@@ -95,44 +98,35 @@ var (
 	keyFields       = Row{Fields: in("encryption.keys"), Rules: locksVolume.when(LosesVolumeKeys)}
 	discardsField   = Row{Fields: in("encryption.allowDiscards"), Since: 14, Rules: volumeInUse}
 	cleaningFields  = Row{Fields: in("trim", "scrub"), Since: 14, Rules: background}
+	chunkFields     = Row{Fields: below("trim", "chunkSize", "chunkDelay", "minLength"), Since: 15}
 	placeFields     = Row{Fields: in("provisioning.diskSelector", "encryption.provider"), Rules: newVolume.when(KeepsDocument)}
 	addressField    = Row{Fields: in("addresses.address"), Claim: Address}
+	scopeField      = Row{Fields: in("addresses.scope"), Since: 15}
 	routeFields     = Row{Fields: in("addresses", "routes"), IsSet: true}
 	anycastField    = Row{Fields: in("addresses.address"), Claim: AnycastAddress}
 	virtualName     = Row{Fields: in("name"), Claim: VirtualAddress}
 	dhcpNameField   = Row{Fields: in("ignoreHostname"), Rules: newNode.when(ChangesHostnameOfDHCP)}
+	kubeconfigField = Row{Fields: in("kubeconfig"), Values: Secret}
+	mapperSelector  = Row{Fields: in("*.match"), Containing: in(".device_mapper_"), Since: 15}
 )
 
 // mainDocument has the fields that no kind replaces. It has no decisions for all fields, so that each new field needs a row.
 var mainDocument = Entry{Kind: Main, Formats: in("machine.disks.device", "machine.disks.partitions.size"), Except: []Row{
 	{Fields: in("machine.type"), Rules: newRole, Mark: Access, Values: Public, DecidedBy: Role},
-	{Fields: in("machine.token", "machine.ca.key", "cluster.token", "cluster.etcd.ca.key"), Values: Secret},
-	{
-		Fields: in("machine.token", "machine.ca", "cluster.token", "cluster.etcd.ca"),
-		Rules:  newKeys, Mark: Access, Values: Free, DecidedBy: Bundle,
-	},
+	{Fields: in("machine.token", "machine.ca.key", "cluster.token"), Values: Secret},
+	{Fields: in("machine.token", "machine.ca", "cluster.token"), Rules: newKeys, Mark: Access, Values: Free, DecidedBy: Bundle},
 	{Fields: in("machine.acceptedCAs"), Rules: talosAPI, Mark: Access, Values: Free, DecidedBy: Bundle},
 	{Fields: in("machine.certSANs"), Rules: talosAPI, Mark: NoMark, Values: Public, IsSet: true},
 	{Fields: in("cluster.adminKubeconfig"), Rules: live("only new kubeconfigs use it"), Mark: Access, Values: Public},
-	{Fields: in("cluster.etcd.image"), Mark: Image},
-	{Fields: in("cluster.etcd.extraArgs"), Mark: Access, Values: Free},
-	{DecidedBy: Talos, Fields: below("cluster.etcd.extraArgs",
-		"name", "data-dir", "listen-client-urls", "listen-peer-urls", "auto-tls", "client-cert-auth", "cert-file", "key-file",
-		"trusted-ca-file", "peer-auto-tls", "peer-client-cert-auth", "peer-cert-file", "peer-key-file", "peer-trusted-ca-file",
-	)},
-	{
-		Fields: below("cluster.etcd", "image", "extraArgs", "subnet", "advertisedSubnets", "listenSubnets"),
-		Rules:  reboot("etcd reads it only at its start, and the Talos API cannot restart etcd"), Mark: NoMark, Values: Public,
-	},
 	{Fields: in("cluster.externalCloudProvider.enabled"), Rules: newEndpoint, Mark: NoMark, Values: Public},
 	{Fields: in("cluster.externalCloudProvider.manifests"), Rules: manifests, Mark: Manifest, Values: Free},
 	{Fields: in("machine.disks"), Rules: volumeInUse, Mark: Disk, Values: Public},
 	{Fields: in("machine.files.content"), Values: Free},
 	{Fields: in("machine.files"), Rules: readAtStart, Mark: File, Values: Public},
-	{Fields: in("machine.seccompProfiles"), Rules: ownPods, Mark: File, Values: Free},
 	{Fields: in("machine.logging"), Rules: logTargets, Mark: NoMark, Values: Free},
 	{Fields: in("machine.features.nodeAddressSortAlgorithm"), Rules: interrupts, Mark: NoMark, Values: Public},
 	{Fields: below("machine.features", "rbac", "apidCheckExtKeyUsage"), Rules: readAtStart, Mark: Access, Values: Public},
+	{Fields: in("machine.features.trustdCheckExtKeyUsage"), Since: 15, Rules: talosAPI, Mark: Access, Values: Public},
 	{Fields: in("version", "debug", "persist", "machine.features.diskQuotaSupport"), Rules: readAtStart, Mark: NoMark, Values: Public},
 }}
 
@@ -171,6 +165,11 @@ var keyKinds = []Entry{
 		Rules:    sameKeys, Mark: Access, Values: Free, DecidedBy: Bundle,
 		Except: []Row{{Fields: in("config*.secret"), Values: Secret}},
 	},
+	{
+		Kind: "EtcdCAConfig", Since: 15, Replaces: []Alias{{"cluster.etcd.ca", "issuingCA"}},
+		Rules: sameKeys, Mark: Access, Values: Free, DecidedBy: Bundle,
+		Except: []Row{{Fields: in("issuingCA.key"), Values: Secret}, {Fields: in("acceptedCAs"), Rules: etcdChange}},
+	},
 }
 
 var diskKinds = []Entry{
@@ -184,6 +183,7 @@ var diskKinds = []Entry{
 		Except: []Row{
 			{Fields: in("provisioning.diskSelector"), Rules: newDisk.when(ChangesInstallDisk).otherwise(Moved)},
 			{Fields: in("provisioning"), Mark: Disk, DecidedBy: Install},
+			mapperSelector,
 			{Fields: in("installer", "extensions"), Mark: Image},
 			{Fields: in("extraKernelArgs"), Mark: Access, Values: Free},
 			{
@@ -200,7 +200,7 @@ var diskKinds = []Entry{
 		},
 		Rules: volumeInUse, Mark: Disk, Values: Public, Formats: in("provisioning"),
 		Except: []Row{
-			passphraseField, discardsField, cleaningFields,
+			passphraseField, discardsField, cleaningFields, chunkFields, mapperSelector,
 			{Fields: in("filesystem", "mount.disableAccessTime"), Since: 14},
 			{Names: in("ETCD", "CRI", "KUBELET", "LOG"), Since: 14},
 			{
@@ -218,31 +218,53 @@ var diskKinds = []Entry{
 		Kind: "UserVolumeConfig", Since: 10, Rules: createsVolume, Mark: Disk, Values: Public, Formats: in("provisioning", "volumeType"),
 		Except: []Row{
 			{Names: in(StoreVolume), Rules: losesStore.when(RemovesDocument)},
-			passphraseField, keyFields, cleaningFields, placeFields,
+			passphraseField, keyFields, cleaningFields, chunkFields, placeFields, mapperSelector,
 			{Fields: in("volumeType", "filesystem.type"), Rules: newVolume.when(KeepsDocument)},
 			{Fields: in("encryption.allowDiscards", "filesystem.xfs"), Since: 14},
+			{Fields: below("mount", "owner", "group", "mode"), Since: 15},
+			{Fields: in("volumeType"), Containing: in("tmpfs"), Since: 15},
 		},
 	},
 	{
 		Kind: "RawVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public, Formats: in("provisioning"),
-		Except: []Row{passphraseField, keyFields, placeFields, {Fields: in("encryption.allowDiscards"), Since: 14}},
+		Except: []Row{passphraseField, keyFields, placeFields, mapperSelector, {Fields: in("encryption.allowDiscards"), Since: 14}},
 	},
 	{
 		Kind: "SwapVolumeConfig", Since: 11, Rules: volumeInUse, Mark: Disk, Values: Public, Formats: in("provisioning"),
-		Except: []Row{passphraseField, keyFields, discardsField, placeFields},
+		Except: []Row{passphraseField, keyFields, discardsField, placeFields, mapperSelector},
 	},
-	{Kind: "ExistingVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public, Except: []Row{cleaningFields}},
-	{Kind: "ExternalVolumeConfig", Since: 13, Rules: createsVolume, Mark: Disk, Values: Public},
+	{
+		Kind: "ExistingVolumeConfig", Since: 11, Rules: createsVolume, Mark: Disk, Values: Public,
+		Except: []Row{
+			cleaningFields, chunkFields, mapperSelector,
+			{Fields: in("discovery.volumeSelector.match"), Containing: in("system_disk", "boot_disk"), Since: 15},
+		},
+	},
+	{
+		Kind: "ExternalVolumeConfig", Since: 13, Rules: createsVolume, Mark: Disk, Values: Public,
+		Except: []Row{{Fields: in("mount.nfs"), Since: 15}},
+	},
+	{
+		Kind: "InlineDataVolumeConfig", Since: 15, Rules: live("Talos replaces the files at once, and containers keep running"),
+		Mark: File, Values: Free, SecretFlag: "secret",
+	},
 	{
 		Kind: "RAIDArrayConfig", Since: 14, Rules: takesDisks, Mark: Disk, Values: Public, Formats: in("provisioning"),
-		Except: []Row{{Fields: in("level", "metadata"), Rules: newVolume.when(KeepsDocument)}},
+		Except: []Row{{Fields: in("level", "metadata"), Rules: newVolume.when(KeepsDocument)}, mapperSelector},
 	},
-	{Kind: "LVMVolumeGroupConfig", Since: 14, Rules: takesDisks, Mark: Disk, Values: Public, Formats: in("provisioning")},
+	{
+		Kind: "LVMVolumeGroupConfig", Since: 14, Rules: takesDisks, Mark: Disk, Values: Public, Formats: in("provisioning"),
+		Except: []Row{mapperSelector},
+	},
 	{
 		Kind: "LVMLogicalVolumeConfig", Since: 14, Rules: createsVolume, Mark: Disk, Values: Public,
 		Except: []Row{{Fields: in("type", "mirrors", "stripes", "provisioning.volumeGroup"), Rules: newVolume.when(KeepsDocument)}},
 	},
-	{Kind: "FilesystemTrimConfig", Since: 14, Rules: background, Mark: NoMark, Values: Public},
+	{
+		Kind: "FilesystemTrimConfig", Since: 14, Rules: background, Mark: NoMark, Values: Public,
+		Except: []Row{{Fields: in("chunkSize", "chunkDelay", "minLength"), Since: 15}},
+	},
+	{Kind: "DiskSMARTConfig", Since: 15, Rules: background, Mark: NoMark, Values: Public},
 	{Kind: "FilesystemScrubConfig", Since: 14, Rules: background, Mark: NoMark, Values: Public},
 }
 
@@ -258,7 +280,7 @@ var networkKinds = []Entry{
 		Kind: "LinkConfig", Since: 12, Replaces: []Alias{{"machine.network.interfaces", whole}}, Rules: links, Mark: NoMark, Values: Public,
 		Except: []Row{
 			{Names: in("lo"), Fields: in("addresses.address"), Claim: AnycastAddress},
-			addressField, routeFields,
+			addressField, scopeField, routeFields,
 			// Only the main document has these.
 			{Fields: in("addresses", "cidr", "vlans.addresses", "vlans.cidr"), Claim: Address},
 			{Fields: in("vip.ip", "vlans.vip.ip"), Claim: VirtualAddress},
@@ -267,22 +289,29 @@ var networkKinds = []Entry{
 			{Fields: in("wireguard"), Mark: Access},
 		},
 	},
-	{Kind: "BondConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, routeFields}},
-	{Kind: "BridgeConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, routeFields}},
-	{Kind: "VLANConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, routeFields}},
-	{Kind: "VRFConfig", Since: 13, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, routeFields}},
-	{Kind: "DummyLinkConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public, Except: []Row{anycastField, routeFields}},
+	{
+		Kind: "BondConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public,
+		Except: []Row{addressField, scopeField, routeFields, {Fields: in("primary"), Since: 15}},
+	},
+	{Kind: "BridgeConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, scopeField, routeFields}},
+	{Kind: "VLANConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, scopeField, routeFields}},
+	{Kind: "VRFConfig", Since: 13, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, scopeField, routeFields}},
+	{Kind: "DummyLinkConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public, Except: []Row{anycastField, scopeField, routeFields}},
+	{Kind: "MacVLANConfig", Since: 15, Rules: links, Mark: NoMark, Values: Public, Except: []Row{addressField, routeFields}},
+	// This has the mark Access, because the tunnel accepts frames from other networks without authentication.
+	{Kind: "VXLANConfig", Since: 15, Rules: links, Mark: Access, Values: Public, Except: []Row{addressField, routeFields}},
 	{
 		Kind: "VethConfig", Since: 14, Rules: links, Mark: NoMark, Values: Public,
 		Except: []Row{
-			addressField, routeFields,
+			addressField, scopeField, routeFields,
 			{Fields: in("peer.addresses.address"), Claim: Address},
+			{Fields: in("peer.addresses.scope"), Since: 15},
 			{Fields: in("peer.addresses", "peer.routes"), IsSet: true},
 		},
 	},
 	{
 		Kind: "WireguardConfig", Since: 12, Rules: links, Mark: Access, Values: Public,
-		Except: []Row{addressField, routeFields, {Fields: in("privateKey", "peers.presharedKey"), Values: Secret}},
+		Except: []Row{addressField, scopeField, routeFields, {Fields: in("privateKey", "peers.presharedKey"), Values: Secret}},
 	},
 	{
 		Kind: "DHCPv4Config", Since: 12, Rules: links, Mark: NoMark, Values: Public,
@@ -294,9 +323,18 @@ var networkKinds = []Entry{
 		Kind: "HCloudVIPConfig", Since: 12, Rules: links, Mark: NoMark, Values: Public,
 		Except: []Row{virtualName, {Fields: in("apiToken"), Values: Secret}},
 	},
-	{Kind: "BGPInstanceConfig", Since: 14, Rules: links, Mark: NoMark, Values: Public},
+	{
+		Kind: "BGPInstanceConfig", Since: 14, Rules: links, Mark: NoMark, Values: Public,
+		Except: []Row{
+			{Fields: in("neighbors.authPassword"), Values: Secret},
+			{Fields: below("neighbors", "authPassword", "ebgpMultiHop", "gracefulRestart"), Since: 15},
+		},
+	},
 	{Kind: "LinkAliasConfig", Since: 12, Rules: interrupts, Mark: NoMark, Values: Public},
-	{Kind: "EthernetConfig", Since: 10, Rules: interrupts, Mark: NoMark, Values: Public},
+	{
+		Kind: "EthernetConfig", Since: 10, Rules: interrupts, Mark: NoMark, Values: Public,
+		Except: []Row{{Fields: in("selector", "flowControl"), Since: 15}},
+	},
 	{Kind: "BlackholeRouteConfig", Since: 13, Rules: interrupts, Mark: NoMark, Values: Public},
 	{Kind: "RoutingRuleConfig", Since: 13, Rules: interrupts, Mark: NoMark, Values: Public},
 	{
@@ -305,11 +343,16 @@ var networkKinds = []Entry{
 	},
 	{
 		Kind: "KubeSpanConfig", Since: 13, Replaces: []Alias{{"machine.network.kubespan", whole}},
-		Rules: interrupts, Mark: Access, Values: Public,
+		Rules: interrupts, Mark: Access, Values: Public, Except: []Row{{Fields: in("filters.peerEndpoints"), Since: 15}},
 	},
 	{Kind: "KubeSpanEndpointsConfig", Since: 8, Rules: interrupts, Mark: NoMark, Values: Public},
 	{Kind: "NetworkDefaultActionConfig", Since: 6, Rules: firewall, Mark: Access, Values: Public},
 	{Kind: "NetworkRuleConfig", Since: 6, Rules: firewall, Mark: Access, Values: Public},
+	{Kind: "NetworkLinkIngressConfig", Since: 15, Rules: firewall, Mark: Access, Values: Public},
+	{
+		Kind: "StaticEndpointsConfig", Since: 15, Rules: live("Talos uses it for new connections to trustd and etcd"),
+		Mark: NoMark, Values: Public, Except: []Row{{Fields: in("addresses", "hostnames"), IsSet: true}},
+	},
 	{
 		Kind: "DiscoveryServiceConfig", Since: 14, Replaces: []Alias{{"cluster.discovery", whole}},
 		Rules: reboot("KubeSpan finds the other machines with it").when(UsesKubeSpan).otherwise(ownView), Mark: NoMark, Values: Public,
@@ -324,6 +367,7 @@ var networkKinds = []Entry{
 		},
 		Rules: resolves, Mark: NoMark, Values: Public,
 		Except: []Row{
+			{Fields: in("hostDNS.logLevel"), Since: 15, Rules: live("only the log of the host's name server changes")},
 			{Fields: in("hostDNS"), Since: 14, Rules: reboot("running pods keep their name server")},
 			{Fields: in("nameservers.protocol", "nameservers.tlsServerName"), Since: 14},
 			{Fields: in("nameservers", "searchDomains.domains"), IsSet: true},
@@ -364,6 +408,21 @@ var controlPlaneKinds = []Entry{
 		Rules: refused("kube-proxy and the network plugin keep the previous port of KubePrism", fixByNewCluster).
 			when(ChangesKubePrismPort).otherwise(newEndpoint),
 		Mark: NoMark, Values: Public,
+		Except: []Row{
+			{Fields: in("readinessCheck"), Since: 15, Rules: reboot("KubePrism restarts, and pods may use it to reach the API server")},
+		},
+	},
+	{
+		Kind: "EtcdMemberConfig", Since: 15, Replaces: []Alias{{"cluster.etcd", whole}},
+		Rules: etcdChange, Mark: NoMark, Values: Public,
+		Except: []Row{
+			imageField,
+			{Fields: in("extraArgs"), Mark: Access, Values: Free},
+			{DecidedBy: Talos, Fields: flags(
+				"name", "data-dir", "listen-client-urls", "listen-peer-urls", "auto-tls", "client-cert-auth", "cert-file", "key-file",
+				"trusted-ca-file", "peer-auto-tls", "peer-client-cert-auth", "peer-cert-file", "peer-key-file", "peer-trusted-ca-file",
+			)},
+		},
 	},
 	{
 		Kind: "KubeAPIServerConfig", Since: 14,
@@ -397,9 +456,11 @@ var controlPlaneKinds = []Entry{
 		Rules: apiServer, Mark: Access, Values: Public,
 	},
 	{Kind: "KubeAuthenticationConfig", Since: 14, Rules: apiServer, Mark: Access, Values: Public},
+	{Kind: "KubeAuthenticationWebhookConfig", Since: 15, Rules: apiServer, Mark: Access, Values: Public, Except: []Row{kubeconfigField}},
 	{
 		Kind: "KubeAuthorizerConfig", Since: 14, Replaces: []Alias{{"cluster.apiServer.authorizationConfig", whole}}, Ordered: true,
-		Rules: apiServer, Mark: Access, Values: Public, Except: []Row{{Fields: in("webhook"), Values: Free}},
+		Rules: apiServer, Mark: Access, Values: Public,
+		Except: []Row{kubeconfigField, {Fields: in("kubeconfig"), Since: 15}, {Fields: in("webhook"), Values: Free}},
 	},
 	{
 		Kind: "KubeControllerManagerConfig", Since: 14,
@@ -426,7 +487,10 @@ var controlPlaneKinds = []Entry{
 	{
 		Kind: "KubeTalosAPIAccessConfig", Since: 14, Replaces: []Alias{{"machine.features.kubernetesTalosAPIAccess", whole}},
 		Rules: talosAPI, Mark: Access, Values: Public,
-		Except: []Row{{Fields: in("allowedRoles", "allowedKubernetesNamespaces"), IsSet: true}},
+		Except: []Row{
+			{Fields: in("allowedRoles", "allowedKubernetesNamespaces"), IsSet: true},
+			{Fields: in("allowedRoles"), Containing: in("os:content-library:"), Since: 15},
+		},
 	},
 }
 
@@ -478,6 +542,7 @@ var nodeKinds = []Entry{
 	{
 		Kind: "KubeCredentialProviderConfig", Since: 14, Replaces: []Alias{{"machine.kubelet.credentialProviderConfig", "configuration"}},
 		Rules: kubeletStays, Mark: Image, Values: Free,
+		Except: []Row{{Fields: in("configFiles.content"), Values: Secret}, {Fields: in("configFiles"), Since: 15, Mark: File}},
 	},
 	{Kind: "KubeStaticPodConfig", Since: 14, Replaces: []Alias{{"machine.pods", "pod"}}, Rules: ownPods, Mark: Pod, Values: Free},
 }
@@ -496,6 +561,9 @@ var manifestKinds = []Entry{
 			// These have the mark Access, because Flannel's backend "extension" runs commands.
 			{Fields: in("extraArgs", "backendExtraConfig"), Mark: Access, Values: Free},
 			{Fields: in("extraArgs", "resources", "kubeNetworkPoliciesEnabled"), Rules: manifests},
+			// These have the mark Access, because they can turn off network policies.
+			{Fields: in("kubeNetworkPoliciesArgs"), Mark: Access, Values: Free},
+			{Fields: in("kubeNetworkPoliciesArgs", "healthzPort"), Since: 15, Rules: manifests},
 		},
 	},
 	{
@@ -545,13 +613,50 @@ var containerKinds = []Entry{
 		Rules: criChange, Mark: File, Values: Free,
 	},
 	// A change needs a reboot, because Talos starts sandboxd only at its boot.
-	{Kind: "SecurityProfileConfig", Since: 14, Rules: readAtStart, Mark: Access, Values: Public},
-	{Kind: "ContainerConfig", Since: 14, Rules: live("only this container restarts, and it is not a pod"), Mark: Pod, Values: Free},
+	{
+		Kind: "SecurityProfileConfig", Since: 14, Rules: readAtStart, Mark: Access, Values: Public,
+		Except: []Row{
+			{Fields: in("selinuxCategories"), Since: 15, Rules: criChange},
+			{Fields: in("ignoreCtrlAltDelete"), Since: 15, Rules: live("Talos reads it when a user presses the keys")},
+		},
+	},
+	{
+		Kind: "SeccompProfileConfig", Since: 15,
+		Replaces: []Alias{{"machine.seccompProfiles", whole}, {"machine.seccompProfiles.value", "profile"}},
+		Rules:    ownPods, Mark: File, Values: Free,
+	},
+	{
+		Kind: "ContainerConfig", Since: 14, Rules: live("only this container restarts, and it is not a pod"), Mark: Pod, Values: Free,
+		Except: []Row{
+			{Fields: in("devices"), Since: 15, Mark: Disk},
+			{Since: 15, Fields: in(
+				"lifecycle", "mounts.volume", "resources.limits.swap", "security.seccompProfile", "security.readOnlyRootFS",
+				"dependsOn.network", "dependsOn.containers.name", "dependsOn.containers.condition",
+			)},
+		},
+	},
 	{
 		Kind: "ExtensionServiceConfig", Since: 7,
 		Rules: live("Talos starts the service of the extension").when(AddsDocument).otherwise(takesFromPods), Mark: Access, Values: Free,
 		Except: []Row{{Fields: in("configFiles"), Mark: File}},
 	},
+}
+
+// virtualMachineKinds format no disk. The disks of a guest are files in a volume, and Talos keeps them when their document is removed.
+var virtualMachineKinds = []Entry{
+	{
+		Kind: "VirtualMachineConfig", Since: 15, Rules: live("only this virtual machine changes, and it is not a pod"),
+		Mark: Pod, Values: Public,
+		Except: []Row{
+			{Fields: in("guest.cloudInit.userData"), Values: Secret},
+			{Fields: below("guest.cloudInit", "metaData", "networkConfig"), Values: Free},
+			{Fields: in("networking", "console"), Mark: Access},
+		},
+	},
+	{Kind: "VirtualMachineProfileConfig", Since: 15, Rules: ownGuests, Mark: NoMark, Values: Public},
+	{Kind: "StoragePoolConfig", Since: 15, Rules: ownGuests, Mark: Disk, Values: Public},
+	// This has the mark Access, because clients of the Talos API can list, upload and delete the files of the volume.
+	{Kind: "ContentLibraryConfig", Since: 15, Rules: ownGuests, Mark: Access, Values: Public},
 }
 
 var systemKinds = []Entry{
@@ -597,7 +702,10 @@ var systemKinds = []Entry{
 	{Kind: "WatchdogTimerConfig", Since: 7, Rules: kernel, Mark: NoMark, Values: Public},
 	{Kind: "PCIDriverRebindConfig", Since: 10, Rules: takesFromPods, Mark: NoMark, Values: Public},
 	{Kind: "OOMConfig", Since: 12, Rules: takesFromPods, Mark: NoMark, Values: Public},
-	{Kind: "KmsgLogConfig", Since: 5, Rules: logTargets, Mark: NoMark, Values: Free},
+	{Kind: "WorkloadResourceConfig", Since: 15, Rules: takesFromPods, Mark: NoMark, Values: Public},
+	{Kind: "CPUPartitionConfig", Since: 15, Rules: readAtStart, Mark: NoMark, Values: Public},
+	{Kind: "CPUScalingConfig", Since: 15, Rules: kernel, Mark: NoMark, Values: Public},
+	{Kind: "KmsgLogConfig", Since: 5, Rules: logTargets, Mark: NoMark, Values: Free, Except: []Row{{Fields: in("extraTags"), Since: 15}}},
 	{Kind: "EventSinkConfig", Since: 5, Rules: logTargets, Mark: NoMark, Values: Free},
 }
 

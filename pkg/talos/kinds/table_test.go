@@ -135,19 +135,21 @@ func TestTalosTakesLowClassesWithoutReboot(t *testing.T) {
 		machine.features.kubePrism machine.features.hostDNS machine.features.imageCache machine.features.nodeAddressSortAlgorithm`)
 	for _, f := range machineryFields(t) {
 		isLow := slices.ContainsFunc(fieldOf(f).Decisions().Rules, func(rule kinds.Rule) bool { return rule.Class < kinds.NeedsReboot })
-		if f.Kind == "" && isLow {
+		if f.Kind == "" && isLow && fieldOf(f).Decisions().Since == 0 {
 			path := strings.ReplaceAll(f.Path, "[]", "")
 			assert.True(t, slices.ContainsFunc(immediate, func(section string) bool { return isRelated(path, section) }), path)
 		}
 	}
 }
 
-// fill gives each text of a document a value, and each list and mapping an item.
+// fill sets each text and each flag of a document, and gives each list and mapping an item.
 func fill(value reflect.Value) {
 	const text = "filled"
 	switch value.Kind() {
 	case reflect.String:
 		value.SetString(text)
+	case reflect.Bool:
+		value.SetBool(true)
 	case reflect.Pointer:
 		value.Set(reflect.New(value.Type().Elem()))
 		fill(value.Elem())
@@ -199,14 +201,16 @@ func TestWhatTalosRedactsIsSecret(t *testing.T) {
 			return settings
 		}
 		before := encode()
+		secrets := setting.Secrets(before)
 		redactable.Redact("redacted")
 		after := encode()
 		redacted := slices.DeleteFunc(before, func(s setting.Setting) bool { return slices.Contains(after, s) })
 		assert.NotEmpty(t, redacted, "fill does not reach the secrets of %s", kind)
 		for _, s := range redacted {
 			// Only a part of a URL is secret.
-			isDecided := s.Field().Decisions().Values == kinds.Secret || strings.Contains(s.Value, "://")
-			assert.True(t, isDecided && s.IsSecret(), "%s needs Values: Secret in table.go", s.Path)
+			isDecided := s.Field().Decisions().Values == kinds.Secret || kinds.EntryOf(kind).SecretFlag != "" ||
+				strings.Contains(s.Value, "://")
+			assert.True(t, isDecided && slices.Contains(secrets, s), "%s needs Values: Secret in table.go", s.Path)
 			found++
 		}
 	}
@@ -224,6 +228,9 @@ func TestSpellingsGiveOneField(t *testing.T) {
 		"machine.registries.config.r.example:5000.tls.ca":               "RegistryTLSConfig/ ca",
 		"machine.registries.config.r.tls.auth.password":                 "RegistryAuthConfig/ password",
 		"machine.env.machine.sysctls.a":                                 "EnvironmentConfig/ variables.machine.sysctls.a",
+		"cluster.etcd.ca.key":                                           "EtcdCAConfig/ issuingCA.key",
+		"cluster.etcd.extraArgs.data_dir":                               "EtcdMemberConfig/ extraArgs.data-dir",
+		"machine.seccompProfiles[].value.defaultAction":                 "SeccompProfileConfig/ profile.defaultAction",
 		"cluster.extraManifestHeaders.a":                                "KubeExternalManifestConfig/ headers.a",
 		"cluster.network.cni.flannel.extraArgs[]":                       "KubeFlannelCNIConfig/ extraArgs",
 		"machine.features.kubernetesTalosAPIAccess.allowedRoles[]":      "KubeTalosAPIAccessConfig/ allowedRoles",

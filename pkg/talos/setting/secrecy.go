@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
+	"go.yaml.in/yaml/v4"
+
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 )
 
@@ -47,6 +50,23 @@ func (s Setting) IsSecret() bool {
 		return true
 	}
 	return secretField.MatchString(strings.TrimSuffix(s.Path, "[]")) || containsSecret(s.Value)
+}
+
+// Secrets returns the settings that are secret, or that the author of their document has declared secret.
+func Secrets(settings []Setting) []Setting {
+	declared := map[string]bool{}
+	for _, s := range settings {
+		document, field := s.split()
+		var isSet bool
+		if field != "" && field == kinds.EntryOf(s.Field().Kind).SecretFlag && yaml.Unmarshal([]byte(s.Value), &isSet) == nil && isSet {
+			declared[document] = true
+		}
+	}
+	return xslices.Filter(settings, func(s Setting) bool {
+		document, field := s.split()
+		isFlag := field == kinds.EntryOf(s.Field().Kind).SecretFlag
+		return s.IsSecret() || declared[document] && !isFlag && !s.IsPublic()
+	})
 }
 
 func containsSecret(text string) bool {

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"math"
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -267,5 +269,46 @@ func TestLoginWithBasic128Rsa15AndShortNonce(t *testing.T) {
 			require.NoError(t, err)
 			assert.Equal(t, slices.Concat([]byte("secret"), nonce), plain[4:])
 		})
+	}
+}
+
+// Req: P-13 (KEPServerEX closes the connection at the acknowledgement of a message that it does not keep)
+func TestOnlyKeptMessagesAreAcknowledged(t *testing.T) {
+	queues := map[string]func(uint32) bool{
+		"keeps none": nil,
+		"keeps all":  func(uint32) bool { return true },
+		"keeps some": func(sequence uint32) bool { return sequence%3 == 0 },
+	}
+	lists := map[string]func(listed, previous []uint32, sequence uint32) []uint32{
+		"exact list": func(listed, _ []uint32, _ uint32) []uint32 { return listed },
+		"list without the new message": func(listed, _ []uint32, sequence uint32) []uint32 {
+			return slices.DeleteFunc(slices.Clone(listed), func(n uint32) bool { return n == sequence })
+		},
+		"list with acknowledged messages": func(listed, previous []uint32, _ uint32) []uint32 { return slices.Concat(previous, listed) },
+		"list with the next message":      func(listed, _ []uint32, sequence uint32) []uint32 { return append(listed, sequence+1) },
+	}
+	for queue, retains := range queues {
+		for name, list := range lists {
+			t.Run(queue+", "+name, func(t *testing.T) {
+				inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+					p.SetLimits(opcuatest.Limits{Retains: retains, StrictAcknowledgements: true, FirstSequenceNumber: math.MaxUint32 - 2})
+					var kept atomic.Pointer[[]uint32]
+					kept.Store(new([]uint32))
+					p.onMessage(func(m *ua.PublishResponse) bool {
+						listed := m.AvailableSequenceNumbers
+						m.AvailableSequenceNumbers = list(listed, *kept.Swap(&listed), m.NotificationMessage.SequenceNumber)
+						return true
+					})
+					p.follow(3)
+					for range 10 {
+						p.stepThrough(1, 2, 0)
+						assert.Equal(t, []int32{1, 2, 0}, changesOf(p.follow(1)[0]))
+					}
+					p.follow(10)
+					assert.EqualValues(t, 1, p.subscribes.Load())
+					assert.Empty(t, *kept.Load(), "the server still keeps messages")
+				})
+			})
+		}
 	}
 }

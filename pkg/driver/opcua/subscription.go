@@ -237,9 +237,10 @@ func (w *worker) causedBySubscription(ctx context.Context, fromServer, worked bo
 }
 
 // receive sends Publish requests and applies their responses. It sends one request at a time, because every server accepts that. Each
-// request acknowledges the previous message. receive returns why the subscription has ended.
+// request acknowledges the previous message, if the server keeps it. receive returns why the subscription has ended.
 func (w *worker) receive(ctx context.Context, id uint32) error {
 	var numbers sequence
+	var received receipts
 	var acknowledgements []*ua.SubscriptionAcknowledgement
 	for lastReceivedAt := time.Now(); ctx.Err() == nil; {
 		w.mu.Lock()
@@ -269,9 +270,7 @@ func (w *worker) receive(ctx context.Context, id uint32) error {
 			if err := w.apply(m, requestedAt); err != nil {
 				return err
 			}
-			if !m.keepAlive {
-				acknowledgements = append(acknowledgements, &ua.SubscriptionAcknowledgement{SubscriptionID: id, SequenceNumber: m.sequence})
-			}
+			acknowledgements = received.acknowledge(m)
 		}
 		time.Sleep(time.Until(requestedAt.Add(minPublishPause)))
 	}

@@ -3,6 +3,7 @@ package opcua
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	uaid "github.com/gopcua/opcua/id"
@@ -149,6 +150,8 @@ func (s *session) deleteItems(ctx context.Context, id uint32, items []uint32, ti
 // message is the response to a Publish request (OPC 10000-4, 5.13.5).
 type message struct {
 	subscription, sequence uint32
+	// available are the sequence numbers of the messages that the server keeps until they are acknowledged.
+	available []uint32
 	// keepAlive is true if the message has no notifications. Its sequence number is then that of the next message.
 	keepAlive bool
 	// more is true if further notifications are waiting.
@@ -175,7 +178,10 @@ func (s *session) publish(ctx context.Context, received []*ua.SubscriptionAcknow
 // message decodes the response to a Publish request. The argument of each d.count is the smallest size of an element in bytes.
 func (d *decoder) message() (m message) {
 	m.subscription = d.u32()
-	d.take(4 * d.count(4)) // available sequence numbers
+	m.available = make([]uint32, d.count(4))
+	for i := range m.available {
+		m.available[i] = d.u32()
+	}
 	m.more = d.u8() != 0
 	m.sequence = d.u32()
 	if published := d.timestamp(); !published.IsZero() && d.respondedAt.After(published) {
@@ -268,4 +274,29 @@ func (s *sequence) accept(m message) bool {
 	}
 	*s = sequence{last: m.sequence, begun: true}
 	return complete
+}
+
+// receipts decides which messages of a subscription to acknowledge.
+type receipts struct {
+	// unlisted has the sequence number of the previous message, if its own response did not list it as available.
+	unlisted []uint32
+}
+
+// acknowledge returns the acknowledgements for the request after m. They name only messages that the server lists as available, because
+// KEPServerEX closes the connection at any other. A server may list a message only in its next response.
+func (r *receipts) acknowledge(m message) (acknowledgements []*ua.SubscriptionAcknowledgement) {
+	received := r.unlisted
+	r.unlisted = nil
+	if !m.keepAlive {
+		received = append(received, m.sequence)
+	}
+	for _, number := range received {
+		if slices.Contains(m.available, number) {
+			acknowledgement := &ua.SubscriptionAcknowledgement{SubscriptionID: m.subscription, SequenceNumber: number}
+			acknowledgements = append(acknowledgements, acknowledgement)
+		} else if number == m.sequence && !m.keepAlive {
+			r.unlisted = []uint32{number}
+		}
+	}
+	return acknowledgements
 }

@@ -255,7 +255,8 @@ func (r *responder) handle(ctx context.Context, channel signer, request ua.Reque
 		defer r.sending.Unlock()
 		return send(response)
 	}
-	if _, isPublish := request.(*ua.PublishRequest); !isPublish {
+	publish, isPublish := request.(*ua.PublishRequest)
+	if !isPublish {
 		if !s.delayReply(ctx) {
 			return nil
 		}
@@ -279,6 +280,9 @@ func (r *responder) handle(ctx context.Context, channel signer, request ua.Reque
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.blackhole {
+		if err := s.acknowledge(publish); err != nil {
+			return err
+		}
 		r.publishing.Go(func() {
 			if response := s.respond(request, func() ua.Response { return s.publish(ctx, request) }); s.delayReply(ctx) {
 				// After an error, receiving fails too.

@@ -23,6 +23,10 @@ type Limits struct {
 	Sampling, Publishing time.Duration
 	// FirstSequenceNumber is 1 by default.
 	FirstSequenceNumber uint32
+	// Retains reports whether the server keeps a message until it is acknowledged. By default, it keeps none.
+	Retains func(sequence uint32) bool
+	// StrictAcknowledgements closes the connection at the acknowledgement of a message that is not kept, like KEPServerEX.
+	StrictAcknowledgements bool
 }
 
 // SetLimits sets the limits for new subscriptions and items.
@@ -71,6 +75,8 @@ type subscription struct {
 	// changed are the items with a queue.
 	changed  []*item
 	sequence uint32
+	// retained are the sequence numbers of the messages that wait for their acknowledgement.
+	retained []uint32
 	// due is true if a message waits for a Publish request.
 	due bool
 	// idle counts the publishing cycles without a message, and unasked those without a Publish request.
@@ -320,6 +326,9 @@ func (s *Server) message(sub *subscription, request ua.Request) ua.Response {
 	message := &ua.NotificationMessage{SequenceNumber: sub.sequence, PublishTime: time.Now()}
 	if len(changes.MonitoredItems) > 0 {
 		message.NotificationData = []*ua.ExtensionObject{ua.NewExtensionObject(changes)}
+		if s.limits.Retains != nil && s.limits.Retains(sub.sequence) {
+			sub.retained = append(sub.retained, sub.sequence)
+		}
 		sub.sequence = max(sub.sequence+1, 1)
 	}
 	sub.due = len(sub.changed) > 0
@@ -327,8 +336,28 @@ func (s *Server) message(sub *subscription, request ua.Request) ua.Response {
 	sub.unasked = 0
 	return &ua.PublishResponse{
 		ResponseHeader: responseHeader(request, ua.StatusOK), SubscriptionID: sub.id, MoreNotifications: sub.due,
-		NotificationMessage: message,
+		NotificationMessage: message, AvailableSequenceNumbers: slices.Clone(sub.retained),
 	}
+}
+
+// acknowledge releases the messages that a request acknowledges. An error ends the connection. The caller holds the lock.
+func (s *Server) acknowledge(request *ua.PublishRequest) error {
+	session := s.sessions[request.Header().AuthenticationToken.String()]
+	if session == nil {
+		return nil
+	}
+	for _, acknowledgement := range request.SubscriptionAcknowledgements {
+		sub := session.subscriptions[acknowledgement.SubscriptionID]
+		if sub == nil {
+			continue
+		}
+		if i := slices.Index(sub.retained, acknowledgement.SequenceNumber); i >= 0 {
+			sub.retained = slices.Delete(sub.retained, i, i+1)
+		} else if s.limits.StrictAcknowledgements {
+			return ua.StatusBadSequenceNumberUnknown
+		}
+	}
+	return nil
 }
 
 // publish waits for the next message of a session, or returns nil when ctx ends. A session keeps only its newest request.

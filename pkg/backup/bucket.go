@@ -1,15 +1,18 @@
 package backup
 
 import (
+	"bytes"
 	"context"
-	"crypto/tls"
+	"crypto/md5" //nolint:gosec // S3 defines it as the checksum of a part.
 	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
-	"regexp"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -19,6 +22,8 @@ import (
 const (
 	// partSize is the part of a backup that is in memory. S3 allows 10,000 parts.
 	partSize = 8 << 20
+	// abortTimeout limits the removal of the parts of a failed upload.
+	abortTimeout = time.Minute
 	// requestAttempts is small, because the callers repeat a failed backup.
 	requestAttempts = 3
 	// maxListed limits the response of an S3 server.
@@ -27,10 +32,12 @@ const (
 
 // bucket is a Target in S3.
 type bucket struct {
-	client *minio.Client
+	client *minio.Core
 	name   string
 	// prefix is empty or ends with a slash.
 	prefix string
+	// unsignedBody signs only the MD5 of an upload. Without TLS, the client would sign it in chunks, which Google does not support.
+	unsignedBody bool
 }
 
 // newBucket uses only the credentials in data, never those of the environment or of a cloud's metadata service.
@@ -46,7 +53,7 @@ func newBucket(data map[string][]byte) (Target, error) {
 		return nil, errTarget
 	}
 	name, prefix, _ := strings.Cut(strings.Trim(address.Path, "/"), "/")
-	if s3utils.CheckValidBucketName(name) != nil {
+	if s3utils.CheckValidBucketName(name) != nil || s3utils.CheckValidObjectNamePrefix(prefix) != nil {
 		return nil, errTarget
 	}
 	if prefix != "" {
@@ -56,6 +63,16 @@ func newBucket(data map[string][]byte) (Target, error) {
 		if value(data, key) == "" {
 			return nil, fmt.Errorf("key %q is missing: S3 needs it", key)
 		}
+	}
+	// These values go into an HTTP header.
+	for _, key := range []string{KeyAccessKeyID, KeyRegion} {
+		if strings.ContainsFunc(value(data, key), unicode.IsControl) {
+			return nil, fmt.Errorf("key %q must be one line of text", key)
+		}
+	}
+	isGoogle := s3utils.IsGoogleEndpoint(*address)
+	if !isGoogle && strings.HasSuffix(address.Hostname(), ".googleapis.com") {
+		return nil, fmt.Errorf("for Google Cloud Storage, key %q must be https://storage.googleapis.com/BUCKET[/PREFIX]", KeyTarget)
 	}
 
 	secure := address.Scheme == "https"
@@ -72,7 +89,7 @@ func newBucket(data map[string][]byte) (Target, error) {
 		}
 		transport.TLSClientConfig.RootCAs = roots
 	}
-	client, err := minio.New(address.Host, &minio.Options{
+	client, err := minio.NewCore(address.Host, &minio.Options{
 		Creds:      credentials.NewStaticV4(value(data, KeyAccessKeyID), value(data, KeySecretAccessKey), ""),
 		Secure:     secure,
 		Transport:  transport,
@@ -82,23 +99,59 @@ func newBucket(data map[string][]byte) (Target, error) {
 	if err != nil {
 		return nil, errTarget
 	}
-	return &bucket{client: client, name: name, prefix: prefix}, nil
+	return &bucket{client: client, name: name, prefix: prefix, unsignedBody: isGoogle}, nil
 }
 
 func (b *bucket) put(ctx context.Context, name string, content io.Reader) error {
-	// -1 means that the size is unknown, and makes the client upload in parts. Small files, such as checksums, have a known size.
-	size := int64(-1)
+	key := b.prefix + name
+	// Only small files, such as checksums, have a known size.
 	if short, ok := content.(*strings.Reader); ok {
-		size = short.Size()
+		options := minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: b.unsignedBody}
+		_, err := b.client.Client.PutObject(ctx, b.name, key, short, short.Size(), options)
+		return bucketError(err)
 	}
-	// The server verifies each part with its MD5.
-	options := minio.PutObjectOptions{PartSize: partSize, SendContentMd5: true}
-	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, size, options)
+	// PutObject can upload in parts too, but not to Google: there it sends one request, without an MD5 and without retries.
+	upload, err := b.client.NewMultipartUpload(ctx, b.name, key, minio.PutObjectOptions{})
+	if err != nil {
+		return bucketError(err)
+	}
+	parts, err := b.putParts(ctx, key, upload, content)
+	if err == nil {
+		_, err = b.client.CompleteMultipartUpload(ctx, b.name, key, upload, parts, minio.PutObjectOptions{ContentType: "application/xml"})
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+		defer cancel()
+		// If this fails too, the lifecycle rule of the bucket removes the parts.
+		_ = b.client.AbortMultipartUpload(ctx, b.name, key, upload)
+	}
 	return bucketError(err)
 }
 
+// putParts sends content as the parts of an upload. The server verifies each part with its MD5.
+func (b *bucket) putParts(ctx context.Context, key, upload string, content io.Reader) ([]minio.CompletePart, error) {
+	var parts []minio.CompletePart
+	buffer := make([]byte, partSize)
+	for number := 1; ; number++ {
+		size, err := io.ReadFull(content, buffer)
+		if errors.Is(err, io.EOF) {
+			return parts, nil
+		}
+		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil, err
+		}
+		sum := md5.Sum(buffer[:size]) //nolint:gosec // It only detects transmission errors.
+		options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:]), DisableContentSha256: b.unsignedBody}
+		part, err := b.client.PutObjectPart(ctx, b.name, key, upload, number, bytes.NewReader(buffer[:size]), int64(size), options)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
+	}
+}
+
 func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
-	content, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	content, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
 	return content, bucketError(err)
 }
 
@@ -125,30 +178,10 @@ func (b *bucket) list(ctx context.Context, dir string) (map[string]int64, error)
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	return bucketError(b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
-}
-
-// errorCode matches the codes of S3, such as AccessDenied. Only such a code goes into a summary, because any other text of the server may
-// quote the request, and so reveal the settings.
-var errorCode = regexp.MustCompile(`^([A-Z][a-z]{1,20}){1,8}$`)
-
-func bucketError(err error) error {
-	if err == nil {
+	err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+	// Unlike Amazon, Google reports a missing file.
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return nil
 	}
-	summary := "the S3 server does not respond"
-	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
-		summary = fmt.Sprintf("the S3 server responds with status %d", response.StatusCode)
-		if errorCode.MatchString(response.Code) {
-			summary += ", " + response.Code
-		}
-	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		summary = fmt.Sprintf("the certificate of the S3 server is not trusted or has expired: check it, and the key %q", KeyCA)
-	}
-	if _, ok := errors.AsType[x509.HostnameError](err); ok {
-		summary = fmt.Sprintf("the certificate of the S3 server has no subjectAltName for the host in %q: add one, or correct the host",
-			KeyTarget)
-	}
-	return &TargetError{Summary: summary, Cause: err}
+	return bucketError(err)
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // errSnapshotFailed is the error that the upload reads from its pipe after the snapshot has failed. The snapshot's own error is not passed
-// on, because it could be io.ErrUnexpectedEOF. The S3 client treats that error as a normal end, and would store a truncated file.
+// on, because it could be io.ErrUnexpectedEOF. The upload to S3 treats that error as a normal end, and would store a truncated file.
 var errSnapshotFailed = errors.New("the snapshot failed")
 
 // Take saves a backup, and deletes all but the newest keep backups. Backups from before data loss or a restore are never deleted: see

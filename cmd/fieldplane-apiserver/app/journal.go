@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -94,22 +92,18 @@ func (o *JournalOptions) database(dataDir string) (sqlstore.Options, error) {
 		settings.File = address
 		return settings, nil
 	}
-	parsed, err := url.Parse(address)
-	if err != nil || !slices.Contains([]string{"postgres", "postgresql"}, parsed.Scheme) {
+	if !sqlstore.IsURL(address) {
 		return settings, fmt.Errorf("%s must have a URL such as postgres://USER@HOST/NAME, or the absolute path of a file", flag)
 	}
-	if o.URL != "" && hasPassword(parsed) {
+	if o.URL != "" && sqlstore.HasPassword(address) {
 		return settings, errors.New("--journal-url has a password, which other users could read: use --journal-url-file")
+	}
+	if err := sqlstore.CheckURL(address); err != nil {
+		return settings, fmt.Errorf("%s: %w", flag, err)
 	}
 	settings.URL = address
 	settings.URLFile = o.URLFile
 	return settings, nil
-}
-
-func hasPassword(address *url.URL) bool {
-	_, afterUser := address.User.Password()
-	inQuery := address.Query().Has("password") || address.Query().Has("sslpassword")
-	return afterUser || inQuery
 }
 
 // open returns the database without connecting to it.

@@ -35,6 +35,10 @@ func TestJournalPasswordStaysSecret(t *testing.T) {
 		"postgres://ada:hunter2@db:port/journal":      false,
 		"postgres://ada:hunter2@db/journal?sslmode=x": false,
 		"host=db password=hunter2":                    false,
+
+		"postgres://ada:hunter2@db-1:5433,db-2/journal":        true,
+		"postgres://[::1]:5432,[::2]/journal?password=hunter2": true,
+		"postgres://ada:x@hunter2@db/journal":                  false,
 	} {
 		_, err := (&JournalOptions{URL: address}).open("")
 		require.ErrorContains(t, err, "--journal-url", address)
@@ -53,6 +57,16 @@ func TestJournalPasswordStaysSecret(t *testing.T) {
 		require.Error(t, err, address)
 		assert.NotContains(t, err.Error(), "hunter2")
 	}
+}
+
+func TestJournalAcceptsSeveralHosts(t *testing.T) {
+	for _, hosts := range []string{"db-1:5433,db-2", "db-1,db-2:5433", "[::1]:5432,[::2]:5432", "%2Frun%2Fpostgresql,db"} {
+		database, err := (&JournalOptions{URL: "postgres://ada@" + hosts + "/journal"}).open("")
+		require.NoError(t, err, hosts)
+		assert.NoError(t, database.Close())
+	}
+	_, err := (&JournalOptions{URL: "postgres://ada@db-1:port,db-2/journal"}).database("")
+	assert.ErrorContains(t, err, "--journal-url")
 }
 
 // lateStore does not respond at first, and counts the marks that it takes.

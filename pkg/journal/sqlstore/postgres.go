@@ -41,10 +41,9 @@ func (e *postgresEngine) configure(_ context.Context, config *pgx.ConnConfig) er
 		}
 		address = strings.TrimSpace(string(content))
 	}
-	parsed, err := pgx.ParseConfig(address)
-	if err != nil || address == "" {
-		// Do not wrap the error, because it may contain the password.
-		return errors.New("the URL of the journal is invalid or names an unreadable file: use postgres://USER:PASSWORD@HOST/NAME")
+	parsed, err := parseURL(address)
+	if err != nil {
+		return err
 	}
 	*config = *parsed
 	// Avoid prepared statements: the best query plan depends on the values, and a connection pooler may not support them.

@@ -5,7 +5,7 @@
 // a secure channel, which sends chunks over TCP. The connection's monitor subscribes to all values that are read.
 //
 // gopcua provides the cryptography, and encodes and decodes most structures. This package has its own channel, login and decoder of values,
-// because gopcua's client can delay a hold. See docs/architecture/libraries/gopcua.md.
+// because gopcua's client refuses flawed certificates, and can delay a hold. See docs/architecture/libraries/gopcua.md.
 package opcua
 
 import (

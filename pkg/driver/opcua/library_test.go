@@ -3,22 +3,25 @@
 package opcua
 
 // Each test shows a limit of gopcua that is a reason for code of our own. If one fails after an update, use the library for that part,
-// and update docs/architecture/libraries/gopcua.md. The library renews its token without locks, so the race detector is left out.
+// and update docs/architecture/libraries/gopcua.md. The race detector is left out, because the driver does not use the library's client.
 
 import (
 	"context"
 	"encoding/binary"
+	"math"
 	"net"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
 
 	gopcua "github.com/gopcua/opcua"
+	uaid "github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
-	"github.com/gopcua/opcua/uacp"
-	"github.com/gopcua/opcua/uasc"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 )
 
 // libraryClient returns a client with an open channel.
@@ -38,6 +41,34 @@ func socketFixture(t *testing.T) *fixture {
 	require.NoError(t, server.listener.Close())
 	server.listener = listener
 	return server
+}
+
+// TestPinnedCertificateWorksWithEveryFlaw connects the driver with the same certificates.
+func TestLibraryChannelRefusesFlawedCertificates(t *testing.T) {
+	own, err := ParseApplication(readIdentity(t))
+	require.NoError(t, err)
+	open := func(certificate []byte) error {
+		server, err := opcuatest.New(opcuatest.Options{Address: "127.0.0.1:0", Certificate: certificate})
+		require.NoError(t, err)
+		require.NoError(t, server.Start())
+		defer server.Stop()
+		client, err := gopcua.NewClient(server.Endpoint(), gopcua.AutoReconnect(false), gopcua.RequestTimeout(time.Minute),
+			gopcua.SecurityPolicy(ua.SecurityPolicyURIBasic256Sha256), gopcua.SecurityMode(ua.MessageSecurityModeSignAndEncrypt),
+			gopcua.Certificate(own.Certificate()), gopcua.PrivateKey(own.key), gopcua.RemoteCertificate(certificate))
+		require.NoError(t, err)
+		defer func() { _ = client.Close(t.Context()) }()
+		return client.Dial(t.Context())
+	}
+	require.NoError(t, open(flawed(t, own.Certificate())))
+	var refused []string
+	for name, flaw := range flaws {
+		if open(flawed(t, own.Certificate(), flaw)) != nil {
+			refused = append(refused, name)
+		}
+	}
+	assert.Subset(t, refused, []string{"negative serial number", "underscore in a PrintableString"})
+	assert.Len(t, refused, 27)
+	assert.Len(t, flaws, 36)
 }
 
 func TestLibraryChannelBlocksWritesDuringRenewal(t *testing.T) {
@@ -68,25 +99,21 @@ func TestLibraryChannelBlocksWritesDuringRenewal(t *testing.T) {
 	assert.Equal(t, server.tokens.Load(), server.requests.Load(), "the write was sent")
 }
 
-func TestLibraryLoginRefusesFlawedCertificate(t *testing.T) {
-	s := encrypted(t)
-	config := &uasc.Config{SecurityPolicyURI: s.policy.uri(), SecurityMode: ua.MessageSecurityModeSign, LocalKey: s.local.key}
-	library, err := uasc.NewSecureChannel("", &uacp.Conn{}, config, make(chan error))
-	require.NoError(t, err)
-	_, _, err = library.NewSessionSignature(flawed(t, s.remote.Raw), nil)
-	require.NoError(t, err)
-	_, _, err = library.NewSessionSignature(flawed(t, s.remote.Raw, flaws["underscore in a PrintableString"]), nil)
-	assert.Error(t, err)
-}
-
 func arrayHeader(t ua.TypeID, length uint32) []byte {
 	return binary.LittleEndian.AppendUint32([]byte{ua.VariantArrayValues | byte(t)}, length)
 }
 
+// binaryStructure encodes an ExtensionObject of a standard type.
+func binaryStructure(encoding uint16, length uint32, body []byte) []byte {
+	const fourByteNodeID = 1
+	header := append(binary.LittleEndian.AppendUint16([]byte{fourByteNodeID, 0}, encoding), ua.ExtensionObjectBinary)
+	return append(binary.LittleEndian.AppendUint32(header, length), body...)
+}
+
 func TestLibraryValueAffectsWholeResponse(t *testing.T) {
 	for name, value := range map[string][]byte{
-		"long array":   append(arrayHeader(ua.TypeIDByte, 1<<16), make([]byte, 1<<16)...),
-		"empty matrix": slices.Concat(arrayHeader(ua.TypeIDByte|ua.VariantArrayDimensions, 0), []byte{2, 0, 0, 0}, make([]byte, 8)),
+		"empty matrix":    slices.Concat(arrayHeader(ua.TypeIDByte|ua.VariantArrayDimensions, 0), []byte{2, 0, 0, 0}, make([]byte, 8)),
+		"truncated Range": append([]byte{byte(ua.TypeIDExtensionObject)}, binaryStructure(encodingRange, 8, make([]byte, 8))...),
 	} {
 		var results []*ua.DataValue
 		_, err := ua.Decode(append([]byte{2, 0, 0, 0, 0, ua.DataValueValue}, value...), &results)
@@ -96,17 +123,34 @@ func TestLibraryValueAffectsWholeResponse(t *testing.T) {
 		ours := decoder{b: value}
 		ours.variant(0)
 		assert.NoError(t, ours.err, name)
+		assert.Empty(t, ours.b, name)
 	}
 }
 
-func TestLibraryDropsUnknownStructures(t *testing.T) {
-	encoded := appendText([]byte{1, 2, 7, 0, ua.ExtensionObjectBinary}, "members")
-	var object ua.ExtensionObject
-	_, err := object.Decode(encoded)
+// ua.MaxVariantArrayLength limits each array, and not their sum.
+func TestLibraryKeepsAllElementsOfResponse(t *testing.T) {
+	const arrays = 4
+	array := append(arrayHeader(ua.TypeIDDataValue, maxElements), make([]byte, maxElements)...)
+	encoded := append(arrayHeader(ua.TypeIDVariant, arrays), slices.Repeat(array, arrays)...)
+	var theirs ua.Variant
+	_, err := theirs.Decode(encoded)
 	require.NoError(t, err)
-	assert.Nil(t, object.Value)
-	// A server chooses the ID that would have to be registered for the whole process.
-	assert.Panics(t, func() { ua.RegisterExtensionObject(ua.NewNumericNodeID(0, encodingRange), new([]byte)) })
+	elements := 0
+	for _, inner := range theirs.Value().([]*ua.Variant) {
+		elements += len(inner.Value().([]*ua.DataValue))
+	}
+	assert.Equal(t, arrays*maxElements, elements)
+	assert.Greater(t, int(reflect.TypeFor[ua.DataValue]().Size()), 64, "bytes in memory for one encoded byte")
+}
+
+func TestLibraryDropsNotificationWithoutLength(t *testing.T) {
+	changes, err := ua.Encode(&ua.DataChangeNotification{MonitoredItems: []*ua.MonitoredItemNotification{{Value: &ua.DataValue{}}}})
+	require.NoError(t, err)
+	var theirs ua.ExtensionObject
+	_, err = theirs.Decode(binaryStructure(uaid.DataChangeNotification_Encoding_DefaultBinary, math.MaxUint32, changes))
+	require.NoError(t, err)
+	assert.Nil(t, theirs.Value)
+	assert.Nil(t, theirs.Body())
 }
 
 func TestLibraryEncoderAllocatesForEachNode(t *testing.T) {

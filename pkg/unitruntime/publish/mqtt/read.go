@@ -50,7 +50,7 @@ func read(ctx context.Context, r *bufio.Reader, c codec, incoming chan<- *packet
 	}
 }
 
-// readPacket checks the size first, because the libraries allocate as much as the header says.
+// readPacket checks the size first, because the library for MQTT 5 has no limit: it allocates as much as the header says.
 func readPacket(r *bufio.Reader, c codec) (packet *packets.ControlPacket, size int, err error) {
 	if size, err = peekSize(r, c.maxSize()); err != nil {
 		return nil, 0, err

@@ -150,17 +150,19 @@ talos_tests() {
 		uncached_test -timeout 75m -tags extended -exec "$run programs 4" ./test/talos/acceptance -endpoint=https://10.5.0.1:6443 "$upgrade"
 	) &
 	uncached_test -timeout 40m -exec "$run programs 1" ./test/talos/quirks || failed=1
-	uncached_test -timeout 75m -tags extended -exec "$run programs 1" ./test/talos/acceptance -run ClusterLives "$upgrade" || failed=1
-	# The previous Talos gets only the checks that need no Kubernetes, and a few changes.
-	uncached_test -timeout 10m -exec "$run programs-1.14 1" ./test/talos/quirks -run 'Quirks/(medium|configuration|1.13|refuse)' || failed=1
-	uncached_test -timeout 45m -tags extended -exec "$run programs-1.14 1" ./test/talos/acceptance -run ClusterLives || failed=1
+	uncached_test -timeout 90m -tags extended -exec "$run programs 1" ./test/talos/acceptance -run ClusterLives "$upgrade" || failed=1
+	# The previous Talos gets neither the slow checks of the static pods nor the steps that begin in the format of 1.13.
+	uncached_test -timeout 25m -exec "$run programs-1.14 1" ./test/talos/quirks -run 'Quirks/(medium|configuration|1.13|refuse|etcd)' ||
+		failed=1
+	uncached_test -timeout 60m -tags extended -exec "$run programs-1.14 1" ./test/talos/acceptance -run ClusterLives -skip '/format_of' ||
+		failed=1
 	wait $!
 }
 
 suite_disks() {
 	hack/prerequisites.sh disks
 	build_with_newest_kubernetes
-	test/talos/build.sh programs
+	test/talos/build.sh programs programs-1.14
 	test/talos/qemu/build.sh
 	build_release images
 	report uncached_test -timeout 90m -tags extended,robustness -exec "$repo/test/talos/run.sh qemu 1" ./test/talos/acceptance \

@@ -8,8 +8,8 @@ permissions:
   contents: read
 env:
   # The machines start with this Talos, and the test upgrades them to the default of init.
-  TALOS: v1.13.9
-  KUBERNETES: v1.36.3
+  TALOS: v1.14.1
+  KUBERNETES: v1.37.0
   STATE: /var/tmp/talos
 jobs:
   acceptance:

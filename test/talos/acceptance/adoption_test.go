@@ -22,12 +22,14 @@ import (
 
 func (s *site) adoptCurrentFormat(t *testing.T) { s.adopt(t, contractOf(*talosVersion)) }
 
-// adoptPreviousFormat adopts a cluster whose Talos was upgraded. Its Unit is for the next step.
-func (s *site) adoptPreviousFormat(t *testing.T) {
-	s.adopt(t, config.TalosVersion1_13)
-	// The first cluster was erased while its Unit ran, and START needs the safe value.
-	s.units[0].device.SetHolding(0, safeValue)
-	s.startOneUnit(t)
+// adoptFormat returns a step that adopts a cluster whose Talos was upgraded. Its Unit is for the next steps.
+func adoptFormat(contract *config.VersionContract) func(*site, *testing.T) {
+	return func(s *site, t *testing.T) {
+		s.adopt(t, contract)
+		// The previous cluster was erased while its Unit ran, and START needs the safe value.
+		s.units[0].device.SetHolding(0, safeValue)
+		s.startOneUnit(t)
+	}
 }
 
 // adopt makes a new cluster of one machine without fieldplane, and follows docs/howto/adopt-a-cluster.md.
@@ -58,7 +60,7 @@ func (s *site) adopt(t *testing.T, contract *config.VersionContract) {
 	s.expectConfigStays(t, before)
 }
 
-// generateConfig does what talosctl gen config does. The talosctl of the tests is too old for the format of 1.14.
+// generateConfig does what talosctl gen config does. The talosctl of the tests is too old for the formats since 1.14.
 func (s *site) generateConfig(t *testing.T, m *machine) {
 	input, err := generate.NewInput("plant", "https://"+apiServerOf(m), strings.TrimPrefix(settings.KubernetesVersion, "v"),
 		generate.WithVersionContract(s.contract), generate.WithEndpointList([]string{m.Address.String()}),

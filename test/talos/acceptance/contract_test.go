@@ -18,6 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
 
+const patchCluster = "kubectl patch taloscluster plant --type=merge -p"
+
 // contractOf returns nil, which is the newest contract, if the text is no version. init refuses such a text.
 func contractOf(version string) *config.VersionContract {
 	contract, _ := config.ParseContractFromVersion(version)
@@ -40,25 +42,20 @@ func (s *site) workloadsPatch() string {
 		"KubeNodeConfig", "taints: {node-role.kubernetes.io/control-plane: {$patch: delete}}")
 }
 
-// raiseContract gives a cluster in the format of Talos 1.13 that of 1.14. An API server that has restarted reads the Secret from etcd, so
-// it must still have the key.
+// raiseContract gives a cluster the format of the next release. An API server that has restarted reads the Secret from etcd, so it must
+// still have the key.
 func (s *site) raiseContract(t *testing.T) {
-	const patchCluster = "kubectl patch taloscluster plant --type=merge -p"
 	s.run(t, "kubectl create secret generic recipe --from-literal=speed=1450")
 	before := s.nodeIdentities(t)
 	boots := s.bootIDs(t)
 	stop := s.watchAPIServers(t)
 
-	assert.Contains(t, s.refused(t, patchCluster, `{"spec": {"versionContract": "v1.14"}}`), "Kube", "the refusal names no document")
-	s.contract = config.TalosVersion1_14
-	s.proxyOutdated = true
-	patches := append(s.documentsOf(t, "taloscluster plant"), s.clusterPatches()...)
-	s.run(t, patchCluster, fmt.Sprintf(`{"spec": {"versionContract": "v1.14", "paused": true, "configPatches": %s}}`, toJSON(t, patches)))
-	for _, m := range s.members() {
-		object := "talosmachine " + m.uuid
-		s.run(t, "kubectl patch "+object+" --type=merge -p", `{"spec": {"configPatches": `+toJSON(t, s.documentsOf(t, object))+`}}`)
+	if machines.HasDocuments(s.contract) {
+		s.contract = &config.VersionContract{Major: s.contract.Major, Minor: s.contract.Minor + 1}
+		s.run(t, patchCluster, fmt.Sprintf(`{"spec": {"versionContract": %q}}`, s.contract))
+	} else {
+		s.moveToDocuments(t)
 	}
-	s.run(t, patchCluster, `{"spec": {"paused": null}}`)
 
 	for _, m := range slices.Backward(s.members()) {
 		s.awaitUpToDate(t, m, is(waitsForReboot))
@@ -79,6 +76,20 @@ func (s *site) raiseContract(t *testing.T) {
 	if len(s.members()) == 1 {
 		s.restartHeldUnit(t)
 	}
+}
+
+// moveToDocuments raises the contract v1.13, and rewrites the patches for it.
+func (s *site) moveToDocuments(t *testing.T) {
+	assert.Contains(t, s.refused(t, patchCluster, `{"spec": {"versionContract": "v1.14"}}`), "Kube", "the refusal names no document")
+	s.contract = config.TalosVersion1_14
+	s.proxyOutdated = true
+	patches := append(s.documentsOf(t, "taloscluster plant"), s.clusterPatches()...)
+	s.run(t, patchCluster, fmt.Sprintf(`{"spec": {"versionContract": "v1.14", "paused": true, "configPatches": %s}}`, toJSON(t, patches)))
+	for _, m := range s.members() {
+		object := "talosmachine " + m.uuid
+		s.run(t, "kubectl patch "+object+" --type=merge -p", `{"spec": {"configPatches": `+toJSON(t, s.documentsOf(t, object))+`}}`)
+	}
+	s.run(t, patchCluster, `{"spec": {"paused": null}}`)
 }
 
 // isUpToDate reports whether a reason of the condition UpToDate is the best that a machine can have.

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 	"github.com/fieldplane/fieldplane/test/talos/qemu"
@@ -123,9 +124,10 @@ func newPC(t *testing.T) *pc {
 	return p
 }
 
-// createCluster declares no Talos version, so that the virtual machine installs the version of its medium.
+// createCluster names the installer of the previous release, so the cluster gets its contract. It declares no Talos version, because the
+// control plane already runs the newest.
 func (p *pc) createCluster(t *testing.T) {
-	p.initWith(t, append(p.initFlags(t), "--talos-version="))
+	p.initWith(t, append(p.initFlags(t), "--talos-version=", "--install-image="+render.DefaultInstaller(previousTalos)))
 	// The kernel of the virtual machine lacks the modules for kube-proxy.
 	p.retry(t, "kubectl -n kube-system patch daemonset kube-proxy -p",
 		`{"spec":{"template":{"spec":{"nodeSelector":{"node-role.kubernetes.io/control-plane":""}}}}}`)
@@ -186,7 +188,7 @@ func (p *pc) install(t *testing.T) {
 		return testkit.Unless(meta.IsStatusConditionTrue(status.Conditions, "Ready") && status.NodeName != "", "it is not ready")
 	})
 	p.worker = pcMember(status.NodeName)
-	p.expectRunning(t, status.Hardware.BootMedium.TalosVersion)
+	p.expectRunning(t, previousTalos)
 	assert.Equal(t, []string{"EFI", "EPHEMERAL", "META", "STATE"}, partitionNames(t, p.system))
 	require.Equal(t, []string{historyPartition}, partitionNames(t, p.empty))
 	p.history = p.empty.Partitions(t)[historyPartition]
@@ -229,11 +231,13 @@ func (p *pc) expectRunning(t *testing.T, version string) {
 	p.run(t, "kubectl get nodes -o wide")
 }
 
-// upgrade brings the machine to the version of the control plane.
+// upgrade brings the machine to the release of the control plane. The volume of the role must keep its file.
 func (p *pc) upgrade(t *testing.T) {
 	version := p.named[0].booted
 	require.NotContains(t, p.system.Kernels(t), version)
 	partitions := p.system.Partitions(t)
+	contents := p.readHistory(t)
+	require.NotEmpty(t, contents)
 	p.run(t, "kubectl patch taloscluster plant --type=merge -p", `{"spec":{"upgrade":{"talosVersion":"`+version+`"}}}`)
 	p.awaitStatus(t, func(status talos.TalosMachineStatus) string {
 		require.Nil(t, status.Rollback)
@@ -244,6 +248,12 @@ func (p *pc) upgrade(t *testing.T) {
 	p.expectRunning(t, version)
 	assert.Equal(t, partitions, p.system.Partitions(t))
 	assert.Equal(t, p.history, p.empty.Partitions(t)[historyPartition])
+	assert.Equal(t, contents, p.readHistory(t))
+}
+
+// readHistory returns the random text that the machine's mkfs.xfs has stored in the volume of the role.
+func (p *pc) readHistory(t *testing.T) string {
+	return p.retry(t, talosctlOn(p.worker)+"read /var/mnt/history/contents")
 }
 
 // reset erases the machine's configuration and data. Talos stays on its disk, and so does the volume of the role.

@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,8 +29,8 @@ const repository = "../../.."
 
 // The default versions before the upgrades.
 const (
-	previousTalos      = "v1.13.9"
-	previousKubernetes = "v1.36.3"
+	previousTalos      = "v1.14.1"
+	previousKubernetes = "v1.37.0"
 )
 
 var (
@@ -79,7 +78,7 @@ func steps() []step {
 	noDisks := testkit.Unless(settings.Has(machines.Disks), "the machines have no disks")
 	noReboot := testkit.Unless(settings.Has(machines.Reboot), "the machines cannot reboot")
 	noTalos := cmp.Or(noDisks, testkit.Unless(*newTalos != "", "-upgrade-talos is empty"))
-	noContract := cmp.Or(noTalos, testkit.Unless(!hasDocuments(*talosVersion) && hasDocuments(*newTalos), "the format stays the same"))
+	noContract := cmp.Or(noTalos, testkit.Unless(contractOf(*newTalos).Greater(contractOf(*talosVersion)), "the minor version stays"))
 	return []step{
 		{name: "init", run: (*site).initCluster},
 		{name: "three control planes", after: "init", run: (*site).addControlPlanes},
@@ -164,7 +163,7 @@ func TestPagesListEveryStep(t *testing.T) {
 
 func TestPageListsStepsOfOneMachine(t *testing.T) {
 	text := readPage(t, "reference/real-talos.md")
-	for _, step := range slices.Concat(stepsOfOneMachine(previousTalos), stepsOfOneMachine(gendata.VersionTag)) {
+	for _, step := range stepsOfOneMachine(gendata.VersionTag) {
 		assert.True(t, strings.Contains(text, "\n| "+step.name+" |"), "there is no row for the step %s", step.name)
 	}
 }

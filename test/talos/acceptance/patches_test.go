@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/stretchr/testify/require"
 
@@ -23,6 +24,7 @@ import (
 const (
 	applied        = "UpToDate"
 	waitsForUnits  = "WaitingForUnits"
+	waitsForQuorum = "QuorumLoss"
 	waitsForReboot = "RebootRequired"
 	waitsForApply  = "ManifestsNotApplied"
 )
@@ -48,12 +50,16 @@ type change struct {
 // changes returns patches that are common in public setups of a version of Talos. Those that are applied at once stay on the machine.
 func changes(version string) []change {
 	if hasDocuments(version) {
-		return slices.Concat(changesInBothFormats(), changesInDocuments())
+		return slices.Concat(changesInAllFormats(contractOf(version)), changesInDocuments())
 	}
-	return slices.Concat(changesInBothFormats(), changesInPreviousFormat())
+	return slices.Concat(changesInAllFormats(contractOf(version)), changesInPreviousFormat())
 }
 
-func changesInBothFormats() []change {
+func changesInAllFormats(release *config.VersionContract) []change {
+	etcdReason := waitsForReboot
+	if machines.ManagesEtcd(release) {
+		etcdReason = waitsForQuorum
+	}
 	return []change{
 		{
 			name: "log collector", reason: applied,
@@ -77,8 +83,8 @@ ingress: [{subnet: 0.0.0.0/0}]`,
 			inEffect: func(s *site, t *testing.T) bool { return s.dropsPackets(constants.TrustdPort) },
 		},
 		{
-			name: "etcd flag", reason: waitsForReboot,
-			patch:    `cluster: {etcd: {extraArgs: {snapshot-count: "9000"}}}`,
+			name: "etcd flag", reason: etcdReason,
+			patch:    machines.EtcdFlag(release, "snapshot-count", "9000"),
 			inEffect: talosShows("processes", "--snapshot-count=9000"),
 		},
 		{

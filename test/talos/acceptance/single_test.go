@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
@@ -49,23 +50,29 @@ func stepsOfOneMachine(version string) []step {
 	for _, c := range changes(version) {
 		all = append(all, step{name: c.name, after: "Unit", run: c.try})
 	}
-	noAdoption := cmp.Or(noReboot, testkit.Unless(hasDocuments(version), "the machine does not run Talos 1.14"),
+	noAdoption := cmp.Or(noReboot, testkit.Unless(hasDocuments(version), "the machine runs a Talos before 1.14"),
 		testkit.Unless(*registry == clusterinit.PlaceholderRegistry, "it needs a mirror for registry.invalid instead of -registry"))
+	no115 := testkit.Unless(contractOf(version).Greater(config.TalosVersion1_14), "the machine runs a Talos before 1.15")
+	const format114, format113 = "adoption in the format of 1.14", "adoption in the format of 1.13"
 	return append(all,
 		step{name: "restart with consent", after: "Unit", run: (*site).restartWithConsent},
+		step{name: "etcd restart with consent", after: "Unit", blocker: no115, run: (*site).restartEtcdWithConsent},
 		step{name: "rollback", after: "Unit", run: (*site).stopOnlyAPIServer},
 		step{name: "reboot with consent", after: "Unit", run: (*site).rebootWithConsent},
 		step{name: "adoption", blocker: noAdoption, run: (*site).adoptCurrentFormat},
-		step{name: "adoption in the format of 1.13", blocker: noAdoption, run: (*site).adoptPreviousFormat},
-		step{name: "new contract", after: "adoption in the format of 1.13", run: (*site).raiseContract},
-		step{name: "Kubernetes upgrade", after: "new contract", blocker: noKubernetesUpgrade(), run: (*site).upgradeAlone},
+		step{name: format114, blocker: cmp.Or(noAdoption, no115), run: adoptFormat(config.TalosVersion1_14)},
+		step{name: "contract v1.15", after: format114, run: (*site).raiseContract},
+		step{name: format113, blocker: noAdoption, run: adoptFormat(config.TalosVersion1_13)},
+		step{name: "patches in the format of 1.13", after: format113, run: (*site).tryPreviousFormat},
+		step{name: "contract v1.14", after: format113, run: (*site).raiseContract},
+		step{name: "Kubernetes upgrade", after: "contract v1.14", blocker: noKubernetesUpgrade(), run: (*site).upgradeAlone},
 	)
 }
 
 // initAfterCrash first gives etcd a flag that it does not know.
 func (s *site) initAfterCrash(t *testing.T) {
 	m := s.named[0]
-	s.writeFile(t, "etcd.yaml", []byte(`cluster: {etcd: {extraArgs: {snapshot-cuont: "9000"}}}`))
+	s.writeFile(t, "etcd.yaml", []byte(machines.EtcdFlag(s.contract, "snapshot-cuont", "9000")))
 	flags := append(s.initFlags(t), "--control-plane-patch=etcd.yaml", "--timeout=10s")
 	s.await(t, func() error {
 		output := s.refused(t, initCommand, flags...)
@@ -143,7 +150,7 @@ func (c change) try(s *site, t *testing.T) {
 	upToDate := s.awaitUpToDate(t, s.named[0], func(reason string) bool { return reason != "Updating" })
 	assert.Equal(t, upToDate.Status == metav1.ConditionTrue, c.inEffect(s, t), "whether the change is in effect")
 	assert.Equal(t, c.reason, upToDate.Reason)
-	if upToDate.Reason == waitsForUnits || upToDate.Reason == waitsForReboot {
+	if slices.Contains([]string{waitsForUnits, waitsForQuorum, waitsForReboot}, upToDate.Reason) {
 		s.expectConfigStays(t, before)
 	}
 	if upToDate.Reason != applied {
@@ -152,10 +159,30 @@ func (c change) try(s *site, t *testing.T) {
 	}
 }
 
+func (s *site) tryPreviousFormat(t *testing.T) {
+	// An adopted machine may have no list to which a patch can be added.
+	if s.retry(t, "kubectl get talosmachine "+s.named[0].uuid+" -o jsonpath={.spec.configPatches}") == "" {
+		s.run(t, s.patchMachine()+" --type=merge -p", `{"spec": {"configPatches": [{"inline": "machine: {certSANs: [cp-1.example]}"}]}}`)
+		s.awaitUpToDate(t, s.named[0], is(applied))
+	}
+	for _, c := range changesInPreviousFormat() {
+		t.Run(c.name, func(t *testing.T) { c.try(s, t) })
+	}
+}
+
+// restartEtcdWithConsent gives the only etcd a flag. The Unit keeps running.
+func (s *site) restartEtcdWithConsent(t *testing.T) {
+	boots := s.bootIDs(t)
+	s.applyWithConsent(t, waitsForQuorum)
+	assert.Equal(t, boots, s.bootIDs(t), "the machine has rebooted")
+}
+
 // restartWithConsent applies all changes that restart the API server. The Unit keeps running.
-func (s *site) restartWithConsent(t *testing.T) {
+func (s *site) restartWithConsent(t *testing.T) { s.applyWithConsent(t, waitsForUnits) }
+
+func (s *site) applyWithConsent(t *testing.T, reason string) {
 	before := s.containers(t, runtimeContainer)
-	waiting := s.addChanges(t, waitsForUnits)
+	waiting := s.addChanges(t, reason)
 	s.run(t, "kubectl fieldplane machine consent "+s.named[0].uuid+" --reason=acceptance --yes")
 	began := time.Now()
 	s.expectInEffect(t, waiting)
@@ -300,10 +327,10 @@ func (s *site) containers(t *testing.T, names ...string) map[string]string {
 func (s *site) expectNoInterruption(t *testing.T) (stop func()) {
 	needed := []string{runtimeContainer, serverName, "kube-apiserver"}
 	before := s.containers(t, needed...)
-	config, err := clientcmd.BuildConfigFromFlags("", s.path("plant/kubeconfig"))
+	access, err := clientcmd.BuildConfigFromFlags("", s.path("plant/kubeconfig"))
 	require.NoError(t, err)
-	config.Timeout = holdLimit
-	client, err := versioned.NewForConfig(config)
+	access.Timeout = holdLimit
+	client, err := versioned.NewForConfig(access)
 	require.NoError(t, err)
 	units := client.PhysicalV1alpha1().Units(namespace)
 	hold := &physical.UnitCommand{Spec: physical.UnitCommandSpec{Command: physical.CommandHold}}

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,20 @@ func (s *Settings) Patches(contract *config.VersionContract) Patches {
 // HasDocuments reports whether a contract has the format of Talos 1.14, in which documents configure Kubernetes.
 func HasDocuments(contract *config.VersionContract) bool {
 	return contract.Greater(config.TalosVersion1_13)
+}
+
+// EtcdFlag returns a patch that gives etcd a flag. Since the contract v1.15, a document configures etcd.
+func EtcdFlag(contract *config.VersionContract, name, value string) string {
+	args := fmt.Sprintf("extraArgs: {%s: %q}", name, value)
+	if contract.EtcdMultidocConfig() {
+		return Document("EtcdMemberConfig", args)
+	}
+	return "cluster: {etcd: {" + args + "}}"
+}
+
+// ManagesEtcd reports whether a release of Talos starts etcd only when it has a cluster, and restarts it when its flags change.
+func ManagesEtcd(release *config.VersionContract) bool {
+	return release.Greater(config.TalosVersion1_14)
 }
 
 // Document returns a patch with one document. Its fields are lines of YAML.

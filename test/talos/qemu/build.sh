@@ -1,64 +1,31 @@
 #!/usr/bin/env bash
-# Builds the images of the virtual machine into _local/talos/qemu. It needs the output of "test/talos/build.sh programs".
+# Builds the images of the virtual machine into _local/talos/qemu. It needs the output of "test/talos/build.sh programs programs-1.14".
 #
-#   medium.iso               the install medium, with unchanged Talos
-#   installers/VERSION.tar   the only layer of an installer image: for that Talos, and for the next patch version
-#   root, bin, *.tag         the control plane for run.sh. A container cannot upgrade, so it starts with the next version.
-#
-# The next version is the same Talos with another number in its binaries.
+#   medium.iso               the install medium, with the previous release of Talos
+#   installers/VERSION.tar   the only layer of an installer image, for both releases
+#   root, bin, *.tag         the control plane for run.sh. A container cannot upgrade, so it starts with the newest release.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 # shellcheck source=test/talos/rootfs.sh
 . ../rootfs.sh
 built=$(cd ../../../_local/talos && pwd)
-programs=$built/programs
 out=$built/qemu
 work=$out/work
 
 ./download.sh "$built/debian"
 tools=$built/debian/tools
 linux=$(cat "$built/debian/kernel/version")
-current=$(grep -oP '^VERSION_ID=\K.*' "$programs/root/etc/os-release")
-next=${current%.*}.$((${current##*.} + 1))
-echo "The virtual machine runs Talos $current on Linux $linux."
 rm -rf "$out"
-mkdir -p "$work" "$out/installers"
+mkdir -p "$work/empty" "$out/installers"
+ln -s -t "$out" ../programs/{root,bin,etcd.tag,pause.tag}
 
-renumber() { # FILE...
-	[ ${#current} = ${#next} ] || { echo "build.sh: $next does not fit into the place of $current in a binary" >&2 && exit 1; }
-	LC_ALL=C sed -i "s/${current//./\\.}/$next/g" "$@"
-}
-
-cp -a "$programs"/{root,*.tag} "$out"
-ln -s ../programs/bin "$out/bin"
-renumber "$out"/root/{usr/bin/init,etc/os-release}
-
-# The root file system is that of a container, with real devices in place of the extension service.
 root=$work/root
-cp -a "$programs/root" "$root"
-rm -r "$root"/usr/{etc/in-container,local/etc/containers,local/lib/containers}
-mv "$root/usr/libexec/runc" "$root/usr/bin"
-cp -r root/. "$root"
-ln -s bin "$root/usr/sbin"
-for name in poweroff reboot sandboxd; do ln -s init "$root/usr/bin/$name"; done
-add_binaries "$root" /usr/bin nft xfs_growfs xfs_repair mkfs.vfat modprobe "$tools/bin/udevadm"
-add_binaries "$root" /usr/libexec mkfs.xfs
-install "$tools/bin/busybox" "$root/usr/libexec"
-ln -s udevadm "$root/usr/bin/systemd-udevd"
-add_binaries "$root" /usr/lib/udev "$tools"/lib/udev/{ata_id,scsi_id}
-install -D -m 644 -t "$root/usr/lib/udev/rules.d" "$tools"/lib/udev/rules.d/{60-persistent-storage,75-net-*,80-net-*}.rules
-talos=$(GOWORK=off go -C ../programs list -m -f '{{.Dir}}' github.com/siderolabs/talos)
-install -D -m 644 -t "$root/usr/lib/systemd/network" "$talos/hack/udevd/99-default.link"
-touch "$root/usr/lib/udev/hwdb.bin"
-
 initramfs=$work/initramfs
-mkdir -p "$initramfs/modules" "$work/empty"
+squash() { mksquashfs "$1" "$2" -comp lz4 -all-root -noappend -quiet -no-progress; }
+
+mkdir -p "$initramfs/modules"
 install init.sh "$initramfs/init"
 install "$tools/bin/busybox" "$initramfs"
-install "$programs/bin/init" "$initramfs/talos-init"
-mv "$root/etc/extensions.yaml" "$initramfs"
-touch "$root/etc/extensions.yaml"
-squash() { mksquashfs "$1" "$2" -comp lz4 -all-root -noappend -quiet -no-progress; }
 squash "$work/empty" "$initramfs/0.sqsh"
 # init.sh needs ahci before sd_mod. The medium gets the last path.
 modules=(loop squashfs overlay xfs configfs efivarfs vfat nls_cp437 nls_ascii nls_utf8 virtio_rng virtio_net ahci sd_mod xhci_pci
@@ -70,7 +37,32 @@ modprobe --config /dev/null --dirname "$built/debian/kernel" --set-version "$lin
 	echo "$name" >>"$initramfs/modules/order"
 done
 
-pack_initramfs() {
+# The root file system is that of a container, with real devices in place of the extension service.
+fill_root() { # MODULE
+	local name talos
+	rm -rf "$root"
+	cp -a "$built/$1/root" "$root"
+	rm -r "$root"/usr/{etc/in-container,local/etc/containers,local/lib/containers}
+	mv "$root/usr/libexec/runc" "$root/usr/bin"
+	cp -r root/. "$root"
+	ln -s bin "$root/usr/sbin"
+	for name in poweroff reboot sandboxd; do ln -s init "$root/usr/bin/$name"; done
+	add_binaries "$root" /usr/bin nft xfs_growfs xfs_repair mkfs.vfat modprobe "$tools/bin/udevadm"
+	add_binaries "$root" /usr/libexec mkfs.xfs
+	install "$tools/bin/busybox" "$root/usr/libexec"
+	ln -s udevadm "$root/usr/bin/systemd-udevd"
+	add_binaries "$root" /usr/lib/udev "$tools"/lib/udev/{ata_id,scsi_id}
+	install -D -m 644 -t "$root/usr/lib/udev/rules.d" "$tools"/lib/udev/rules.d/{60-persistent-storage,75-net-*,80-net-*}.rules
+	talos=$(GOWORK=off go -C "../$1" list -m -f '{{.Dir}}' github.com/siderolabs/talos)
+	install -D -m 644 -t "$root/usr/lib/systemd/network" "$talos/hack/udevd/99-default.link"
+	touch "$root/usr/lib/udev/hwdb.bin"
+}
+
+pack_initramfs() { # MODULE
+	fill_root "$1"
+	install "$built/$1/bin/init" "$initramfs/talos-init"
+	mv "$root/etc/extensions.yaml" "$initramfs"
+	touch "$root/etc/extensions.yaml"
 	squash "$root" "$initramfs/rootfs.sqsh"
 	(cd "$initramfs" && find . | cpio --create --format newc --quiet) >"$work/initrd"
 }
@@ -87,18 +79,20 @@ unified_kernel() { # FILE KERNEL-ARGUMENTS
 		"$tools/lib/systemd/boot/efi/linuxx64.efi.stub" "$1"
 }
 
-installer=$work/installer
-new_root "$installer"
-add_binaries "$installer" /usr/bin mkfs.vfat
-install "$programs/bin/installer" "$installer/usr/bin"
-install -D "$tools/lib/systemd/boot/efi/systemd-bootx64.efi" "$installer/usr/install/amd64/systemd-boot.efi"
-pack_installer() { # VERSION
+pack_installer() { # MODULE
+	local installer=$work/installer version
+	version=$(grep -oP '^VERSION_ID=\K.*' "$built/$1/root/etc/os-release")
+	echo "The virtual machine gets Talos $version on Linux $linux."
+	new_root "$installer"
+	add_binaries "$installer" /usr/bin mkfs.vfat
+	install "$built/$1/bin/installer" "$installer/usr/bin"
+	install -D "$tools/lib/systemd/boot/efi/systemd-bootx64.efi" "$installer/usr/install/amd64/systemd-boot.efi"
 	unified_kernel "$installer/usr/install/amd64/vmlinuz.efi" "$arguments"
-	tar -C "$installer" -cf "$out/installers/$1.tar" .
+	tar -C "$installer" -cf "$out/installers/$version.tar" .
 }
 
-pack_initramfs
-pack_installer "$current"
+pack_initramfs programs-1.14
+pack_installer programs-1.14
 
 # Like Talos's own ISO, the medium halts if Talos is on a disk. So an installed machine that runs has booted from its disk.
 mkdir -p "$work/EFI/BOOT"
@@ -108,7 +102,6 @@ mcopy -s -i "$work/efi.img" "$work/EFI" ::
 xorriso -report_about SORRY -as mkisofs -volid TALOS -append_partition 2 0xef "$work/efi.img" -o "$out/medium.iso" "$work/empty" 2>&1 |
 	sed '/^xorriso [0-9]/d; /^$/d'
 
-renumber "$root"/{usr/bin/init,etc/os-release} "$initramfs/talos-init" "$installer/usr/bin/installer"
-pack_initramfs
-pack_installer "$next"
+pack_initramfs programs
+pack_installer programs
 rm -r "$work"

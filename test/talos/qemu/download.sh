@@ -3,7 +3,7 @@
 #
 #   download.sh DIRECTORY
 #
-#   DIRECTORY/kernel   the newest kernel of Debian 13's backports. Talos 1.14 does not start on Debian 12's kernels.
+#   DIRECTORY/kernel   the newest kernel of Debian 13's backports. Talos does not start on Debian 12's kernels.
 #   DIRECTORY/tools    udev, BusyBox and systemd-boot of this computer's release, because udev needs its libraries
 set -euo pipefail
 # shellcheck source=test/talos/rootfs.sh

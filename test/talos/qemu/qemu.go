@@ -81,7 +81,7 @@ func (m *Machine) arguments() []string {
 		"-drive", m.Medium.drive(), "-device", "usb-storage,bootindex=1,drive=" + m.Medium.Name,
 	}
 	for port, disk := range m.Disks {
-		// With its own Linux 6.18, Talos cannot read the serial number of a SATA disk. Linux 7.3 shows it, so these disks have none.
+		// With its own Linux 6.18, Talos 1.14 cannot read the serial number of a SATA disk. Linux 7.3 shows it, so these disks have none.
 		device := fmt.Sprintf("ide-hd,bus=ide.%d,drive=%s,model=%s,wwn=%#x,serial=", port, disk.Name, disk.Model, disk.WWN)
 		if disk.SolidState {
 			device += ",rotation_rate=1"

@@ -5,9 +5,11 @@ import (
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
+	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
@@ -20,7 +22,7 @@ const (
 
 // only113AsksForReboot tries a file, which all versions of Talos write only while they boot.
 func (m *machine) only113AsksForReboot(t *testing.T) {
-	m.waitForService(t, "etcd", "Preparing", "")
+	m.waitUntilBootstrapIsDue(t)
 	data := encode(t, m.patched(t, "machine: {files: [{op: create, path: /var/note, permissions: 0o644, content: text}]}"))
 	try := func(mode machineapi.ApplyConfigurationRequest_Mode) (machineapi.ApplyConfigurationRequest_Mode, error) {
 		return m.send(t, &machineapi.ApplyConfigurationRequest{Data: data, Mode: mode, DryRun: true})
@@ -54,4 +56,17 @@ func (m *machine) refusesDocuments(t *testing.T) {
 	refused(append(encode(t, m.config), "---\n"+machines.Document("FutureConfig")...), "not registered")
 	refused(encode(t, m.patched(t, "machine: {kubelet: {extraArgs: {v: '1'}}}")), "already set in v1alpha1")
 	refused(encode(t, m.patched(t, "machine: {nodeLabels: {line: a}}")), "already set in v1alpha1")
+}
+
+// refusesPaths tries two patches whose validation has changed with a release.
+func (m *machine) refusesPaths(t *testing.T) {
+	running := version.MustParseSemantic(mustGet[*runtime.Version](t, m, "version").TypedSpec().Version)
+	before := func(release string) bool { return running.LessThan(version.MustParseSemantic(release)) }
+	for patch, accepted := range map[string]bool{
+		machines.Document("ExtensionServiceConfig", "name: ups", "configFiles: [{content: a, mountPath: /a/../b}]"): before("v1.15.0"),
+		machines.Document("EtcFileConfig", "name: iscsi/iscsid.conf", "mode: 0o644", "contents: a"):                 !before("v1.14.8"),
+	} {
+		_, err := m.send(t, &machineapi.ApplyConfigurationRequest{Data: encode(t, m.patched(t, patch)), Mode: modeAuto, DryRun: true})
+		assert.Equal(t, accepted, err == nil, "%s%v", patch, err)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
@@ -26,15 +27,18 @@ func (m *machine) rootIsListedAsDisk(t *testing.T) {
 	assert.Empty(t, root.Transport)
 }
 
-func (m *machine) sataDisksHaveOnlyWWID(t *testing.T) {
+// sataDisksHaveWWID expects no serial number before Talos 1.15. Its Linux 7.3 is the first to show one.
+func (m *machine) sataDisksHaveWWID(t *testing.T) {
 	disks, err := call(t, m, func(ctx context.Context, c *client.Client) (safe.List[*block.Disk], error) {
 		return safe.StateListAll[*block.Disk](ctx, c.COSI)
 	})
 	require.NoError(t, err)
 	for disk := range disks.All() {
 		if spec := disk.TypedSpec(); spec.Transport == "sata" && !spec.CDROM {
-			assert.Empty(t, spec.Serial, spec.DevPath)
 			assert.NotEmpty(t, spec.WWID, spec.DevPath)
+			if !m.contract.Greater(config.TalosVersion1_14) {
+				assert.Empty(t, spec.Serial, spec.DevPath)
+			}
 		}
 	}
 }
@@ -59,7 +63,7 @@ func (m *machine) maintenanceShowsMedium(t *testing.T) {
 // takesConfiguration gives etcd an unknown flag for the next check.
 func (m *machine) takesConfiguration(t *testing.T) {
 	assert.True(t, m.waitForStage(t, runtime.MachineStageMaintenance).Ready)
-	first := m.patched(t, "cluster: {etcd: {extraArgs: {"+unknownFlag+": '1'}}}")
+	first := m.patched(t, machines.EtcdFlag(m.contract, unknownFlag, "1"))
 
 	_, err := get[*block.SystemDisk](t, m, block.SystemDiskID)
 	if installs := settings.Has(machines.Disks) && state.IsNotFoundError(err); !installs {
@@ -101,14 +105,14 @@ func (m *machine) installedMachineInstallsNothing(t *testing.T) {
 
 	m.configure(t, m.patched(t, m.inFormat("machine: {install: {disk: /dev/none}}",
 		"UnattendedInstallConfig", `provisioning: {diskSelector: {match: 'disk.dev_path == "/dev/none"'}}`)))
-	m.waitForService(t, "etcd", "Preparing", "")
+	m.waitUntilBootstrapIsDue(t)
 	assert.Equal(t, installed, mustGet[*block.SystemDisk](t, m, block.SystemDiskID).TypedSpec().DevPath)
 	m.reset(t)
 }
 
 // resetRefusesLabels shows why a reset may name etcd's volume only if that is a partition.
 func (m *machine) resetRefusesLabels(t *testing.T) {
-	m.waitForService(t, "etcd", "Preparing", "")
+	m.waitUntilBootstrapIsDue(t)
 	volume := mustGet[*block.VolumeStatus](t, m, constants.EtcdDataVolumeID).TypedSpec()
 	require.Equal(t, block.VolumeTypeDirectory, volume.Type)
 	require.Empty(t, volume.Location)

@@ -50,8 +50,10 @@ type machine struct {
 	machines.Machine
 
 	wait testkit.Wait
-	// documents is true from Talos 1.14 on. The configuration has the format of the machine's version.
-	documents bool
+	// contract is that of the machine's version. The configuration has its format.
+	contract *config.VersionContract
+	// documents is true from Talos 1.14 on, and managesEtcd from 1.15 on.
+	documents, managesEtcd bool
 	// config is a configuration that works. A check may change it, if the machine runs it afterwards.
 	config config.Provider
 	// access is nil in maintenance mode.
@@ -68,14 +70,16 @@ func newMachine(t *testing.T, found machines.Machine) *machine {
 	version := mustGet[*runtime.Version](t, m, "version").TypedSpec().Version
 	contract, err := config.ParseContractFromVersion(version)
 	require.NoError(t, err)
+	m.contract = contract
 	m.documents = machines.HasDocuments(contract)
+	m.managesEtcd = machines.ManagesEtcd(contract)
 	bundle, err := secrets.NewBundle(secrets.NewFixedClock(anHourAgo()), contract)
 	require.NoError(t, err)
 
 	endpoint := "https://" + netip.AddrPortFrom(m.Address, constants.DefaultControlPlanePort).String()
 	kubernetes := settings.KubernetesVersion
 	if settings.Simulated() {
-		// Both versions of Talos support it.
+		// All three versions of Talos support it.
 		kubernetes = "v1.36.3"
 	}
 	input, err := generate.NewInput("quirks", endpoint, strings.TrimPrefix(kubernetes, "v"),
@@ -237,6 +241,16 @@ func (m *machine) bootstrap(t *testing.T) error {
 	})
 }
 
+// waitUntilBootstrapIsDue waits until a new control plane lacks only an etcd.
+func (m *machine) waitUntilBootstrapIsDue(t *testing.T) {
+	t.Helper()
+	if m.managesEtcd {
+		m.waitForStage(t, runtime.MachineStageRunning)
+	} else {
+		m.waitForService(t, "etcd", "Preparing", "")
+	}
+}
+
 func (m *machine) waitForStage(t *testing.T, stage runtime.MachineStage) runtime.MachineStatusStatus {
 	t.Helper()
 	reached := func(status *runtime.MachineStatus) bool { return status.TypedSpec().Stage == stage }
@@ -312,6 +326,14 @@ func (m *machine) runsWith(t *testing.T, flag string) bool {
 	return slices.ContainsFunc(response.GetMessages()[0].GetProcesses(), func(process *machineapi.ProcessInfo) bool {
 		return slices.Contains(strings.Fields(process.GetArgs()), flag)
 	})
+}
+
+func (m *machine) isListed(t *testing.T, service string) bool {
+	list, err := call(t, m, func(ctx context.Context, c *client.Client) ([]client.ServiceInfo, error) {
+		return c.ServiceInfo(ctx, service)
+	})
+	require.NoError(t, err)
+	return len(list) > 0
 }
 
 // etcdFiles returns the entries of etcd's data directory, with "." for the directory itself.

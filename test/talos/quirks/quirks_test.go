@@ -24,7 +24,8 @@ func TestQuirks(t *testing.T) {
 		checkQuirks(t, "", netip.Addr{})
 		return
 	}
-	for version, address := range map[string]string{gendata.VersionTag: "127.0.129.1", "v1.13.9": "127.0.129.2"} {
+	addresses := map[string]string{gendata.VersionTag: "127.0.129.1", "v1.14.1": "127.0.129.2", "v1.13.9": "127.0.129.3"}
+	for version, address := range addresses {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			checkQuirks(t, version, netip.MustParseAddr(address))
@@ -54,19 +55,26 @@ func checkQuirks(t *testing.T, version string, address netip.Addr) {
 		run      func(*testing.T)
 	}{
 		{"the root is listed as a disk", disks, m.rootIsListedAsDisk},
-		{"SATA disks have only a WWID", disks, m.sataDisksHaveOnlyWWID},
+		{"SATA disks have a WWID", disks, m.sataDisksHaveWWID},
 		{"maintenance mode shows the medium", true, m.maintenanceShowsMedium},
 		{"a new machine takes a configuration", true, m.takesConfiguration},
 		{"only 1.13 asks for a reboot", true, m.only113AsksForReboot},
 		{"unknown and conflicting documents are refused", true, m.refusesDocuments},
+		{"releases refuse different paths", m.documents, m.refusesPaths},
 		{"a reset refuses other labels than partitions", true, m.resetRefusesLabels},
+		{"etcd waits for a bootstrap", true, m.etcdWaitsForBootstrap},
 		{"etcd crashes after an accepted bootstrap", true, m.etcdCrashesAfterBootstrap},
-		{"a second bootstrap starts etcd", true, m.secondBootstrapStartsEtcd},
+		{"a second bootstrap starts etcd", !m.managesEtcd, m.secondBootstrapStartsEtcd},
+		{"a correction starts etcd", m.managesEtcd, m.correctionStartsEtcd},
 		{"changes restart static pods late", true, m.changesRestartPodsLate},
 		{"a reserved flag changes no pod", true, m.reservedFlagChangesNoPod},
 		{"an unknown flag crashes the API server", true, m.unknownFlagCrashesAPIServer},
 		{"an unknown flag crashes the kubelet", true, m.unknownFlagCrashesKubelet},
-		{"etcd keeps its flags", true, m.etcdKeepsItsFlags},
+		{"the API does not restart etcd", true, m.apiDoesNotRestartEtcd},
+		{"etcd keeps its flags", !m.managesEtcd, m.etcdKeepsItsFlags},
+		{"new flags restart etcd", m.managesEtcd, m.newFlagsRestartEtcd},
+		{"the end of a trial restores etcd", m.managesEtcd, m.trialRestoresEtcd},
+		{"etcd ignores a foreign subnet", m.managesEtcd, m.etcdIgnoresForeignSubnet},
 		{"a reboot gives etcd its flags", reboot, m.rebootGivesEtcdItsFlags},
 		{"services wait for the time", reboot && settings.Has(machines.Clock), m.servicesWaitForTime},
 		{"a new host name is a new Node", true, m.newHostNameIsNewNode},

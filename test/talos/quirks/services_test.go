@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/siderolabs/crypto/x509"
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
@@ -14,11 +16,16 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/network"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/resources/etcd"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	timeresource "github.com/siderolabs/talos/pkg/machinery/resources/time"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
 
 const (
@@ -27,9 +34,20 @@ const (
 	etcdFlag = "--snapshot-count=9000"
 )
 
+// etcdWaitsForBootstrap shows that Talos 1.15 ends its boot without an etcd.
+func (m *machine) etcdWaitsForBootstrap(t *testing.T) {
+	m.waitUntilBootstrapIsDue(t)
+	m.pause()
+	stage := runtime.MachineStageBooting
+	if m.managesEtcd {
+		stage = runtime.MachineStageRunning
+	}
+	assert.False(t, m.waitForStage(t, stage).Ready)
+	assert.Equal(t, !m.managesEtcd, m.isListed(t, "etcd"))
+	m.waitForUnmet(t, "services", "etcd not running")
+}
+
 func (m *machine) etcdCrashesAfterBootstrap(t *testing.T) {
-	m.waitForService(t, "etcd", "Preparing", "")
-	assert.False(t, m.waitForStage(t, runtime.MachineStageBooting).Ready)
 	m.wait.NoError(t, func() error { return m.bootstrap(t) })
 
 	message := m.waitForService(t, "etcd", "Waiting", `going to restart forever: task "etcd" failed: exit code 2 (last log "`)
@@ -53,6 +71,15 @@ func (m *machine) secondBootstrapStartsEtcd(t *testing.T) {
 	assert.Equal(t, codes.AlreadyExists, client.StatusCode(m.bootstrap(t)))
 }
 
+func (m *machine) correctionStartsEtcd(t *testing.T) {
+	assert.Equal(t, codes.AlreadyExists, client.StatusCode(m.bootstrap(t)), "although etcd has no data")
+
+	m.apply(t, m.config)
+	m.waitForService(t, "etcd", "Running", "Health check successful")
+	m.waitForReady(t)
+	assert.Equal(t, codes.AlreadyExists, client.StatusCode(m.bootstrap(t)))
+}
+
 func (m *machine) unknownFlagCrashesKubelet(t *testing.T) {
 	m.apply(t, m.patched(t, m.flag(kubelet, unknownFlag, "1")))
 	message := m.waitForService(t, "kubelet", "Waiting", `task "kubelet" failed: exit code 1 (last log "`)
@@ -63,17 +90,64 @@ func (m *machine) unknownFlagCrashesKubelet(t *testing.T) {
 	m.waitForReady(t)
 }
 
-func (m *machine) etcdKeepsItsFlags(t *testing.T) {
-	m.change(t, "cluster: {etcd: {extraArgs: {snapshot-count: '9000'}}}")
+func (m *machine) apiDoesNotRestartEtcd(t *testing.T) {
 	err := m.do(t, func(ctx context.Context, c *client.Client) error {
 		_, err := c.ServiceRestart(ctx, "etcd")
 		return err
 	})
 	assert.ErrorContains(t, err, "doesn't support restart")
+}
 
+func (m *machine) changeEtcdFlag(t *testing.T) {
+	m.change(t, machines.EtcdFlag(m.contract, "snapshot-count", "9000"))
+}
+
+func (m *machine) etcdKeepsItsFlags(t *testing.T) {
+	m.changeEtcdFlag(t)
 	m.pause()
 	m.waitForReady(t)
 	assert.False(t, m.runsWith(t, etcdFlag))
+}
+
+func (m *machine) newFlagsRestartEtcd(t *testing.T) {
+	before := m.annotations(t, k8s.APIServerID)
+	m.changeEtcdFlag(t)
+	m.wait.For(t, "an etcd with the flag", func() bool { return m.runsWith(t, etcdFlag) })
+	m.waitForService(t, "etcd", "Running", "Health check successful")
+	m.waitForReady(t)
+	assert.Equal(t, before, m.annotations(t, k8s.APIServerID), "the API server has got a new pod")
+}
+
+// trialRestoresEtcd needs no API server and no client: Talos itself takes back the flag with which etcd crashes.
+func (m *machine) trialRestoresEtcd(t *testing.T) {
+	_, err := m.send(t, &machineapi.ApplyConfigurationRequest{
+		Data:           encode(t, m.patched(t, machines.EtcdFlag(m.contract, unknownFlag, "1"))),
+		Mode:           machineapi.ApplyConfigurationRequest_TRY,
+		TryModeTimeout: durationpb.New(time.Minute),
+	})
+	require.NoError(t, err)
+	m.waitForService(t, "etcd", "Waiting", "exit code 2")
+	if m.Node != nil {
+		require.True(t, m.Node.ExpireTrial())
+	}
+	m.waitForService(t, "etcd", "Running", "Health check successful")
+	m.waitForReady(t)
+	assert.True(t, m.runsWith(t, etcdFlag))
+}
+
+// etcdIgnoresForeignSubnet shows that a healthy etcd may lack the settings of the configuration.
+func (m *machine) etcdIgnoresForeignSubnet(t *testing.T) {
+	const subnet = "192.0.2.0/24"
+	m.apply(t, m.patched(t, machines.Document("EtcdMemberConfig", "advertisedSubnets: ["+subnet+"]")))
+	getWhen(t, m, etcd.ConfigID, func(requested *etcd.Config) bool {
+		return slices.Contains(requested.TypedSpec().AdvertiseValidSubnets, subnet)
+	})
+	m.pause()
+	assert.Contains(t, mustGet[*etcd.Spec](t, m, etcd.SpecID).TypedSpec().AdvertisedAddresses, m.Address)
+	m.waitForService(t, "etcd", "Running", "Health check successful")
+
+	m.apply(t, m.config)
+	m.waitForReady(t)
 }
 
 func (m *machine) rebootGivesEtcdItsFlags(t *testing.T) {
@@ -121,7 +195,7 @@ func (m *machine) servicesWaitForTime(t *testing.T) {
 
 // apidFollowsRotation takes the three steps of talosctl rotate-ca.
 func (m *machine) apidFollowsRotation(t *testing.T) {
-	authority, err := secrets.NewTalosCA(anHourAgo())
+	authority, err := secrets.NewTalosCA(anHourAgo(), m.contract)
 	require.NoError(t, err)
 	next := x509.NewCertificateAndKeyFromCertificateAuthority(authority)
 	previous := m.config.Machine().Security().IssuingCA()

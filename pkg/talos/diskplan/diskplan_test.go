@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -73,5 +74,29 @@ func TestAdvisedSelectorMatchesOnlyItsDisk(t *testing.T) {
 		var install v1alpha1.MachineInstall
 		require.NoError(t, yaml.UnmarshalStrict([]byte(diskplan.HowToSelect(disks[0], disks)), &install))
 		require.Equal(t, disks[:1], diskplan.Matches(&install, disks))
+	}
+}
+
+// Req: T-18, T-22
+func TestFindAcceptsASerialThatOneKernelLacks(t *testing.T) {
+	sata := func(name, wwid, serial string) disk {
+		d := hdd(name, wwid)
+		d.Serial = serial
+		return d
+	}
+	for name, test := range map[string]struct {
+		earlier disk
+		now     []disk
+		want    string
+	}{
+		"newer kernel":    {sata("sda", "naa.1", ""), []disk{sata("sda", "naa.2", "S2"), sata("sdb", "naa.1", "S1")}, "/dev/sdb"},
+		"older kernel":    {sata("sda", "naa.1", "S1"), []disk{sata("sda", "naa.2", ""), sata("sdb", "naa.1", "")}, "/dev/sdb"},
+		"twins":           {sata("sdb", "naa.1", ""), []disk{sata("sda", "naa.1", "S1"), sata("sdb", "naa.1", "S2")}, "/dev/sdb"},
+		"twins that move": {sata("sdc", "naa.1", ""), []disk{sata("sda", "naa.1", "S1"), sata("sdb", "naa.1", "S2")}, ""},
+		"other serial":    {sata("sda", "naa.1", "S1"), []disk{sata("sda", "naa.1", "S2")}, ""},
+		"other WWID":      {sata("sda", "naa.1", ""), []disk{sata("sda", "naa.2", "S1")}, ""},
+		"no WWID":         {sata("sda", "", ""), []disk{sata("sda", "", "S1")}, ""},
+	} {
+		require.Equal(t, test.want, ptr.Deref(diskplan.Find(test.earlier, test.now), disk{}).Path, name)
 	}
 }

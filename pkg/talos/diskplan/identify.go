@@ -12,12 +12,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// No property identifies every disk. Paths can change at each boot, SATA disks report no serial number, virtual disks may lack a World Wide
-// Identifier (WWID) too, and cheap disks and USB adapters share theirs.
+// No property identifies every disk. Paths can change at each boot, SATA disks report no serial number before Talos 1.15, virtual disks may
+// lack a World Wide Identifier (WWID) too, and cheap disks and USB adapters share theirs.
 
 // Find returns the disk that an earlier report is about, or nil if it is not among the disks.
 func Find(earlier v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) *v1alpha1.MachineDisk {
 	alike := Alike(earlier, disks)
+	if len(alike) == 0 && earlier.WWID != "" {
+		// The reports may come from different kernels, and only one of them may read the serial number.
+		alike = xslices.Filter(disks, func(disk v1alpha1.MachineDisk) bool {
+			oneLacksSerial := disk.Serial == "" || earlier.Serial == ""
+			return oneLacksSerial && disk.Transport == earlier.Transport && isAlikeButForSerial(earlier, disk)
+		})
+	}
 	hasIdentifier := earlier.WWID != "" || earlier.Serial != ""
 	if hasIdentifier && len(alike) == 1 {
 		return &alike[0]
@@ -31,9 +38,12 @@ func Find(earlier v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) *v1alpha1.
 // Alike returns the disks that have the WWID, the serial number, the model and the size of a disk.
 func Alike(disk v1alpha1.MachineDisk, disks []v1alpha1.MachineDisk) []v1alpha1.MachineDisk {
 	return xslices.Filter(disks, func(other v1alpha1.MachineDisk) bool {
-		sameIdentifiers := other.WWID == disk.WWID && other.Serial == disk.Serial
-		return sameIdentifiers && other.Model == disk.Model && other.SizeBytes == disk.SizeBytes
+		return other.Serial == disk.Serial && isAlikeButForSerial(disk, other)
 	})
+}
+
+func isAlikeButForSerial(a, b v1alpha1.MachineDisk) bool {
+	return a.WWID == b.WWID && a.Model == b.Model && a.SizeBytes == b.SizeBytes
 }
 
 // UniqueProperty returns the key and the value of a disk selector that names this one of the disks. The bus path is the last choice,

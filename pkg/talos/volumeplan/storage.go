@@ -16,7 +16,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-const byID = "/dev/disk/by-id/"
+const (
+	byID = "/dev/disk/by-id/"
+	// byMapperName begins the link of a device of the device mapper, and logicalVolume is the kind of such a device that LVM creates.
+	byMapperName  = byID + "dm-name-"
+	logicalVolume = "lvm"
+)
 
 // device is a disk or a partition, with the values that a selector reads.
 type device struct {
@@ -81,6 +86,10 @@ func withDeclared(present []device, config []byte, volumes []Volume) []device {
 		if !slices.ContainsFunc(present, func(d device) bool { return slices.Contains(d.disk.GetSymlinks(), links[0]) }) {
 			planned := newDisk(v1alpha1.MachineDisk{Path: links[0], BusPath: "/virtual"}, false)
 			planned.disk.Symlinks = links
+			if name, ok := strings.CutPrefix(links[0], byMapperName); ok {
+				planned.disk.DeviceMapperName = name
+				planned.disk.DeviceMapperKind = logicalVolume
+			}
 			devices = append(devices, planned)
 		}
 	}
@@ -98,7 +107,7 @@ func declaredLinks(config []byte) [][]string {
 			links = append(links, []string{byID + "md-name-talos:" + s.Name, byID + "md-name-" + s.Name})
 		case "LVMLogicalVolumeConfig.provisioning.volumeGroup":
 			escape := strings.NewReplacer("-", "--").Replace
-			links = append(links, []string{byID + "dm-name-" + escape(s.Value) + "-" + escape(s.Name)})
+			links = append(links, []string{byMapperName + escape(s.Value) + "-" + escape(s.Name)})
 		}
 	}
 	return links
@@ -127,6 +136,9 @@ func (d device) lookalikes(all []device) []device {
 		varyIf(hasSerial, &other.disk.Serial)
 		varyIf(hasWWID, &other.disk.Wwid)
 		varyIf(isUnique((*blockpb.DiskSpec).GetUuid), &other.disk.Uuid)
+		varyIf(isUnique((*blockpb.DiskSpec).GetDeviceMapperUuid), &other.disk.DeviceMapperUuid)
+		// Other names, such as mpatha, depend on the order in which the disks appear.
+		varyIf(d.disk.GetDeviceMapperKind() == logicalVolume, &other.disk.DeviceMapperName)
 		varyIf(onlyPlace, &other.disk.BusPath)
 		varyIf(true, &other.volume.Uuid)
 		varyIf(true, &other.volume.PartitionUuid)

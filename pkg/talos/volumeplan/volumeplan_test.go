@@ -180,6 +180,12 @@ func TestDeclaredDevicesCountAsNamed(t *testing.T) {
 	const onLogical = `"/dev/disk/by-id/dm-name-data-lv--1" in disk.symlinks`
 	assembled := hardware(hdd("sdb", "naa.1"), hdd("sdc", "naa.2"), disk{DevPath: "/dev/md127", BusPath: "/virtual"})
 	assembled.DiskSpecs["/dev/md127"].Symlinks = []string{"/dev/disk/by-id/md-name-talos:data"}
+	multipath := hardware(disk{DevPath: "/dev/dm-0", BusPath: "/virtual"})
+	mapped := multipath.DiskSpecs["/dev/dm-0"]
+	mapped.DeviceMapperName, mapped.DeviceMapperUuid, mapped.DeviceMapperKind = "mpatha", "mpath-3600a", "mpath"
+	mapper := func(property, value string) string {
+		return document("user", fmt.Sprintf("disk.device_mapper_%s == %q", property, value))
+	}
 	for name, test := range map[string]struct {
 		read      maintenance.Hardware
 		documents []string
@@ -195,6 +201,11 @@ func TestDeclaredDevicesCountAsNamed(t *testing.T) {
 		"group on an array":  {read, []string{array, document("lvm", onArray)}, true},
 		"undeclared array":   {read, []string{document("user", onArray)}, false},
 		"logical volume":     {read, []string{group, logical, document("user", onLogical)}, true},
+		"its mapper name":    {read, []string{group, logical, mapper("name", "data-lv--1")}, true},
+		"any logical volume": {read, []string{group, logical, mapper("kind", "lvm")}, false},
+		"multipath's UUID":   {multipath, []string{mapper("uuid", "mpath-3600a")}, true},
+		"multipath's name":   {multipath, []string{mapper("name", "mpatha")}, false},
+		"any multipath":      {multipath, []string{mapper("kind", "mpath")}, false},
 		"partition's label":  {withPartition(read, "/dev/sdb", "x"), []string{document("lvm", `volume.partition_label == "x"`)}, false},
 		"partition's UUID":   {withPartition(read, "/dev/sdb", "x"), []string{document("lvm", `volume.partition_uuid == "0f-x"`)}, true},
 	} {
@@ -423,6 +434,7 @@ func TestPredictionAgreesOrIsSilent(t *testing.T) {
 		`disk.wwid == "naa.1"`:                             false,
 		`system_disk`:                                      false,
 		`disk.sector_size == 512u`:                         false,
+		`disk.device_mapper_uuid == "1"`:                   false,
 		`disk.uuid == "1"`:                                 false,
 		`disk.rotational || disk.uuid == "1"`:              true,
 		`"/dev/disk/by-id/wwn-naa.1" in disk.symlinks`:     false,
@@ -443,7 +455,7 @@ func TestPredictionAgreesOrIsSilent(t *testing.T) {
 
 // A new property of Talos's disks must be added to the status, or to the unknown properties of Predict.
 func TestPredictionKnowsEachProperty(t *testing.T) {
-	assert.Equal(t, 19, (&blockpb.DiskSpec{}).ProtoReflect().Descriptor().Fields().Len())
+	assert.Equal(t, 22, (&blockpb.DiskSpec{}).ProtoReflect().Descriptor().Fields().Len())
 }
 
 // This test fails if a new release of Talos has another setting that selects a disk.
@@ -453,7 +465,8 @@ func TestEachSelectorOfTalosIsChecked(t *testing.T) {
 	formatsNothing := []string{
 		"UnattendedInstallConfig", // The approval records the install disk.
 		"ExistingVolumeConfig",    // Talos only mounts it.
-		"WatchdogTimerConfig", "TimeSyncConfig", "LinkConfig", "LinkAliasConfig",
+		"WatchdogTimerConfig", "TimeSyncConfig", "LinkConfig", "LinkAliasConfig", "EthernetConfig", "CPUScalingConfig",
+		"ContentLibraryConfig", // Talos only keeps files in the volume.
 	}
 	fields, err := schematest.Fields()
 	require.NoError(t, err)

@@ -12,11 +12,54 @@ import (
 type Firewall struct {
 	blocksByDefault bool
 	rules           []config.NetworkRule
+	// filters limit the destinations of the packets that a link accepts.
+	filters []config.NetworkLinkIngressConfig
+	// usesDHCP has all links that a document configures, and linkOf the link of each static or virtual address in these documents.
+	usesDHCP map[string]bool
+	linkOf   map[netip.Addr]string
 }
 
 func firewallOf(provider config.Config) Firewall {
 	settings := provider.NetworkRules()
-	return Firewall{blocksByDefault: settings.DefaultAction() == nethelpers.DefaultActionBlock, rules: settings.Rules()}
+	f := Firewall{
+		blocksByDefault: settings.DefaultAction() == nethelpers.DefaultActionBlock,
+		rules:           settings.Rules(),
+		filters:         provider.NetworkLinkIngressConfigs(),
+		usesDHCP:        map[string]bool{},
+		linkOf:          map[netip.Addr]string{},
+	}
+	for _, link := range provider.NetworkCommonLinkConfigs() {
+		f.usesDHCP[link.Name()] = false
+		for _, address := range link.Addresses() {
+			f.linkOf[address.Address().Addr()] = link.Name()
+		}
+	}
+	for _, dhcp := range provider.NetworkDHCPConfigs() {
+		f.usesDHCP[dhcp.Name()] = true
+	}
+	for _, virtual := range provider.NetworkVirtualIPConfigs() {
+		f.linkOf[virtual.VIP()] = virtual.Link()
+	}
+	return f
+}
+
+// Serves reports whether a document gives the machine an address.
+func (f Firewall) Serves(address netip.Addr) bool { return f.linkOf[address] != "" }
+
+// DroppingLink returns a link that may have one of the machine's addresses, but drops the packets for it. It is "" if there is none.
+func (f Firewall) DroppingLink(address netip.Addr) string {
+	for _, filter := range f.filters {
+		// A link without a document may use DHCP by default, or be configured by another name.
+		usesDHCP, isConfigured := f.usesDHCP[filter.Name()]
+		mayHaveIt := !isConfigured || f.linkOf[address] == filter.Name() || usesDHCP && !f.Serves(address)
+		// Without a list, Talos accepts all addresses of the machine.
+		listed := filter.DestinationAddresses()
+		accepts := listed == nil || slices.ContainsFunc(listed, func(network netip.Prefix) bool { return network.Contains(address) })
+		if mayHaveIt && !accepts {
+			return filter.Name()
+		}
+	}
+	return ""
 }
 
 // Admits reports whether a whole network can connect to a TCP port. The meaning of a rule depends on the firewall's default action. If the

@@ -3,8 +3,10 @@ package taloscluster
 import (
 	"fmt"
 	"net/netip"
+	"net/url"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	corev1 "k8s.io/api/core/v1"
 
@@ -31,7 +33,24 @@ func checkServicesStayOpen(s *observedState, m *member) string {
 			}
 		}
 	}
+	for _, address := range s.neededAddressesOf(m) {
+		if link := m.desired.summary.Firewall.DroppingLink(address); link != "" && m.running.summary.Firewall.DroppingLink(address) == "" {
+			return fmt.Sprintf("the configuration is not sent: NetworkLinkIngressConfig/%s may drop the packets for %s. "+
+				"Add that address to its destinationAddresses", link, address)
+		}
+	}
 	return ""
+}
+
+// neededAddressesOf lists the addresses at which the server and the other machines reach a machine.
+func (s *observedState) neededAddressesOf(m *member) []netip.Addr {
+	needed := xslices.Map(networksOf([]*member{m}), netip.Prefix.Addr)
+	if endpoint, err := url.Parse(s.cluster.Spec.ControlPlaneEndpoint); err == nil {
+		if address, _ := netip.ParseAddr(endpoint.Hostname()); m.desired.summary.Firewall.Serves(address) {
+			needed = append(needed, address)
+		}
+	}
+	return needed
 }
 
 // servicesOf lists the ports of a machine that the server and the other machines use.

@@ -47,6 +47,9 @@ func writeChangeRows(out *bytes.Buffer, row kinds.Row) {
 	if row.Names != nil {
 		fields += " of " + strings.Join(row.Names, ", ")
 	}
+	if row.Containing != nil {
+		fields += " with `" + strings.Join(row.Containing, "` or `") + "`"
+	}
 	if row.Since != 0 {
 		fields += fmt.Sprintf(" (since 1.%d)", row.Since)
 	}

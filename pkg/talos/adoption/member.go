@@ -102,7 +102,7 @@ func (m *member) requiredTalosMinor() uint {
 	settings, _ := setting.List(m.running) // It was normalized, so it is readable.
 	since := 0
 	for _, s := range settings {
-		since = max(since, s.Field().Decisions().Since)
+		since = max(since, s.Field().Since(s.Value))
 	}
 	return uint(since)
 }

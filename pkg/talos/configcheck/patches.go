@@ -39,8 +39,7 @@ func validateInline(patch []byte) error {
 			settings[i].Value = name.Value + "=" + settings[i].Value
 		}
 	}
-	secrets := slices.DeleteFunc(settings, func(s setting.Setting) bool { return !s.IsSecret() })
-	if len(secrets) > 0 {
+	if secrets := setting.Secrets(settings); len(secrets) > 0 {
 		return fmt.Errorf("must not contain secrets, but has one in %s. Put the patch into a Secret, and use secretRef",
 			shortlist.Join(setting.Paths(secrets), 3))
 	}

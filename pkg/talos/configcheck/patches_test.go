@@ -128,3 +128,30 @@ func TestPasswordOfAPodIsNotInline(t *testing.T) {
 		}
 	}
 }
+
+// Req: L-09
+func TestSecretsOfTalos115AreNotInline(t *testing.T) {
+	const files = "InlineDataVolumeConfig, name: a, files: {a.mode: {contents: hunter2}}"
+	for fields, isSecret := range map[string]bool{
+		"EtcdCAConfig, issuingCA: {key: hunter2}":                                         true,
+		"KubeAuthenticationWebhookConfig, kubeconfig: hunter2":                            true,
+		"KubeAuthorizerConfig, name: a, kubeconfig: hunter2":                              true,
+		"KubeCredentialProviderConfig, configFiles: [{name: a, content: hunter2}]":        true,
+		"BGPInstanceConfig, name: a, neighbors: [{authPassword: hunter2}]":                true,
+		"VirtualMachineConfig, name: a, guest: {cloudInit: {userData: hunter2}}":          true,
+		"VirtualMachineConfig, name: a, guest: {cloudInit: {metaData: 'instance-id: a'}}": false,
+		"KubeFlannelCNIConfig, kubeNetworkPoliciesArgs: [--token=hunter2]":                true,
+		"KmsgLogConfig, name: a, extraTags: {token: hunter2}":                             true,
+		files + ", secret: true":                                                          true,
+		files + ", secret: yes":                                                           true,
+		files + ", secret: false":                                                         false,
+		files:                                                                             false,
+	} {
+		err := validateInline([]byte("{apiVersion: v1alpha1, kind: " + fields + "}"))
+		if !isSecret {
+			assert.NoError(t, err, fields)
+		} else if assert.ErrorContains(t, err, "must not contain secrets", fields) {
+			assert.NotContains(t, err.Error(), "hunter2")
+		}
+	}
+}

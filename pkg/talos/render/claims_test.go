@@ -22,7 +22,8 @@ func TestEachFieldForAnAddressIsAClaimOrListed(t *testing.T) {
 		`VIPConfig\.(link|apiToken)`, `\.vip\.\w+\.apiToken`, `^ResolverConfig\.nameservers\[\]\.address`, `\.extraHostEntries\[\]\.ip`,
 		`^RoutingRuleConfig\.(src|dst)`, `^NetworkRuleConfig\.ingress\[\]\.(subnet|except)`, `\.excludeAdvertisedNetworks\[\]`,
 		`\.extraAnnouncedEndpoints\[\]`, `\.nodeIP\.validSubnets\[\]`, `\.nodeAddressSortAlgorithm`, `\.duidRaw`,
-		`^BGPInstanceConfig\..*`, `^KubeNetworkConfig\..*`,
+		`^BGPInstanceConfig\..*`, `^KubeNetworkConfig\..*`, `\.addresses\[\]\.scope`, `^VXLANConfig\.(local|group)`,
+		`^StaticEndpointsConfig\.addresses\[\]`, `\.destinationAddresses\[\]`,
 	}, "|") + `)$`)
 	fields, err := schematest.Fields()
 	require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/talos/pkg/machinery/config/types/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 	"k8s.io/utils/ptr"
 
@@ -37,6 +38,11 @@ func protectedIn(settings []setting.Located, machine *v1alpha1.TalosMachineSpec)
 
 // checkProtected checks that two configurations have the same protected settings.
 func checkProtected(before, after []setting.Located, machine *v1alpha1.TalosMachineSpec) error {
+	// The fields of this document are free, but Talos runs etcd only if it exists.
+	runsEtcd := func(s setting.Located) bool { return s.Path == etcd.EtcdMemberConfig+".kind" }
+	if slices.ContainsFunc(before, runsEtcd) && !slices.ContainsFunc(after, runsEtcd) {
+		return fmt.Errorf("must not delete %s, because a control plane needs etcd. Delete its fields instead", etcd.EtcdMemberConfig)
+	}
 	before = protectedIn(before, machine)
 	after = protectedIn(after, machine)
 	onlyBefore := addedSettings(after, before)

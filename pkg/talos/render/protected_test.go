@@ -45,7 +45,8 @@ func decidedValues(c config.Provider) []any {
 	accounts, security, node := c.K8sServiceAccountConfig(), c.Machine().Security(), c.K8sNodeConfig()
 	return []any{
 		c.Machine().Type(), security.IssuingCA(), security.AcceptedCAs(), security.Token(), c.Cluster().Token().Secret(),
-		c.Cluster().Etcd().CA(), c.DiscoveryIdentityConfig().ClusterID(), c.DiscoveryIdentityConfig().ClusterSecret(),
+		c.EtcdCAConfig().IssuingCA(), c.EtcdCAConfig().AcceptedCAs(), c.EtcdMemberConfig() != nil,
+		c.DiscoveryIdentityConfig().ClusterID(), c.DiscoveryIdentityConfig().ClusterSecret(),
 		c.K8sAPIServerCAConfig().IssuingCA(), c.K8sAPIServerCAConfig().AcceptedCAs(),
 		c.K8sAggregatorCAConfig().IssuingCA(), c.K8sAggregatorCAConfig().AcceptedCAs(),
 		accounts.IssuingKey(), accounts.AcceptedKeys(),
@@ -96,16 +97,16 @@ func TestNoSpellingChangesADecidedValue(t *testing.T) {
 	fields, err := schematest.Fields()
 	require.NoError(t, err)
 	attacked := strings.Fields(`v1alpha1 DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig KubeServiceAccountConfig
-		KubeEtcdEncryptionConfig KubeClusterConfig UnattendedInstallConfig KubeNodeConfig HostnameConfig`)
+		KubeEtcdEncryptionConfig KubeClusterConfig UnattendedInstallConfig KubeNodeConfig HostnameConfig EtcdCAConfig EtcdMemberConfig`)
 	for _, contract := range contracts {
 		t.Run(contract, func(t *testing.T) {
 			t.Parallel()
-			generated, err := Render(onTalos(t, contract, "v1.14.1"))
+			generated, err := Render(onTalos(t, contract, "v1.15.0"))
 			require.NoError(t, err)
-			want := decidedValues(mustRender(t, onTalos(t, contract, "v1.14.1")))
+			want := decidedValues(mustRender(t, onTalos(t, contract, "v1.15.0")))
 			accepted, refused := 0, 0
 			attack := func(patches ...string) error {
-				text, err := Render(onTalos(t, contract, "v1.14.1", patches...))
+				text, err := Render(onTalos(t, contract, "v1.15.0", patches...))
 				if err != nil {
 					refused++
 					return err

@@ -68,6 +68,9 @@ func TestValuesAreSecretPublicOrNeither(t *testing.T) {
 		{"cluster.apiServer.extraArgs.token-auth-file", "/etc/tokens", neither},
 		{"machine.registries.mirrors.a.endpoints[]", "https://m.example/?k=abcd", neither},
 		{"machine.pods[].metadata.name", "a", neither},
+		{"InlineDataVolumeConfig/a.files.b.contents", "abcd", neither},
+		{"VirtualMachineConfig/a.guest.cloudInit.networkConfig", "abcd", neither},
+		{"EtcdMemberConfig.extraArgs.discovery-user", "a:b", neither},
 		{"FutureConfig/a.value", "abcd", neither},
 
 		{"FutureConfig/a.name", "a", public},

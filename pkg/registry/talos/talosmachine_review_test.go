@@ -45,7 +45,7 @@ func (s reviewedStore) GetRESTOptions(resource schema.GroupResource, _ runtime.O
 	return generic.RESTOptions{
 		StorageConfig:  (&storagebackend.Config{Codec: codec}).ForResource(resource),
 		ResourcePrefix: resource.Resource,
-		Decorator: func(*storagebackend.ConfigForResource, string, func(runtime.Object) (string, error), func() runtime.Object,
+		Decorator: func(*storagebackend.ConfigForResource, string, generic.CacheKeyFunc, storage.ReverseKeyFunc, func() runtime.Object,
 			func() runtime.Object, storage.AttrFunc, storage.IndexerFuncs, *cache.Indexers,
 		) (storage.Interface, factory.DestroyFunc, error) {
 			return s, func() {}, nil

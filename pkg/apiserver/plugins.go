@@ -35,6 +35,13 @@ func withOwnPlugins(d fieldplaneadmission.Dependencies, kubernetes admission.Int
 // NewAdmissionOptions returns the options of the Kubernetes admission plugins.
 func NewAdmissionOptions() *genericoptions.AdmissionOptions {
 	options := genericoptions.NewAdmissionOptions()
+	// The library would also register AuthorizationConditionsEnforcer. The server does not use conditional authorization.
+	options.Plugins = admission.NewPlugins()
+	lifecycle.Register(options.Plugins)
+	mutatingadmissionpolicy.Register(options.Plugins)
+	mutatingwebhook.Register(options.Plugins)
+	validatingadmissionpolicy.Register(options.Plugins)
+	validatingwebhook.Register(options.Plugins)
 	resourcequota.Register(options.Plugins)
 	options.RecommendedPluginOrder = []string{
 		lifecycle.PluginName,

@@ -24,6 +24,8 @@ var errUnreadable = errors.New("the configuration is not readable")
 type comparison struct {
 	running, desired *configuration
 	changed          []setting.Setting
+	// talosVersion is the version that the machine runs, or "" if it is unknown.
+	talosVersion string
 	// facts has the results of the rules' conditions that depend on the whole configurations, such as "the host name changes".
 	facts map[kinds.Condition]bool
 }

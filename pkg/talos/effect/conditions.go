@@ -38,6 +38,12 @@ func (c *comparison) holds(condition kinds.Condition, field kinds.Field) bool {
 	case kinds.LosesVolumeKeys:
 		volume := render.VolumeID(field.Kind, field.Name)
 		return render.LosesAllKeys(c.running.summary.VolumeKeys[volume], c.desired.summary.VolumeKeys[volume])
+	case kinds.AddsTPMKey:
+		volume := render.VolumeID(field.Kind, field.Name)
+		return render.HasTPMKey(c.desired.summary.VolumeKeys[volume]) && !render.HasTPMKey(c.running.summary.VolumeKeys[volume])
+	case kinds.EtcdFollowsChanges:
+		// Without settings, Talos would stop etcd instead of restarting it.
+		return render.IsAtLeast(c.talosVersion, "v1.15.0") && c.desired.EtcdMemberConfig() != nil
 	default:
 		// The other conditions do not depend on the field, so factsOf has evaluated them once.
 		return c.facts[condition]

@@ -43,6 +43,8 @@ type Effect struct {
 	Changes []Change
 	// RestartsAPIServer is true if the machine's kube-apiserver can restart, also by a reboot. It is no promise of a restart.
 	RestartsAPIServer bool
+	// RestartsEtcd is true if the machine's etcd restarts when the machine takes the change without a reboot.
+	RestartsEtcd bool
 	// ChangesManifests is true if objects that Talos has created in Kubernetes may be outdated afterwards.
 	ChangesManifests bool
 }
@@ -60,13 +62,19 @@ func (e *Effect) AdviseOnRoles(roles []v1alpha1.DiskRole) {
 	}
 }
 
-// Of returns the effect of replacing the running configuration by desired. running may have documents of a newer Talos, which this server
-// does not know. If desired has none of these, they do not count as removed. Errors contain no secrets.
+// Of is OnTalos for an unknown version. It returns the highest class that a supported Talos has.
 func Of(running, desired []byte, controlPlane bool) (Effect, error) {
+	return OnTalos("", running, desired, controlPlane)
+}
+
+// OnTalos returns the effect of replacing the running configuration by desired. running may have documents of a newer Talos, which this
+// server does not know. If desired has none of these, they do not count as removed. Errors contain no secrets.
+func OnTalos(version string, running, desired []byte, controlPlane bool) (Effect, error) {
 	comparison, err := compare(running, desired)
 	if err != nil {
 		return Effect{}, err
 	}
+	comparison.talosVersion = version
 	var effect Effect
 	for _, changed := range comparison.changed {
 		rule, found := comparison.ruleFor(changed)
@@ -83,6 +91,7 @@ func Of(running, desired []byte, controlPlane bool) (Effect, error) {
 		if controlPlane && rule.ChangesManifests {
 			effect.ChangesManifests = true
 		}
+		effect.RestartsEtcd = effect.RestartsEtcd || rule.RestartsEtcd
 		effect.Class = max(effect.Class, rule.Class)
 		effect.Changes = append(effect.Changes, Change{
 			Path: changed.Shown(), Class: rule.Class, Reason: rule.Reason, Fix: rule.Fix, Delayed: rule.Delayed,

@@ -93,3 +93,35 @@ func TestEachKindWithKeysIsProtected(t *testing.T) {
 	}
 	assert.NotEmpty(t, ids)
 }
+
+// Req: L-11
+func TestNewTPMKeyNeedsReboot(t *testing.T) {
+	const (
+		passphrase = "{slot: 0, static: {passphrase: s3cr3t}}"
+		tpm        = "{slot: 1, tpm: {}}"
+	)
+	bundle := newBundle(t)
+	for kind, withoutTPM := range map[string]kinds.Class{
+		"UserVolumeConfig": kinds.Live, "RawVolumeConfig": kinds.Live, "SwapVolumeConfig": kinds.NeedsReboot,
+	} {
+		with := func(keys string) string {
+			return document(kind, "name: data, provisioning: {diskSelector: {match: '!system_disk'}, maxSize: 1GiB}, "+
+				"encryption: {provider: luks2, keys: ["+keys+"]}")
+		}
+		// The TPM key of this volume does not concern the new one.
+		other := volume("other", ", encryption: {provider: luks2, keys: ["+tpm+"]}")
+		for _, tc := range []struct {
+			running, desired string
+			want             kinds.Class
+		}{
+			{"", with(tpm), kinds.NeedsReboot},
+			{"", with(passphrase + ", " + tpm), kinds.NeedsReboot},
+			{with(passphrase), with(passphrase + ", " + tpm), kinds.NeedsReboot},
+			{"", with(passphrase), withoutTPM},
+			{"", with("{slot: 0, tpm: {}, nodeID: {}}"), withoutTPM},
+		} {
+			found := mustCompare(t, configOf(t, bundle, "worker", other, tc.running), configOf(t, bundle, "worker", other, tc.desired), false)
+			assert.Equal(t, tc.want, found.Class, tc.desired)
+		}
+	}
+}

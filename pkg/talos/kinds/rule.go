@@ -8,7 +8,7 @@ type Class int
 const (
 	// Live changes take effect at once, and all pods keep running.
 	Live Class = iota
-	// RestartsControlPlane changes restart static pods of a control plane.
+	// RestartsControlPlane changes restart etcd or static pods of a control plane.
 	RestartsControlPlane
 	// NeedsReboot changes take effect only with a reboot, or can disturb pods. Stage them, even if Talos asks for no reboot.
 	NeedsReboot
@@ -31,6 +31,8 @@ type Rule struct {
 	Delayed bool
 	// KeepsAPIServer is true if kube-apiserver keeps running, although the class is not Live.
 	KeepsAPIServer bool
+	// RestartsEtcd is true if Talos restarts etcd at once, without regard for the quorum.
+	RestartsEtcd bool
 	// ChangesManifests is true if objects that Talos has created in Kubernetes may be outdated afterwards.
 	ChangesManifests bool
 }
@@ -54,6 +56,8 @@ const (
 	ChangesRegistration    Condition = "the Node is registered in another way"
 	ChangesKeys            Condition = "a key or a CA changes"
 	LosesVolumeKeys        Condition = "no key stays unchanged in its slot"
+	AddsTPMKey             Condition = "the volume gets its first TPM key"
+	EtcdFollowsChanges     Condition = "the machine runs Talos 1.15 or later"
 	ChangesInstallDisk     Condition = "the disk changes"
 	ChangesAPIServerPort   Condition = "the port changes"
 	ChangesKubePrismPort   Condition = "KubePrism is enabled, and loses its port"

@@ -54,7 +54,7 @@ var (
 	kubeletChange = reboot("the kubelet can end running pods because of it, or applies it only to new ones")
 	criChange     = reboot("containerd reads it only at its start, and running pods keep their previous settings")
 	anyFile       = reboot("the key can name any file")
-	etcdChange    = reboot("etcd reads it only at its start, and the Talos API cannot restart etcd")
+	needsTPM      = reboot("Talos locks the TPM after its boot").when(AddsTPMKey)
 	certificates  = restart("Talos issues new certificates, and restarts the API server, the scheduler and the controller manager")
 	apiServer     = restart("the API server restarts")
 	talosAPI      = live("only the Talos API uses it")
@@ -75,6 +75,10 @@ var (
 		Class: Live, Delayed: true, ChangesManifests: true,
 		Reason: "Talos creates new objects at once, but those that exist change only with the next upgrade of Kubernetes",
 	}}
+	etcdChange = Rules{
+		{Class: RestartsControlPlane, When: EtcdFollowsChanges, Reason: "etcd restarts", RestartsEtcd: true},
+		{Class: NeedsReboot, Reason: "etcd reads it only at its start, and the Talos API cannot restart etcd"},
+	}
 	links = slices.Concat(
 		refused("the cluster's endpoint has an address that the machine would lose",
 			"Keep the address, or change spec.controlPlaneEndpoint first").when(RemovesEndpointAddress),
@@ -95,7 +99,7 @@ var (
 		Rules:  refused("Talos would not start the program at its next boot", "Use a quantity like 500m or 2Gi").when(SetsInvalidQuantity),
 	}
 	passphraseField = Row{Fields: in("encryption.keys.static.passphrase"), Values: Secret}
-	keyFields       = Row{Fields: in("encryption.keys"), Rules: locksVolume.when(LosesVolumeKeys)}
+	keyFields       = Row{Fields: in("encryption.keys"), Rules: locksVolume.when(LosesVolumeKeys).otherwise(needsTPM)}
 	discardsField   = Row{Fields: in("encryption.allowDiscards"), Since: 14, Rules: volumeInUse}
 	cleaningFields  = Row{Fields: in("trim", "scrub"), Since: 14, Rules: background}
 	chunkFields     = Row{Fields: below("trim", "chunkSize", "chunkDelay", "minLength"), Since: 15}

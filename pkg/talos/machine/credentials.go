@@ -47,7 +47,9 @@ func newCredentials(access Access) (*credentials, error) {
 		return nil, errCannotSign
 	}
 	roles := role.MakeSet(role.Role(access.Role))
-	pair, err := secrets.NewAdminCertificateAndKey(clock.Now().Add(-clockSkew), ca, roles, clockSkew+certificateLife)
+	// The machinery backdates the certificate by another minute.
+	const backdating = clockSkew - time.Minute
+	pair, err := secrets.NewAdminCertificateAndKey(clock.Now().Add(-backdating), ca, roles, backdating+certificateLife)
 	if err != nil {
 		return nil, errCannotSign
 	}

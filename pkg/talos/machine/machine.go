@@ -149,6 +149,8 @@ type Status struct {
 	Extensions []string
 	// SecureBoot is true if the node has booted with Secure Boot.
 	SecureBoot bool
+	// LacksTPMPolicy is true if the image is known to lack the signed policy without which Talos cannot use TPM keys.
+	LacksTPMPolicy bool
 	// ControlPlaneImages has the images of kube-apiserver, kube-controller-manager and kube-scheduler by these names, if they run and are
 	// ready. The node updates them every 15 seconds. An image that is configured with a digest may appear without its tag.
 	ControlPlaneImages map[string]string
@@ -172,7 +174,7 @@ type Image struct {
 const (
 	// StageInstalling is the stage in which a node writes Talos to its disk. It already has the certificate of its cluster.
 	StageInstalling = "installing"
-	// StageBooting is the stage before all services run. Without etcd a control plane stays in it.
+	// StageBooting is the stage before all services run. Before Talos 1.15, a control plane without etcd stays in it.
 	StageBooting = "booting"
 	// StageRunning is the stage of a node that has started completely.
 	StageRunning = "running"

@@ -34,6 +34,7 @@ type Programs struct {
 	PodVersions map[string]string
 	// Unrendered are the programs whose static pod does not have the settings of the running configuration. Talos accepts settings which it
 	// cannot render, such as a mistyped audit policy. The previous pod then stays ready, and is missing after the next boot.
+	// From Talos 1.15 on, the same applies to etcd.
 	Unrendered []string
 	// Failures are the services and the static pods of the control plane that have ended with an error, and are not healthy again.
 	Failures []Failure
@@ -74,7 +75,14 @@ func (s *session) Programs(ctx context.Context) (Programs, error) {
 	unrendered, settingsErr := s.unrenderedPods(ctx, annotations)
 	services, servicesErr := s.failedServices(ctx)
 	pods, podsErr := s.failedPods(ctx)
-	for _, err := range []error{annotationsErr, settingsErr, servicesErr, podsErr} {
+	var etcdErr error
+	if len(annotations) > 0 {
+		var stale bool
+		if stale, etcdErr = s.etcdIsStale(ctx); stale {
+			unrendered = append(unrendered, "etcd")
+		}
+	}
+	for _, err := range []error{annotationsErr, settingsErr, servicesErr, podsErr, etcdErr} {
 		if err != nil && !apid.NotProvided(err) {
 			return Programs{}, s.secretReadError(ctx, OpPrograms, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
+	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
@@ -51,6 +52,9 @@ func (s *session) checkEtcdMount(ctx context.Context) error {
 
 // readVolumes adds the problems of volumes to a status. It ignores a failed read, because a data disk must not make a node unhealthy.
 func (s *session) readVolumes(ctx context.Context, status *Status) {
+	if security, err := safe.StateGetByID[*runtime.SecurityState](ctx, s.cosi, runtime.SecurityStateID); err == nil {
+		status.LacksTPMPolicy = security.TypedSpec().PCRSigningKeyFingerprint == ""
+	}
 	volumes, err := safe.StateListAll[*block.VolumeStatus](ctx, s.cosi)
 	if err != nil {
 		return

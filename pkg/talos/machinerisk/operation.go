@@ -47,8 +47,10 @@ func OfConsent(operation *talos.MachineOperation, consent talos.Consent) []strin
 			warnings = append(warnings, "Units that are not held keep running, but no user can hold them until the operation ends.")
 		}
 	}
-	if consent.AcceptQuorumLoss {
+	if consent.AcceptQuorumLoss && machineGoesDown {
 		warnings = append(warnings, "the machine goes down although etcd loses its quorum.")
+	} else if consent.AcceptQuorumLoss {
+		warnings = append(warnings, "etcd restarts although it loses its quorum.")
 	}
 	if consent.SkipDrain {
 		warnings = append(warnings, "the operation continues even if cluster health is unknown.")

@@ -20,17 +20,19 @@ func isNew(machine *v1alpha1.TalosMachine) bool {
 	return MediumOf(machine) != nil && !v1alpha1.KeepsConfiguration(machine)
 }
 
-// checkStarts refuses settings with which the machine's Talos would not start etcd or the API server. It checks the running Talos, or the
-// one that a new machine will install. Later versions are checked when an upgrade is planned.
+// checkStarts refuses settings with which the machine's Talos would not boot, or not start etcd or the API server. It checks the running
+// Talos, or the one that a new machine will install. Later versions are checked when an upgrade is planned.
 func checkStarts(summary Summary, in Input, contract *config.VersionContract) error {
 	talos := in.Machine.Status.TalosVersion
+	var booted string
 	if isNew(in.Machine) {
 		talos = talosOf(&in.Cluster.Spec, in.Machine)
+		booted = MediumOf(in.Machine).TalosVersion
 	}
 	for _, change := range summary.talosChanges {
-		// talosChanges are the release notes of Talos that concern this configuration. Each applies from its minor version on. If the
-		// machine's version is unknown, MinorOf is 0, and the contract serves as the lower bound.
-		if change.Fatal && change.minor <= max(MinorOf(talos), uint(contract.Minor)) {
+		// The contract is the lower bound if the machine's version is unknown. The Talos on the boot medium reads the configuration too.
+		affected := change.affects(talos) || change.affects(contract.String()) || IsBefore(booted, change.before)
+		if change.Fatal && affected {
 			return secretFreeError{errors.New(change.Text)}
 		}
 	}

@@ -22,6 +22,8 @@ type VolumeKey struct {
 	source string
 }
 
+const tpmSource = "tpm"
+
 // VolumeID returns Talos's name for the volume of a document, such as u-history.
 func VolumeID(kind, name string) string {
 	return map[string]string{
@@ -29,6 +31,11 @@ func VolumeID(kind, name string) string {
 		block.RawVolumeConfigKind:  constants.RawVolumePrefix,
 		block.SwapVolumeConfigKind: constants.SwapVolumePrefix,
 	}[kind] + name
+}
+
+// HasTPMKey reports whether Talos needs the TPM for a volume with these keys.
+func HasTPMKey(keys []VolumeKey) bool {
+	return slices.ContainsFunc(keys, func(key VolumeKey) bool { return key.source == tpmSource })
 }
 
 // LosesAllKeys reports whether a volume stays encrypted, but keeps none of its keys.
@@ -54,7 +61,7 @@ func volumeKeysOf(documents []config.Document) map[string][]VolumeKey {
 
 // newVolumeKey follows the order in which Talos chooses if a key has several types.
 func newVolumeKey(key config.EncryptionKey) VolumeKey {
-	source := "tpm"
+	source := tpmSource
 	switch {
 	case key.Static() != nil:
 		source = "static " + string(key.Static().Key())

@@ -42,8 +42,12 @@ func historyWith(keys ...string) string { return encryption("UserVolumeConfig", 
 
 // newEncryptedWorker returns a worker that waits for its approval, beside a running control plane.
 func newEncryptedWorker(t *testing.T) *encryptedWorker {
+	return newEncryptedWorkerWith(t, "v1.14.1", talosnode.Build{Schematic: schematic})
+}
+
+func newEncryptedWorkerWith(t *testing.T, talos string, build talosnode.Build) *encryptedWorker {
 	s := newEmptySite(t)
-	options := talosnode.Options{TalosVersion: "v1.14.1", Build: talosnode.Build{Schematic: schematic}, Trustd: &talosnode.Trustd{}}
+	options := talosnode.Options{TalosVersion: talos, Build: build, Trustd: &talosnode.Trustd{}}
 	addresses := []string{s.startMachine("control", options)}
 	options.Hardware.Disks = []talosnode.Disk{{Path: "/dev/sdb", SizeBytes: 4e12, WWID: "naa.5000c500a1", Transport: "sata"}}
 	addresses = append(addresses, s.startMachine("worker", options))

@@ -42,7 +42,7 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 		found = append(found, cmp.Or(s.rollbackBlocker(), s.trialBlocker(m), s.failedChangeBlocker(m),
 			s.healthBlocker(m, op.Type), s.unverifiedChangeBlocker(m), s.workerBlocker(m)))
 	default: // Reboot and Upgrade
-		found = append(found, s.rebootBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
+		found = append(found, s.rebootBlocker(m, op), s.volumeBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
 	}
 	var blockers []v1alpha1.Blocker
 	for _, blocker := range found {

@@ -124,9 +124,9 @@ func (d *decision) prepareChange(m *member) {
 			return
 		}
 	}
-	// Both hashes are in the key of the call, so the dry run is repeated when either configuration changes.
+	// The key of the call has both hashes and the version of Talos, so the dry run is repeated when one of them changes.
 	// The call runs in the background, so last is empty until a later reconcile gets its result.
-	last := d.repeat(call{callKey: callKey{callPrepare, m.Name, m.running.hash + m.desired.hash}, target: m})
+	last := d.repeat(call{callKey: callKey{callPrepare, m.Name, m.running.hash + m.desired.hash + m.version()}, target: m})
 	switch {
 	case last.failure != "":
 		m.change.blocker = problem(cmp.Or(last.reason, v1alpha1.ReasonMachineBusy), last.failure)

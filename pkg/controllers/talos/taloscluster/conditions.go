@@ -82,10 +82,15 @@ func (m *member) warn(reason, message string) {
 	}
 }
 
-// warnOfFailedVolumes reports the volumes that Talos could not provide. They block nothing, so that a dead data disk holds up no upgrade.
+// warnOfFailedVolumes reports the volumes that Talos could not provide. Only those with a TPM key block anything, so that
+// other dead data disks hold up no upgrade.
 func (d *decision) warnOfFailedVolumes(m *member) {
 	in := render.Input{Cluster: d.cluster, Machine: m.TalosMachine}
 	for _, message := range volumeplan.Failures(in, m.desired.config, m.reported.VolumeErrors) {
 		m.warn(v1alpha1.ReasonRoleVolumeFailed, notice.Redacted(message, d.bundle))
+	}
+	// A power failure reboots the machine too, so do not wait for a request.
+	if cause := d.whyNoPodStarts(m, m.version(), false /* with change */); cause != "" {
+		m.warn(v1alpha1.ReasonRoleVolumeFailed, cause)
 	}
 }

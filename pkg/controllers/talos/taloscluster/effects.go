@@ -163,12 +163,14 @@ func listUnits(reason string, units []evacuation.Unit, ofOthers string, ofOne fu
 	return entries
 }
 
-// losesQuorum reports whether etcd has no quorum while a machine reboots.
+// losesQuorum reports whether etcd has no quorum while a machine reboots, or while a change restarts its etcd.
 func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool {
 	reboots := kind == v1alpha1.OperationUpgrade || kind == v1alpha1.OperationReboot
+	// An etcd that does not respond is down anyway, and the change may repair it.
+	restartsEtcd := kind == v1alpha1.OperationConfigure && m.change.effect.RestartsEtcd && len(m.etcdMembers) > 0
 	isEtcdMember := m.controlPlane() && s.bootstrapped()
 	neededForQuorum := isEtcdMember && len(s.controlPlanes()) < redundantMembers
-	return reboots && neededForQuorum
+	return (reboots || restartsEtcd) && neededForQuorum
 }
 
 func (m *member) runsAPIServer() bool {

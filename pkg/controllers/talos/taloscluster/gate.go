@@ -119,10 +119,11 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 	return nil
 }
 
-// mayRestartEtcd reports whether an operation reboots a broken control plane while etcd is down. The gate allows that. Without a quorum no
-// member responds, so each control plane would otherwise wait for the others.
+// mayRestartEtcd reports whether an operation restarts etcd on a broken control plane while etcd is down. The gate allows that. Without a
+// quorum no member responds, so each control plane would otherwise wait for the others.
 func (s *observedState) mayRestartEtcd(target *member, kind v1alpha1.OperationType) bool {
-	if kind != v1alpha1.OperationReboot || !target.controlPlane() {
+	restarts := kind == v1alpha1.OperationReboot || kind == v1alpha1.OperationConfigure && target.change.effect.RestartsEtcd
+	if !restarts || !target.controlPlane() {
 		return false
 	}
 	return s.needsRepair(target) && s.etcdIsDown()

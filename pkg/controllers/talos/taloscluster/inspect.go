@@ -70,7 +70,7 @@ func (o Options) planTalos(ctx context.Context, cluster *v1alpha1.TalosCluster, 
 			planned.Blockers = append(planned.Blockers, newBlocker(v1alpha1.ReasonCannotUpgrade, m.BlockerObject(), message))
 		}
 		planned.Machines = append(planned.Machines, next)
-		for _, change := range m.talosChanges(target) {
+		for _, change := range s.talosChanges(m, target) {
 			if !change.Fatal && !slices.Contains(v1alpha1.Messages(planned.Warnings), change.Text) {
 				planned.Warnings = append(planned.Warnings, newBlocker(v1alpha1.WarningTalosChanges, m.BlockerObject(), change.Text))
 			}

@@ -182,7 +182,7 @@ func (o Options) sendOnTrial(ctx context.Context, s *observedState, m *member) r
 // prepare finds the effect of a change, tries the change as a dry run, and makes the machine pull the new images. The images are pulled
 // before the change is sent, because Talos would otherwise stop a component even if the image of its replacement cannot be pulled.
 func (o Options) prepare(ctx context.Context, s *observedState, m *member) result {
-	found, err := effect.Of(m.running.config, m.desired.config, m.controlPlane())
+	found, err := effect.OnTalos(m.version(), m.running.config, m.desired.config, m.controlPlane())
 	if err != nil {
 		return result{reason: v1alpha1.ReasonChangeRefused, failure: "the effect of the change is unknown: " + s.explain(err)}
 	}

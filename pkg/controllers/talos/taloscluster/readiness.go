@@ -64,13 +64,16 @@ func (d *decision) setReadiness(m *member) {
 	}
 }
 
-// setReported sets the phase and Ready from the stage that the machine reports. The first four cases show that the installed Talos has
-// started, so they lead to the phase Running even if the machine is not ready.
+// setReported sets the phase and Ready from the stage that the machine reports. The cases without a return show that the installed
+// Talos has started, so they lead to the phase Running even if the machine is not ready.
 func (d *decision) setReported(m *member) {
 	const kind = v1alpha1.ConditionReady
 	// Before the bootstrap, treat the stage booting of a control plane as running, because it cannot get further without etcd.
 	lacksEtcd := m.controlPlane() && !d.bootstrapped()
-	awaitsEtcd := lacksEtcd && m.reported.Stage == machine.StageBooting
+	// From Talos 1.15 on, the boot does not wait for etcd. So the stage running no longer shows that a new control plane has joined it.
+	runsWithoutEtcd := m.controlPlane() && m.reported.Stage == machine.StageRunning && len(m.etcdMembers) == 0 &&
+		render.IsAtLeast(m.version(), "v1.15.0")
+	awaitsEtcd := lacksEtcd && (m.reported.Stage == machine.StageBooting || runsWithoutEtcd)
 	failsBeforeEtcd := awaitsEtcd && m.failures() != ""
 	switch {
 	case m.reportsReady():
@@ -79,7 +82,10 @@ func (d *decision) setReported(m *member) {
 		d.setCondition(m, kind, no, v1alpha1.ReasonWaitingForTime,
 			"no time server has responded, so etcd and the kubelet wait. "+
 				"Check spec.network.timeServers, DNS, UDP port 123, and for NTS TCP port 4460")
-	case m.reported.Stage == machine.StageRunning || failsBeforeEtcd:
+	case runsWithoutEtcd && !lacksEtcd && !m.hasRun():
+		d.setNotRunning(m, no, problem(v1alpha1.ReasonNotRunning, withDetail("the machine has not joined etcd", m.whyNotReady())))
+		return
+	case m.reported.Stage == machine.StageRunning && !awaitsEtcd || failsBeforeEtcd:
 		d.setCondition(m, kind, no, v1alpha1.ReasonNotReady,
 			"the machine runs, but is not ready: "+cmp.Or(m.whyNotReady(), "it does not report why"))
 	case awaitsEtcd:

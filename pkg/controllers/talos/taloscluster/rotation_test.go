@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/siderolabs/crypto/x509"
+	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,7 +28,7 @@ func (s *site) rotateCAs() *secrets.Bundle {
 	require.NoError(s.t, err)
 	encode := func(value []byte) []byte { return base64.StdEncoding.AppendEncode(nil, value) }
 	for _, previous := range []*x509.PEMEncodedCertificateAndKey{rotated.Certs.OS, rotated.Certs.K8s} {
-		next, err := secrets.NewTalosCA(time.Now())
+		next, err := secrets.NewTalosCA(time.Now(), talosconfig.TalosVersion1_14)
 		require.NoError(s.t, err)
 		for n := 1; n <= s.machines; n++ {
 			config, _ := s.node(n).Configuration()

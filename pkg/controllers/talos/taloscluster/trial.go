@@ -16,8 +16,8 @@ import (
 // change on trial, in Talos's mode TRY: the machine starts a timer, and returns to its previous configuration unless the server confirms
 // the change in time. The server confirms by sending the same configuration again, this time permanently.
 //
-// During a trial, the machine must get no unrelated configuration. After a second TRY, the machine would roll back to the unconfirmed
-// change, and any other mode cancels the timer. Up to Talos 1.13, even a dry run cancels the timer.
+// During a trial, the machine must get no unrelated configuration. After a second TRY, Talos before 1.14.3 would roll back to the
+// unconfirmed change, and any other mode cancels the timer. Up to Talos 1.13, even a dry run cancels the timer.
 //
 // The machine's status.trial has this lifecycle:
 //

@@ -40,13 +40,21 @@ func (s *observedState) imageFor(m *member, target string) (string, error) {
 	if err := render.ValidateTalosUpgrade(target, s.cluster.Spec.KubernetesVersion, running); err != nil {
 		return "", fmt.Errorf("the Talos version %w", err)
 	}
-	for _, change := range m.talosChanges(target) {
+	for _, change := range s.talosChanges(m, target) {
 		if change.Fatal {
 			return "", errors.New(change.Text)
 		}
 	}
 	if m.desired.problem != "" {
 		return "", errors.New("the configuration has the installer image, but cannot be rendered: " + m.desired.problem)
+	}
+	for _, config := range [][]byte{m.nextBootConfig(), m.desired.config} {
+		if err := render.CheckBoots(config, m.version(), target); err != nil {
+			return "", err
+		}
+	}
+	if cause := s.whyNoPodStarts(m, target, false /* with change */); cause != "" {
+		return "", errors.New(cause)
 	}
 	build := v1alpha1.BootMedium{
 		Schematic: m.reported.Schematic, ImageFactory: m.reported.ImageFactory, Extensions: m.reported.Extensions,
@@ -59,8 +67,21 @@ func (s *observedState) imageFor(m *member, target string) (string, error) {
 
 // talosChanges returns the differences of the new Talos version that affect a machine's configuration. It checks both the running and the
 // desired configuration, because the machine may have either when it boots the new version.
-func (m *member) talosChanges(target string) []render.TalosChange {
-	return slices.Concat(m.running.summary.ChangesOfTalos(m.version(), target), m.desired.summary.ChangesOfTalos(m.version(), target))
+func (s *observedState) talosChanges(m *member, target string) []render.TalosChange {
+	var cluster []render.Summary
+	for _, other := range s.controlPlanes() {
+		cluster = append(cluster, other.running.summary, other.desired.summary)
+	}
+	return slices.Concat(m.running.summary.ChangesOfTalos(m.version(), target, cluster...),
+		m.desired.summary.ChangesOfTalos(m.version(), target, cluster...))
+}
+
+// nextBootConfig returns the configuration with which the machine would boot, or nil if the server cannot read it.
+func (m *member) nextBootConfig() []byte {
+	if m.running.staged != nil {
+		return m.running.staged
+	}
+	return m.running.config
 }
 
 // beginUpgrade chooses the installer image, and moves the operation to the step Installing. An operation can get here several times,

@@ -62,7 +62,7 @@ func (s *observedState) keepsUpToDate(m *member) bool {
 	case v1alpha1.ReasonTalosDiffers:
 		return !m.change.needed
 	case v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonWaitingForUnits,
-		v1alpha1.ReasonRoleDiskNotFound:
+		v1alpha1.ReasonRoleDiskNotFound, v1alpha1.ReasonQuorumLoss:
 		return m.change.needed && s.describesSpecs(m, &last)
 	}
 	return false
@@ -77,7 +77,7 @@ func reasonOfChange(op *v1alpha1.MachineOperation) string {
 		return v1alpha1.ReasonUpdating
 	case op.Blockers[0].Reason == v1alpha1.ReasonHealthUnknown:
 		return v1alpha1.ReasonWaitingForHealth
-	case op.Blockers[0].Overridable:
+	case op.Blockers[0].Overridable && op.Blockers[0].Reason != v1alpha1.ReasonQuorumLoss:
 		return v1alpha1.ReasonWaitingForUnits
 	}
 	return op.Blockers[0].Reason

@@ -320,6 +320,11 @@ func (n *Node) applyRunning(
 
 	response.ModeDetails += reason
 
+	// From Talos 1.14.3 on, a second trial returns to the configuration before the first one.
+	if n.revert == nil || !n.running.sincePatch(14, 3) {
+		n.system.beforeTrial = n.active
+	}
+
 	n.cancelRevertLocked()
 	n.system.saved = n.system.saved || response.Mode != modeTry
 
@@ -349,9 +354,9 @@ func (n *Node) applyRunning(
 	return response, nil
 }
 
-// revertLaterLocked restores the current configuration after a delay.
+// revertLaterLocked restores the configuration from before the trial after a delay.
 func (n *Node) revertLaterLocked(after time.Duration) {
-	before := n.active
+	before := n.system.beforeTrial
 	epoch := n.epoch
 
 	var timer *time.Timer

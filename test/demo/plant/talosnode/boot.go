@@ -250,7 +250,7 @@ func (n *Node) checkBootLocked() error {
 		return errors.New("the firmware refuses the unsigned boot loader")
 	}
 
-	return n.running.checkKnown(n.persistent.data)
+	return errors.Join(n.running.checkKnown(n.persistent.data), n.running.checkRules(n.persistent.Provider))
 }
 
 // boot completes the boot after Options.Boot.

@@ -32,7 +32,7 @@ type controlPlane struct {
 }
 
 func (n *Node) advanceControlPlaneLocked() {
-	if !n.active.Machine().Type().IsControlPlane() || !n.servicesMayStartLocked() {
+	if !n.active.Machine().Type().IsControlPlane() || !n.containersMayStartLocked() {
 		return
 	}
 
@@ -40,6 +40,7 @@ func (n *Node) advanceControlPlaneLocked() {
 	specs := n.renderPodsLocked()
 
 	switch etcd := n.etcdStateLocked(); {
+	case n.keepsPodsLocked():
 	case !etcd.runs():
 		for i := range plane.pods {
 			plane.pods[i].wanted = nil

@@ -255,7 +255,7 @@ func (n *Node) bootstrap(fromSnapshot bool) error {
 	defer n.mu.Unlock()
 
 	switch {
-	case n.stage != StageRunning || !n.system.booted || n.fault == FaultBusy:
+	case n.stage != StageRunning || !n.system.booted || n.waitsForTPMLocked() || n.fault == FaultBusy:
 		return status.Error(codes.FailedPrecondition, "bootstrap is not available yet")
 	case !n.active.Machine().Type().IsControlPlane() && n.running.since(13):
 		return n.controlPlaneLocked("bootstrap")
@@ -263,16 +263,18 @@ func (n *Node) bootstrap(fromSnapshot bool) error {
 		return status.Error(codes.FailedPrecondition, "bootstrap can only be performed on a control plane node")
 	case !n.system.clock.synced():
 		return status.Error(codes.FailedPrecondition, "time is not in sync yet")
-	case n.options.Trustd.isMember(n):
+	case n.options.Trustd.isMember(n), n.system.etcd.bootstrapped && n.running.since(15):
 		return status.Error(codes.AlreadyExists, "etcd data directory is not empty")
 	}
 
-	// Talos starts the service again and responds at once. If etcd then crashes, it has no data, and Talos accepts another Bootstrap.
-	n.system.etcd.settings = n.active.Cluster().Etcd()
+	// Talos starts the service again and responds at once. If etcd then crashes, it has no data. Before 1.15, Talos then accepts another
+	// Bootstrap. Later versions wait for other settings.
+	n.system.etcd.settings = n.active.EtcdMemberConfig()
 	n.system.etcd.bootstrapped = true
 
 	switch {
 	case !n.etcdCanStartLocked():
+		n.system.etcd.awaitsSettings = n.running.since(15) && !fromSnapshot
 		n.refreshLocked()
 	case fromSnapshot:
 		n.recoverLocked()

@@ -9,8 +9,12 @@ import (
 
 // etcdService is the service etcd in one boot.
 type etcdService struct {
-	// settings are nil until the service starts. Talos reads them again only for a Bootstrap.
-	settings config.Etcd
+	// settings are nil until the service starts. Before Talos 1.15, only a Bootstrap reads them again.
+	settings config.EtcdMemberConfig
+	// startsAt is zero until a restart. downAt is when the service last stopped being healthy, and zero while it is.
+	startsAt, downAt time.Time
+	// awaitsSettings is true if Talos 1.15 has accepted a Bootstrap, but etcd cannot start yet.
+	awaitsSettings bool
 	// bootstrapped is true after a Bootstrap in this boot, even if etcd could not start.
 	bootstrapped bool
 	// joinsAt is zero unless the node is about to join an etcd.
@@ -25,8 +29,12 @@ func (n *Node) advanceEtcdLocked() {
 
 	n.system.clusterUp = trustd.etcdOf(n.tokenLocked()) != nil
 
-	if e.settings == nil && n.servicesMayStartLocked() && n.active.Machine().Type().IsControlPlane() {
-		e.settings = n.active.Cluster().Etcd()
+	if e.settings == nil && n.containersMayStartLocked() && n.active.Machine().Type().IsControlPlane() {
+		e.settings = n.active.EtcdMemberConfig()
+	}
+
+	if e.settings != nil && n.running.since(15) {
+		n.followEtcdSettingsLocked()
 	}
 
 	if n.etcdCanStartLocked() && n.system.clusterUp && !trustd.isMember(n) {
@@ -37,7 +45,14 @@ func (n *Node) advanceEtcdLocked() {
 
 	trustd.setUp(n, n.etcdRunsLocked())
 
-	e.wasHealthy = e.wasHealthy || n.etcdStateLocked().healthy()
+	switch {
+	case n.etcdStateLocked().healthy():
+		e.wasHealthy = true
+		e.downAt = time.Time{}
+	case e.wasHealthy && e.downAt.IsZero() && n.running.since(15):
+		e.downAt = n.system.now
+		n.wakeAfterLocked(etcdGracePeriod)
+	}
 }
 
 // tokenLocked returns the machine token, which identifies the cluster.
@@ -62,7 +77,7 @@ func (n *Node) joinEtcdLocked() {
 // etcdCanStartLocked reports whether the service has settings with which etcd works.
 func (n *Node) etcdCanStartLocked() bool {
 	settings := n.system.etcd.settings
-	if settings == nil || !n.imageExists(settings.Image()) {
+	if settings == nil || !n.imageExists(settings.Image()) || !n.reachedLocked(n.system.etcd.startsAt) {
 		return false
 	}
 
@@ -75,8 +90,12 @@ func (n *Node) etcdStateLocked() serviceState {
 	switch {
 	case !n.system.booted || !n.active.Machine().Type().IsControlPlane():
 		return serviceState{}
+	case n.running.since(15) && !e.bootstrapped && !n.options.Trustd.isMember(n) && !n.system.clusterUp:
+		return serviceState{} // Talos loads the service only when etcd has a cluster.
 	case e.settings == nil:
-		return serviceWithoutTime()
+		return n.waitingServiceLocked()
+	case !n.reachedLocked(e.startsAt):
+		return preparingService()
 	case n.upgrade == servicesStopped:
 		return finishedService()
 	case !n.imageExists(e.settings.Image()):

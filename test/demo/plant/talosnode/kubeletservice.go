@@ -20,7 +20,7 @@ func (k *kubeletService) hasRun() bool { return k.image != "" }
 
 // advanceKubeletLocked restarts the kubelet if its settings have changed. Its pods keep running.
 func (n *Node) advanceKubeletLocked() {
-	if !n.servicesMayStartLocked() {
+	if !n.containersMayStartLocked() {
 		return
 	}
 
@@ -73,7 +73,7 @@ func (n *Node) kubeletStateLocked() serviceState {
 
 	switch {
 	case n.system.kubelet.settings.number == 0:
-		return serviceWithoutTime()
+		return n.waitingServiceLocked()
 	case n.upgrade == servicesStopped:
 		return finishedService()
 	case !n.reachedLocked(n.system.kubelet.startsAt):

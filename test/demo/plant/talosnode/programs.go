@@ -167,7 +167,7 @@ func (n *Node) Flags(program Program) (inEffect []string, runs bool) {
 	return flags(extra), runs
 }
 
-// Restarts returns how often a change has ended the kubelet or a static pod. Reboots do not count.
+// Restarts returns how often a change has ended etcd, the kubelet or a static pod. Reboots do not count.
 func (n *Node) Restarts(program Program) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -33,7 +33,7 @@ func (n *Node) SetReadiness(readiness *Readiness) error {
 	return n.updateStateLocked()
 }
 
-// MachineStage returns the stage in the machine's status. A control plane is "booting" until it is a member of an
+// MachineStage returns the stage in the machine's status. Before Talos 1.15, a control plane is "booting" until it is a member of an
 // etcd, because its boot ends with the start of its services.
 func (n *Node) MachineStage() string {
 	n.mu.Lock()
@@ -82,7 +82,7 @@ func (n *Node) machineStageLocked() runtime.MachineStage {
 
 	// A Bootstrap ends the wait for etcd, even if etcd does not start.
 	etcd := n.system.etcd
-	waitsForEtcd := n.active.Machine().Type().IsControlPlane() && !etcd.wasHealthy && !etcd.bootstrapped
+	waitsForEtcd := n.active.Machine().Type().IsControlPlane() && !etcd.wasHealthy && !etcd.bootstrapped && !n.running.since(15)
 
 	if waitsForEtcd || !n.system.kubelet.hasRun() {
 		return runtime.MachineStageBooting

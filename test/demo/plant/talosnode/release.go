@@ -2,6 +2,7 @@ package talosnode
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -81,6 +82,15 @@ func newMedium(version string, build Build) (release, error) {
 // since reports whether the release is Talos 1.minor or later.
 func (r release) since(minor int) bool { return r.contract.Minor >= minor }
 
+// sincePatch reports whether the release is Talos 1.minor.patch or later.
+func (r release) sincePatch(minor, patch int) bool {
+	var major, ownMinor, ownPatch int
+
+	_, _ = fmt.Sscanf(r.version, "v%d.%d.%d", &major, &ownMinor, &ownPatch) // Without a patch version, it counts as 0.
+
+	return r.since(minor+1) || r.since(minor) && ownPatch >= patch
+}
+
 // predecessor returns the first release of the previous minor version.
 func (r release) predecessor() release {
 	r.contract = &config.VersionContract{Major: r.contract.Major, Minor: r.contract.Minor - 1}
@@ -130,6 +140,10 @@ func (n *Node) releaseResourcesLocked() []resource.Resource {
 	security := runtime.NewSecurityStateSpec(runtime.NamespaceName)
 	security.TypedSpec().SecureBoot = n.options.SecureBoot
 	security.TypedSpec().BootedWithUKI = talos.signed
+
+	if talos.signed {
+		security.TypedSpec().PCRSigningKeyFingerprint = "5A:1C:9E:03"
+	}
 
 	platform := runtime.NewPlatformMetadataSpec(runtime.NamespaceName, runtime.PlatformMetadataID)
 	platform.TypedSpec().Platform = n.options.Platform

@@ -90,7 +90,11 @@ func (n *Node) servicesLocked() []service {
 	}
 
 	var cri serviceState
-	if n.system.mounted {
+
+	switch {
+	case n.system.mounted && n.waitsForTPMLocked():
+		cri = serviceState{state: "Waiting", message: "Waiting for the TPM to be locked"}
+	case n.system.mounted:
 		cri = runningService()
 	}
 

@@ -151,6 +151,7 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 
 	out = append(out, n.installResourcesLocked()...)
 	out = append(out, n.volumeResourcesLocked()...)
+	out = append(out, n.etcdResourcesLocked()...)
 
 	pods, err := n.podResourcesLocked()
 	if err != nil {

@@ -8,11 +8,11 @@ import (
 	"github.com/cosi-project/runtime/pkg/resource/meta"
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/cosi-project/runtime/pkg/state/impl/inmem"
-	"github.com/cosi-project/runtime/pkg/state/impl/namespaced"
 	"github.com/cosi-project/runtime/pkg/state/registry"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/resources/config"
+	etcdresource "github.com/siderolabs/talos/pkg/machinery/resources/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
@@ -37,7 +37,7 @@ func keyOf(r resource.Resource) resourceKey {
 // newStore knows only the types of the release. Clients may not read others.
 func newStore(talos release) (*store, error) {
 	ctx := context.Background()
-	st := state.WrapCore(namespaced.NewState(inmem.Build))
+	st := state.WrapCore(inmem.NewState())
 
 	namespaces := registry.NewNamespaceRegistry(st)
 	if err := namespaces.RegisterDefault(ctx); err != nil {
@@ -46,7 +46,7 @@ func newStore(talos release) (*store, error) {
 
 	for _, ns := range []resource.Namespace{
 		hardware.NamespaceName, network.NamespaceName, runtime.NamespaceName, talosconfig.NamespaceName, k8s.NamespaceName,
-		cluster.NamespaceName, k8s.ControlPlaneNamespaceName, secrets.NamespaceName,
+		cluster.NamespaceName, k8s.ControlPlaneNamespaceName, secrets.NamespaceName, etcdresource.NamespaceName,
 	} {
 		if err := namespaces.Register(ctx, ns, "Talos "+ns); err != nil {
 			return nil, err
@@ -69,6 +69,10 @@ func newStore(talos release) (*store, error) {
 	}
 	if talos.since(14) {
 		known = append(known, &runtime.ImageFactorySchematic{}, &runtime.UnattendedInstallStatus{}, &runtime.BootID{})
+	}
+
+	if talos.since(15) {
+		known = append(known, &etcdresource.Config{}, &etcdresource.Spec{}, &etcdresource.ServiceSpec{})
 	}
 
 	for _, r := range known {

@@ -18,6 +18,8 @@ type system struct {
 	failedSyncs map[string][]string
 	// volumeErrors has the volumes that have failed.
 	volumeErrors map[string]error
+	// tpmLocked is true when Talos can no longer use TPM keys in this boot.
+	tpmLocked bool
 	// saved is true if the node has saved a configuration since its boot. Only then does Talos show the persistent one.
 	saved bool
 	// clusterUp is true if the cluster has an etcd.
@@ -29,6 +31,8 @@ type system struct {
 	installs bool
 	// startedWith is the configuration at the start of the boot.
 	startedWith configuration
+	// beforeTrial is the configuration to which a trial returns.
+	beforeTrial configuration
 	// trustRetriesAt is the time of a worker's next request for a certificate.
 	trustRetriesAt time.Time
 	clock          clock
@@ -72,6 +76,7 @@ func (n *Node) advanceLocked() {
 		n.provisionUserVolumesLocked()
 	}
 
+	n.advanceTPMLocked()
 	n.advanceTrustLocked()
 	n.advanceEtcdLocked()
 	n.advanceKubeletLocked()
@@ -79,7 +84,7 @@ func (n *Node) advanceLocked() {
 	n.recordServicesLocked()
 }
 
-// servicesMayStartLocked reports whether etcd, kubelet and trustd have what they wait for.
+// servicesMayStartLocked reports whether the boot is far enough for services, and the time is known.
 func (n *Node) servicesMayStartLocked() bool { return n.system.booted && n.system.clock.synced() }
 
 // wakeAfterLocked updates the state of a running node again after a delay. It returns the end of the delay.

@@ -79,6 +79,7 @@ func TestEachProgramTakesItsFlagsInItsOwnTime(t *testing.T) {
 	node := startBootstrapped(t, func(o *talosnode.Options) {
 		o.PodDelay = time.Hour
 		o.PodStart = time.Millisecond
+		o.TalosVersion = "v1.14.1" // its etcd needs a reboot
 	})
 	first := node.Configuration()
 
@@ -94,6 +95,45 @@ func TestEachProgramTakesItsFlagsInItsOwnTime(t *testing.T) {
 	assert.True(t, hasFlag(node, talosnode.ProgramAPIServer, "--v=2"))
 	assert.True(t, hasFlag(node, talosnode.ProgramEtcd, "--log-level=warn"))
 	assert.Equal(t, node.Configuration(), node.BootConfiguration())
+}
+
+func TestEtcdOfTalos115RestartsAtOnce(t *testing.T) {
+	t.Parallel()
+
+	node := startBootstrapped(t, func(o *talosnode.Options) {
+		quickPods(o)
+		o.TalosVersion = "v1.15.0"
+	})
+	require.NoError(t, node.PatchConfiguration([]byte("cluster: {etcd: {extraArgs: {log-level: warn}}}")))
+	patiently.For(t, "etcd", func() bool { return hasFlag(node, talosnode.ProgramEtcd, "--log-level=warn") })
+
+	require.NoError(t, node.PatchConfiguration([]byte("cluster: {etcd: {advertisedSubnets: [198.51.100.0/24]}}")))
+	assert.Equal(t, 1, node.Restarts(talosnode.ProgramEtcd), "the node has no address in the subnet")
+	assert.Zero(t, node.Restarts(talosnode.ProgramAPIServer))
+}
+
+func TestFailedTPMVolumeStopsPodsFromTalos1149(t *testing.T) {
+	t.Parallel()
+
+	volume := userVolume("data", "maxSize: 1GiB") + "\nencryption: {provider: luks2, keys: [{slot: 0, tpm: {}}]}"
+
+	for version, starts := range map[string]bool{"v1.14.8": true, "v1.14.9": false, "v1.15.0": false} {
+		node := startBootstrapped(t, func(o *talosnode.Options) {
+			withDataDisks(talosnode.ContentNone)(o)
+			o.TalosVersion = version
+		})
+		require.NoError(t, node.PatchConfiguration([]byte(volume)))
+		_, runs := node.Flags(talosnode.ProgramKubelet)
+		assert.True(t, runs, "the TPM is already locked")
+
+		require.NoError(t, node.PowerCycle())
+		waitRunning(t, node)
+
+		for _, program := range []talosnode.Program{talosnode.ProgramKubelet, talosnode.ProgramEtcd} {
+			_, runs = node.Flags(program)
+			assert.Equal(t, starts, runs, "%s on %s", program, version)
+		}
+	}
 }
 
 func TestWrongClockBreaksTLSUntilTimeSync(t *testing.T) {

@@ -91,8 +91,13 @@ func (metal) InContainer() bool       { return false }
 
 // validate checks a configuration like a node that runs a release, and returns the warnings.
 func validate(ctx context.Context, provider config.Provider, resources state.State, talos release, mode metal) ([]string, error) {
+	checked, err := talos.forLibrary(provider)
+	if err := errors.Join(err, talos.checkRules(provider)); err != nil {
+		return nil, err
+	}
+
 	// Otherwise the library would check the images of Kubernetes against its own version of Talos.
-	warnings, err := provider.ValidateAtRuntime(ctx, resources, mode, validation.WithLocal())
+	warnings, err := checked.ValidateAtRuntime(ctx, resources, mode, validation.WithLocal())
 	if err != nil || provider.RawV1Alpha1() == nil {
 		return warnings, err
 	}

@@ -33,8 +33,14 @@ func (n *Node) openUserVolumeLocked(id string, encryption config.EncryptionConfi
 		return nil
 	}
 
-	fits := func(key config.EncryptionKey) bool { return p.slots[key.Slot()] == n.secretOfLocked(key) }
+	fits := func(key config.EncryptionKey) bool {
+		return p.slots[key.Slot()] == n.secretOfLocked(key) && (!isTPMKey(key) || !n.system.tpmLocked && !n.hardware.NoTPM)
+	}
 	if len(p.slots) > 0 && !slices.ContainsFunc(encryption.Keys(), fits) {
+		if n.system.tpmLocked && slices.ContainsFunc(encryption.Keys(), isTPMKey) {
+			return fmt.Errorf("error opening encrypted volume: %w", errTPMLocked)
+		}
+
 		return errors.New("error opening encrypted volume: no handlers available to get encryption keys from: encryption key rejected")
 	}
 

@@ -198,6 +198,8 @@ func (n *Node) enrollLocked(encryption config.EncryptionConfig) error {
 func (n *Node) enrollKeyLocked(key config.EncryptionKey) error {
 	switch tpm := key.TPM(); {
 	case tpm == nil:
+	case n.system.tpmLocked:
+		return errTPMLocked
 	case tpm.CheckSecurebootOnEnroll() && !n.options.SecureBoot:
 		return errors.New("failed to enroll the TPM2 key, as SecureBoot is disabled (and checkSecurebootOnEnroll is enabled)")
 	case n.hardware.NoTPM:

@@ -21,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 const initLong = `Turn one machine in Talos maintenance mode into a cluster that runs fieldplane and manages itself. No kubeconfig is
@@ -233,7 +234,7 @@ func listImages(ctx context.Context, env connection.Environment, request cluster
 		fmt.Fprintf(env.ErrOut, "The list is for Talos %s without extensions or Secure Boot. "+
 			"For another medium, add --talos-version or --install-image.\n", talos)
 	}
-	if !clusterinit.KnowsImages(talos) {
+	if !render.KnowsImages(talos) {
 		env.Warn("Talos %s may need other tags of etcd, CoreDNS, Flannel and pause. "+
 			"Get them with talosctl image k8s-bundle of that version.", talos)
 	}

@@ -117,6 +117,8 @@ func TestInitListsImagesWithoutMachine(t *testing.T) {
 // Req: L-13
 func TestInitListsImagesOfTalosVersion(t *testing.T) {
 	for talos, want := range map[string][]string{
+		"v1.15.0": {"kubelet:v1.38.0", "etcd:v3.7.5", "coredns:v1.15.0", "flannel:v0.29.0", "pause:3.10.2"},
+		"v1.14.7": {"kubelet:v1.37.0", "etcd:v3.7.4", "coredns:v1.14.7", "flannel:v0.28.11", "pause:3.10.2"},
 		"v1.14.1": {"kubelet:v1.37.0", "etcd:3.7.1", "coredns:v1.14.7", "flannel:0.28.9", "pause:3.10.2"},
 		"v1.13.9": {"kubelet:v1.36.3", "etcd:v3.6.12", "coredns:v1.14.6", "flannel:0.28.8", "pause:3.10.1"},
 	} {
@@ -127,6 +129,6 @@ func TestInitListsImagesOfTalosVersion(t *testing.T) {
 			assert.Contains(t, s.Out, "/"+image+"\n")
 		}
 	}
-	s := newSession().RunUnrecorded("cluster", "init", "--list-images", "--talos-version", "v1.14.0").WantOK(t)
+	s := newSession().RunUnrecorded("cluster", "init", "--list-images", "--talos-version", "v1.15.1").WantOK(t)
 	assert.Contains(t, s.ErrOut, "k8s-bundle")
 }

@@ -1,6 +1,7 @@
 package adoption_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -118,6 +119,22 @@ func TestDocumentsArePatchedByField(t *testing.T) {
 }
 
 // Req: L-05, L-13
+func TestClusterOnTalos115KeepsItsFormat(t *testing.T) {
+	t.Parallel()
+	const endpoints = document + "StaticEndpointsConfig\naddresses:\n  - 192.0.2.31\n"
+	for minor := 13; minor <= 15; minor++ {
+		machines := []adoption.Machine{adoptiontest.Machine(t, minor, 1, true, endpoints), adoptiontest.Machine(t, minor, 2, false, endpoints)}
+		for i := range machines {
+			machines[i].TalosVersion = "v1.15.0"
+		}
+		plan := planOf(t, machines...)
+		assert.Equal(t, fmt.Sprintf("v1.%d", minor), plan.Cluster.Spec.VersionContract)
+		assert.Equal(t, []v1alpha1.ConfigPatch{{Inline: endpoints}}, plan.Cluster.Spec.ConfigPatches)
+		assert.Empty(t, plan.Notes)
+	}
+}
+
+// Req: L-05, L-13
 func TestOnlyAdoptedMachineMayLackInstall(t *testing.T) {
 	t.Parallel()
 	plan := planOf(t, adoptiontest.Machine(t, 14, 1, true, document+"HostnameConfig\nauto: 'off'\nhostname: own",
@@ -160,6 +177,9 @@ func TestRefusalsNameDocument(t *testing.T) {
 		worker := adoptiontest.Machine(t, 13, 2, false)
 		worker.TalosVersion = first.TalosVersion
 		expectRefusal(t, first, worker)
+	})
+	t.Run("rotation of the etcd CA", func(t *testing.T) {
+		expectRefusal(t, adoptiontest.Machine(t, 15, 1, true, document+"EtcdCAConfig\nacceptedCAs: [s3cr3t]"))
 	})
 	t.Run("unreadable encryption", func(t *testing.T) {
 		expectRefusal(t, adoptiontest.Machine(t, 14, 1, true, encryption+"{resources: [s3cr3t]}"))

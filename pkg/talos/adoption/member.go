@@ -10,6 +10,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/runtime"
 	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
+	"github.com/siderolabs/talos/pkg/machinery/gendata"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -22,11 +23,13 @@ import (
 )
 
 const (
-	adviceNewer = "This version of fieldplane renders the configurations of Talos up to 1.14. Keep using talosctl for this cluster."
-
 	adviceEncryption     = "Make secretbox the first provider for secrets. Keep the other providers, or their data become unreadable."
 	adviceSameEncryption = "Give all control planes the same encryption. Keep all keys and their names, or data become unreadable."
 )
+
+func adviceNewer() string {
+	return "This release of fieldplane knows Talos up to " + gendata.VersionTag + ". Upgrade it, or keep using talosctl for this cluster."
+}
 
 // member is a running machine that is to be adopted, with the TalosMachine that the plan creates for it.
 type member struct {
@@ -41,12 +44,12 @@ type member struct {
 
 func newMember(machine Machine, options Options) (*member, error) {
 	if unknown := render.UnknownKinds(machine.Config); len(unknown) > 0 {
-		return nil, refuse(adviceNewer, "machine %s has documents of a newer Talos: %s", machine, shortlist.Join(unknown, maxListed))
+		return nil, refuse(adviceNewer(), "machine %s has documents of a newer Talos: %s", machine, shortlist.Join(unknown, maxListed))
 	}
 	m := &member{Machine: machine}
 	err := m.loadConfig()
 	if err != nil || !isComplete(m.provider) {
-		return nil, refuse(adviceNewer, "the configuration of machine %s is incomplete or not readable", machine)
+		return nil, refuse(adviceNewer(), "the configuration of machine %s is incomplete or not readable", machine)
 	}
 	role := v1alpha1.MachineRole(m.provider.RawV1Alpha1().MachineConfig.MachineType)
 	switch {

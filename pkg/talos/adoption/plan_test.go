@@ -68,7 +68,7 @@ func TestGeneratedClustersAreAdoptedUnchanged(t *testing.T) {
 			minor := 6 + seed
 			label := "machine.nodeLabels.line"
 			if minor >= 14 {
-				minor = 14
+				minor = 14 + seed%2
 				label = "KubeNodeConfig.labels.line"
 			}
 			patches := adoptiontest.RandomPatches(random, minor)
@@ -141,7 +141,7 @@ func expectRoomForNewMachines(t *testing.T, plan adoption.Plan) {
 // Req: L-05
 func TestDefaultConfigurationsNeedNoPatches(t *testing.T) {
 	t.Parallel()
-	for minor := 6; minor <= 14; minor++ {
+	for minor := 6; minor <= 15; minor++ {
 		machines := []adoption.Machine{adoptiontest.Machine(t, minor, 1, true), adoptiontest.Machine(t, minor, 2, false)}
 		for i := range machines {
 			machines[i].TalosVersion = fmt.Sprintf("v1.%d.5", max(minor, 10))

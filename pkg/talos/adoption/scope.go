@@ -32,9 +32,10 @@ var (
 	// If a cluster has no workers yet, only these settings of its control planes are passed on to future workers.
 	anyRoleField = regexp.MustCompile(`^(cluster\.(network|discovery|clusterName)|machine\.(registries|time|install)|` +
 		`machine\.features\.(hostDNS|kubePrism)|` +
-		`(Registry\w+|TimeSync|Resolver|TrustedRoots|Kube(Network|Cluster|Prism)|DiscoveryService|UnattendedInstall)Config)($|[./])`)
+		`(Registry\w+|TimeSync|Resolver|TrustedRoots|StaticEndpoints|` +
+		`Kube(Network|Cluster|Prism)|DiscoveryService|UnattendedInstall)Config)($|[./])`)
 	// controlPlaneField matches the changes of the programs and the manifests of a control plane.
-	controlPlaneField = regexp.MustCompile(`^(cluster\.|` +
+	controlPlaneField = regexp.MustCompile(`^(cluster\.|Etcd|` +
 		`Kube(APIServer|Admission|Audit|Auth|Controller|Scheduler|Proxy|CoreDNS|Flannel|\w+Manifest))`)
 )
 
@@ -96,6 +97,9 @@ func (c change) isWrongForNewMachines(kubernetesVersion string) bool {
 	}
 	if image, pinned := c.pinnedImage(); pinned && render.ImageVersion(image.Value) != kubernetesVersion {
 		return true // New machines must get the versions of the cluster.
+	}
+	if strings.HasPrefix(c.name(), "StaticEndpointsConfig") {
+		return false // Its addresses are those of the control planes.
 	}
 	return slices.ContainsFunc(c.settings, func(s setting.Setting) bool { return addressField.MatchString(s.Path) })
 }

@@ -415,9 +415,10 @@ func TestReviewWarnsOnceOfANewerTalos(t *testing.T) {
 		warnings      int
 	}{
 		{"v1.14.9", "", 0},
-		{"v1.15.0", "", 1},
-		{"v1.14.1", "r.example/installer:v1.15.2", 1},
-		{"v1.16.0-alpha.1", "r.example/installer:v1.15.2", 1},
+		{"v1.15.0", "", 0},
+		{"v1.16.0", "", 1},
+		{"v1.14.1", "r.example/installer:v1.16.2", 1},
+		{"v1.17.0-alpha.1", "r.example/installer:v1.16.2", 1},
 	} {
 		in := newInput()
 		in.Cluster.Spec.InstallImage = tc.image

@@ -2,6 +2,8 @@ package machine
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -21,7 +23,7 @@ const (
 // Kubernetes has the operations that read how Talos runs Kubernetes. All need RoleAdmin. Their results may contain secrets.
 type Kubernetes interface {
 	// Arguments reads the command lines of kubelet, kube-apiserver, kube-controller-manager and kube-scheduler, by these names.
-	// It leaves out the programs that the node does not start.
+	// It leaves out the programs that the node does not start. The kubelet's line ends with its FeatureGateFlags.
 	Arguments(ctx context.Context) (map[string][]string, error)
 	// Manifests reads the objects that Talos creates in a new cluster, in their order. Only control planes have them.
 	Manifests(ctx context.Context) ([]map[string]any, error)
@@ -33,7 +35,7 @@ func (s *session) Arguments(ctx context.Context) (map[string][]string, error) {
 	arguments := map[string][]string{}
 	kubelet, err := safe.StateGetByID[*k8s.KubeletSpec](ctx, s.cosi, k8s.KubeletID)
 	if err == nil {
-		arguments[k8s.KubeletID] = kubelet.TypedSpec().Args
+		arguments[k8s.KubeletID] = slices.Concat(kubelet.TypedSpec().Args, FeatureGateFlags(kubelet.TypedSpec().Config))
 	} else if !state.IsNotFoundError(err) {
 		return nil, s.secretReadError(ctx, OpArguments, err)
 	}
@@ -46,6 +48,16 @@ func (s *session) Arguments(ctx context.Context) (map[string][]string, error) {
 		}
 	}
 	return arguments, nil
+}
+
+// FeatureGateFlags returns the feature gates of a kubelet's configuration file as flags.
+func FeatureGateFlags(kubeletConfig map[string]any) []string {
+	gates, _ := kubeletConfig["featureGates"].(map[string]any)
+	var flags []string
+	for _, name := range slices.Sorted(maps.Keys(gates)) {
+		flags = append(flags, fmt.Sprintf("--feature-gates=%s=%v", name, gates[name]))
+	}
+	return flags
 }
 
 // commandOf returns the commands and arguments of a pod's containers.

@@ -136,6 +136,15 @@ func hasOSCA(bundle *secrets.Bundle) bool {
 	return hasCertificates && bundle.Certs.OS != nil
 }
 
+// hasPostQuantumCA reports whether the CA of the Talos API has an ML-DSA key, which Talos can read since 1.15.
+func hasPostQuantumCA(bundle *secrets.Bundle) bool {
+	if !hasOSCA(bundle) {
+		return false
+	}
+	certificate, err := bundle.Certs.OS.GetCert()
+	return err == nil && secrets.IsPQC(certificate)
+}
+
 // Redact removes all values of a bundle from a text. It also removes the beginning of a value at the end of the text, because strings from
 // nodes may be truncated.
 func Redact(text string, bundle *secrets.Bundle) string {
@@ -161,6 +170,12 @@ func Redact(text string, bundle *secrets.Bundle) string {
 
 // oneLine converts a machinery error with several lines and bullets to one line, for conditions and events.
 func oneLine(err error) string {
+	// A line that ends with a colon introduces the next one.
+	return strings.ReplaceAll(strings.Join(errorLines(err), "; "), ":; ", ": ")
+}
+
+// errorLines returns the lines of a machinery error, without bullets.
+func errorLines(err error) []string {
 	var lines []string
 	for line := range strings.Lines(err.Error()) {
 		line = strings.TrimPrefix(strings.TrimSpace(line), "* ")
@@ -174,6 +189,5 @@ func oneLine(err error) string {
 			lines = append(lines, line)
 		}
 	}
-	// A line that ends with a colon introduces the next one.
-	return strings.ReplaceAll(strings.Join(lines, "; "), ":; ", ": ")
+	return lines
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
+	"github.com/siderolabs/talos/pkg/machinery/config/types/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/runtime"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
@@ -45,6 +46,9 @@ func trackConflicts(patch Patch, provider, generated config.Provider, origins ma
 	// The server generates none of these documents, so a patch has added them.
 	case !slices.ContainsFunc(kinds, generated.Has):
 		advice = "Use only one of the two. If the server generates the field, raise spec.versionContract"
+	// Talos reports both documents of etcd, and the general advice would have the user delete them.
+	case kinds[0] == etcd.EtcdCAConfig:
+		advice = "Move the setting to " + etcd.EtcdMemberConfig
 	// Two old settings have no field of the same name in their new document, so they need their own advice: those of the installation, and
 	// the permission to schedule pods on control planes.
 	case kinds[0] == runtime.UnattendedInstallConfigKind:

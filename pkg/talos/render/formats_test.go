@@ -47,7 +47,7 @@ func everySetting(_ *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
 
 // Req: L-13
 func TestBothFormatsRenderBothRoles(t *testing.T) {
-	for _, contract := range contracts {
+	for _, contract := range []string{"v1.13", "v1.14", "v1.15"} {
 		for _, role := range roles {
 			in := withContract(newInput(newBundle(t), everySetting), contract)
 			in.Machine.Spec.Role = role
@@ -115,7 +115,9 @@ func TestBothFormatsMeanTheSame(t *testing.T) {
 	for _, role := range roles {
 		in := newInput(newBundle(t), everySetting)
 		in.Machine.Spec.Role = role
-		assert.Equal(t, meaning(mustRender(t, in)), meaning(mustRender(t, withContract(in, "v1.14"))), role)
+		for _, contract := range []string{"v1.14", "v1.15"} {
+			assert.Equal(t, meaning(mustRender(t, in)), meaning(mustRender(t, withContract(in, contract))), "%s %s", contract, role)
+		}
 	}
 }
 
@@ -283,7 +285,7 @@ func TestInstallerFromSecretIsHidden(t *testing.T) {
 // Req: L-13, I-09
 func TestIncompleteConfigurationsCauseNoPanic(t *testing.T) {
 	bundle := newBundle(t)
-	config, err := Render(withContract(controlPlaneInput(bundle), "v1.14"))
+	config, err := Render(withContract(controlPlaneInput(bundle), "v1.15"))
 	require.NoError(t, err)
 	const separator = "\n---\n"
 	documents := strings.Split(string(config), separator)
@@ -316,7 +318,7 @@ func TestQuotesChangeOnlyForAmbiguousValues(t *testing.T) {
 
 // Req: L-13
 func TestMachineryDoesNotLimitKubernetesOfOtherTalos(t *testing.T) {
-	for talos, kubernetes := range map[string]string{"v1.13.9": "v1.31.0", "v1.15.0": "v1.38.0"} {
+	for talos, kubernetes := range map[string]string{"v1.13.9": "v1.31.0", "v1.16.0": "v1.39.0"} {
 		in := withPatches()
 		in.Cluster.Spec.Upgrade.TalosVersion = talos
 		in.Cluster.Spec.KubernetesVersion = kubernetes

@@ -21,6 +21,9 @@ func generateConfig(in Input, contract *config.VersionContract, role machine.Typ
 	if in.Bundle == nil {
 		return nil, errors.New("no secrets bundle")
 	}
+	if !contract.PQCSupported() && hasPostQuantumCA(in.Bundle) {
+		return nil, errors.New("the secrets bundle has a post-quantum CA, which needs spec.versionContract v1.15 or later")
+	}
 	if !isEndpoint(cluster.ControlPlaneEndpoint) {
 		return nil, fmt.Errorf("cluster spec.controlPlaneEndpoint %q: must be https://HOST[:PORT]", cluster.ControlPlaneEndpoint)
 	}

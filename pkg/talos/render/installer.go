@@ -148,7 +148,7 @@ func secureBootVariant(repository string) string {
 func ValidateTalosUpgrade(to, kubernetesVersion string, machine *v1alpha1.TalosMachine) error {
 	wanted, err := version.ParseSemantic(to)
 	if err != nil {
-		return errors.New("must be a full version such as v1.14.1")
+		return errors.New("must be a full version such as v1.15.0")
 	}
 	// Check the kubelet's version too, because during a Kubernetes upgrade it is older than that of the API server.
 	kubelet := ptr.Deref(machine.Status.Components, v1alpha1.KubernetesComponents{}).Kubelet

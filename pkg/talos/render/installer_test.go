@@ -83,9 +83,9 @@ func TestNewMachinesInstallTheVersionOfTheUpgrade(t *testing.T) {
 
 // Req: L-02
 func TestTalosGoesAtMostOneMinorVersionUp(t *testing.T) {
-	for from := 10; from <= 14; from++ {
-		for to := 10; to <= 14; to++ {
-			for kubernetes := 28; kubernetes <= 38; kubernetes++ {
+	for from := 10; from <= 16; from++ {
+		for to := 10; to <= 16; to++ {
+			for kubernetes := 28; kubernetes <= 40; kubernetes++ {
 				machine := &v1alpha1.TalosMachine{Status: v1alpha1.TalosMachineStatus{
 					TalosVersion: fmt.Sprintf("v1.%d.3", from), Configuration: &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}},
 				}}

@@ -55,7 +55,8 @@ func fitOf(cluster *v1alpha1.TalosClusterSpec, medium v1alpha1.BootMedium, image
 	switch booted := medium.TalosVersion; {
 	case !installs:
 		err = checkTalos(booted, cluster, "the Talos on the disk", "Wipe the disk, and boot another version")
-	case IsOlder(booted, "v1.14") && !IsOlder(cluster.VersionContract, "v1.14"):
+	// Since v1.14, each contract generates documents that an older Talos does not know.
+	case IsOlder(booted, cluster.VersionContract) && !IsOlder(cluster.VersionContract, "v1.14"):
 		err = fmt.Errorf("the boot medium has Talos %s, which cannot read the format of spec.versionContract %s. Boot that version",
 			booted, cluster.VersionContract)
 	case releaseVersion.MatchString(booted) && checkPairing(booted, cluster.KubernetesVersion) != nil:

@@ -79,7 +79,7 @@ func taintSection(taints []v1alpha1.NodeTaint) (document, error) {
 
 // registerTaints makes the kubelet of a worker create its Node with the taints. Talos cannot set them later: Kubernetes refuses
 // each update in which a kubelet changes taints, and Talos sets the labels in the same update.
-func registerTaints(provider config.Provider, machine *v1alpha1.TalosMachineSpec) (config.Provider, error) {
+func registerTaints(provider config.Provider, machine *v1alpha1.TalosMachineSpec, contract *config.VersionContract) (config.Provider, error) {
 	if machine.Role != v1alpha1.RoleWorker || len(machine.NodeTaints) == 0 {
 		return provider, nil
 	}
@@ -104,7 +104,7 @@ func registerTaints(provider config.Provider, machine *v1alpha1.TalosMachineSpec
 	if err != nil {
 		return nil, err
 	}
-	return merge(provider, patch)
+	return merge(provider, patch, contract)
 }
 
 // kind adds the header of a Talos document of the given kind.

@@ -1,13 +1,17 @@
 package render
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	configdocument "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/block"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
 )
 
 func TestPatchKeepsTheDiskOfAUserVolume(t *testing.T) {
@@ -16,7 +20,7 @@ func TestPatchKeepsTheDiskOfAUserVolume(t *testing.T) {
 		provider, err := configloader.NewFromBytes([]byte(header + "provisioning: " + provisioning))
 		require.NoError(t, err)
 		before = provider.Documents()[0].Clone().(*block.UserVolumeConfigV1Alpha1).ProvisioningSpec
-		merged, err := merge(provider, []byte(header+patch))
+		merged, err := merge(provider, []byte(header+patch), config.TalosVersion1_13)
 		require.NoError(t, err)
 		return before, merged.Documents()[0].(*block.UserVolumeConfigV1Alpha1).ProvisioningSpec
 	}
@@ -31,6 +35,20 @@ func TestPatchKeepsTheDiskOfAUserVolume(t *testing.T) {
 	}
 	_, after := provisioningAfter("{"+selector+", minSize: 1GiB}", "volumeType: directory")
 	assert.True(t, after.IsZero(), "a directory has no disk")
+}
+
+// Req: L-13
+func TestRunningConfigurationMayShareAnchors(t *testing.T) {
+	const main = "version: v1alpha1\nmachine: {type: worker, sysctls: %s}\n---\n"
+	const params = "{a: '1'}"
+	want, _, err := Normalize([]byte(fmt.Sprintf(main, params) + doc("SysfsConfig", "params: "+params)))
+	require.NoError(t, err)
+	shared := []byte(fmt.Sprintf(main, "&p "+params) + doc("SysfsConfig", "params: *p "))
+	require.NoError(t, plainyaml.CheckDocuments(shared))
+	normal, unknown, err := Normalize(shared)
+	require.NoError(t, err)
+	assert.Equal(t, string(want), string(normal))
+	assert.Empty(t, unknown)
 }
 
 // Req: L-13

@@ -11,6 +11,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+	"github.com/siderolabs/talos/pkg/machinery/gendata"
 	"go.yaml.in/yaml/v4"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -23,6 +24,9 @@ var (
 	errEmptyPatch = errors.New("must not be empty: remove the entry, or write a part of a Talos configuration in YAML")
 	errJSONPatch  = errors.New("must not be a JSON patch (RFC 6902): Talos does not apply one to a configuration of several documents; " +
 		"write the wanted part of the configuration in YAML, and $patch: delete to remove a part")
+	// errNewerTalos ends the error for an unknown name, which is either a typo or from a newer Talos.
+	errNewerTalos = errors.New("This release of fieldplane knows Talos up to " + gendata.VersionTag + //nolint:staticcheck // A sentence.
+		". Check the spelling, or upgrade fieldplane")
 )
 
 // Patch is a patch of a cluster or a machine.
@@ -92,15 +96,19 @@ func secretNames(patches []Patch) []string {
 	return names
 }
 
-func (p Patch) applyTo(provider config.Provider, secrets SecretPatches) (config.Provider, error) {
+func (p Patch) applyTo(provider config.Provider, secrets SecretPatches, contract *config.VersionContract) (config.Provider, error) {
 	if !p.fromSecret() {
-		return merge(provider, []byte(p.Inline))
+		return merge(provider, []byte(p.Inline), contract)
 	}
 	stored, ok := secrets[*p.SecretRef]
 	if !ok || stored.Problem != "" {
 		return nil, secretFreeError{errors.New(cmp.Or(stored.Problem, "Secret "+p.SecretRef.Name+" was not read"))}
 	}
-	merged, err := merge(provider, stored.Text)
+	merged, err := merge(provider, stored.Text, contract)
+	if errors.Is(err, errNewerTalos) {
+		return nil, secretFreeError{fmt.Errorf("key %s of Secret %s has an unknown kind, field or value. %w",
+			p.SecretRef.Key, p.SecretRef.Name, errNewerTalos)}
+	}
 	if err != nil {
 		return nil, secretFreeError{fmt.Errorf("key %s of Secret %s is not a valid patch. Find the cause with talosctl machineconfig patch",
 			p.SecretRef.Key, p.SecretRef.Name)}
@@ -116,14 +124,21 @@ func ValidatePatch(patch []byte) error {
 }
 
 func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
+	if len(patch) > MaxPatch {
+		return nil, fmt.Errorf("must have at most %d KiB, but has %d: divide it into several patches", MaxPatch>>10, (len(patch)+1023)>>10)
+	}
+	patch = plainyaml.WithoutSharedAnchors(patch)
 	if err := checkDocuments(patch); err != nil {
 		return nil, err
 	}
 	// Do not use LoadPatches, because it opens files for some strings.
 	loaded, err := configpatcher.LoadPatch(patch)
 	if err != nil {
-		if kind := unknownKind.FindStringSubmatch(err.Error()); kind != nil {
-			return nil, fmt.Errorf("kind %s is unknown: use the documents of Talos %s or earlier", kind[1], &newestContract)
+		if header := unknownKind.FindStringSubmatch(err.Error()); header != nil {
+			return nil, fmt.Errorf("kind %s of apiVersion %s is unknown. %w", header[1], header[2], errNewerTalos)
+		}
+		if unknownName.MatchString(err.Error()) {
+			return nil, fmt.Errorf("must be a part of a Talos configuration: %s. %w", oneLine(err), errNewerTalos)
 		}
 		return nil, fmt.Errorf("must be a part of a Talos configuration: %s", oneLine(err))
 	}
@@ -134,8 +149,11 @@ func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
 	return strategic, nil
 }
 
-// unknownKind matches the machinery's error for a document that it does not know. The error has no type.
-var unknownKind = regexp.MustCompile(`("\w{1,64}") "v1alpha1": not registered`)
+// These match the machinery's errors for a document, and for a field or a constant, that it does not know. The errors have no types.
+var (
+	unknownKind = regexp.MustCompile(`("\w{1,64}") "(\w{1,64})": not registered`)
+	unknownName = regexp.MustCompile(`unknown keys found|does not belong to \w+ values`)
+)
 
 // MaxPatch is the maximum length of a patch. It is enough for the manifests of a network plugin.
 const MaxPatch = 512 << 10
@@ -143,9 +161,6 @@ const MaxPatch = 512 << 10
 // checkDocuments refuses empty patches, empty list items, JSON patches, and YAML that is too expensive to
 // parse.
 func checkDocuments(patch []byte) error {
-	if len(patch) > MaxPatch {
-		return fmt.Errorf("must have at most %d KiB, but has %d: divide it into several patches", MaxPatch>>10, (len(patch)+1023)>>10)
-	}
 	if len(bytes.TrimSpace(patch)) == 0 {
 		return errEmptyPatch
 	}

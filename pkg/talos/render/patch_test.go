@@ -56,7 +56,7 @@ func TestAliasesAndDepthAreLimited(t *testing.T) {
 		"aliases of aliases":      {pod(bomb), "fewer aliases"},
 		"indented first line":     {" debug: true\n " + pod(bomb), "fewer aliases"},
 		"aliases of a long text":  {pod(long + ", b: [" + strings.Repeat("*a, ", 100) + "]"), "fewer aliases"},
-		"alias in each document":  {pod(long) + strings.Repeat("---\nname: *a\n", 100), "fewer aliases"},
+		"alias in each document":  {pod(long) + strings.Repeat("---\nname: *a\n", 100), "unknown anchor"},
 	} {
 		assert.Contains(t, fmt.Sprint(ValidatePatch([]byte(test.patch))), test.want, name)
 	}

@@ -12,10 +12,13 @@ import (
 // ambiguous matches a text in single quotes that YAML 1.1 would otherwise read as a boolean, a number with base 60, or a merge key.
 var ambiguous = regexp.MustCompile(`'(y|Y|yes|Yes|YES|on|On|ON|n|N|no|No|NO|off|Off|OFF|<<|[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)'`)
 
-// withDoubleQuotes writes ambiguous strings in double quotes: 'off' becomes "off". Versions of the YAML library choose different quotes, so
-// without this an update of the library would change the hashes of running configurations.
+// trailingSpace matches a space at the end of a line. Without quotes, only a literal block can have one.
+var trailingSpace = regexp.MustCompile(`(?m) $`)
+
+// withDoubleQuotes writes ambiguous strings, and texts with a space at the end of a line, in double quotes: 'off' becomes "off". Versions
+// of the YAML library choose different styles, so without this an update of the library would change the hashes of running configurations.
 func withDoubleQuotes(text []byte) ([]byte, error) {
-	if !ambiguous.Match(text) {
+	if !ambiguous.Match(text) && !trailingSpace.Match(text) {
 		return text, nil
 	}
 	parsed, err := plainyaml.Decode[yaml.Node](text)
@@ -33,7 +36,9 @@ func withDoubleQuotes(text []byte) ([]byte, error) {
 }
 
 func requote(node *yaml.Node) {
-	if quoted := "'" + node.Value + "'"; node.Style == yaml.SingleQuotedStyle && ambiguous.FindString(quoted) == quoted {
+	quoted := "'" + node.Value + "'"
+	isAmbiguous := node.Style == yaml.SingleQuotedStyle && ambiguous.FindString(quoted) == quoted
+	if isAmbiguous || node.Style == yaml.LiteralStyle && trailingSpace.MatchString(node.Value) {
 		node.Style = yaml.DoubleQuotedStyle
 	}
 	for _, child := range node.Content {

@@ -15,7 +15,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
-	"github.com/siderolabs/talos/pkg/machinery/config/validation"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
@@ -130,7 +129,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	}
 	provider := generated
 	if generatedPatch != nil {
-		if provider, err = merge(generated, generatedPatch); err != nil {
+		if provider, err = merge(generated, generatedPatch, contract); err != nil {
 			return nil, err
 		}
 	}
@@ -144,7 +143,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	var conflict error
 	conflictOrigins := map[string]string{}
 	for _, patch := range patches {
-		if provider, err = patch.applyTo(provider, in.Secrets); err == nil {
+		if provider, err = patch.applyTo(provider, in.Secrets, contract); err == nil {
 			err = result.recordStep(provider)
 		}
 		if err != nil {
@@ -173,7 +172,7 @@ func (r *rendering) recordStep(provider config.Provider) error {
 
 // finalize adds the settings that depend on the result of the patches, validates the configuration, and encodes it.
 func finalize(provider config.Provider, in Input, contract *config.VersionContract) ([]byte, error) {
-	provider, err := registerTaints(provider, &in.Machine.Spec)
+	provider, err := registerTaints(provider, &in.Machine.Spec, contract)
 	if err != nil {
 		return nil, err
 	}
@@ -185,8 +184,7 @@ func finalize(provider config.Provider, in Input, contract *config.VersionContra
 		// Set missing images again. Otherwise Talos would run its own default version of a component whose document a patch has deleted.
 		setImages(provider, VersionsOf(in.Cluster), missingImages)
 	}
-	// Without WithLocal, the machinery would compare the Kubernetes version with its own Talos, not with that of the machine.
-	if _, err := provider.ValidateAsClient(metalMode{}, validation.WithLocal()); err != nil {
+	if err := validate(provider, talosOf(&in.Cluster.Spec, in.Machine)); err != nil {
 		return nil, err
 	}
 	if err := checkFiles(provider); err != nil {
@@ -264,13 +262,6 @@ func encodeWithinLimits(provider config.Provider) ([]byte, error) {
 	}
 	return text, nil
 }
-
-// metalMode is the runtime mode of machines that install Talos on a disk.
-type metalMode struct{}
-
-func (metalMode) String() string        { return "metal" }
-func (metalMode) RequiresInstall() bool { return true }
-func (metalMode) InContainer() bool     { return false }
 
 // HashOf returns the hexadecimal SHA-256 of a configuration, which identifies it in the status.
 func HashOf(config []byte) string {

@@ -156,7 +156,7 @@ func TestRenderErrorsNameCause(t *testing.T) {
 		},
 		"Talos version missing":      func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "" },
 		"invalid Talos version":      func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "latest" },
-		"Talos version too new":      func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "v1.15.0" },
+		"Talos version too new":      func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "v1.16.0" },
 		"short Kubernetes version":   func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.36" },
 		"invalid Kubernetes version": func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "a.b.c" },
 		"Kubernetes version too old": func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.25.0" },

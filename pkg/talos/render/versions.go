@@ -18,10 +18,10 @@ import (
 )
 
 // A cluster has two kinds of Talos version. Its version contract, such as v1.13, fixes the format and the defaults of its configurations.
-// The version that a machine runs, such as v1.14.1, can be newer, and limits the versions of Kubernetes.
+// The version that a machine runs, such as v1.15.0, can be newer, and limits the versions of Kubernetes.
 
 // newestContract is the newest format of configurations that Talos's library knows. Later versions of Talos accept it too.
-var newestContract = *config.TalosVersion1_14
+var newestContract = *config.TalosVersion1_15
 
 // vanillaSchematic is the id of Talos without extensions in the image factory.
 const vanillaSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
@@ -30,7 +30,7 @@ const vanillaSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2e
 func parseContract(versionContract string) (*config.VersionContract, error) {
 	contract, err := config.ParseContractFromVersion(versionContract)
 	if err != nil {
-		return nil, fmt.Errorf("cluster spec.versionContract %q: must be a version such as v1.14", versionContract)
+		return nil, fmt.Errorf("cluster spec.versionContract %q: must be a version such as v1.15", versionContract)
 	}
 	if contract.Greater(&newestContract) {
 		return nil, fmt.Errorf("versionContract %q is not supported. Use %s, and choose a newer Talos with spec.installImage",
@@ -129,7 +129,7 @@ func usableBootedVersion(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.T
 func checkPairing(talosVersion, kubernetesVersion string) error {
 	contract, err := config.ParseContractFromVersion(talosVersion)
 	if err != nil {
-		return fmt.Errorf("version %q of Talos: must be a version such as v1.14", talosVersion)
+		return fmt.Errorf("version %q of Talos: must be a version such as v1.15", talosVersion)
 	}
 	kubernetes, err := version.ParseSemantic(kubernetesVersion)
 	if err != nil {
@@ -137,8 +137,8 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 	}
 
 	// Talos's library lists the supported versions of Kubernetes only up to its own version of Talos. Each later minor version of Talos is
-	// taken to move that range up by one. So shift both versions back by the same number: if the library knows Talos 1.14, check Talos
-	// 1.16 with Kubernetes 1.38 as Talos 1.14 with Kubernetes 1.36.
+	// taken to move that range up by one. So shift both versions back by the same number: if the library knows Talos 1.15, check Talos
+	// 1.17 with Kubernetes 1.39 as Talos 1.15 with Kubernetes 1.37.
 	minorsAhead := 0
 	if contract.Greater(&newestContract) {
 		minorsAhead = contract.Minor - newestContract.Minor

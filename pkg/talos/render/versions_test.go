@@ -81,7 +81,12 @@ func TestInstalledTalosLimitsKubernetes(t *testing.T) {
 		{"v1.13", "factory.talos.dev/metal-installer/abc:v1.14.0", "v1.38.0", false},
 		{"v1.13", "factory.talos.dev/metal-installer/abc:v1.14.0", "v1.37.0", true},
 		{"v1.13", "factory.talos.dev/metal-installer/abc@sha256:00", "v1.37.0", false},
-		{"v1.15", "", "v1.37.0", false},
+		{"v1.14", "", "v1.38.0", false},
+		{"v1.14", "factory.talos.dev/metal-installer/abc:v1.15.0", "v1.38.0", true},
+		{"v1.15", "", "v1.38.0", true},
+		{"v1.15", "", "v1.32.0", false},
+		{"v1.15", "", "v1.39.0", false},
+		{"v1.16", "", "v1.38.0", false},
 	} {
 		assert.Equal(t, tc.ok, ValidateVersions(tc.talos, tc.image, tc.kubernetes) == nil, tc)
 	}

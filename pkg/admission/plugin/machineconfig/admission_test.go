@@ -371,7 +371,8 @@ func TestNewClusterNeedsSupportedVersions(t *testing.T) {
 		{"v1.13", "", "v1.20.0", `spec.kubernetesVersion: Invalid value: "v1.20.0"`},
 		{"v1.14", "", "v1.37.0", ""},
 		{"v1.14", "r.example/installer:v1.13.9", "v1.36.2", "machines would install the older Talos v1.13.9"},
-		{"v1.15", "", "v1.36.2", `spec.versionContract: Invalid value: "v1.15": versionContract "v1.15" is not supported. Use v1.14`},
+		{"v1.15", "", "v1.38.0", ""},
+		{"v1.16", "", "v1.36.2", `spec.versionContract: Invalid value: "v1.16": versionContract "v1.16" is not supported. Use v1.15`},
 	} {
 		p := newConfigPlant(t)
 		created := p.cluster.DeepCopy()

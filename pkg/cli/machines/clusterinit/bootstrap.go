@@ -77,7 +77,7 @@ func (r *run) bootstrap(ctx context.Context, session machine.Client, talosVersio
 		return "", err
 	}
 	const advice = "Copy the image to the mirror, and run the command again. To change a version, wipe the machine and add --reinstall."
-	images := knownImages(talosVersion, summary.Images)
+	images := render.ImagesToPull(talosVersion, summary.Images)
 	if blocker, err := r.pull(ctx, session, images, advice); blocker != "" || err != nil {
 		return blocker, err
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/siderolabs/talos/pkg/machinery/gendata"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
@@ -122,7 +122,7 @@ func (r *run) advanceInMaintenance(ctx context.Context, observed maintenance.Har
 		if err != nil {
 			return "", err
 		}
-		if err := r.saveSecrets(); err != nil {
+		if err := r.saveSecrets(newRecord.BootMedium); err != nil {
 			return "", err
 		}
 		// Clear the flag, so that one --reinstall erases the disk only once.
@@ -143,12 +143,12 @@ func (r *run) advanceInMaintenance(ctx context.Context, observed maintenance.Har
 }
 
 // saveSecrets creates the secrets, unless they exist.
-func (r *run) saveSecrets() error {
+func (r *run) saveSecrets(medium *v1alpha1.BootMedium) error {
 	if r.bundle != nil {
 		return nil
 	}
-	// Use the Talos version of the library, because all versions that init accepts need the same kinds of secrets.
-	content, err := r.GenerateSecrets(gendata.VersionTag)
+	// The contract decides the types of the keys.
+	content, err := r.GenerateSecrets(r.request.contract(ptr.Deref(medium, v1alpha1.BootMedium{}).TalosVersion).String())
 	if err != nil {
 		return fmt.Errorf("cannot create the secrets: %w", err)
 	}

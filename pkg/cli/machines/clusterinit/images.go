@@ -88,8 +88,8 @@ func Images(ctx context.Context, r Request) ([]Image, error) {
 	for _, image := range summary.Images {
 		names = append(names, image.Name)
 	}
-	for _, name := range slices.Concat(names, summary.AddOnImages, []string{pauseImage}) {
-		name = imageIn(r.InstalledTalos(""), name)
+	for _, name := range slices.Concat(names, summary.AddOnImages, []string{render.PauseImage}) {
+		name = render.ImageIn(r.InstalledTalos(""), name)
 		images = append(images, Image{Source: name, Copy: mirrored(name, r.Mirror)})
 	}
 	return images, nil

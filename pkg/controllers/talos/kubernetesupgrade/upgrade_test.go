@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -265,6 +266,29 @@ func TestRemovedFeatureGateStopsUpgrade(t *testing.T) {
 		f.retry()
 		f.expectComplete(target)
 	})
+}
+
+// Req: L-01
+func TestGatesThatKubernetes138LacksStopUpgrade(t *testing.T) {
+	const document = "{apiVersion: v1alpha1, kind: %s, %s}"
+	for name, tc := range map[string]struct{ kind, fields, want string }{
+		"kept":         {"KubeletConfig", "config: {featureGates: {UserNamespacesSupport: true}}", ""},
+		"kubelet file": {"KubeletConfig", "config: {featureGates: {A: true, NodeSwap: true}}", "NodeSwap"},
+		"kubelet flag": {"KubeletConfig", "extraArgs: {feature-gates: RecursiveReadOnlyMounts=true}", "RecursiveReadOnlyMounts"},
+		"second flag":  {"KubeSchedulerConfig", "extraArgs: {feature-gates: [A=true, WinDSR=true]}", "WinDSR"},
+		"after beta":   {"KubeAPIServerConfig", "extraArgs: {feature-gates: 'A=true, JobManagedBy=true'}", "JobManagedBy"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenarioIn(t, "v1.15", patch(fmt.Sprintf(document, tc.kind, tc.fields)), roles(controlPlane), func(t *testing.T, f *fixture) {
+				outcome := f.work(stepChecks, "v1.37.0", "v1.38.0")
+				if tc.want == "" {
+					assert.Empty(t, outcome.Message())
+				} else {
+					assert.Contains(t, outcome.Message(), "has the feature gate "+tc.want+", which v1.38.0 no longer has")
+				}
+			})
+		})
+	}
 }
 
 // Req: L-01

@@ -217,6 +217,7 @@ func (o Options) pullNewImages(ctx context.Context, s *observedState, m *member)
 	images := slices.DeleteFunc(slices.Clone(m.desired.summary.Images), func(image render.Image) bool {
 		return slices.Contains(m.running.summary.Images, image)
 	})
+	images = render.ImagesToPull(m.Status.TalosVersion, images)
 	if len(images) == 0 {
 		return nil
 	}

@@ -39,7 +39,7 @@ func Machine(t testing.TB, minor, number int, controlPlane bool, patches ...stri
 	installer := fmt.Sprintf("ghcr.io/siderolabs/installer:v1.%d.3", minor)
 	running := "v1.13.9"
 	if minor >= 14 {
-		running = "v1.14.1"
+		running = render.ImageVersion(render.DefaultInstaller(fmt.Sprintf("v1.%d", minor)))
 		installer = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:" + running
 	}
 	input, err := generate.NewInput("factory", "https://192.0.2.5:6443", "1.33.2",

@@ -69,7 +69,7 @@ func patches() []patch {
 			`{ephemeral: {provider: luks2, keys: [{slot: 0, static: {passphrase: s3cr3t-NUMBER}}]}}}`},
 
 		{until: 13, controlPlane: true, text: `cluster: {allowSchedulingOnControlPlanes: true, proxy: {disabled: true}}`},
-		{controlPlane: true, text: `cluster: {etcd: {advertisedSubnets: [192.0.2.0/24], extraArgs: {election-timeout: "5000"}}}`},
+		{until: 14, controlPlane: true, text: `cluster: {etcd: {advertisedSubnets: [192.0.2.0/24], extraArgs: {election-timeout: "5000"}}}`},
 		{until: 13, controlPlane: true, text: `cluster: {apiServer: {certSANs: [api.example], extraArgs: {oidc-client-id: s3cr3t}}}`},
 		{until: 13, controlPlane: true, text: `cluster: {apiServer: {auditPolicy: ` +
 			`{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}}}`},
@@ -99,6 +99,10 @@ func patches() []patch {
 			"selector: {match: 'mac(link.permanent_addr) == \"c4:00:ad:00:00:0NUMBER\"'}"},
 		{since: 12, text: document + "RegistryMirrorConfig\nname: docker.io\nendpoints: [{url: \"https://registry.example\"}]"},
 		{since: 12, text: document + "RegistryAuthConfig\nname: registry.example\nusername: plant\npassword: s3cr3t"},
+		{since: 15, controlPlane: true, text: document + "EtcdMemberConfig\nadvertisedSubnets: [192.0.2.0/24]\n" +
+			"extraArgs: {election-timeout: '5000'}"},
+		{since: 15, text: document + "DiskSMARTConfig\n$patch: delete"},
+		{since: 15, text: document + "WorkloadResourceConfig\n$patch: delete"},
 		{since: 10, text: document + "UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: '!system_disk'}, maxSize: 10GiB}"},
 		{text: document + "NetworkRuleConfig\nname: kubelet\nportSelector: {ports: [10250], protocol: tcp}\n" +
 			"ingress: [{subnet: 192.0.2.0/24}]"},

@@ -7,10 +7,13 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
 )
 
 // Load parses the documents that Talos's library, the machinery, knows. It returns the others unchanged, with their kinds.
 func Load(text []byte) (known config.Provider, unknown []byte, kinds []string, err error) {
+	text = plainyaml.WithoutSharedAnchors(text)
 	if known, err = configloader.NewFromBytes(text); err == nil {
 		return known, nil, nil, nil
 	}

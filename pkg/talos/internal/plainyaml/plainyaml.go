@@ -102,6 +102,7 @@ func (c *Checker) check(node *yaml.Node, depth, pathLength int) error {
 
 // CheckDocuments checks all documents of a text. It also refuses invalid YAML.
 func CheckDocuments(text []byte) error {
+	text = WithoutSharedAnchors(text)
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	checker := NewChecker(text)
 	for {
@@ -119,7 +120,9 @@ func CheckDocuments(text []byte) error {
 }
 
 // Decode returns the documents of a text. It does not check them, and its error may quote them.
-func Decode[T any](text []byte) ([]T, error) {
+func Decode[T any](text []byte) ([]T, error) { return decode[T](WithoutSharedAnchors(text)) }
+
+func decode[T any](text []byte) ([]T, error) {
 	var documents []T
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document T

@@ -83,7 +83,8 @@ func (s *session) Arguments(ctx context.Context) (arguments map[string][]string,
 		if running == nil {
 			return nil
 		}
-		arguments = map[string][]string{k8s.KubeletID: flags(running.K8sKubeletConfig().ExtraArgs())}
+		kubelet := running.K8sKubeletConfig()
+		arguments = map[string][]string{k8s.KubeletID: append(flags(kubelet.ExtraArgs()), machine.FeatureGateFlags(kubelet.ExtraConfig())...)}
 		if running.Machine().Type().IsControlPlane() {
 			arguments[k8s.APIServerID] = flags(running.K8sAPIServerConfig().ExtraArgs())
 			arguments[k8s.ControllerManagerID] = flags(running.K8sControllerManagerConfig().ExtraArgs())

@@ -9,8 +9,8 @@ spec:
   controlPlaneEndpoint: https://127.0.50.1:6443
   secretsRef:
     name: plant-bundle
-  versionContract: v1.14
-  kubernetesVersion: v1.36.0
+  versionContract: v1.15
+  kubernetesVersion: v1.38.0
   discovery:
     cidrs:
     - 127.0.50.0/28

@@ -32,8 +32,8 @@ metadata: {name: lab}
 spec:
   controlPlaneEndpoint: https://127.0.96.1:6443
   secretsRef: {name: lab-bundle}
-  versionContract: v1.14
-  kubernetesVersion: v1.36.0
+  versionContract: v1.15
+  kubernetesVersion: v1.38.0
   discovery: {cidrs: [127.0.96.0/29]}
 `
 
@@ -97,7 +97,7 @@ func TestFromAddressRangeToRunningCluster(t *testing.T) {
 		})
 		assert.Equal(t, []string{"Pending", "Approved", "Configuring", "Installing", "Running"},
 			kubekit.Changes(histories[node].All(), func(machine *v1alpha1.TalosMachine) string { return string(machine.Status.Phase) }))
-		assert.Equal(t, "v1.14.1", status.TalosVersion)
+		assert.Equal(t, "v1.15.0", status.TalosVersion)
 		assert.Equal(t, fmt.Sprintf("%x", sha256.Sum256(node.Configuration())), status.ConfigHash)
 		assert.Equal(t, status.ConfigHash, status.Configuration.Hash)
 		assert.True(t, meta.IsStatusConditionFalse(status.Conditions, "Drifted"))

@@ -31,13 +31,13 @@ after the command exits. If the Kubernetes version needs a newer Talos, upgrade 
 ` + terminal.ExitCodesHelp
 
 const upgradeExample = `  # Show the plan and the affected Units
-  kubectl fieldplane cluster upgrade plant --talos-version v1.14.1 --dry-run
+  kubectl fieldplane cluster upgrade plant --talos-version v1.15.0 --dry-run
 
   # Upgrade Talos and wait for completion
-  kubectl fieldplane cluster upgrade plant --talos-version v1.14.1 --wait
+  kubectl fieldplane cluster upgrade plant --talos-version v1.15.0 --wait
 
   # Upgrade Kubernetes
-  kubectl fieldplane cluster upgrade plant --kubernetes-version v1.36.2`
+  kubectl fieldplane cluster upgrade plant --kubernetes-version v1.38.0`
 
 const upgradeStatusExample = `  # Show what the upgrade waits for
   kubectl fieldplane cluster status plant`
@@ -64,8 +64,8 @@ func newUpgradeCommands(env connection.Environment) []*cobra.Command {
 		Use:   "upgrade CLUSTER [--talos-version VERSION] [--kubernetes-version VERSION]",
 		Short: "Show the upgrade plan and start it", Long: upgradeLong, Example: upgradeExample,
 	}, u.checkVersions, u.start)
-	start.Flags().StringVar(&u.versions.TalosVersion, "talos-version", "", "Talos version, for example v1.14.1")
-	start.Flags().StringVar(&u.versions.KubernetesVersion, "kubernetes-version", "", "Kubernetes version, for example v1.36.2")
+	start.Flags().StringVar(&u.versions.TalosVersion, "talos-version", "", "Talos version, for example v1.15.0")
+	start.Flags().StringVar(&u.versions.KubernetesVersion, "kubernetes-version", "", "Kubernetes version, for example v1.38.0")
 	start.Flags().BoolVar(&u.dryRun, "dry-run", false, "Show the plan and check the change on the server, but store nothing")
 	start.Flags().BoolVarP(&u.yes, "yes", "y", false, "Skip the confirmation prompt")
 	connection.CompleteFlag(start, "talos-version")
@@ -125,8 +125,8 @@ func (u *upgradeCommand) checkVersions() error {
 	if u.versions == (v1alpha1.UpgradePlanSpec{}) {
 		return frontend.NewError("the version is missing", "Add --talos-version or --kubernetes-version, or both.")
 	}
-	if err := cmp.Or(normalizeVersion("--talos-version", &u.versions.TalosVersion, "v1.14.1"),
-		normalizeVersion("--kubernetes-version", &u.versions.KubernetesVersion, "v1.36.2")); err != nil {
+	if err := cmp.Or(normalizeVersion("--talos-version", &u.versions.TalosVersion, "v1.15.0"),
+		normalizeVersion("--kubernetes-version", &u.versions.KubernetesVersion, "v1.38.0")); err != nil {
 		return err
 	}
 	return u.check()

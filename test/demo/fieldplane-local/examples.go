@@ -81,7 +81,7 @@ func ensureBundle(ctx context.Context, cluster *localcluster.Cluster) error {
 	if _, err := secrets.Get(ctx, exampleBundle, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
 		return err
 	}
-	bundle, err := render.GenerateBundle("v1.14")
+	bundle, err := render.GenerateBundle("v1.15")
 	if err != nil {
 		return err
 	}

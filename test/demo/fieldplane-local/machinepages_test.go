@@ -44,7 +44,7 @@ func manageMachinesFromGit(t *testing.T, demo localPaths) {
 
 	r.follow(upgrade)
 	const versions = "kubectl get -f machines/control-1.yaml -f machines/mixer-1.yaml -o jsonpath='{..status.talosVersion}'"
-	assert.Equal(t, "v1.14.2 v1.14.2", r.mustRun(versions))
+	assert.Equal(t, "v1.15.1 v1.15.1", r.mustRun(versions))
 
 	installed := r.mustRun("plant configs worker-2")
 	r.follow(remove)
@@ -88,11 +88,11 @@ func TestOtherCNIIsInstalledAndUpgradeIsUndone(t *testing.T) {
 	assert.Equal(t, 2, strings.Count(config, "kind: KubeExternalManifestConfig"))
 
 	const setVersion = `kubectl -n site-a patch taloscluster plant --type=merge -p '{"spec":{"upgrade":{"talosVersion":"%s"}}}'`
-	for _, version := range []string{"v1.14.1", "v1.14.0"} {
+	for _, version := range []string{"v1.15.0", "v1.15.0-rc.0"} {
 		r.mustRun(fmt.Sprintf(setVersion, version))
 		r.mustRun("kubectl wait -f machines/mixer-1.yaml --timeout=3m --for=jsonpath='{.status.talosVersion}'=" + version)
 	}
-	output, err := r.run(fmt.Sprintf(setVersion, "v1.13.9"))
+	output, err := r.run(fmt.Sprintf(setVersion, "v1.14.9"))
 	require.Error(t, err)
 	assert.Contains(t, output, "spec.upgrade.talosVersion")
 }

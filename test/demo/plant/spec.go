@@ -30,7 +30,7 @@ type TalosSpec struct {
 	Name string `json:"name"`
 	// Address is a loopback address. The default port is 50000.
 	Address string `json:"address"`
-	// Talos is the version of the boot medium, v1.14.1 by default. Maintenance mode behaves differently before v1.13.
+	// Talos is the version of the boot medium, v1.15.0 by default. Maintenance mode behaves differently before v1.13.
 	Talos string `json:"talos,omitempty"`
 
 	talosnode.Build `json:",inline"`
@@ -234,7 +234,7 @@ func ExampleAt(third int) Spec {
 			{
 				Name:     "worker-2",
 				Address:  talos(3),
-				Talos:    "v1.14.0",
+				Talos:    "v1.15.0-rc.0",
 				Hardware: box(uuid(3), "ADV2345003", "c4:00:ad:10:50:03", "S64KNX0T100003"),
 			},
 			{Name: "weak-1", Address: talos(4), Hardware: vm},

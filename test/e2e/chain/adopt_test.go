@@ -3,6 +3,7 @@
 package chain
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -57,7 +58,7 @@ func newHandmade(t *testing.T, third, minor int) handmade {
 	for number := 1; number <= 3; number++ {
 		node, err := talosnode.Start(talosnode.Options{
 			Name: fmt.Sprint(number), Address: fmt.Sprintf("127.0.%d.%d:50000", third, number),
-			TalosVersion: map[bool]string{false: "v1.12.9", true: "v1.14.1"}[minor == 14],
+			TalosVersion: cmp.Or(map[int]string{14: "v1.14.1", 15: "v1.15.0"}[minor], "v1.12.9"),
 			Hardware:     uniqueHardware(third<<8 + number), Trustd: trustd,
 		})
 		require.NoError(t, err)
@@ -65,8 +66,8 @@ func newHandmade(t *testing.T, third, minor int) handmade {
 		h.nodes = append(h.nodes, node)
 
 		role := map[bool]string{false: "worker", true: "controlplane"}[number < 3]
-		if minor == 14 {
-			h.generateDocuments(t, number, role)
+		if minor >= 14 {
+			h.generateDocuments(t, minor, number, role)
 		} else {
 			h.generate(t, minor, role, generated(number, number < 3))
 		}
@@ -100,15 +101,15 @@ func (h handmade) generate(t *testing.T, minor int, role string, patches []strin
 	h.run(t, line)
 }
 
-// generateDocuments is like generate for the format of Talos 1.14, which the talosctl of the tests does not know.
-func (h handmade) generateDocuments(t *testing.T, number int, role string) {
+// generateDocuments is like generate for the formats since Talos 1.14, which the talosctl of the tests does not know.
+func (h handmade) generateDocuments(t *testing.T, minor, number int, role string) {
 	h.generate(t, 12, role, nil)
 	match := fmt.Sprintf("disk.dev_path == %q", talosDisk)
 	if number > 1 {
 		match += " && !disk.readonly" // spec.install cannot express this.
 	}
 	const document = "apiVersion: v1alpha1\nkind: "
-	h.write(t, role+".yaml", adoptiontest.Machine(t, 14, number, role == "controlplane",
+	h.write(t, role+".yaml", adoptiontest.Machine(t, minor, number, role == "controlplane",
 		document+"UnattendedInstallConfig\nprovisioning: {diskSelector: {match: '"+match+"'}}",
 		document+"KubeNetworkConfig\npodSubnets: [10.200.0.0/16]",
 		document+"KubeletConfig\nconfig: {maxPods: 250}",
@@ -122,7 +123,7 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 	commands := docs.Open(t, "../../../docs/howto/adopt-a-cluster.md").Blocks("sh")
 	// The patches of these machines name images and disks. Nothing else deserves a warning.
 	aboutPatches := regexp.MustCompile(`Warning: \S+ \([\d.]+\)(: patches pin| has its install disk)`)
-	for third, minor := range map[int]int{181: 12, 182: 9, 183: 14} {
+	for third, minor := range map[int]int{181: 12, 182: 9, 183: 14, 188: 15} {
 		t.Run(fmt.Sprint("v1.", minor), func(t *testing.T) {
 			t.Parallel()
 			h := newHandmade(t, third, minor)
@@ -153,7 +154,7 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 			require.NoError(t, err)
 			changed, err := setting.ChangedPaths(before, after)
 			require.NoError(t, err)
-			label := map[bool]string{false: "machine.nodeLabels.line", true: "KubeNodeConfig.labels.line"}[minor == 14]
+			label := map[bool]string{false: "machine.nodeLabels.line", true: "KubeNodeConfig.labels.line"}[minor >= 14]
 			assert.Equal(t, []string{label}, changed)
 			assert.Len(t, h.nodes[0].Configurations(), 1)
 			assert.Len(t, h.nodes[2].Configurations(), 1)

@@ -128,7 +128,7 @@ func TestStatusExplainsInstallationAndCrashOfEtcd(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "control")
 	require.NoError(t, f.patchCluster(t,
-		v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: "cluster: {etcd: {extraArgs: {election-timout: '5000'}}}"}))
+		v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: document("EtcdMemberConfig", "extraArgs: {election-timout: '5000'}")}))
 	conditions := record(t, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		return fmt.Sprint(cluster.Status.Conditions)
 	})

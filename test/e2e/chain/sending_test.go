@@ -115,7 +115,7 @@ func TestSlowMachineIsConfigured(t *testing.T) {
 // Req: T-03, T-15, T-18
 func TestEverySupportedTalosVersionIsConfigured(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"v1.11.6", "v1.12.9", "v1.13.9", "v1.14.1"} {
+	for _, version := range []string{"v1.11.6", "v1.12.9", "v1.13.9", "v1.14.1", "v1.15.0"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			names := []string{"control", "worker"}

@@ -32,7 +32,7 @@ func TestHardenedMachineKeepsItsImage(t *testing.T) {
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(page.Block("^customization:"))))
 	signed := "factory.talos.dev/metal-installer-secureboot/" + id
 
-	options := talosnode.Options{TalosVersion: "v1.14.1", Trustd: &talosnode.Trustd{}}
+	options := talosnode.Options{TalosVersion: "v1.15.0", Trustd: &talosnode.Trustd{}}
 	addresses := []string{s.startMachine("control", options)}
 	options.Build = talosnode.Build{Schematic: id, Extensions: []string{"intel-ucode", "realtek-firmware"}, SecureBoot: true}
 	addresses = append(addresses, s.startMachine(name, options))
@@ -42,24 +42,24 @@ func TestHardenedMachineKeepsItsImage(t *testing.T) {
 	s.waitFor(stepLimit, name, "listed", func(m *v1alpha1.TalosMachine) bool { return m.Status.Hardware != nil })
 
 	review := s.approveHardened(page, name)
-	for _, fact := range []string{"Secure Boot", "intel-ucode", "realtek-firmware", signed + ":v1.14.1", "DiscoveryServiceConfig"} {
+	for _, fact := range []string{"Secure Boot", "intel-ucode", "realtek-firmware", signed + ":v1.15.0", "DiscoveryServiceConfig"} {
 		assert.Contains(t, review, fact)
 	}
 	assert.NotContains(t, review, "change-this")
 	s.waitForReady("control")
 	s.waitForReady(name)
 	node := s.nodes[name]
-	assert.Equal(t, signed+":v1.14.1", node.Installation().Image)
+	assert.Equal(t, signed+":v1.15.0", node.Installation().Image)
 	expectHardened(t, node)
 
-	assert.Contains(t, page.run("cluster upgrade"), signed+":v1.14.2")
+	assert.Contains(t, page.run("cluster upgrade"), signed+":v1.15.1")
 	// The worker is first, because the only control plane needs consent.
 	page.run("cluster upgrade", "--dry-run=false", "--yes")
 	s.waitFor(rolloutLimit, name, "upgraded", func(m *v1alpha1.TalosMachine) bool {
-		return m.Status.Operation == nil && m.Status.TalosVersion == "v1.14.2"
+		return m.Status.Operation == nil && m.Status.TalosVersion == "v1.15.1"
 	})
 	s.waitForReady(name)
-	assert.Contains(t, node.Pulls(), talosnode.Pulled{Name: signed + ":v1.14.2", System: true})
+	assert.Contains(t, node.Pulls(), talosnode.Pulled{Name: signed + ":v1.15.1", System: true})
 	assert.Equal(t, id, node.Schematic())
 	expectHardened(t, node)
 }

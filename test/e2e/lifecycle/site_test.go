@@ -155,7 +155,7 @@ func (s *site) createCluster(talos string, addresses []string) {
 	require.NoError(s, err)
 	contract := talos[:strings.LastIndex(talos, ".")]
 	patch := oldWorkloads
-	if contract == newContract {
+	if contract >= newContract {
 		patch = newWorkloads + "---\n" + etcdVolume
 	}
 	_, err = s.clusters.Create(s.Context(), &v1alpha1.TalosCluster{

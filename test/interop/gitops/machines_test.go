@@ -58,7 +58,7 @@ func startExampleMachines(t *testing.T, namespace string, network int) (*plant.P
 		manifests = append(manifests, parse(t, namespace, strings.NewReplacer(replacements...).Replace(string(text)))...)
 	}
 
-	data, err := render.GenerateBundle("v1.14")
+	data, err := render.GenerateBundle("v1.15")
 	require.NoError(t, err)
 	data, err = kubelet.Bundle(env.Cluster, data)
 	require.NoError(t, err)

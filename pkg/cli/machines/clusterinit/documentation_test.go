@@ -56,7 +56,7 @@ func TestDocumentedPatchesHardenTheFirstMachine(t *testing.T) {
 	r.TalosVersion = ""
 	r.Patches = [][]byte{[]byte(offline)}
 	r.MachinePatches = [][]byte{[]byte(disks)}
-	installer := "factory.talos.dev/metal-installer-secureboot/" + schematicID(t, page.Block("^customization:")) + ":v1.14.1"
+	installer := "factory.talos.dev/metal-installer-secureboot/" + schematicID(t, page.Block("^customization:")) + ":v1.15.0"
 	p := newPlan(r, v1alpha1.MachineIdentity{UUID: otherUUID}, "", render.MediumOfInstaller(installer))
 	p.machine.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Serial: "B"}}}
 	require.NoError(t, p.validate(t.Context()))
@@ -95,7 +95,7 @@ func TestInitRefusesPassphraseForState(t *testing.T) {
 		r.TalosVersion = ""
 		patch := "{apiVersion: v1alpha1, kind: VolumeConfig, name: STATE, encryption: {provider: luks2, keys: [{slot: 0, " + key + "}]}}"
 		r.Patches = [][]byte{[]byte(patch)}
-		err := newPlan(r, v1alpha1.MachineIdentity{UUID: otherUUID}, "", rendertest.PlainMedium("v1.14.1")).validate(t.Context())
+		err := newPlan(r, v1alpha1.MachineIdentity{UUID: otherUUID}, "", rendertest.PlainMedium("v1.15.0")).validate(t.Context())
 		if refused {
 			assert.ErrorContains(t, err, "STATE must not have a static key")
 		} else {

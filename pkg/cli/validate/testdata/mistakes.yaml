@@ -15,7 +15,7 @@
    wrong: "name: tank\n  namespace: site-b", found: 30-mixing}
 - {name: renamed channel, file: 10-iomodules, right: "- name: level", wrong: "- name: fill-level", found: 30-mixing}
 - {name: range with bits of the host, file: 20-taloscluster, right: "127.0.50.0/28", wrong: "127.0.50.1/28"}
-- {name: version as a number, file: 20-taloscluster, right: "versionContract: v1.14", wrong: "versionContract: 1.14"}
+- {name: version as a number, file: 20-taloscluster, right: "versionContract: v1.15", wrong: "versionContract: 1.15"}
 - {name: ControlModule of a wrong Unit, file: 30-mixing, right: "Mixer drive\n  unitRef: {name: mixing}",
    wrong: "Mixer drive\n  unitRef: {name: mixer}"}
 - {name: two outputs at one coil, file: 30-mixing, right: '{name: tank}, address: "coil:1"', wrong: '{name: tank}, address: "coil:0"'}

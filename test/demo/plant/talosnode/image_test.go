@@ -118,5 +118,5 @@ func TestInstallerDeterminesVersionAndSchematic(t *testing.T) {
 	assert.Equal(t, schematic, status.Schematic)
 
 	require.NoError(t, node.Wipe())
-	assert.Equal(t, "v1.14.1", node.TalosVersion(), "the boot medium")
+	assert.Equal(t, "v1.15.0", node.TalosVersion(), "the boot medium")
 }

@@ -189,8 +189,11 @@ func TestEachVersionRefusesWhatItCannotRead(t *testing.T) {
 		{"a new field", with(document("TimeSyncConfig", "ntp: {servers: [ntp.example], useNTS: true}")), false, true},
 		{"a new volume", with(etcdPartition), false, true},
 		{"both spellings", conflicting, false, false},
+		{"a kind of 1.15", with(document("DiskSMARTConfig", "interval: 1h")), false, false},
+		{"a field of 1.15", with("machine: {features: {trustdCheckExtKeyUsage: true}}"), false, false},
 	} {
-		for version, accepts := range map[string]bool{"v1.13.9": tc.by113, "v1.14.1": tc.by114} {
+		by115 := !bytes.Equal(tc.data, conflicting)
+		for version, accepts := range map[string]bool{"v1.13.9": tc.by113, "v1.14.1": tc.by114, "v1.15.0": by115} {
 			node := start(t, func(o *talosnode.Options) { o.TalosVersion = version })
 			_, err := dial(t, node.Address()).ApplyConfiguration(timeoutContext(t), tc.data, maintenance.ApplyOptions{DryRun: true})
 			assert.Equal(t, accepts, err == nil, "%s, %s: %v", tc.name, version, err)

@@ -1,6 +1,6 @@
 // Package talosnode simulates a Talos node on a loopback address. The node starts in maintenance mode. After a valid
 // and complete configuration it serves apid, which requires client certificates of the cluster. It uses the real
-// protocols (gRPC over TLS 1.3, COSI) and follows the behaviour of Talos 1.12 to 1.14.
+// protocols (gRPC over TLS 1.3, COSI) and follows the behaviour of Talos 1.12 to 1.15.
 //
 // The node installs nothing and runs no programs, but it shows what Talos does after a change: services and static pods restart
 // late, crash, or keep their previous settings. The package test/talos/quirks compares that with real Talos. Trustd records the members of
@@ -29,7 +29,7 @@ type Variant int
 
 // The variants.
 const (
-	// Since113 is Talos 1.13 and 1.14: apid serves maintenance mode, and every client has the role of a reader.
+	// Since113 is Talos 1.13 and later: apid serves maintenance mode, and every client has the role of a reader.
 	Since113 Variant = iota
 	// Until112 is Talos 1.9 to 1.12: a separate small service, which does not implement most calls.
 	Until112
@@ -84,7 +84,7 @@ type Options struct {
 	Hardware Hardware
 	// Variant selects the default of TalosVersion.
 	Variant Variant
-	// TalosVersion is the version of the boot medium. The default is v1.14.1, or v1.12.9 for Until112. After the installation, the
+	// TalosVersion is the version of the boot medium. The default is v1.15.0, or v1.12.9 for Until112. After the installation, the
 	// node runs the version, the schematic and the extensions of its installer image.
 	TalosVersion string
 	Build
@@ -241,7 +241,7 @@ func Start(options Options) (*Node, error) {
 	}
 
 	if options.TalosVersion == "" {
-		options.TalosVersion = "v1.14.1"
+		options.TalosVersion = "v1.15.0"
 		if options.Variant == Until112 {
 			options.TalosVersion = "v1.12.9"
 		}

@@ -39,9 +39,31 @@ var fieldsOf114 = map[string][]string{
 	"VolumeConfig":         {"encryption.allowDiscards", "filesystem", "mount.disableAccessTime", "scrub", "trim"},
 }
 
+// kindsOf115 are the kinds that Talos 1.15 has added.
+var kindsOf115 = strings.Fields(`
+	CPUPartitionConfig CPUScalingConfig ContentLibraryConfig DiskSMARTConfig EtcdCAConfig EtcdMemberConfig InlineDataVolumeConfig
+	KubeAuthenticationWebhookConfig MacVLANConfig NetworkLinkIngressConfig SeccompProfileConfig StaticEndpointsConfig StoragePoolConfig
+	VXLANConfig VirtualMachineConfig VirtualMachineProfileConfig WorkloadResourceConfig`)
+
+// fieldsOf115 are some of the fields that Talos 1.15 has added to older kinds. The main document has no kind.
+var fieldsOf115 = map[string][]string{
+	"":                      {"machine.features.trustdCheckExtKeyUsage"},
+	"BondConfig":            {"primary"},
+	"ContainerConfig":       {"devices", "lifecycle"},
+	"EthernetConfig":        {"flowControl", "selector"},
+	"ExternalVolumeConfig":  {"mount.nfs"},
+	"KmsgLogConfig":         {"extraTags"},
+	"KubeAuthorizerConfig":  {"kubeconfig"},
+	"KubeFlannelCNIConfig":  {"healthzPort", "kubeNetworkPoliciesArgs"},
+	"KubePrismConfig":       {"readinessCheck"},
+	"LinkConfig":            {"addresses.scope"},
+	"SecurityProfileConfig": {"ignoreCtrlAltDelete", "selinuxCategories"},
+	"UserVolumeConfig":      {"mount.group", "mount.mode", "mount.owner"},
+}
+
 // checkKnown returns an error for a kind or a field that the library reads, but the release does not. Older releases read as much as 1.13.
 func (r release) checkKnown(data []byte) error {
-	if r.since(14) {
+	if r.since(15) {
 		return nil
 	}
 
@@ -55,11 +77,19 @@ func (r release) checkKnown(data []byte) error {
 		}
 
 		kind, _ := document["kind"].(string)
-		if kind != "" && !slices.Contains(kindsOf113, kind) {
+		unknownKind := slices.Contains(kindsOf115, kind)
+		unknownFields := fieldsOf115[kind]
+
+		if !r.since(14) {
+			unknownKind = kind != "" && !slices.Contains(kindsOf113, kind)
+			unknownFields = slices.Concat(unknownFields, fieldsOf114[kind])
+		}
+
+		if unknownKind {
 			return fmt.Errorf("%q %q: not registered", kind, document["apiVersion"])
 		}
 
-		for _, path := range fieldsOf114[kind] {
+		for _, path := range unknownFields {
 			if hasField(document, path) {
 				return fmt.Errorf("unknown keys found during decoding:\n%s", path)
 			}

@@ -37,6 +37,8 @@ func TestBootMediumLimitsKubernetesVersion(t *testing.T) {
 		{"v1.13.9", "v1.37.0", nodeerror.Rejected},
 		{"v1.13.9", "latest", nodeerror.Rejected},
 		{"v1.14.0", "v1.37.0", ""},
+		{"v1.14.9", "v1.38.0", nodeerror.Rejected},
+		{"v1.15.0", "v1.38.0", ""},
 	} {
 		node := start(t, func(o *talosnode.Options) { o.TalosVersion = tc.talos })
 		data := bytes.ReplaceAll(config, []byte("v1.34.1"), []byte(tc.kubernetes))

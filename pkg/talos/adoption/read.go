@@ -93,7 +93,7 @@ func adviceFor(err error) string {
 	case failure.Class == nodeerror.InMaintenance:
 		return "It is not part of the cluster. List the other machines with --nodes, and approve this one later."
 	case failure.Class == nodeerror.NodeError && failure.Op == string(machine.OpConfiguration):
-		return adviceNewer
+		return adviceNewer()
 	}
 	return adviceNodes
 }

@@ -280,6 +280,8 @@ func TestGatesThatKubernetes138LacksStopUpgrade(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			scenarioIn(t, "v1.15", patch(fmt.Sprintf(document, tc.kind, tc.fields)), roles(controlPlane), func(t *testing.T, f *fixture) {
+				f.node(1).SetStatus(machine.Status{Stage: machine.StageRunning, Ready: true, TalosVersion: "v1.15.0"})
+				f.pass(2 * time.Minute)
 				outcome := f.work(stepChecks, "v1.37.0", "v1.38.0")
 				if tc.want == "" {
 					assert.Empty(t, outcome.Message())

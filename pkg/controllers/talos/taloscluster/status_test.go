@@ -446,13 +446,13 @@ func TestEveryMachineErrorHasAReason(t *testing.T) {
 // Req: L-13
 func TestNewerTalosCausesOneWarning(t *testing.T) {
 	scenario(t, 1, 1, func(t *testing.T, s *site) {
-		s.setTalos(1, func(status *machine.Status) { status.TalosVersion = "v1.14.9" })
-		s.setTalos(2, func(status *machine.Status) { status.TalosVersion = "v1.15.0-beta.1" })
+		s.setTalos(1, func(status *machine.Status) { status.TalosVersion = "v1.15.0" })
+		s.setTalos(2, func(status *machine.Status) { status.TalosVersion = "v1.16.0-beta.1" })
 		s.pass(5 * time.Minute)
 		assert.Equal(t, []string{v1alpha1.WarningNewerTalos}, reasonsOf(s.machine(2).Status.Warnings))
 		assert.Len(t, s.events.With(v1alpha1.WarningNewerTalos), 1)
 
-		planned, err := NewInspector(s.options).PlanUpgrade(t.Context(), s.cluster(), v1alpha1.UpgradePlanSpec{TalosVersion: "v1.15.1"})
+		planned, err := NewInspector(s.options).PlanUpgrade(t.Context(), s.cluster(), v1alpha1.UpgradePlanSpec{TalosVersion: "v1.16.1"})
 		require.NoError(t, err)
 		assert.Equal(t, []string{v1alpha1.WarningNewerTalos}, reasonsOf(planned.Warnings))
 	})

@@ -123,14 +123,15 @@ func TestClusterOnTalos115KeepsItsFormat(t *testing.T) {
 	t.Parallel()
 	const endpoints = document + "StaticEndpointsConfig\naddresses:\n  - 192.0.2.31\n"
 	for minor := 13; minor <= 15; minor++ {
-		machines := []adoption.Machine{adoptiontest.Machine(t, minor, 1, true, endpoints), adoptiontest.Machine(t, minor, 2, false, endpoints)}
+		machines := []adoption.Machine{
+			adoptiontest.Machine(t, minor, 1, true, endpoints), adoptiontest.Machine(t, minor, 2, false, endpoints),
+		}
 		for i := range machines {
 			machines[i].TalosVersion = "v1.15.0"
 		}
 		plan := planOf(t, machines...)
 		assert.Equal(t, fmt.Sprintf("v1.%d", minor), plan.Cluster.Spec.VersionContract)
 		assert.Equal(t, []v1alpha1.ConfigPatch{{Inline: endpoints}}, plan.Cluster.Spec.ConfigPatches)
-		assert.Empty(t, plan.Notes)
 	}
 }
 

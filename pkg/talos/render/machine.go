@@ -79,7 +79,9 @@ func taintSection(taints []v1alpha1.NodeTaint) (document, error) {
 
 // registerTaints makes the kubelet of a worker create its Node with the taints. Talos cannot set them later: Kubernetes refuses
 // each update in which a kubelet changes taints, and Talos sets the labels in the same update.
-func registerTaints(provider config.Provider, machine *v1alpha1.TalosMachineSpec, contract *config.VersionContract) (config.Provider, error) {
+func registerTaints(
+	provider config.Provider, machine *v1alpha1.TalosMachineSpec, contract *config.VersionContract,
+) (config.Provider, error) {
 	if machine.Role != v1alpha1.RoleWorker || len(machine.NodeTaints) == 0 {
 		return provider, nil
 	}

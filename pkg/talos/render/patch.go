@@ -24,7 +24,7 @@ var (
 	errEmptyPatch = errors.New("must not be empty: remove the entry, or write a part of a Talos configuration in YAML")
 	errJSONPatch  = errors.New("must not be a JSON patch (RFC 6902): Talos does not apply one to a configuration of several documents; " +
 		"write the wanted part of the configuration in YAML, and $patch: delete to remove a part")
-	// errNewerTalos ends the error for an unknown name, which is either a typo or from a newer Talos.
+	// errNewerTalos is the advice for an unknown name, which is either a typo or from a newer Talos.
 	errNewerTalos = errors.New("This release of fieldplane knows Talos up to " + gendata.VersionTag + //nolint:staticcheck // A sentence.
 		". Check the spelling, or upgrade fieldplane")
 )
@@ -138,7 +138,8 @@ func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
 			return nil, fmt.Errorf("kind %s of apiVersion %s is unknown. %w", header[1], header[2], errNewerTalos)
 		}
 		if unknownName.MatchString(err.Error()) {
-			return nil, fmt.Errorf("must be a part of a Talos configuration: %s. %w", oneLine(err), errNewerTalos)
+			// The cause comes last, because it can be long, and callers mask the value at its end.
+			return nil, fmt.Errorf("must be a part of a Talos configuration. %w. Cause: %s", errNewerTalos, oneLine(err))
 		}
 		return nil, fmt.Errorf("must be a part of a Talos configuration: %s", oneLine(err))
 	}

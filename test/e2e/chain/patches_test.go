@@ -58,8 +58,9 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	t.Parallel()
 	const password = "hunter2-of-the-plant"
 	f := newFleet(t, "control", "worker")
+	etcd := document("EtcdMemberConfig", "extraArgs: {election-timeout: '5000'}")
 	require.NoError(t, f.patchCluster(t,
-		v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: document("EtcdMemberConfig", "extraArgs: {election-timeout: '5000'}")},
+		v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: etcd},
 		v1alpha1.ConfigPatch{
 			MachineSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"registry": "own"}},
 			SecretRef:       f.putPatch(t, document("KubeNodeConfig", "annotations: {password: "+password+"}")),

@@ -127,8 +127,8 @@ func TestAddressOfAnotherMachineIsRefusedEverywhere(t *testing.T) {
 func TestStatusExplainsInstallationAndCrashOfEtcd(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "control")
-	require.NoError(t, f.patchCluster(t,
-		v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: document("EtcdMemberConfig", "extraArgs: {election-timout: '5000'}")}))
+	typo := document("EtcdMemberConfig", "extraArgs: {election-timout: '5000'}")
+	require.NoError(t, f.patchCluster(t, v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: typo}))
 	conditions := record(t, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		return fmt.Sprint(cluster.Status.Conditions)
 	})

@@ -45,7 +45,7 @@ func (p page) try(pattern string, flags ...string) (string, error) {
 func (p page) execute(documented string, flags ...string) (string, error) {
 	s := p.site
 	s.Helper()
-	values := strings.NewReplacer("site-a", s.namespace, pageMachine, s.uuid(p.machine), newTalos, s.target)
+	values := strings.NewReplacer("site-a", s.namespace, pageMachine, s.uuid(p.machine), pageTalos, s.target)
 	script := "exec " + values.Replace(documented) + ` "$@"`
 
 	ctx, cancel := context.WithTimeout(s.Context(), rolloutLimit)

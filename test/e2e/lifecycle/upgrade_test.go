@@ -20,7 +20,10 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
-// The version of Talos in docs/howto/upgrade.md with its contract, the previous one, and that of Kubernetes.
+// pageTalos is the version of Talos in docs/howto/upgrade.md. Each test replaces it with its own target.
+const pageTalos = "v1.15.0"
+
+// The default target with its contract, the previous version, and that of Kubernetes.
 const (
 	newTalos      = "v1.14.1"
 	newContract   = "v1.14"

@@ -69,7 +69,8 @@ func patches() []patch {
 			`{ephemeral: {provider: luks2, keys: [{slot: 0, static: {passphrase: s3cr3t-NUMBER}}]}}}`},
 
 		{until: 13, controlPlane: true, text: `cluster: {allowSchedulingOnControlPlanes: true, proxy: {disabled: true}}`},
-		{until: 14, controlPlane: true, text: `cluster: {etcd: {advertisedSubnets: [192.0.2.0/24], extraArgs: {election-timeout: "5000"}}}`},
+		{until: 14, controlPlane: true, text: `cluster: {etcd: {advertisedSubnets: [192.0.2.0/24], ` +
+			`extraArgs: {election-timeout: "5000"}}}`},
 		{until: 13, controlPlane: true, text: `cluster: {apiServer: {certSANs: [api.example], extraArgs: {oidc-client-id: s3cr3t}}}`},
 		{until: 13, controlPlane: true, text: `cluster: {apiServer: {auditPolicy: ` +
 			`{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}}}`},

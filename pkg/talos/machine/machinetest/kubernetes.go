@@ -84,7 +84,8 @@ func (s *session) Arguments(ctx context.Context) (arguments map[string][]string,
 			return nil
 		}
 		kubelet := running.K8sKubeletConfig()
-		arguments = map[string][]string{k8s.KubeletID: append(flags(kubelet.ExtraArgs()), machine.FeatureGateFlags(kubelet.ExtraConfig())...)}
+		gates := machine.FeatureGateFlags(kubelet.ExtraConfig())
+		arguments = map[string][]string{k8s.KubeletID: append(flags(kubelet.ExtraArgs()), gates...)}
 		if running.Machine().Type().IsControlPlane() {
 			arguments[k8s.APIServerID] = flags(running.K8sAPIServerConfig().ExtraArgs())
 			arguments[k8s.ControllerManagerID] = flags(running.K8sControllerManagerConfig().ExtraArgs())

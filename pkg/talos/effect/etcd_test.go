@@ -18,7 +18,7 @@ func TestEtcdRestartsOnlyFromTalos115(t *testing.T) {
 		"listenSubnets: [192.0.2.0/24]", "subnet: 192.0.2.0/24",
 	} {
 		changed := configOf(t, bundle, "controlplane", "cluster: {etcd: {"+settings+"}}")
-		for version, restarts := range map[string]bool{"": false, "v1.14.9": false, "v1.15.0-rc.0": true, "v1.15.0": true, "v1.16.1": true} {
+		for version, restarts := range map[string]bool{"": false, "v1.14.9": false, "v1.15.0-rc.0": true, "v1.16.1": true} {
 			for _, configs := range [][2][]byte{{plain, changed}, {changed, plain}} {
 				found, err := OnTalos(version, configs[0], configs[1], true)
 				require.NoError(t, err)

@@ -120,7 +120,8 @@ func TestNewTPMKeyNeedsReboot(t *testing.T) {
 			{"", with(passphrase), withoutTPM},
 			{"", with("{slot: 0, tpm: {}, nodeID: {}}"), withoutTPM},
 		} {
-			found := mustCompare(t, configOf(t, bundle, "worker", other, tc.running), configOf(t, bundle, "worker", other, tc.desired), false)
+			running := configOf(t, bundle, "worker", other, tc.running)
+			found := mustCompare(t, running, configOf(t, bundle, "worker", other, tc.desired), false)
 			assert.Equal(t, tc.want, found.Class, tc.desired)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
-	"github.com/siderolabs/talos/pkg/machinery/config/validation"
 
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
@@ -22,8 +21,7 @@ func CheckBoots(config []byte, from, to string) error {
 		if err != nil {
 			return err
 		}
-		_, err = provider.ValidateAsClient(metalMode{}, validation.WithLocal())
-		return err
+		return validateAsNewest(provider)
 	})
 	if err == nil {
 		return nil

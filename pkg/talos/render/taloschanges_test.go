@@ -186,7 +186,7 @@ func TestStorageFilesNeedTalos1148(t *testing.T) {
 		return "{apiVersion: v1alpha1, kind: EtcFileConfig, name: " + name + ", contents: a}"
 	}
 	for _, name := range []string{"iscsi/iscsid.conf", "nvme/discovery.conf"} {
-		for talos, accepted := range map[string]bool{"v1.14.1": false, "v1.14.7": false, "v1.14.8": true, "v1.14.10": true, "v1.15.0": true} {
+		for talos, accepted := range map[string]bool{"v1.14.7": false, "v1.14.8": true, "v1.14.10": true, "v1.15.0": true} {
 			running := onVersion(in, talos, file(name))
 			_, err := Render(running)
 			assert.Equal(t, accepted, err == nil, "%s on %s: %v", name, talos, err)

@@ -144,7 +144,8 @@ func TestStatusExplainsInstallationAndCrashOfEtcd(t *testing.T) {
 // Req: L-11
 func TestRunningControlPlaneShowsWhatIsInEffect(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, "control")
+	// This is the last Talos whose etcd needs a reboot for a change.
+	f := newFleetOf(t, newNodes(t, func(spec *plant.TalosSpec) { spec.Talos = "v1.14.9" }, "control"), "control")
 	f.run(t, "control")
 	f.waitForBootstrap(t)
 	node := f.node("control")

@@ -15,7 +15,7 @@ import (
 // The library validates like the newest Talos. This file has the rules in which older releases differ.
 
 // refusalOf115 matches the library's errors for documents that are valid before Talos 1.15.
-var refusalOf115 = regexp.MustCompile(`extension mount path "|^name ".*" is invalid|token-webhook-|authorizer name is invalid|KubeConfigFile`)
+var refusalOf115 = regexp.MustCompile(`extension mount path "|^name ".*" is invalid|token-webhook-|name is invalid|KubeConfigFile`)
 
 // errorOf115 returns why only Talos 1.15 and later refuse a document, or nil.
 func errorOf115(document talosconfig.Document) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	talosx509 "github.com/siderolabs/crypto/x509"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"github.com/siderolabs/talos/pkg/machinery/role"
@@ -173,7 +174,7 @@ func TestWorkerFollowsRotationOfCAs(t *testing.T) {
 	worker := start(t, inCluster)
 	configure(t, worker, anyBundle(t), v1alpha1.RoleWorker)
 
-	talos, err := secrets.NewTalosCA(time.Now())
+	talos, err := secrets.NewTalosCA(time.Now(), config.TalosVersion1_14)
 	require.NoError(t, err)
 
 	rotated := anyBundle(t)

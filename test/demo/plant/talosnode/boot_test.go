@@ -97,7 +97,7 @@ func TestResetRequestDeterminesNextStage(t *testing.T) {
 				assert.NotEqual(t, before, hw.Fingerprint)
 				assert.Nil(t, node.Configuration())
 			case talosnode.StageRunning:
-				assert.Equal(t, tc.member, node.MachineStage() == "running")
+				assert.Equal(t, tc.member, machineStatus(t, apidClient(t, node, bundle, role.Reader)).Status.Ready)
 			}
 		})
 	}

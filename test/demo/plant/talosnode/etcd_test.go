@@ -96,10 +96,10 @@ func TestControlPlanesJoinBootstrappedEtcd(t *testing.T) {
 	assert.Equal(t, codes.Unimplemented, client.StatusCode(err), "members of a worker")
 
 	status := machineStatus(t, reader)
-	assert.Equal(t, talosruntime.MachineStageBooting, status.Stage, "a control plane without etcd")
+	assert.Equal(t, talosruntime.MachineStageRunning, status.Stage, "a control plane without etcd")
 	assert.False(t, status.Status.Ready, "a control plane without etcd")
 	assert.NotEmpty(t, status.Status.UnmetConditions, "a control plane without etcd")
-	assert.Equal(t, "booting", second.MachineStage(), "a control plane without etcd")
+	assert.Equal(t, "running", second.MachineStage(), "a control plane without etcd")
 
 	status = machineStatus(t, workerClient)
 	assert.Equal(t, talosruntime.MachineStageRunning, status.Stage, "a worker without Kubernetes")

@@ -98,7 +98,7 @@ func TestNoSpellingChangesADecidedValue(t *testing.T) {
 	require.NoError(t, err)
 	attacked := strings.Fields(`v1alpha1 DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig KubeServiceAccountConfig
 		KubeEtcdEncryptionConfig KubeClusterConfig UnattendedInstallConfig KubeNodeConfig HostnameConfig EtcdCAConfig EtcdMemberConfig`)
-	for _, contract := range contracts {
+	for _, contract := range slices.Concat(contracts, []string{"v1.15"}) {
 		t.Run(contract, func(t *testing.T) {
 			t.Parallel()
 			generated, err := Render(onTalos(t, contract, "v1.15.0"))
@@ -229,4 +229,47 @@ func TestEffectsShowEmptyValuesAndOrder(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, effects.ByPatch["cluster spec.configPatches[0]"].Removed, 1)
 	assert.NotEmpty(t, effects.ByPatch["cluster spec.configPatches[1]"].Set)
+}
+
+// Req: L-13
+func TestNewerFieldsAndValuesNeedTheirTalos(t *testing.T) {
+	const disk = "UserVolumeConfig, name: a, volumeType: disk, provisioning: "
+	for fields, isNewer := range map[string]bool{
+		"LinkConfig, name: eth7, addresses: [{address: 10.3.0.1/24, scope: link}]":            true,
+		"UserVolumeConfig, name: a, volumeType: tmpfs, provisioning: {maxSize: 64MiB}":        true,
+		"UserVolumeConfig, name: a, volumeType: directory":                                    false,
+		disk + `{diskSelector: {match: 'disk.wwid == "a"'}, grow: true}`:                      true,
+		disk + `{diskSelector: {match: 'disk.device_mapper_uuid == "a"'}}`:                    true,
+		disk + `{diskSelector: {match: 'disk.wwid == "a"'}}`:                                  false,
+		"ExistingVolumeConfig, name: a, discovery: {volumeSelector: {match: '!system_disk'}}": true,
+		"KubeTalosAPIAccessConfig, allowedRoles: ['os:content-library:reader']":               true,
+		"ContainerConfig, name: a, image: r.example/a, lifecycle: {stopTimeout: 1s}":          true,
+	} {
+		patch := "{apiVersion: v1alpha1, kind: " + fields + "}"
+		_, err := Render(onTalos(t, "v1.14", "v1.15.0", patch))
+		require.NoError(t, err, fields)
+		if _, err = Render(onTalos(t, "v1.14", "v1.14.1", patch)); isNewer {
+			assert.ErrorContains(t, err, "needs Talos v1.15", fields)
+		} else {
+			assert.NoError(t, err, fields)
+		}
+	}
+}
+
+// Req: L-13
+func TestEtcdIsProtectedInBothFormats(t *testing.T) {
+	const member = "{apiVersion: v1alpha1, kind: EtcdMemberConfig, "
+	for _, test := range []struct{ contract, patch, refusal string }{
+		{"v1.14", "cluster: {etcd: {extraArgs: {data-dir: /var/a}}}", "Talos itself decides"},
+		{"v1.14", "cluster: {etcd: {$patch: delete}}", "bundle decides"},
+		{"v1.15", member + "extraArgs: {data-dir: /var/a}}", "Talos itself decides"},
+		{"v1.15", member + "$patch: delete}", "a control plane needs etcd"},
+		{"v1.15", "{apiVersion: v1alpha1, kind: EtcdCAConfig, acceptedCAs: [a]}", "bundle decides"},
+		{"v1.15", "{apiVersion: v1alpha1, kind: EtcdCAConfig, $patch: delete}", "bundle decides"},
+	} {
+		_, err := Render(onTalos(t, test.contract, "v1.15.0", test.patch))
+		assert.ErrorContains(t, err, test.refusal, test.patch)
+	}
+	_, err := Render(onTalos(t, "v1.15", "v1.15.0", member+"extraArgs: {election-timeout: '5000'}}"))
+	assert.NoError(t, err)
 }

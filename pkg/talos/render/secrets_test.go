@@ -2,6 +2,7 @@ package render
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +17,7 @@ import (
 //
 // Req: T-15, T-18a
 func TestConfigurationIsFromBundlesThatRenderIt(t *testing.T) {
-	for _, contract := range contracts {
+	for _, contract := range slices.Concat(contracts, []string{"v1.15"}) {
 		t.Run(contract, func(t *testing.T) { mixBundles(t, contract) })
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
@@ -42,7 +44,11 @@ func checkStarts(summary Summary, in Input, contract *config.VersionContract) er
 // checkKnown checks that a minor version of Talos knows all kinds and fields. Otherwise it refuses the configuration, or does not boot.
 func checkKnown(settings []setting.Located, minor int) error {
 	for _, s := range settings {
-		if since := s.Field().Decisions().Since; since > minor {
+		since := s.Field().Since(s.Value)
+		if growsWholeDisk(s, settings) {
+			since = config.TalosVersion1_15.Minor
+		}
+		if since > minor {
 			return fmt.Errorf("%s needs Talos v1.%d, but the machine has v1.%d. Upgrade Talos first%s",
 				s.Shown(), since, minor, orOldField(s))
 		}
@@ -50,11 +56,19 @@ func checkKnown(settings []setting.Located, minor int) error {
 	return nil
 }
 
+// growsWholeDisk reports whether a setting is the field grow of a volume without a partition. The table cannot express this combination.
+func growsWholeDisk(s setting.Located, settings []setting.Located) bool {
+	document, isGrow := strings.CutSuffix(s.Path, ".provisioning.grow")
+	return isGrow && slices.ContainsFunc(settings, func(other setting.Located) bool {
+		return other.Path == document+".volumeType" && other.Value == "disk"
+	})
+}
+
 // orOldField returns the advice to use the main document, or "" if that has no such settings.
 func orOldField(s setting.Located) string {
 	entry := kinds.EntryOf(s.Field().Kind)
 	// Give no such advice for a field that Talos has added later than its kind of document.
-	if len(entry.Replaces) == 0 || s.Field().Decisions().Since != entry.Since {
+	if len(entry.Replaces) == 0 || s.Field().Since(s.Value) != entry.Since {
 		return ""
 	}
 	return ", or use " + entry.Replaces[0].Old

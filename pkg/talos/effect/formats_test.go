@@ -244,3 +244,14 @@ func TestEachConditionIsEvaluated(t *testing.T) {
 		}
 	}
 }
+
+// Req: L-13
+func TestContractOf115NeedsAReboot(t *testing.T) {
+	bundle := newBundle(t)
+	for _, role := range roles {
+		machine := render.ExampleMachine(role)
+		old := renderIn(t, "v1.14", bundle, machine)
+		effect := mustCompare(t, old, renderIn(t, "v1.15", bundle, machine), role == v1alpha1.RoleControlPlane)
+		assert.Equal(t, kinds.NeedsReboot, effect.Class, "%s: %v", role, effect.Changes)
+	}
+}

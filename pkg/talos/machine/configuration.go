@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -23,6 +24,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
+
+// SharedAnchorsComment is the first line of a configuration if, in the node's own text, a document uses a YAML anchor of another one.
+// Talos 1.15 cannot boot with that text.
+const SharedAnchorsComment = "# On the machine, documents share a YAML anchor.\n"
 
 func (s *session) Configuration(ctx context.Context) ([]byte, error) {
 	return s.configuration(ctx, OpConfiguration, config.ActiveID)
@@ -58,6 +63,9 @@ func (s *session) configuration(ctx context.Context, op Op, id resource.ID) ([]b
 	data, err := active.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
 	if err != nil {
 		return refuse("the configuration cannot be written as YAML")
+	}
+	if !bytes.Equal(plainyaml.WithoutSharedAnchors(text), text) {
+		data = append([]byte(SharedAnchorsComment), data...)
 	}
 	return multidoc.Join(data, unknown), nil
 }

@@ -93,8 +93,8 @@ type Client interface {
 	Status(ctx context.Context) (Status, error)
 	// Programs reads which static pods the node should run, and which services and pods have failed. Needs RoleAdmin.
 	Programs(ctx context.Context) (Programs, error)
-	// Configuration reads the running configuration as YAML without comments. It contains secrets. Documents of a newer Talos
-	// are at the end and unchanged. Needs RoleAdmin.
+	// Configuration reads the running configuration as YAML without comments, except SharedAnchorsComment. It contains secrets.
+	// Documents of a newer Talos are at the end and unchanged. Needs RoleAdmin.
 	Configuration(ctx context.Context) ([]byte, error)
 	// NextConfiguration is like Configuration, for the next boot. It differs while a configuration is staged or being tried. It is nil
 	// if the node does not report it: before Talos 1.10, or until the first change after a boot.

@@ -391,3 +391,28 @@ func TestCallEndsWithContext(t *testing.T) {
 	assert.Equal(t, nodeerror.Unreachable, nodeerror.ClassOf(err))
 	assert.ErrorIs(t, err, context.Canceled)
 }
+
+// Req: L-13
+func TestConfigurationReportsSharedAnchors(t *testing.T) {
+	bundle := theCluster()
+	n := newNode(t, bundle)
+	config := rendered(t, bundle)
+	n.runs(t, config)
+	client := n.session(t, Access{Bundle: bundle, Role: RoleAdmin})
+	const service = "\n---\n{apiVersion: v1alpha1, kind: ExtensionServiceConfig, "
+	for documents, shares := range map[string]bool{
+		service + "name: a, environment: [&e A=1, *e]}":                                       false,
+		service + "name: a, environment: [&e A=1]}" + service + "name: b, environment: [*e]}": true,
+	} {
+		spec, err := proto.Marshal(&configpb.MachineConfigSpec{YamlMarshalled: []byte(string(config) + documents)})
+		require.NoError(t, err)
+		n.tamper = func(answer any) {
+			if got, ok := answer.(*cosiv1alpha1.GetResponse); ok {
+				got.Resource.Spec.ProtoSpec = spec
+			}
+		}
+		have, err := client.Configuration(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, shares, strings.HasPrefix(string(have), SharedAnchorsComment), documents)
+	}
+}

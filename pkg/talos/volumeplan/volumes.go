@@ -29,6 +29,7 @@ type Volume struct {
 	// placement has all values that decide whether Talos finds a disk.
 	placement string
 	wholeDisk bool
+	minSize   string
 }
 
 // List returns the volumes of a configuration or a patch that have a selector.
@@ -57,6 +58,9 @@ func List(text []byte) []Volume {
 		volume := &volumes[i]
 		volume.placement += field.Path + "=" + s.Value + "\n"
 		volume.wholeDisk = volume.wholeDisk || field.Path == "volumeType" && s.Value == "disk"
+		if field.Path == "provisioning.minSize" {
+			volume.minSize = s.Value
+		}
 		if key, isSelector := strings.CutSuffix(strings.TrimPrefix(field.Path, "provisioning."), ".match"); isSelector {
 			volume.field = key
 			volume.selector = s.Value

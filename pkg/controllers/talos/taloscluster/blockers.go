@@ -39,10 +39,11 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 		return s.removalBlockers(m, op.Type)
 	case v1alpha1.OperationConfigure:
 		// Report only the first of these blockers that is not nil.
-		found = append(found, cmp.Or(s.rollbackBlocker(), s.trialBlocker(m), s.failedChangeBlocker(m),
+		found = append(found, cmp.Or(s.rollbackBlocker(), s.trialBlocker(m), s.etcdTrialBlocker(m, op.Type), s.failedChangeBlocker(m),
 			s.healthBlocker(m, op.Type), s.unverifiedChangeBlocker(m), s.workerBlocker(m)))
 	default: // Reboot and Upgrade
-		found = append(found, s.rebootBlocker(m, op), s.volumeBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
+		found = append(found, s.rebootBlocker(m, op), s.volumeBlocker(m, op),
+			cmp.Or(s.etcdTrialBlocker(m, op.Type), s.healthBlocker(m, op.Type)), s.serverBlocker(m))
 	}
 	var blockers []v1alpha1.Blocker
 	for _, blocker := range found {

@@ -69,9 +69,13 @@ func checkOwnsKeys(_ *observedState, m *member) string {
 			"Another machine responds, or it was installed as a worker: reinstall it", m.address)
 }
 
+// volumeChange returns the change from a configuration of a machine to its desired one.
+func (s *observedState) volumeChange(m *member, from []byte) volumeplan.Change {
+	return volumeplan.Change{Input: render.Input{Cluster: s.cluster, Machine: m.TalosMachine}, Running: from, Wanted: m.desired.config}
+}
+
 func checkVolumesNameDisks(s *observedState, m *member) string {
-	in := render.Input{Cluster: s.cluster, Machine: m.TalosMachine}
-	cause := volumeplan.Change{Input: in, Running: m.running.config, Wanted: m.desired.config}.Check(m.hardware)
+	cause := s.volumeChange(m, m.running.config).Check(m.hardware)
 	if cause == "" {
 		return ""
 	}

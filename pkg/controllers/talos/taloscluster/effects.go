@@ -166,11 +166,16 @@ func listUnits(reason string, units []evacuation.Unit, ofOthers string, ofOne fu
 // losesQuorum reports whether etcd has no quorum while a machine reboots, or while a change restarts its etcd.
 func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool {
 	reboots := kind == v1alpha1.OperationUpgrade || kind == v1alpha1.OperationReboot
-	// An etcd that does not respond is down anyway, and the change may repair it.
-	restartsEtcd := kind == v1alpha1.OperationConfigure && m.change.effect.RestartsEtcd && len(m.etcdMembers) > 0
+	// If etcd is down anyway, the change may repair it.
+	restartsEtcd := kind == v1alpha1.OperationConfigure && m.change.effect.RestartsEtcd && m.runsEtcd()
 	isEtcdMember := m.controlPlane() && s.bootstrapped()
 	neededForQuorum := isEtcdMember && len(s.controlPlanes()) < redundantMembers
 	return (reboots || restartsEtcd) && neededForQuorum
+}
+
+// runsEtcd reports whether the etcd of a machine works. A slow one can miss a request, but Talos then still calls the machine ready.
+func (m *member) runsEtcd() bool {
+	return m.controlPlane() && (len(m.etcdMembers) > 0 || m.reportsReady())
 }
 
 func (m *member) runsAPIServer() bool {

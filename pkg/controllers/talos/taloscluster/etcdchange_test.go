@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -141,4 +144,51 @@ func TestNewControlPlaneWaitsForEtcd(t *testing.T) {
 		assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), "has not joined etcd")
 		assert.Equal(t, v1alpha1.MachineInstalling, s.machine(2).Status.Phase)
 	})
+}
+
+// Req: L-11
+func TestSlowEtcdStillNeedsConsent(t *testing.T) {
+	t.Parallel()
+	runCase(t, "one member", func(t *testing.T) {
+		s := newSite(t, 1, 0, restartingTalos)
+		s.start()
+		s.node(1).Fail(machine.OpEtcdMembers, nodeerror.NodeError)
+		s.patch(etcdFlag)
+		s.pass(5 * time.Minute)
+		assert.Empty(t, s.changes())
+		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False QuorumLoss")
+	})
+}
+
+// Req: L-11
+func TestWorkingEtcdWaitsForTrialOfOtherMember(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		talos                         string
+		kind                          v1alpha1.OperationType
+		restartsEtcd, responds, waits bool
+	}{
+		{restartingTalos, v1alpha1.OperationConfigure, true, true, true},
+		{restartingTalos, v1alpha1.OperationConfigure, false, true, false},
+		{restartingTalos, v1alpha1.OperationConfigure, true, false, false},
+		{restartingTalos, v1alpha1.OperationReboot, false, true, true},
+		{restartingTalos, v1alpha1.OperationReboot, false, false, false},
+		{restartingTalos, v1alpha1.OperationUpgrade, false, true, true},
+		{"v1.14.9", v1alpha1.OperationReboot, false, true, false},
+	} {
+		runCase(t, fmt.Sprint(c), func(t *testing.T) {
+			s := newSite(t, 3, 0, c.talos)
+			s.start()
+			state, target, err := NewInspector(s.options).options.inspectMachine(t.Context(), namespace, name(2))
+			require.NoError(t, err)
+			state.members[0].Status.Trial = &v1alpha1.ConfigTrial{ExpiresAt: metav1.NewTime(state.now.Add(time.Minute))}
+			target.reported.Ready = false
+			target.change.effect.RestartsEtcd = c.restartsEtcd
+			if !c.responds {
+				target.etcdMembers = nil
+			}
+			blockers := state.clusterBlockers(target, &v1alpha1.MachineOperation{Type: c.kind})
+			assert.Equal(t, c.waits, strings.Contains(fmt.Sprint(v1alpha1.Messages(blockers)), "tries a change"))
+		})
+	}
 }

@@ -238,6 +238,12 @@ func (o Options) pullNewImages(ctx context.Context, s *observedState, m *member)
 func (o Options) install(ctx context.Context, s *observedState, m *member) result {
 	upgrade := m.operation().Upgrade
 	r := s.machineResult(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+		// An adopted machine may still have a handwritten text. Save the same settings in a form that the new Talos can read.
+		if !m.savedTextBoots(upgrade.TalosVersion) {
+			if _, err := s.send(ctx, session, m, m.nextBootConfig(), machine.ModeStaged); err != nil {
+				return err
+			}
+		}
 		if installsAtReboot(upgrade.PreviousVersion) {
 			return session.PullImage(ctx, machine.Image{Name: upgrade.Image, System: true})
 		}

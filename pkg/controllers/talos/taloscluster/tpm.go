@@ -40,10 +40,12 @@ func (s *observedState) whyNoPodStarts(m *member, talos string, withChange bool)
 		return ""
 	}
 	next := m.desired.summary
+	if withChange {
+		if cause := s.whyNewTPMVolumeFails(m); cause != "" {
+			return "Talos " + talos + " would start no pod: " + notice.Redacted(cause, s.bundle)
+		}
+	}
 	switch {
-	case withChange && m.reported.LacksTPMPolicy && m.addsTPMVolume():
-		return "Talos " + talos + " would start no pod: a new volume has a TPM key, which needs an image for Secure Boot. " +
-			"Give the volume another key"
 	case withChange || m.running.hash == "":
 	case m.running.staged != nil:
 		next = render.Summarize(m.running.staged)
@@ -62,14 +64,21 @@ func (s *observedState) whyNoPodStarts(m *member, talos string, withChange bool)
 		notice.Redacted(shortlist.Join(failed, maxNamed), s.bundle) + ". " + advice
 }
 
-// addsTPMVolume reports whether the desired configuration has a new volume with a TPM key.
-func (m *member) addsTPMVolume() bool {
+// whyNewTPMVolumeFails returns why Talos could not create a volume with a TPM key that only the desired configuration has, or "".
+func (s *observedState) whyNewTPMVolumeFails(m *member) string {
+	var added []string
 	for volume, keys := range m.desired.summary.VolumeKeys {
 		if render.HasTPMKey(keys) && m.running.summary.VolumeKeys[volume] == nil {
-			return true
+			added = append(added, volume)
 		}
 	}
-	return false
+	switch {
+	case len(added) == 0:
+		return ""
+	case m.reported.LacksTPMPolicy:
+		return "a new volume has a TPM key, which needs an image for Secure Boot. Give the volume another key"
+	}
+	return s.volumeChange(m, m.running.config).CheckEncrypted(m.hardware, m.reported.SecureBoot, added)
 }
 
 // failedTPMVolumes returns the failed volumes that have a TPM key in a configuration.

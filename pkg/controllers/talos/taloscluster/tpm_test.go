@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	blockpb "github.com/siderolabs/talos/pkg/machinery/api/resource/definitions/block"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
 const noDisk = "no disks matched"
@@ -113,6 +115,46 @@ func TestNewTPMVolumeNeedsRebootAndPolicy(t *testing.T) {
 			s.request(2, v1alpha1.OperationReboot)
 			s.pass(5 * time.Minute)
 			assert.Equal(t, lacksPolicy, len(s.reboots()) == 0)
+		})
+	}
+}
+
+// Req: L-11
+func TestNewTPMVolumeMustFitItsDisk(t *testing.T) {
+	t.Parallel()
+	const checked = "{slot: 0, tpm: {checkSecurebootStatusOnEnroll: true}}"
+	type volumes = []*blockpb.DiscoveredVolumeSpec
+	partition := func(label, format string, size uint64) volumes {
+		return volumes{
+			{DevPath: "/dev/sdb", Name: "gpt"},
+			{DevPath: "/dev/sdb1", ParentDevPath: "/dev/sdb", PartitionLabel: label, Name: format, Size: size},
+		}
+	}
+	for title, c := range map[string]struct {
+		patch   string
+		volumes volumes
+		refusal string
+	}{
+		"free space":      {historyWith(lockedKey), partition("other", "xfs", 1e12), ""},
+		"added again":     {historyWith(checked), partition("u-history", "luks", 4e12), ""},
+		"full disk":       {historyWith(lockedKey), partition("other", "xfs", 4e12-1e6), "does not fit"},
+		"small disk":      {strings.Replace(historyWith(lockedKey), "maxSize: 1GiB", "minSize: 5TB", 1), nil, "does not fit"},
+		"file system":     {historyWith(lockedKey), volumes{{DevPath: "/dev/sdb", Name: "ext4"}}, "other data"},
+		"plain partition": {historyWith(lockedKey), partition("u-history", "xfs", 1e12), "other data"},
+		"no Secure Boot":  {historyWith(checked), nil, "Secure Boot is off"},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 1, 1, "v1.14.9")
+			s.node(2).SetHardware(maintenance.Hardware{UUID: name(2), Volumes: c.volumes, Disks: []maintenance.Disk{
+				{DevPath: "/dev/sda", SizeBytes: 4e12, WWID: "system", Transport: "sata", System: true},
+				{DevPath: "/dev/sdb", SizeBytes: 4e12, WWID: "data", Transport: "sata"},
+			}})
+			s.start()
+			s.patchWorker(c.patch)
+			s.pass(time.Minute)
+			refusal := s.refusalOfReboot()
+			assert.Contains(t, refusal, c.refusal)
+			assert.Equal(t, c.refusal == "", refusal == "", refusal)
 		})
 	}
 }

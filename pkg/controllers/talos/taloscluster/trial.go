@@ -279,5 +279,23 @@ func (s *observedState) trialBlocker(target *member) *v1alpha1.Blocker {
 	if m == nil || s.needsRepair(target) {
 		return nil
 	}
+	return waitsForTrialOf(m)
+}
+
+// etcdTrialBlocker keeps even a repair from stopping a working etcd while another control plane may roll back. From Talos 1.15 on, a
+// rollback can restart etcd, so two members would be down at once.
+func (s *observedState) etcdTrialBlocker(target *member, kind v1alpha1.OperationType) *v1alpha1.Blocker {
+	stopsEtcd := kind != v1alpha1.OperationConfigure || target.change.effect.RestartsEtcd
+	other := s.first(func(m *member) bool {
+		mayRollBack := s.inTrial(m) && m.Status.Trial.RolledBackAt == nil
+		return m != target && m.controlPlane() && mayRollBack && render.IsAtLeast(m.version(), "v1.15.0")
+	})
+	if other == nil || !stopsEtcd || !target.runsEtcd() {
+		return nil
+	}
+	return waitsForTrialOf(other)
+}
+
+func waitsForTrialOf(m *member) *v1alpha1.Blocker {
 	return new(newBlocker(v1alpha1.ReasonWaitingForHealth, m.BlockerObject(), "TalosMachine "+m.title()+": "+describeTrial(m.Status.Trial)))
 }

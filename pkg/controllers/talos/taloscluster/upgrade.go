@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -56,6 +58,9 @@ func (s *observedState) imageFor(m *member, target string) (string, error) {
 	if cause := s.whyNoPodStarts(m, target, false /* with change */); cause != "" {
 		return "", errors.New(cause)
 	}
+	if cause := s.volumeChange(m, m.nextBootConfig()).CheckUpgrade(m.hardware, m.version(), target); cause != "" {
+		return "", errors.New(cause)
+	}
 	build := v1alpha1.BootMedium{
 		Schematic: m.reported.Schematic, ImageFactory: m.reported.ImageFactory, Extensions: m.reported.Extensions,
 		SecureBoot: new(m.reported.SecureBoot),
@@ -82,6 +87,15 @@ func (m *member) nextBootConfig() []byte {
 		return m.running.staged
 	}
 	return m.running.config
+}
+
+// savedTextBoots reports whether a version of Talos can parse the text that the machine has saved for its next boot.
+func (m *member) savedTextBoots(talos string) bool {
+	saved := m.running.next
+	if saved == nil {
+		saved = m.running.active
+	}
+	return !bytes.HasPrefix(saved, []byte(machine.SharedAnchorsComment)) || render.IsBefore(talos, "v1.15.0")
 }
 
 // beginUpgrade chooses the installer image, and moves the operation to the step Installing. An operation can get here several times,

@@ -185,5 +185,8 @@ func (m *machine) newHostNameIsNewNode(t *testing.T) {
 	getWhen(t, m, k8s.NodenameID, func(node *k8s.Nodename) bool { return node.TypedSpec().Nodename == name })
 	getWhen(t, m, name, func(node *k8s.NodeStatus) bool { return node.TypedSpec().NodeReady })
 	m.waitForReady(t)
-	assert.Equal(t, previous, m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID, "static pods keep their containers")
+	// Talos 1.15 restarts etcd with the new name. The scheduler may then lose its lease, and exit.
+	if !m.managesEtcd {
+		assert.Equal(t, previous, m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID, "static pods keep their containers")
+	}
 }

@@ -2,6 +2,7 @@ package kinds
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -117,8 +118,14 @@ func (f Field) Decisions() Row {
 	return out
 }
 
+// celString matches a string in a selector, which is an expression in CEL.
+var celString = regexp.MustCompile(`"(\\.|[^"\\])*"|'(\\.|[^'\\])*'`)
+
 // Since returns the minor version of the first Talos that accepts a value in the field. It is 0 if all versions do.
 func (f Field) Since(value string) int {
+	if strings.HasSuffix(f.Path, ".match") {
+		value = celString.ReplaceAllString(value, `""`)
+	}
 	since := f.Decisions().Since
 	for _, row := range EntryOf(f.Kind).Except {
 		if slices.ContainsFunc(row.Containing, func(text string) bool { return strings.Contains(value, text) }) && row.covers(f) {

@@ -157,6 +157,9 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	if conflict != nil {
 		return nil, conflict
 	}
+	if err := result.checkVolumes(); err != nil {
+		return nil, err
+	}
 	if result.config, err = finalize(provider, in, contract); err != nil {
 		return nil, err
 	}
@@ -187,7 +190,7 @@ func finalize(provider config.Provider, in Input, contract *config.VersionContra
 	if err := validate(provider, talosOf(&in.Cluster.Spec, in.Machine)); err != nil {
 		return nil, err
 	}
-	if err := checkFiles(provider); err != nil {
+	if err := cmp.Or(checkFiles(provider), checkKubePrism(provider)); err != nil {
 		return nil, err
 	}
 	// A machine that already runs cannot change the keys of STATE.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -277,6 +278,9 @@ func TestGatesThatKubernetes138LacksStopUpgrade(t *testing.T) {
 		"kubelet flag": {"KubeletConfig", "extraArgs: {feature-gates: RecursiveReadOnlyMounts=true}", "RecursiveReadOnlyMounts"},
 		"second flag":  {"KubeSchedulerConfig", "extraArgs: {feature-gates: [A=true, WinDSR=true]}", "WinDSR"},
 		"after beta":   {"KubeAPIServerConfig", "extraArgs: {feature-gates: 'A=true, JobManagedBy=true'}", "JobManagedBy"},
+		"proxy file":   {"KubeProxyConfig", "config: {featureGates: {NFTablesProxyMode: true}}", "NFTablesProxyMode"},
+		"proxy flag":   {"KubeProxyConfig", "extraArgs: {feature-gates: 'A=true, WinDSR=true'}", "WinDSR"},
+		"proxy kept":   {"KubeProxyConfig", "config: {featureGates: {A: true}}", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scenarioIn(t, "v1.15", patch(fmt.Sprintf(document, tc.kind, tc.fields)), roles(controlPlane), func(t *testing.T, f *fixture) {
@@ -287,6 +291,7 @@ func TestGatesThatKubernetes138LacksStopUpgrade(t *testing.T) {
 					assert.Empty(t, outcome.Message())
 				} else {
 					assert.Contains(t, outcome.Message(), "has the feature gate "+tc.want+", which v1.38.0 no longer has")
+					assert.Equal(t, tc.kind == "KubeProxyConfig", strings.Contains(outcome.Message(), "kube-proxy of"))
 				}
 			})
 		})

@@ -8,21 +8,21 @@ import (
 
 // Interface provides access to all the informers in this group version.
 type Interface interface {
-	// Alarms returns a AlarmInformer.
+	// Alarms returns a TypedAlarmInformer.
 	Alarms() TypedAlarmInformer
-	// ControlModules returns a ControlModuleInformer.
+	// ControlModules returns a TypedControlModuleInformer.
 	ControlModules() TypedControlModuleInformer
-	// Controllers returns a ControllerInformer.
+	// Controllers returns a TypedControllerInformer.
 	Controllers() TypedControllerInformer
-	// DeviceProfiles returns a DeviceProfileInformer.
+	// DeviceProfiles returns a TypedDeviceProfileInformer.
 	DeviceProfiles() TypedDeviceProfileInformer
-	// DeviceScans returns a DeviceScanInformer.
+	// DeviceScans returns a TypedDeviceScanInformer.
 	DeviceScans() TypedDeviceScanInformer
-	// IOModules returns a IOModuleInformer.
+	// IOModules returns a TypedIOModuleInformer.
 	IOModules() TypedIOModuleInformer
-	// JournalRecords returns a JournalRecordInformer.
+	// JournalRecords returns a TypedJournalRecordInformer.
 	JournalRecords() TypedJournalRecordInformer
-	// Units returns a UnitInformer.
+	// Units returns a TypedUnitInformer.
 	Units() TypedUnitInformer
 }
 

@@ -8,9 +8,9 @@ import (
 
 // Interface provides access to all the informers in this group version.
 type Interface interface {
-	// TalosClusters returns a TalosClusterInformer.
+	// TalosClusters returns a TypedTalosClusterInformer.
 	TalosClusters() TypedTalosClusterInformer
-	// TalosMachines returns a TalosMachineInformer.
+	// TalosMachines returns a TypedTalosMachineInformer.
 	TalosMachines() TypedTalosMachineInformer
 }
 

@@ -25,6 +25,7 @@ type DeviceProfileInterface interface {
 	Create(ctx context.Context, deviceProfile *physicalv1alpha1.DeviceProfile, opts v1.CreateOptions) (*physicalv1alpha1.DeviceProfile, error)
 	Update(ctx context.Context, deviceProfile *physicalv1alpha1.DeviceProfile, opts v1.UpdateOptions) (*physicalv1alpha1.DeviceProfile, error)
 	Delete(ctx context.Context, name string, opts v1.DeleteOptions) error
+	DeleteWithResult(ctx context.Context, name string, opts v1.DeleteOptions) (v1.APIResult, error)
 	DeleteCollection(ctx context.Context, opts v1.DeleteOptions, listOpts v1.ListOptions) error
 	Get(ctx context.Context, name string, opts v1.GetOptions) (*physicalv1alpha1.DeviceProfile, error)
 	List(ctx context.Context, opts v1.ListOptions) (*physicalv1alpha1.DeviceProfileList, error)

@@ -27,6 +27,7 @@ type IOModuleInterface interface {
 	// Add a +genclient:noStatus comment above the type to avoid generating UpdateStatus().
 	UpdateStatus(ctx context.Context, iOModule *physicalv1alpha1.IOModule, opts v1.UpdateOptions) (*physicalv1alpha1.IOModule, error)
 	Delete(ctx context.Context, name string, opts v1.DeleteOptions) error
+	DeleteWithResult(ctx context.Context, name string, opts v1.DeleteOptions) (v1.APIResult, error)
 	DeleteCollection(ctx context.Context, opts v1.DeleteOptions, listOpts v1.ListOptions) error
 	Get(ctx context.Context, name string, opts v1.GetOptions) (*physicalv1alpha1.IOModule, error)
 	List(ctx context.Context, opts v1.ListOptions) (*physicalv1alpha1.IOModuleList, error)

@@ -27,6 +27,7 @@ type TalosClusterInterface interface {
 	// Add a +genclient:noStatus comment above the type to avoid generating UpdateStatus().
 	UpdateStatus(ctx context.Context, talosCluster *talosv1alpha1.TalosCluster, opts v1.UpdateOptions) (*talosv1alpha1.TalosCluster, error)
 	Delete(ctx context.Context, name string, opts v1.DeleteOptions) error
+	DeleteWithResult(ctx context.Context, name string, opts v1.DeleteOptions) (v1.APIResult, error)
 	DeleteCollection(ctx context.Context, opts v1.DeleteOptions, listOpts v1.ListOptions) error
 	Get(ctx context.Context, name string, opts v1.GetOptions) (*talosv1alpha1.TalosCluster, error)
 	List(ctx context.Context, opts v1.ListOptions) (*talosv1alpha1.TalosClusterList, error)

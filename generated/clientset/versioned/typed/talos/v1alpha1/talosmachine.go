@@ -27,6 +27,7 @@ type TalosMachineInterface interface {
 	// Add a +genclient:noStatus comment above the type to avoid generating UpdateStatus().
 	UpdateStatus(ctx context.Context, talosMachine *talosv1alpha1.TalosMachine, opts v1.UpdateOptions) (*talosv1alpha1.TalosMachine, error)
 	Delete(ctx context.Context, name string, opts v1.DeleteOptions) error
+	DeleteWithResult(ctx context.Context, name string, opts v1.DeleteOptions) (v1.APIResult, error)
 	DeleteCollection(ctx context.Context, opts v1.DeleteOptions, listOpts v1.ListOptions) error
 	Get(ctx context.Context, name string, opts v1.GetOptions) (*talosv1alpha1.TalosMachine, error)
 	List(ctx context.Context, opts v1.ListOptions) (*talosv1alpha1.TalosMachineList, error)

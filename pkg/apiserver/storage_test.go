@@ -98,7 +98,7 @@ func startStore(t testing.TB, scheme *runtime.Scheme) (options generic.RESTOptio
 	config := storagebackend.NewDefaultConfig(EtcdPrefix, nil)
 	config.Transport.ServerList = []string{server.Endpoint()}
 	factory := NewStorageFactory(*config, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
-	return genericoptions.NewEtcdOptions(config).CreateRESTOptionsGetter(factory, nil), server.Endpoint()
+	return genericoptions.NewEtcdOptions(config).CreateRESTOptionsGetter(factory, nil, nil), server.Endpoint()
 }
 
 func newMeter() *v1alpha1.IOModule {

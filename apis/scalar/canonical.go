@@ -30,8 +30,8 @@ func removeSpellings(value reflect.Value) {
 			duration.Spelling = ""
 			return
 		}
-		for i := range value.NumField() {
-			removeSpellings(value.Field(i))
+		for _, field := range value.Fields() {
+			removeSpellings(field)
 		}
 	}
 }

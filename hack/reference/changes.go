@@ -28,15 +28,16 @@ func originOf(entry kinds.Entry) string {
 	if entry.Kind == kinds.Main {
 		return "The fields of the main document that no kind replaces."
 	}
-	text := fmt.Sprintf("Since Talos 1.%d.", entry.Since)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("Since Talos 1.%d.", entry.Since))
 	for _, alias := range entry.Replaces {
 		if alias.New == "" {
-			text += fmt.Sprintf("\nIt replaces `%s`.", alias.Old)
+			text.WriteString(fmt.Sprintf("\nIt replaces `%s`.", alias.Old))
 		} else {
-			text += fmt.Sprintf("\n`%s` replaces `%s`.", alias.New, alias.Old)
+			text.WriteString(fmt.Sprintf("\n`%s` replaces `%s`.", alias.New, alias.Old))
 		}
 	}
-	return text
+	return text.String()
 }
 
 func writeChangeRows(out *bytes.Buffer, row kinds.Row) {

@@ -204,7 +204,7 @@ func TestRelease(t *testing.T) {
 		text := string(contents("migrate.yaml"))
 		want := "image: registry.invalid/fieldplane/fieldplane-apiserver:v0.2.0@" + digestOf(t, images, server) + "\n"
 		assert.Contains(t, text, want)
-		for _, profile := range strings.Split(string(contents("profiles.yaml")), "\n---\n") {
+		for profile := range strings.SplitSeq(string(contents("profiles.yaml")), "\n---\n") {
 			assert.Equal(t, 1, strings.Count(profile, "\nkind: DeviceProfile\n"),
 				"profiles.yaml has a document without a profile: %s", profile)
 		}

@@ -115,7 +115,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			text := "package a\n"
-			for _, imported := range strings.Fields(tc.imports) {
+			for imported := range strings.FieldsSeq(tc.imports) {
 				text += "import _ \"" + imported + "\"\n"
 			}
 			violations, _, err := check(fstest.MapFS{tc.file: {Data: []byte(text)}}, rules())

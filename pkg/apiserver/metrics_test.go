@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -105,7 +104,7 @@ func TestPlantMetrics(t *testing.T) {
 		m := &talosv1alpha1.TalosMachine{
 			ObjectMeta: named("site-a", fmt.Sprint(i)), Status: talosv1alpha1.TalosMachineStatus{Phase: machine.phase},
 		}
-		m.Spec.Approved = ptr.To(machine.approved)
+		m.Spec.Approved = new(machine.approved)
 		m.Spec.ClusterRef.Name = "edge"
 		m.Status.NodeName = "mixer"
 		if machine.problem != "" {

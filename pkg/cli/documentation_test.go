@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -75,8 +74,8 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 				s.Channels = func(physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 					return &physical.IOModuleChannels{
 						Items: []physical.ModuleChannel{
-							{Name: "power", Address: "holding:0", Value: ptr.To("7"), Quality: physical.QualityGood},
-							{Name: "speed", Address: "holding:1", Value: ptr.To("0"), Quality: physical.QualityGood},
+							{Name: "power", Address: "holding:0", Value: new("7"), Quality: physical.QualityGood},
+							{Name: "speed", Address: "holding:1", Value: new("0"), Quality: physical.QualityGood},
 						},
 					}, nil
 				}

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -221,8 +220,8 @@ func TestOutputFitsInto80Columns(t *testing.T) {
 				s.Steps = []func(){func() {
 					objects := longPlant()
 					cluster := objects[len(objects)-1].(*talos.TalosCluster)
-					cluster.Status.Discovery.StartedAt = ptr.To(metav1.NewTime(plugintest.Now().Add(20 * time.Second)))
-					cluster.Status.Discovery.CompletedAt = ptr.To(metav1.NewTime(plugintest.Now().Add(30 * time.Second)))
+					cluster.Status.Discovery.StartedAt = new(metav1.NewTime(plugintest.Now().Add(20 * time.Second)))
+					cluster.Status.Discovery.CompletedAt = new(metav1.NewTime(plugintest.Now().Add(30 * time.Second)))
 					err := s.Client.Tracker().Update(talos.SchemeGroupVersion.WithResource("talosclusters"), cluster, longNamespace)
 					assert.NoError(t, err)
 				}}

@@ -193,7 +193,7 @@ func (s *session) beat() error {
 	if err := s.page.WriteControl(websocket.PingMessage, nil, time.Now().Add(sendTimeout)); err != nil {
 		return err
 	}
-	return s.send(Update{Beat: ptr.To(s.roundTrip().Milliseconds()), Uptime: time.Since(s.began).Milliseconds()})
+	return s.send(Update{Beat: new(s.roundTrip().Milliseconds()), Uptime: time.Since(s.began).Milliseconds()})
 }
 
 // receive reads requests until the page is closed.

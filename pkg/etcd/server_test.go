@@ -250,8 +250,7 @@ func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
 	require.NoError(t, database.Close())
 	for ctx := deadline(t, time.Minute); ; {
 		s, err := Start(ctx, Options{DataDir: dataDir})
-		var inUse *DataDirInUseError
-		if errors.As(err, &inUse) {
+		if _, ok := errors.AsType[*DataDirInUseError](err); ok {
 			time.Sleep(10 * time.Millisecond)
 			continue
 		}

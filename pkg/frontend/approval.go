@@ -7,7 +7,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
@@ -118,7 +117,7 @@ func (a Approver) Write(ctx context.Context, approval *ReviewedApproval) error {
 // WithoutApproval returns the machine without its approval.
 func WithoutApproval(machine *talos.TalosMachine) *talos.TalosMachine {
 	out := machine.DeepCopy()
-	out.Spec.Approved = ptr.To(false)
+	out.Spec.Approved = new(false)
 	return out
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -51,7 +50,7 @@ func (v ApprovalValues) Check() error {
 func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine {
 	machine := stored.DeepCopy()
 	spec := &machine.Spec
-	spec.Approved = ptr.To(true)
+	spec.Approved = new(true)
 	if inherited := v.Inherited.DeepCopy(); inherited != nil {
 		spec.NodeLabels = inherited.NodeLabels
 		spec.NodeTaints = inherited.NodeTaints

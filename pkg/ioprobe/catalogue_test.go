@@ -218,7 +218,7 @@ func TestDeclaredChannelsHaveSettingsOfSpecification(t *testing.T) {
 			EngineeringUnit: "m³/h",
 			Access:          v1alpha1.AccessRead,
 			Count:           ptr.To[int32](3),
-			Range:           &v1alpha1.ValueRange{Low: ptr.To(0.), High: ptr.To(80.)},
+			Range:           &v1alpha1.ValueRange{Low: new(0.), High: new(80.)},
 		},
 		{Name: "other", EngineeringUnit: "bar"},
 	}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -87,7 +85,7 @@ func (s *supervisor) recordNamespaces() {
 	namespaces := device.Namespaces(s.device)
 	if !slices.Equal(namespaces, s.identification.namespaces) {
 		s.identification.namespaces = namespaces
-		s.state.Namespaces = ptr.To(plantconfig.StorableNamespaces(namespaces))
+		s.state.Namespaces = new(plantconfig.StorableNamespaces(namespaces))
 		s.discovery.request()
 	}
 }

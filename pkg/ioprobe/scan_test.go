@@ -64,7 +64,7 @@ func portOf(t *testing.T, address string) *int32 {
 	_, text, _ := net.SplitHostPort(address)
 	port, err := strconv.Atoi(text)
 	require.NoError(t, err)
-	return ptr.To(int32(port))
+	return new(int32(port))
 }
 
 func run(t *testing.T, spec v1alpha1.DeviceScanSpec, dial protocol.Dial, inUse ...string) probeapi.Scan {

@@ -25,7 +25,7 @@ func between(low, high float64) *v1alpha1.ValueRange {
 // Req: P-14, F-01, F-03
 func TestCheckTag(t *testing.T) {
 	modbus := modbusAt("tcp://192.0.2.1")
-	tenth := &v1alpha1.Scaling{Factor: ptr.To(0.1)}
+	tenth := &v1alpha1.Scaling{Factor: new(0.1)}
 	modbus.Channels = []v1alpha1.Channel{
 		{Name: "level", Address: "holding:1", DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessRead},
 		{Name: "flow", Address: "holding:2", DataType: "uint16", Range: between(0, 80)},
@@ -78,38 +78,38 @@ func TestCheckTag(t *testing.T) {
 		{"a channel", modbus, v1alpha1.Tag{Channel: "level"}, ""},
 		{"a name with a typo", modbus, v1alpha1.Tag{Channel: "temprature"}, "channel"},
 		{"after the end of an array", modbus, v1alpha1.Tag{Channel: "temperatures[4]"}, "channel"},
-		{"a STRING", s7, v1alpha1.Tag{Channel: "batch", Access: readWrite, SafeValue: ptr.To("Grün")}, ""},
-		{"too long for a STRING", s7, v1alpha1.Tag{Channel: "batch", Access: readWrite, SafeValue: ptr.To("Stopped")}, "safeValue"},
+		{"a STRING", s7, v1alpha1.Tag{Channel: "batch", Access: readWrite, SafeValue: new("Grün")}, ""},
+		{"too long for a STRING", s7, v1alpha1.Tag{Channel: "batch", Access: readWrite, SafeValue: new("Stopped")}, "safeValue"},
 		{"a byte without a type", s7, v1alpha1.Tag{Address: "MB0"}, "dataType"},
 		{"read-only in another notation", s7, v1alpha1.Tag{Address: "%vw0", Access: readWrite}, "access"},
 		{"a whole array", modbus, v1alpha1.Tag{Channel: "temperatures"}, "channel"},
 		{"a whole array by its address", modbus, v1alpha1.Tag{Address: "holding:20"}, "address"},
 		{"an element by its address", modbus, v1alpha1.Tag{Address: "holding:20[3]"}, ""},
 		{"after the end of an array by its address", modbus, v1alpha1.Tag{Address: "holding:20[4]"}, "address"},
-		{"a text", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, SafeValue: ptr.To("Stopped!")}, ""},
+		{"a text", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, SafeValue: new("Stopped!")}, ""},
 		{
-			"a text that is too long", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, SafeValue: ptr.To("Stopped by HOLD")},
+			"a text that is too long", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, SafeValue: new("Stopped by HOLD")},
 			"safeValue",
 		},
 		{"a text without its length", modbus, v1alpha1.Tag{Address: "holding:40", DataType: v1alpha1.DataTypeString}, "count"},
-		{"a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, SafeValue: ptr.To("0")}, ""},
-		{"a number for a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, SafeValue: ptr.To("2")}, "safeValue"},
-		{"a byte", modbus, v1alpha1.Tag{Address: "holding:40.high", DataType: "uint8", Access: readWrite, SafeValue: ptr.To("255")}, ""},
+		{"a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, SafeValue: new("0")}, ""},
+		{"a number for a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, SafeValue: new("2")}, "safeValue"},
+		{"a byte", modbus, v1alpha1.Tag{Address: "holding:40.high", DataType: "uint8", Access: readWrite, SafeValue: new("255")}, ""},
 		{"a number for a byte", modbus,
-			v1alpha1.Tag{Address: "holding:40.high", DataType: "uint8", Access: readWrite, SafeValue: ptr.To("256")}, "safeValue"},
+			v1alpha1.Tag{Address: "holding:40.high", DataType: "uint8", Access: readWrite, SafeValue: new("256")}, "safeValue"},
 		{
 			"a byte of a channel", modbus,
-			v1alpha1.Tag{Channel: "mode.low", DataType: v1alpha1.DataTypeInt8, Access: readWrite, SafeValue: ptr.To("-128")}, "",
+			v1alpha1.Tag{Channel: "mode.low", DataType: v1alpha1.DataTypeInt8, Access: readWrite, SafeValue: new("-128")}, "",
 		},
 		{
 			"a number for a byte of a channel", modbus,
-			v1alpha1.Tag{Channel: "mode.low", DataType: v1alpha1.DataTypeInt8, Access: readWrite, SafeValue: ptr.To("200")}, "safeValue",
+			v1alpha1.Tag{Channel: "mode.low", DataType: v1alpha1.DataTypeInt8, Access: readWrite, SafeValue: new("200")}, "safeValue",
 		},
 		{"a byte of a coil", modbus, v1alpha1.Tag{Channel: "open.low"}, "channel"},
 		{"a byte of an element", modbus, v1alpha1.Tag{Address: "holding:50[1].low", DataType: v1alpha1.DataTypeUint8}, "address"},
 		{
 			"a byte in a SINT", ethernetip,
-			v1alpha1.Tag{Address: "Mode", DataType: v1alpha1.DataTypeInt8, Access: readWrite, SafeValue: ptr.To("128")}, "safeValue",
+			v1alpha1.Tag{Address: "Mode", DataType: v1alpha1.DataTypeInt8, Access: readWrite, SafeValue: new("128")}, "safeValue",
 		},
 		{"half of a text", modbus, v1alpha1.Tag{Address: "holding:31", DataType: "uint16", Access: readWrite}, "address"},
 		{"half of a text, read-only", modbus, v1alpha1.Tag{Address: "holding:31", DataType: "uint16"}, ""},
@@ -120,41 +120,41 @@ func TestCheckTag(t *testing.T) {
 		{"a wider range", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: between(0, 81)}, "range.high"},
 		{
 			"a range with an open end", modbus,
-			v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: &v1alpha1.ValueRange{Low: ptr.To(10.)}}, "",
+			v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: &v1alpha1.ValueRange{Low: new(10.)}}, "",
 		},
-		{"a safe value outside", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, SafeValue: ptr.To("81")}, "safeValue"},
+		{"a safe value outside", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, SafeValue: new("81")}, "safeValue"},
 		{
-			"other notation of the address", modbus, v1alpha1.Tag{Address: "holding:02", Access: readWrite, SafeValue: ptr.To("81")},
+			"other notation of the address", modbus, v1alpha1.Tag{Address: "holding:02", Access: readWrite, SafeValue: new("81")},
 			"safeValue",
 		},
 		{
-			"a safe value in the units of the channel", modbus, v1alpha1.Tag{Channel: "heat", Access: readWrite, SafeValue: ptr.To("150")},
+			"a safe value in the units of the channel", modbus, v1alpha1.Tag{Channel: "heat", Access: readWrite, SafeValue: new("150")},
 			"",
 		},
 		{
 			"a raw safe value", modbus,
-			v1alpha1.Tag{Channel: "heat", Access: readWrite, Scaling: &v1alpha1.Scaling{}, SafeValue: ptr.To("1500")}, "",
+			v1alpha1.Tag{Channel: "heat", Access: readWrite, Scaling: &v1alpha1.Scaling{}, SafeValue: new("1500")}, "",
 		},
 		{
 			"a raw safe value outside", modbus,
-			v1alpha1.Tag{Channel: "heat", Access: readWrite, Scaling: &v1alpha1.Scaling{}, SafeValue: ptr.To("1600")}, "safeValue",
+			v1alpha1.Tag{Channel: "heat", Access: readWrite, Scaling: &v1alpha1.Scaling{}, SafeValue: new("1600")}, "safeValue",
 		},
 		{
-			"a safe value outside the channel's type", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, SafeValue: ptr.To("70000")},
+			"a safe value outside the channel's type", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, SafeValue: new("70000")},
 			"safeValue",
 		},
 		{
 			"a safe value of an unknown channel", modbus,
-			v1alpha1.Tag{Address: "holding:90", DataType: "uint16", Access: readWrite, SafeValue: ptr.To("65535")}, "",
+			v1alpha1.Tag{Address: "holding:90", DataType: "uint16", Access: readWrite, SafeValue: new("65535")}, "",
 		},
 		{
 			"a safe value that a register cannot hold", modbus,
-			v1alpha1.Tag{Address: "holding:90", DataType: "uint16", Access: readWrite, SafeValue: ptr.To("99999")}, "safeValue",
+			v1alpha1.Tag{Address: "holding:90", DataType: "uint16", Access: readWrite, SafeValue: new("99999")}, "safeValue",
 		},
-		{"a text as a safe value", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, SafeValue: ptr.To("Off")}, "safeValue"},
+		{"a text as a safe value", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, SafeValue: new("Off")}, "safeValue"},
 		{"a value that the device scales", modbus, v1alpha1.Tag{Channel: "power"}, ""},
 		{"a value that the device scales is written", modbus, v1alpha1.Tag{Channel: "power", Access: readWrite}, "scaleFrom"},
-		{"tag with its own scaling", modbus, v1alpha1.Tag{Channel: "power", Access: readWrite, Scaling: tenth, SafeValue: ptr.To("0")}, ""},
+		{"tag with its own scaling", modbus, v1alpha1.Tag{Channel: "power", Access: readWrite, Scaling: tenth, SafeValue: new("0")}, ""},
 		{"tag with its own scaleFrom", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "power_SF"}, ""},
 		{"a scaleFrom that is a bool", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "open"}, "scaleFrom"},
 		{"a scaleFrom that does not exist", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "powr_SF"}, "scaleFrom"},
@@ -167,8 +167,8 @@ func TestCheckTag(t *testing.T) {
 		{"a refresh", modbus, refreshed, ""},
 		{"a refresh that is faster than the line", slowLine, refreshed, "refreshPeriod"},
 		{"a refresh that cannot wait for a lost reply", serialLine, refreshed, "refreshPeriod"},
-		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, ""},
-		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm.high"},
+		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: new(70.)}}, ""},
+		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: new(70.)}}, "alarm.high"},
 		{"a limit of a bit", modbus, v1alpha1.Tag{Address: "coil:900", Alarm: &v1alpha1.TagAlarm{High: new(0.)}}, "alarm.high"},
 		{"a fault bit", modbus, v1alpha1.Tag{Address: "coil:900", Alarm: &v1alpha1.TagAlarm{In: []string{"true"}}}, ""},
 		{"a code of a bit", modbus, v1alpha1.Tag{Address: "coil:900", Alarm: &v1alpha1.TagAlarm{In: []string{"7"}}}, "alarm.in[0]"},
@@ -190,7 +190,7 @@ func TestCheckTag(t *testing.T) {
 // Req: F-01
 func TestResolveTag(t *testing.T) {
 	spec := modbusAt("tcp://192.0.2.1")
-	tenth := &v1alpha1.Scaling{Factor: ptr.To(0.1)}
+	tenth := &v1alpha1.Scaling{Factor: new(0.1)}
 	texts := map[string]string{"1": "On"}
 	spec.Channels = []v1alpha1.Channel{
 		{

@@ -62,7 +62,7 @@ func onMixer(x *Index, before, after metav1.Object) Effects {
 	return ptr.Deref(x.EffectsOf(before, after)["mixer"], Effects{})
 }
 
-func withSafeValue(tag *v1alpha1.Tag) { tag.SafeValue = ptr.To("0") }
+func withSafeValue(tag *v1alpha1.Tag) { tag.SafeValue = new("0") }
 
 // Req: S-16
 func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {

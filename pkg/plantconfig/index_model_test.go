@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -207,7 +206,7 @@ func randomObject(random *rand.Rand, namespace string, version int) metav1.Objec
 		p := &v1alpha1.DeviceProfile{ObjectMeta: meta("p")}
 		p.Spec.Protocol = v1alpha1.ProtocolModbus
 		p.Spec.Modbus = &v1alpha1.ModbusSettings{}
-		p.Spec.Modbus.MaxConnections = ptr.To(1 + random.Int32N(4))
+		p.Spec.Modbus.MaxConnections = new(1 + random.Int32N(4))
 		for i := range 1 + random.IntN(3) {
 			p.Spec.Channels = append(p.Spec.Channels, v1alpha1.Channel{
 				Name: fmt.Sprint("channel", i), Address: address(), DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite,
@@ -216,9 +215,9 @@ func randomObject(random *rand.Rand, namespace string, version int) metav1.Objec
 		return p
 	case 1, 2:
 		m := &v1alpha1.IOModule{ObjectMeta: meta("m"), Spec: modbusAt(fmt.Sprint("tcp://plc-", random.IntN(3)))}
-		m.Spec.Modbus.UnitID = ptr.To(1 + random.Int32N(2))
+		m.Spec.Modbus.UnitID = new(1 + random.Int32N(2))
 		if random.IntN(4) == 0 {
-			m.Spec.Modbus.MaxConnections = ptr.To(1 + random.Int32N(4))
+			m.Spec.Modbus.MaxConnections = new(1 + random.Int32N(4))
 		}
 		if random.IntN(2) == 0 {
 			m.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: name("p")}

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -66,7 +65,7 @@ func writer(name string, second int64, module, address string, change ...func(*v
 func TestConflictsOfTwoTags(t *testing.T) {
 	reference := func(c *v1alpha1.ModbusConnection) { c.Addressing = v1alpha1.ModbusAddressingReference }
 	unit := func(id int32) func(*v1alpha1.ModbusConnection) {
-		return func(c *v1alpha1.ModbusConnection) { c.UnitID = ptr.To(id) }
+		return func(c *v1alpha1.ModbusConnection) { c.UnitID = new(id) }
 	}
 	wide := func(tag *v1alpha1.Tag) { tag.DataType = v1alpha1.DataTypeFloat32 }
 	reads := func(tag *v1alpha1.Tag) { tag.Access = v1alpha1.AccessRead }
@@ -262,7 +261,7 @@ func TestSameDevice(t *testing.T) {
 		change func(*v1alpha1.ModbusConnection)
 		same   bool
 	}{
-		"maxConnections": {func(c *v1alpha1.ModbusConnection) { c.MaxConnections = ptr.To(int32(9)) }, true},
+		"maxConnections": {func(c *v1alpha1.ModbusConnection) { c.MaxConnections = new(int32(9)) }, true},
 		"addressing":     {func(c *v1alpha1.ModbusConnection) { c.Addressing = v1alpha1.ModbusAddressingReference }, true},
 		"closeAfterPoll": {func(c *v1alpha1.ModbusConnection) { c.CloseAfterPoll = new(true) }, true},
 		"the port":       {func(c *v1alpha1.ModbusConnection) { c.Endpoint += ":502" }, true},
@@ -270,7 +269,7 @@ func TestSameDevice(t *testing.T) {
 		"the framing":    {func(c *v1alpha1.ModbusConnection) { c.Framing = v1alpha1.ModbusFramingTCP }, true},
 		"no delay":       {func(c *v1alpha1.ModbusConnection) { c.ConnectDelay = &scalar.Duration{} }, true},
 		"other framing":  {func(c *v1alpha1.ModbusConnection) { c.Framing = v1alpha1.ModbusFramingRTU }, false},
-		"another unit":   {func(c *v1alpha1.ModbusConnection) { c.UnitID = ptr.To(int32(2)) }, false},
+		"another unit":   {func(c *v1alpha1.ModbusConnection) { c.UnitID = new(int32(2)) }, false},
 	} {
 		after := modbusAt(before.Modbus.Endpoint, tc.change)
 		assert.Equal(t, tc.same, SameDevice(&before, &after), "%s: the same device is %t", name, !tc.same)

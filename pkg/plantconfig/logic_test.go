@@ -35,7 +35,7 @@ func newVessel(unit v1alpha1.UnitSpec) vessel {
 		{Name: "door", Address: "coil:0", DataType: v1alpha1.DataTypeBool},
 		{Name: "limit", Address: "input:12", DataType: "uint16", Range: &v1alpha1.ValueRange{Low: new(10.), High: new(90.)}},
 	}
-	tank := writer("tank", 1, "plc", "holding:1", func(tag *v1alpha1.Tag) { tag.Range = &v1alpha1.ValueRange{High: ptr.To(100.)} })
+	tank := writer("tank", 1, "plc", "holding:1", func(tag *v1alpha1.Tag) { tag.Range = &v1alpha1.ValueRange{High: new(100.)} })
 	ref := tank.Spec.Tags[0].IOModuleRef
 	tank.Spec.Tags = append(tank.Spec.Tags,
 		v1alpha1.Tag{
@@ -96,7 +96,7 @@ func TestReferencesMustFitTheirTags(t *testing.T) {
 		{completing("tank/out", "1", "open"), true},
 		{completing("tank/size", "1"), true},
 		{completing("pump/speed", "1"), true},
-		{interlocked(v1alpha1.TagCondition{Tag: "tank/in-door", Above: ptr.To(0.)}), true},
+		{interlocked(v1alpha1.TagCondition{Tag: "tank/in-door", Above: new(0.)}), true},
 		{and(v1alpha1.TagComparison{Tag: "tank/in-door", In: []string{"true"}}), false},
 		{and(v1alpha1.TagComparison{Tag: "tank/in-door", In: []string{"open"}}), true},
 		{and(v1alpha1.TagComparison{Tag: "tank/in-level", Below: new(0.)}), true},
@@ -177,7 +177,7 @@ func TestDigestCoversTagsOfTheLogic(t *testing.T) {
 		changes bool
 	}{
 		"address":     {func(v vessel) { v.plc.Channels[0].Address = "input:1" }, true},
-		"scaling":     {func(v vessel) { v.plc.Channels[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(2.)} }, true},
+		"scaling":     {func(v vessel) { v.plc.Channels[0].Scaling = &v1alpha1.Scaling{Factor: new(2.)} }, true},
 		"device":      {func(v vessel) { v.plc.Modbus.Endpoint = "tcp://192.0.2.2" }, true},
 		"unit":        {func(v vessel) { v.plc.Channels[0].EngineeringUnit = "%" }, false},
 		"another tag": {func(v vessel) { v.tank.Spec.Tags[0].Address = "holding:9" }, false},
@@ -240,7 +240,7 @@ func TestReferencesFindTheTagsOfTheRuntime(t *testing.T) {
 				listed[tag.TagKey] = &tag
 			}
 			var references []Reference
-			for _, name := range strings.Fields("level level.1 level[0] zones zones[0] zones[1] zones[01] zones[2] door limit") {
+			for name := range strings.FieldsSeq("level level.1 level[0] zones zones[0] zones[1] zones[01] zones[2] door limit") {
 				references = append(references, Reference{Tag: runtimeapi.TagKey{ControlModule: "tank", Name: prefix + name}})
 			}
 			assert.Equal(t, listed, config.FindTags(references, channels), "%s %s", prefix, pattern)

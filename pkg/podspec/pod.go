@@ -228,18 +228,18 @@ func spec(p Pod) corev1.PodSpec {
 		mounts = append(mounts, corev1.VolumeMount{Name: "state", MountPath: stateDir})
 		// It survives a restart of the container, but not the pod.
 		volumes = append(volumes, corev1.Volume{Name: "state", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{
-			SizeLimit: ptr.To(resource.MustParse("16Mi")),
+			SizeLimit: new(resource.MustParse("16Mi")),
 		}}})
 	}
 	return corev1.PodSpec{
 		NodeSelector:                  p.NodeSelector,
 		Affinity:                      onNode(p.NodeName),
 		Tolerations:                   tolerations(p.NodeName),
-		AutomountServiceAccountToken:  ptr.To(false),
-		EnableServiceLinks:            ptr.To(false),
-		TerminationGracePeriodSeconds: ptr.To(prog.grace),
+		AutomountServiceAccountToken:  new(false),
+		EnableServiceLinks:            new(false),
+		TerminationGracePeriodSeconds: new(prog.grace),
 		SecurityContext: &corev1.PodSecurityContext{
-			RunAsNonRoot:   ptr.To(true),
+			RunAsNonRoot:   new(true),
 			RunAsUser:      ptr.To[int64](nonRootID),
 			RunAsGroup:     ptr.To[int64](nonRootID),
 			SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
@@ -264,8 +264,8 @@ func spec(p Pod) corev1.PodSpec {
 			LivenessProbe:  healthCheck("/livez", livenessSeconds),
 			ReadinessProbe: healthCheck("/readyz", readinessSeconds),
 			SecurityContext: &corev1.SecurityContext{
-				AllowPrivilegeEscalation: ptr.To(false),
-				ReadOnlyRootFilesystem:   ptr.To(true),
+				AllowPrivilegeEscalation: new(false),
+				ReadOnlyRootFilesystem:   new(true),
 				Capabilities:             &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 			},
 			VolumeMounts: mounts,
@@ -277,7 +277,7 @@ func spec(p Pod) corev1.PodSpec {
 func optionalSecret(name string) corev1.VolumeProjection {
 	return corev1.VolumeProjection{Secret: &corev1.SecretProjection{
 		LocalObjectReference: corev1.LocalObjectReference{Name: name},
-		Optional:             ptr.To(true),
+		Optional:             new(true),
 	}}
 }
 

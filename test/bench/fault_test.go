@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"maps"
 	"net"
 	"sync"
 	"testing"
@@ -44,9 +45,7 @@ func (m *moments) copy() map[string]time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := make(map[string]time.Time, len(m.at))
-	for name, at := range m.at {
-		out[name] = at
-	}
+	maps.Copy(out, m.at)
 	return out
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
@@ -50,7 +49,7 @@ func startSite(b *testing.B, size siteSize, spec v1alpha1.UnitSpec) *liveSite {
 func valveTag(device v1alpha1.IOModuleReference) v1alpha1.Tag {
 	return v1alpha1.Tag{
 		Name: "valve", IOModuleRef: device, Address: "coil:0", DataType: v1alpha1.DataTypeBool,
-		Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("false"),
+		Access: v1alpha1.AccessReadWrite, SafeValue: new("false"),
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -162,7 +161,7 @@ func ioModule(name string, i int) *v1alpha1.IOModule {
 			Protocol:      v1alpha1.ProtocolModbus,
 			ControllerRef: &v1alpha1.ControllerReference{Name: "absent"},
 			Modbus: &v1alpha1.ModbusConnection{
-				Endpoint: fmt.Sprintf("tcp://plc-%d.example.com:502", i/200), UnitID: ptr.To(int32(i % 200)),
+				Endpoint: fmt.Sprintf("tcp://plc-%d.example.com:502", i/200), UnitID: new(int32(i % 200)),
 				ModbusSettings: v1alpha1.ModbusSettings{WordOrder: v1alpha1.WordOrderABCD},
 			},
 			Channels: []v1alpha1.Channel{
@@ -171,7 +170,7 @@ func ioModule(name string, i int) *v1alpha1.IOModule {
 					Address:         "holding:0",
 					DataType:        v1alpha1.DataTypeFloat32,
 					EngineeringUnit: "°C",
-					Scaling:         &v1alpha1.Scaling{Factor: ptr.To(0.1)},
+					Scaling:         &v1alpha1.Scaling{Factor: new(0.1)},
 				},
 				{Name: "pressure", Address: "holding:2", DataType: v1alpha1.DataTypeFloat32, EngineeringUnit: "bar"},
 				{Name: "speed", Address: "input:0", DataType: v1alpha1.DataTypeUint16, EngineeringUnit: "1/min"},

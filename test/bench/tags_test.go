@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
@@ -153,7 +152,7 @@ func meterProfile() v1alpha1.DeviceProfileSpec {
 	for i := range tagsPerDevice {
 		profile.Channels = append(profile.Channels, v1alpha1.Channel{
 			Name: fmt.Sprintf("tag-%d", i), Address: fmt.Sprintf("holding:%d", i), DataType: v1alpha1.DataTypeUint16,
-			Scaling: &v1alpha1.Scaling{Factor: ptr.To(valueFactor)},
+			Scaling: &v1alpha1.Scaling{Factor: new(valueFactor)},
 		})
 	}
 	return profile

@@ -94,9 +94,9 @@ func TestKustomizeKnowsEveryReference(t *testing.T) {
 			assert.Contains(t, string(references), "path: "+path+"/name\n")
 			return
 		}
-		for i := range of.NumField() {
-			name, _, _ := strings.Cut(of.Field(i).Tag.Get("json"), ",")
-			walk(of.Field(i).Type, path+"/"+name)
+		for field := range of.Fields() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			walk(field.Type, path+"/"+name)
 		}
 	}
 	for _, spec := range []any{

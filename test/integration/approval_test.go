@@ -116,7 +116,7 @@ type approvalPath struct {
 func approvalPaths() []approvalPath {
 	set := func(machine *v1alpha1.TalosMachine) *v1alpha1.TalosMachine {
 		machine = machine.DeepCopy()
-		machine.Spec.Approved = ptr.To(true)
+		machine.Spec.Approved = new(true)
 		machine.Spec.Role = v1alpha1.RoleWorker
 		machine.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 		return machine
@@ -148,7 +148,7 @@ func approvalPaths() []approvalPath {
 			"server-side apply of the subresource", "patch", "talosmachines/approval",
 			func(t *testing.T, m *machines, machine *v1alpha1.TalosMachine, dryRun []string) error {
 				_, err := m.alice.Patch(t.Context(), machine.Name, types.ApplyPatchType, applied(machine),
-					metav1.PatchOptions{DryRun: dryRun, FieldManager: "alice", Force: ptr.To(true)}, "approval")
+					metav1.PatchOptions{DryRun: dryRun, FieldManager: "alice", Force: new(true)}, "approval")
 				return err
 			},
 		},
@@ -173,7 +173,7 @@ func approvalPaths() []approvalPath {
 			"server-side apply of the main resource", "patch", "talosmachines",
 			func(t *testing.T, m *machines, machine *v1alpha1.TalosMachine, dryRun []string) error {
 				_, err := m.alice.Patch(t.Context(), machine.Name, types.ApplyPatchType, applied(machine), metav1.PatchOptions{
-					DryRun: dryRun, FieldManager: "alice", Force: ptr.To(true),
+					DryRun: dryRun, FieldManager: "alice", Force: new(true),
 				})
 				return err
 			},
@@ -245,7 +245,7 @@ func TestManifestReplacesADiskSelector(t *testing.T) {
 
 	manifest := m.kind.object(m.namespace, name, fields{"install": fields{"disk": "/dev/sda"}})
 	applied, err := m.admin.Patch(t.Context(), name, types.ApplyPatchType, []byte(toJSON(manifest.Object)),
-		metav1.PatchOptions{FieldManager: "git", Force: ptr.To(true)})
+		metav1.PatchOptions{FieldManager: "git", Force: new(true)})
 	require.NoError(t, err)
 	assert.Equal(t, &v1alpha1.MachineInstall{Disk: "/dev/sda"}, applied.Spec.Install)
 }
@@ -259,7 +259,7 @@ func TestCreatingApprovedMachineRequiresApproveVerb(t *testing.T) {
 		"create": func(name string, dryRun []string) error {
 			machine := &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v1alpha1.TalosMachineSpec{
 				ClusterRef: v1alpha1.ClusterReference{Name: "cluster"}, Identity: v1alpha1.MachineIdentity{UUID: name},
-				Approved: ptr.To(true), Role: v1alpha1.RoleWorker, Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
+				Approved: new(true), Role: v1alpha1.RoleWorker, Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
 			}}
 			_, err := m.alice.Create(t.Context(), machine, metav1.CreateOptions{DryRun: dryRun})
 			return err
@@ -310,7 +310,7 @@ func TestApproveVerbHonorsResourceNames(t *testing.T) {
 	}
 	// The server must check the name in the path, not the name in the body.
 	disguised := named.DeepCopy()
-	disguised.Spec.Approved = ptr.To(true)
+	disguised.Spec.Approved = new(true)
 	_, err := m.alice.UpdateApproval(t.Context(), other.Name, disguised, metav1.UpdateOptions{})
 	assert.True(t, apierrors.IsBadRequest(err), "the name of the body: %v", err)
 	assert.False(t, isApproved(m.read(t, other.Name)), "the other machine is approved")
@@ -319,7 +319,7 @@ func TestApproveVerbHonorsResourceNames(t *testing.T) {
 	for n, allowed := range map[int]bool{98: false, 99: true} {
 		machine := &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: m.kind.name(n)}, Spec: v1alpha1.TalosMachineSpec{
 			ClusterRef: v1alpha1.ClusterReference{Name: "cluster"}, Identity: v1alpha1.MachineIdentity{UUID: m.kind.name(n)},
-			Approved: ptr.To(true), Role: v1alpha1.RoleWorker, Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
+			Approved: new(true), Role: v1alpha1.RoleWorker, Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
 		}}
 		_, err := m.alice.Create(t.Context(), machine, metav1.CreateOptions{})
 		assert.Equal(t, allowed, err == nil, "creating %d", n)
@@ -472,7 +472,7 @@ func TestApprovingOutdatedMachineConflicts(t *testing.T) {
 	}
 	unseen := seen.DeepCopy()
 	unseen.ResourceVersion = ""
-	unseen.Spec.Approved = ptr.To(true)
+	unseen.Spec.Approved = new(true)
 	unseen.Spec.Role = v1alpha1.RoleWorker
 	unseen.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 	_, err = m.alice.UpdateApproval(t.Context(), unseen.Name, unseen, metav1.UpdateOptions{})

@@ -11,7 +11,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
@@ -154,7 +153,7 @@ func TestOwnerDeletionHonorsPropagationPolicy(t *testing.T) {
 		object.SetOwnerReferences(owner)
 		made := create(t, k, object)
 		return metav1.OwnerReference{
-			APIVersion: k.gv.String(), Kind: k.kind, Name: name, UID: made.GetUID(), BlockOwnerDeletion: ptr.To(true),
+			APIVersion: k.gv.String(), Kind: k.kind, Name: name, UID: made.GetUID(), BlockOwnerDeletion: new(true),
 		}
 	}
 	for _, tc := range []struct {
@@ -253,5 +252,5 @@ func (h hosted) make(name string, owner ...metav1.OwnerReference) metav1.OwnerRe
 		ObjectMeta: metav1.ObjectMeta{Name: name, OwnerReferences: owner},
 	}, metav1.CreateOptions{})
 	require.NoError(h.t, err)
-	return metav1.OwnerReference{APIVersion: "v1", Kind: "ConfigMap", Name: name, UID: made.UID, BlockOwnerDeletion: ptr.To(true)}
+	return metav1.OwnerReference{APIVersion: "v1", Kind: "ConfigMap", Name: name, UID: made.UID, BlockOwnerDeletion: new(true)}
 }

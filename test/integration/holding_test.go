@@ -53,8 +53,8 @@ func TestThirdPartyAdmissionCannotPreventHold(t *testing.T) {
 				FailurePolicy:           ptr.To(admissionregistrationv1.Fail),
 				SideEffects:             ptr.To(admissionregistrationv1.SideEffectClassNone),
 				AdmissionReviewVersions: []string{"v1"},
-				TimeoutSeconds:          ptr.To(int32(1)),
-				ClientConfig:            admissionregistrationv1.WebhookClientConfig{URL: ptr.To("https://127.0.0.1:1/"), CABundle: nil},
+				TimeoutSeconds:          new(int32(1)),
+				ClientConfig:            admissionregistrationv1.WebhookClientConfig{URL: new("https://127.0.0.1:1/"), CABundle: nil},
 			}},
 		}, metav1.CreateOptions{})
 	require.NoError(t, err)
@@ -102,7 +102,7 @@ func TestStopCommandsBypassThirdPartyWebhooks(t *testing.T) {
 			`has(request.namespace) && request.namespace == %[1]q || request.resource.resource == 'subjectaccessreviews' && `+
 				`object.spec.?resourceAttributes.?namespace.orValue('') == %[1]q`, e.namespace)}}
 	}
-	away := admissionregistrationv1.WebhookClientConfig{URL: ptr.To("https://127.0.0.1:1/")}
+	away := admissionregistrationv1.WebhookClientConfig{URL: new("https://127.0.0.1:1/")}
 	validating := admissionregistrationv1.ValidatingWebhook{
 		ClientConfig: away, AdmissionReviewVersions: []string{"v1"}, SideEffects: ptr.To(admissionregistrationv1.SideEffectClassNone),
 	}

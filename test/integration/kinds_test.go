@@ -3,6 +3,8 @@ package integration
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -73,9 +75,7 @@ func (k kind) url(namespace string) string {
 func (k kind) object(namespace, name string, changes ...fields) *unstructured.Unstructured {
 	spec := k.spec(name)
 	for _, change := range changes {
-		for member, value := range change {
-			spec[member] = value
-		}
+		maps.Copy(spec, change)
 	}
 	return &unstructured.Unstructured{Object: fields{
 		"apiVersion": k.gv.String(), "kind": k.kind,
@@ -109,8 +109,8 @@ func jsonPath(path []string) string {
 
 // nested returns the JSON of a value at a path.
 func nested(value any, path ...string) string {
-	for i := len(path) - 1; i >= 0; i-- {
-		value = fields{path[i]: value}
+	for _, p := range slices.Backward(path) {
+		value = fields{p: value}
 	}
 	return toJSON(value)
 }

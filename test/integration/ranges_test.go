@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
@@ -291,7 +290,7 @@ func TestEndpointOutsideRangesRequiresEndpointPermission(t *testing.T) {
 	}
 	apply := func(object *unstructured.Unstructured, dryRun []string) error {
 		_, err := m.alice.Patch(t.Context(), object.GetName(), types.ApplyPatchType, []byte(toJSON(object.Object)), metav1.PatchOptions{
-			FieldManager: "alice", Force: ptr.To(true), DryRun: dryRun,
+			FieldManager: "alice", Force: new(true), DryRun: dryRun,
 		})
 		return err
 	}

@@ -17,7 +17,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -64,7 +63,7 @@ func newEquipment(t *testing.T, online bool) equipment {
 				Address:     "holding:0",
 				DataType:    v1alpha1.DataTypeFloat64,
 				Access:      v1alpha1.AccessReadWrite,
-				SafeValue:   ptr.To("0"),
+				SafeValue:   new("0"),
 			},
 			{
 				Name:        "level",
@@ -673,7 +672,7 @@ func TestInvalidTagRequestIsRefused(t *testing.T) {
 		if tc.method == http.MethodPatch {
 			request.SetHeader("Content-Type", string(types.MergePatchType))
 		}
-		for _, pair := range strings.Split(tc.query, "&") {
+		for pair := range strings.SplitSeq(tc.query, "&") {
 			if key, value, ok := strings.Cut(pair, "="); ok {
 				request.Param(key, strings.ReplaceAll(value, "%3D", "="))
 			}

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 )
 
 // Req: A-01
@@ -39,7 +38,7 @@ func TestInvalidResourceVersionOptionsAreRefused(t *testing.T) {
 			{"exactly any", metav1.ListOptions{ResourceVersion: "0", ResourceVersionMatch: exact}, 0, true},
 			{"exactly none", metav1.ListOptions{ResourceVersionMatch: exact}, 0, true},
 			{"a match that there is not", metav1.ListOptions{ResourceVersion: version, ResourceVersionMatch: "Perhaps"}, 0, true},
-			{"initial events of a list", metav1.ListOptions{SendInitialEvents: ptr.To(true), ResourceVersionMatch: notOlder}, 0, true},
+			{"initial events of a list", metav1.ListOptions{SendInitialEvents: new(true), ResourceVersionMatch: notOlder}, 0, true},
 		} {
 			list, err := client.List(t.Context(), tc.options)
 			switch {
@@ -57,9 +56,9 @@ func TestInvalidResourceVersionOptionsAreRefused(t *testing.T) {
 			options metav1.ListOptions
 		}{
 			{"a match without initial events", metav1.ListOptions{ResourceVersion: version, ResourceVersionMatch: notOlder}},
-			{"initial events without a match", metav1.ListOptions{SendInitialEvents: ptr.To(true)}},
+			{"initial events without a match", metav1.ListOptions{SendInitialEvents: new(true)}},
 			{"initial events of exactly a version",
-				metav1.ListOptions{SendInitialEvents: ptr.To(true), ResourceVersion: version, ResourceVersionMatch: exact}},
+				metav1.ListOptions{SendInitialEvents: new(true), ResourceVersion: version, ResourceVersionMatch: exact}},
 		} {
 			_, err := client.Watch(t.Context(), tc.options)
 			assert.True(t, apierrors.IsInvalid(err), "watch, %s: %v", tc.name, err)

@@ -65,7 +65,7 @@ func newClient() versioned.Interface {
 	values := watch.NewFakeWithChanSize(2, false)
 	speed := func(value string) *v1alpha1.UnitTags {
 		return &v1alpha1.UnitTags{
-			Items: []v1alpha1.TagValue{{Tag: "drive/speed", Value: ptr.To(value), Quality: v1alpha1.QualityGood}},
+			Items: []v1alpha1.TagValue{{Tag: "drive/speed", Value: new(value), Quality: v1alpha1.QualityGood}},
 		}
 	}
 	values.Add(speed("1450"))

@@ -40,14 +40,15 @@ func (c *CompleteWhen) Describe() string {
 
 // Comparison returns the text of Describe without the leading "TAG is", such as "below 1 and dosing/pump-running is true for 3s".
 func (c *TagCondition) Comparison() string {
-	text := c.firstComparison().Describe()
+	var text strings.Builder
+	text.WriteString(c.firstComparison().Describe())
 	for _, other := range c.And {
-		text += " and " + other.Tag + " is " + other.Describe()
+		text.WriteString(" and " + other.Tag + " is " + other.Describe())
 	}
 	if delay := c.Delay(); delay > 0 {
-		text += " for " + delay.String()
+		text.WriteString(" for " + delay.String())
 	}
-	return text
+	return text.String()
 }
 
 // Delay returns how long the comparisons must be true.

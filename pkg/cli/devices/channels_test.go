@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -25,7 +24,7 @@ func twoPages(options physical.ChannelListOptions) (*physical.IOModuleChannels, 
 				Access:          physical.AccessReadWrite,
 				EngineeringUnit: "1/min",
 				Description:     "Speed of the stirrer",
-				Range:           &physical.ValueRange{Low: ptr.To(0.), High: ptr.To(3000.)},
+				Range:           &physical.ValueRange{Low: new(0.), High: new(3000.)},
 			},
 			{Name: "Recipe\x1b[2K", Address: "Program:Main.Recipe[0]", DeviceType: "Recipe", Count: 5},
 		}}, nil

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -81,9 +80,9 @@ func TestOutputsHaveOrderOfSafeValues(t *testing.T) {
 	assert.Equal(t, []v1alpha1.Tag{
 		{
 			Name: "pump", IOModuleRef: module, Address: "Pump", DataType: v1alpha1.DataTypeBool,
-			Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("false"),
+			Access: v1alpha1.AccessReadWrite, SafeValue: new("false"),
 		},
-		{Name: "discharge", IOModuleRef: module, Channel: "discharge", Access: v1alpha1.AccessWrite, SafeValue: ptr.To("0")},
+		{Name: "discharge", IOModuleRef: module, Channel: "discharge", Access: v1alpha1.AccessWrite, SafeValue: new("0")},
 		{Name: "flow", IOModuleRef: module, Channel: "flow"},
 	}, controlModule.Spec.Tags)
 	assert.NotContains(t, s.ErrOut, "HOLD writes nothing")

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -17,7 +16,7 @@ func meter(edits ...func(*v1alpha1.IOModule)) *v1alpha1.IOModule {
 	m := &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"},
 		Spec: v1alpha1.IOModuleSpec{
-			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://192.0.2.20", UnitID: ptr.To(int32(3))},
+			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://192.0.2.20", UnitID: new(int32(3))},
 		},
 		Status: v1alpha1.IOModuleStatus{
 			State:        v1alpha1.ModuleOnline,
@@ -45,7 +44,7 @@ func valuesOf(quality v1alpha1.TagQuality) *v1alpha1.IOModuleChannels {
 		Name: "power", Quality: quality, EngineeringUnit: "W", Status: string(quality), Message: "no such register",
 	}
 	if quality != v1alpha1.QualityBad {
-		value.Value = ptr.To("234.5")
+		value.Value = new("234.5")
 		value.Message = ""
 	}
 	return &v1alpha1.IOModuleChannels{Items: []v1alpha1.ModuleChannel{value}}

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -174,7 +173,7 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 	// The word order of a device is in the settings of its IOModule, and a list has only channels.
 	swapped := meter(func(m *v1alpha1.IOModule) {
 		m.Spec.Modbus.WordOrder = v1alpha1.WordOrderCDAB
-		m.Spec.Channels = []v1alpha1.Channel{{Name: "p", Address: "holding:0", DataType: v1alpha1.DataTypeFloat32, Count: ptr.To(int32(2))}}
+		m.Spec.Channels = []v1alpha1.Channel{{Name: "p", Address: "holding:0", DataType: v1alpha1.DataTypeFloat32, Count: new(int32(2))}}
 	})
 	newSession(swapped).Run(t, "device", "export", "meter").WantOK(t)
 

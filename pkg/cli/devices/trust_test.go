@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -25,7 +24,7 @@ func plc(trusted, reason string) *v1alpha1.IOModule {
 		Status: v1alpha1.IOModuleStatus{Reason: reason, ServerCertificate: &v1alpha1.ServerCertificate{
 			Thumbprint: strings.Repeat("ab", 32),
 			Subject:    "CN=PLC 1,O=Acme",
-			ExpiresAt:  ptr.To(metav1.Date(2031, 2, 3, 0, 0, 0, 0, metav1.Now().UTC().Location())),
+			ExpiresAt:  new(metav1.Date(2031, 2, 3, 0, 0, 0, 0, metav1.Now().UTC().Location())),
 		}},
 	}
 }

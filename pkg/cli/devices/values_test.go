@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -31,7 +30,7 @@ func pump(speed string) *v1alpha1.IOModuleChannels {
 			Name:    "state",
 			Address: "ns=2;s=State",
 			Source:  v1alpha1.ChannelFromModule,
-			Value:   ptr.To("1"),
+			Value:   new("1"),
 			Text:    "Running",
 			Quality: v1alpha1.QualityGood,
 			Status:  "Good",
@@ -64,7 +63,7 @@ func TestChannelsShowsValues(t *testing.T) {
 		assert.Equal(t, "P*", options.Filter)
 		page := pump("1450.5")
 		page.Continue = "next"
-		page.RemainingItemCount = ptr.To(int64(7))
+		page.RemainingItemCount = new(int64(7))
 		return page, nil
 	}
 	s.Run(t, "device", "channels", "mixer", "--values", "--filter", "P*").WantOK(t)

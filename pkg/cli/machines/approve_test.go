@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -31,7 +30,7 @@ func TestApproveWritesWhatItShowed(t *testing.T) {
 	assert.Equal(t, "4711", sent.ResourceVersion, "want that of the shown machine")
 	assert.Empty(t, update.UpdateOptions.DryRun, "sent as a dry run")
 	want := plugintest.PendingMachine().Spec
-	want.Approved = ptr.To(true)
+	want.Approved = new(true)
 	want.Role = v1alpha1.RoleWorker
 	want.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 	want.Network = &v1alpha1.MachineNetwork{Hostname: "mixer-1"}
@@ -285,7 +284,7 @@ func TestApproveWithSameValuesWritesNothing(t *testing.T) {
 		}, args: plugintest.ApprovalArgs("--taint", "b:NoExecute", "--taint", "a:NoExecute")},
 		{name: "installed control plane with a changed fingerprint",
 			edit: func(m *v1alpha1.TalosMachine) {
-				m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: ptr.To(metav1.NewTime(plugintest.Now()))}
+				m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.NewTime(plugintest.Now()))}
 				plugintest.ApproveAs(m, v1alpha1.RoleControlPlane)
 				m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 			},
@@ -470,7 +469,7 @@ func TestOutputHasNoControlCharactersOfMachines(t *testing.T) {
 		plugintest.WaitingForReboot(m)
 		m.Status.NodeName = evil
 		m.Status.PendingConfigHash = evil
-		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: ptr.To(metav1.NewTime(plugintest.Now()))}
+		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.NewTime(plugintest.Now()))}
 		for _, kind := range []string{v1alpha1.ConditionRebootRequired, v1alpha1.ConditionUpToDate} {
 			m.Status.Conditions = []metav1.Condition{{Type: kind, Status: metav1.ConditionTrue, Message: evil}}
 		}

@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -110,7 +109,7 @@ func TestDiscoverShowsProgress(t *testing.T) {
 // Req: T-10
 func TestDiscoverIgnoresEarlierSweep(t *testing.T) {
 	at := func(seconds int) *metav1.Time {
-		return ptr.To(metav1.NewTime(plugintest.Now().Add(time.Duration(seconds) * time.Second)))
+		return new(metav1.NewTime(plugintest.Now().Add(time.Duration(seconds) * time.Second)))
 	}
 	for _, test := range []struct {
 		name          string
@@ -127,7 +126,7 @@ func TestDiscoverIgnoresEarlierSweep(t *testing.T) {
 		{"sweep already ended in the same second", plugintest.Sweep(0, 1), plugintest.Sweep(0, 1), at(0), false},
 		{"second sweep in the same second", plugintest.Sweep(0, 0), plugintest.Sweep(0, 1), at(0), true},
 		{"fractions of a second are not stored", plugintest.Sweep(0, 5), nil,
-			ptr.To(metav1.NewTime(plugintest.Now().Add(700 * time.Millisecond))), true},
+			new(metav1.NewTime(plugintest.Now().Add(700 * time.Millisecond))), true},
 		{"no request time from the server, earlier sweep", plugintest.Sweep(-60, -50), plugintest.Sweep(-60, -50), nil, false},
 		{"no request time from the server, new sweep", plugintest.Sweep(1, 0), plugintest.Sweep(-60, -50), nil, true},
 	} {

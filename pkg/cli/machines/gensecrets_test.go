@@ -12,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -153,7 +152,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 	truncated := content[:bytes.Index(content, []byte("key: "))+45]
 	had := func(hash string) func(*v1alpha1.TalosMachine) {
 		return func(m *v1alpha1.TalosMachine) {
-			m.Status.Configuration = &v1alpha1.MachineConfiguration{IntendedAt: ptr.To(metav1.NewTime(plugintest.Now())), BundleHash: hash}
+			m.Status.Configuration = &v1alpha1.MachineConfiguration{IntendedAt: new(metav1.NewTime(plugintest.Now())), BundleHash: hash}
 		}
 	}
 	for _, test := range []struct {
@@ -169,7 +168,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 		{name: "client-side dry run", args: []string{"cluster", "gen-secrets", "plant", "--dry-run=client"}},
 		{name: "empty namespace", args: []string{"cluster", "gen-secrets", "plant", "--server-namespace", ""}},
 		{name: "cluster being deleted", cluster: func(c *v1alpha1.TalosCluster) {
-			c.DeletionTimestamp = ptr.To(metav1.NewTime(plugintest.Now()))
+			c.DeletionTimestamp = new(metav1.NewTime(plugintest.Now()))
 			c.Finalizers = []string{"example.com/hold"}
 		}},
 		{name: "unsupported Talos version", cluster: func(c *v1alpha1.TalosCluster) { c.Spec.VersionContract = "v9.9" }},

@@ -12,7 +12,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -44,9 +43,9 @@ func TestPendingShowsReasons(t *testing.T) {
 	runs := func(m *v1alpha1.TalosMachine) {
 		plugintest.ApproveAs(m, v1alpha1.RoleWorker)
 		m.Status.Phase = v1alpha1.MachineRunning
-		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: ptr.To(metav1.NewTime(plugintest.Now()))}
+		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.NewTime(plugintest.Now()))}
 	}
-	unapprovedAgain := func(m *v1alpha1.TalosMachine) { runs(m); m.Spec.Approved = ptr.To(false) }
+	unapprovedAgain := func(m *v1alpha1.TalosMachine) { runs(m); m.Spec.Approved = new(false) }
 	for _, test := range []struct {
 		name    string
 		machine *v1alpha1.TalosMachine

@@ -41,7 +41,8 @@ func resolveMachine(ctx context.Context, t frontend.Target, name string) (string
 		return found[0].Name, nil
 	}
 	// Let the user choose. A machine reports its own serial number, so it could use that to claim the host name of another machine.
-	advice := "Use the UUID of one of them:"
+	var advice strings.Builder
+	advice.WriteString("Use the UUID of one of them:")
 	for _, machine := range found {
 		details := "not approved"
 		if v1alpha1.IsApproved(machine) {
@@ -50,10 +51,10 @@ func resolveMachine(ctx context.Context, t frontend.Target, name string) (string
 		if host := frontend.Hostname(machine); host != "" {
 			details += ", host name " + frontend.Clean(host)
 		}
-		advice += fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, details, describeMachine(machine))
+		advice.WriteString(fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, details, describeMachine(machine)))
 	}
 	return "", frontend.NewError(
-		fmt.Sprintf("%q is the name of %d machines in namespace %s", frontend.Clean(name), len(found), t.Namespace), advice)
+		fmt.Sprintf("%q is the name of %d machines in namespace %s", frontend.Clean(name), len(found), t.Namespace), advice.String())
 }
 
 func unknownMachine(namespace, name string) error {

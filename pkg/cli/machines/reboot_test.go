@@ -10,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -106,7 +105,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 		{name: "timeout", first: rebooting, fails: true},
 		{
 			name: "approval withdrawn", first: in(v1alpha1.StepWaiting),
-			then:  []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(false) }},
+			then:  []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) }},
 			fails: true,
 		},
 		{

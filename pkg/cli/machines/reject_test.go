@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -51,7 +50,7 @@ func TestRejectAndUnreject(t *testing.T) {
 
 // Req: T-13, T-17
 func TestWithdrawExplainsConsequences(t *testing.T) {
-	at := ptr.To(metav1.NewTime(plugintest.Now()))
+	at := new(metav1.NewTime(plugintest.Now()))
 	for _, test := range []struct {
 		name  string
 		edit  func(*v1alpha1.TalosMachine)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -46,7 +45,7 @@ func TestRenewalNeedsItsOwnConfirmation(t *testing.T) {
 		},
 		{
 			name: "last approval withdrawn",
-			edit: func(m *v1alpha1.TalosMachine) { plugintest.BackInMaintenance(m); m.Spec.Approved = ptr.To(false) },
+			edit: func(m *v1alpha1.TalosMachine) { plugintest.BackInMaintenance(m); m.Spec.Approved = new(false) },
 			args: plugintest.ApprovalArgs("--renew", "--yes"),
 		},
 		{name: "another disk", edit: anotherDisk, args: plugintest.ApprovalArgs(), input: "y\n"},

@@ -256,7 +256,7 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var links []v1alpha1.MachineLink
-			for _, text := range strings.Fields(test.links) {
+			for text := range strings.FieldsSeq(test.links) {
 				name, down := strings.CutPrefix(text, "-")
 				links = append(links, v1alpha1.MachineLink{Name: name, PermanentMAC: "mac-" + name, Up: !down})
 			}

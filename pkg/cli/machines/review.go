@@ -41,13 +41,14 @@ func printReview(t terminal.Terminal, out io.Writer, review *v1alpha1.MachineRev
 
 // describeErasure returns the sentences that name each disk that an approval can erase.
 func describeErasure(review *v1alpha1.MachineReview) string {
-	text := "This " + machinereview.DescribeInstall(review.ErasesDisk, review.InstallDisk) + "."
+	var text strings.Builder
+	text.WriteString("This " + machinereview.DescribeInstall(review.ErasesDisk, review.InstallDisk) + ".")
 	for _, warning := range review.Warnings {
 		if warning.Reason == v1alpha1.WarningRoleMayErase {
-			text += " The " + warning.Message + "."
+			text.WriteString(" The " + warning.Message + ".")
 		}
 	}
-	return frontend.Clean(text)
+	return frontend.Clean(text.String())
 }
 
 func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {

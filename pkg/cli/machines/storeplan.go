@@ -13,7 +13,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -220,7 +219,7 @@ func inSecret(patch v1alpha1.ConfigPatch) bool { return patch.SecretRef != nil }
 
 func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMachine) error {
 	machine := planned.DeepCopy()
-	machine.Spec.Approved = ptr.To(true)
+	machine.Spec.Approved = new(true)
 	machine.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}
 
 	objects := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)

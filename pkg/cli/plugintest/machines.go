@@ -11,14 +11,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 func ApproveAs(m *v1alpha1.TalosMachine, role v1alpha1.MachineRole) {
-	m.Spec.Approved = ptr.To(true)
+	m.Spec.Approved = new(true)
 	m.Spec.Role = role
 	m.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 	m.Status.Phase = v1alpha1.MachineApproved
@@ -28,7 +27,7 @@ func ApproveAs(m *v1alpha1.TalosMachine, role v1alpha1.MachineRole) {
 // Sweep returns a search that began and ended so many seconds after Now. It is still running if ended is 0.
 func Sweep(began, ended int) *v1alpha1.DiscoveryStatus {
 	at := func(seconds int) *metav1.Time {
-		return ptr.To(metav1.NewTime(Now().Add(time.Duration(seconds) * time.Second)))
+		return new(metav1.NewTime(Now().Add(time.Duration(seconds) * time.Second)))
 	}
 	out := &v1alpha1.DiscoveryStatus{RequestedAt: at(0), StartedAt: at(began), Candidates: 254}
 	if ended != 0 {
@@ -58,7 +57,7 @@ const SecondUUID = "5d5d5544-004d-4b10-8056-b4c04f4a3134"
 
 // Site has two namespaces with waiting and approved machines, and machines without a usable identity.
 func Site() []runtime.Object {
-	ago := func(d time.Duration) *metav1.Time { return ptr.To(metav1.NewTime(Now().Add(-d))) }
+	ago := func(d time.Duration) *metav1.Time { return new(metav1.NewTime(Now().Add(-d))) }
 	return []runtime.Object{
 		PendingMachine(),
 		PendingMachine(func(m *v1alpha1.TalosMachine) {
@@ -125,7 +124,7 @@ func PendingMachine(edits ...func(*v1alpha1.TalosMachine)) *v1alpha1.TalosMachin
 				UUID: UUID, Serial: "7MK1J33", MACAddresses: []string{"b4:45:06:aa:00:01", "b4:45:06:aa:00:02"},
 			},
 			Endpoint: "192.0.2.10",
-			Approved: ptr.To(false),
+			Approved: new(false),
 		},
 		Status: v1alpha1.TalosMachineStatus{
 			Phase:            v1alpha1.MachinePending,
@@ -172,8 +171,8 @@ func PlantCluster(edits ...func(*v1alpha1.TalosCluster)) *v1alpha1.TalosCluster 
 	cluster := &v1alpha1.TalosCluster{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: "site-a", Name: "plant", ManagedFields: []metav1.ManagedFieldsEntry{
-				{Manager: "kubectl", Time: ptr.To(metav1.NewTime(Now().Add(-8 * time.Minute)))},
-				{Manager: "fieldplane", Subresource: "status", Time: ptr.To(metav1.NewTime(Now()))},
+				{Manager: "kubectl", Time: new(metav1.NewTime(Now().Add(-8 * time.Minute)))},
+				{Manager: "fieldplane", Subresource: "status", Time: new(metav1.NewTime(Now()))},
 			},
 		},
 		Spec: v1alpha1.TalosClusterSpec{
@@ -294,6 +293,6 @@ func WithCondition(kind, message string) func(*v1alpha1.TalosMachine) {
 func BackInMaintenance(m *v1alpha1.TalosMachine) {
 	ApproveAs(m, v1alpha1.RoleWorker)
 	m.Status.Phase = v1alpha1.MachineRunning
-	m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: ptr.To(metav1.NewTime(Now()))}
+	m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.NewTime(Now()))}
 	WithCondition(v1alpha1.ConditionBackInMaintenance, "it was wiped")(m)
 }

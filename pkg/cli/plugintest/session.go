@@ -122,7 +122,7 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 	// The fake clientset does not support requests that store nothing.
 	s.Client.PrependReactor("create", "talosclusters", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "discover", &talos.DiscoveryRequest{
-			Status: talos.DiscoveryRequestStatus{RequestedAt: ptr.To(metav1.NewTime(Now()))},
+			Status: talos.DiscoveryRequestStatus{RequestedAt: new(metav1.NewTime(Now()))},
 		}, nil
 	})
 	s.Client.PrependReactor("create", "talosclusters", func(action clienttesting.Action) (bool, runtime.Object, error) {

@@ -72,14 +72,15 @@ func (r *transcript) add(mark, text string) {
 func (r *transcript) format(args []string, code int, usual string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	command := "$ kubectl fieldplane"
+	var command strings.Builder
+	command.WriteString("$ kubectl fieldplane")
 	for _, arg := range args {
 		if arg = tempDir.ReplaceAllString(arg, "/tmp"); !plainWord.MatchString(arg) {
 			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
-		command += " " + arg
+		command.WriteString(" " + arg)
 	}
-	lines := []string{command}
+	lines := []string{command.String()}
 	for _, p := range r.parts {
 		shown := linesOf(tempDir.ReplaceAllString(p.text, "/tmp"))
 		if p.mark == markOut && usual != "" {

@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -22,7 +21,7 @@ func Tag(controlModule, name, value string, quality v1alpha1.TagQuality, edits .
 		Quality:         quality,
 		Status:          string(quality),
 		EngineeringUnit: "1/min",
-		SourceTimestamp: ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
+		SourceTimestamp: new(metav1.NewMicroTime(Now().Add(-time.Second))),
 		IOModule:        "plc-1",
 		Address:         "holding:7",
 		Access:          v1alpha1.AccessReadWrite,
@@ -39,11 +38,11 @@ func MixerTags() *v1alpha1.UnitTags {
 		Tag("pump-3", "temp", "61", v1alpha1.QualityUncertain, func(t *v1alpha1.TagValue) {
 			t.EngineeringUnit = "°C"
 			t.Status = "Uncertain_LastUsableValue"
-			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
+			t.SourceTimestamp = new(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
 		}),
 		Tag("valve-1", "batch", " \x1b[2J", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
 			t.EngineeringUnit = ""
-			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(time.Minute)))
+			t.SourceTimestamp = new(metav1.NewMicroTime(Now().Add(time.Minute)))
 		}),
 		Tag("valve-1", "open", "", v1alpha1.QualityBad, func(t *v1alpha1.TagValue) {
 			t.EngineeringUnit = ""
@@ -55,7 +54,7 @@ func MixerTags() *v1alpha1.UnitTags {
 	}}
 }
 
-func Ago(d time.Duration) *metav1.Time { return ptr.To(metav1.NewTime(Now().Add(-d))) }
+func Ago(d time.Duration) *metav1.Time { return new(metav1.NewTime(Now().Add(-d))) }
 
 // Mixer returns a healthy, running Unit.
 func Mixer(edits ...func(*v1alpha1.Unit)) *v1alpha1.Unit {
@@ -192,7 +191,7 @@ func WithLogic(u *v1alpha1.Unit) {
 	steps := []v1alpha1.Step{
 		{Write: &v1alpha1.WriteStep{Tag: "pump-3/speed", Value: "0"}},
 		{Until: &v1alpha1.UntilStep{
-			TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)},
+			TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: new(1.0)},
 			Timeout:      &scalar.Duration{Duration: 58 * time.Second},
 		}},
 		{Wait: &scalar.Duration{Duration: 2 * time.Second}},
@@ -201,15 +200,15 @@ func WithLogic(u *v1alpha1.Unit) {
 		Start: steps, Hold: steps, Restart: steps, Stop: steps, Abort: steps, Complete: steps, ResetSteps: steps,
 	}
 	u.Spec.Interlocks = []v1alpha1.Interlock{
-		{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "tank/level", Above: ptr.To(90.0)}},
-		{Name: "dry-run", TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)}, Armed: v1alpha1.ArmedRunning},
+		{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "tank/level", Above: new(90.0)}},
+		{Name: "dry-run", TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: new(1.0)}, Armed: v1alpha1.ArmedRunning},
 	}
 	u.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: "plc/state", In: []string{"17"}}}
 }
 
 // WithSafeWhen gives a Unit a safe state that its equipment reaches within five minutes.
 func WithSafeWhen(u *v1alpha1.Unit) {
-	u.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"2", "17"}}, {Tag: "pump-3/flow", Below: ptr.To(1.0)}}
+	u.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"2", "17"}}, {Tag: "pump-3/flow", Below: new(1.0)}}
 	u.Spec.SafeWithin = &scalar.Duration{Duration: 5 * time.Minute}
 }
 
@@ -272,7 +271,7 @@ func Blocked(blockers ...v1alpha1.UnitBlocker) func(*v1alpha1.Unit) {
 // WithSize gives a Unit the parameter size, which ends its run.
 func WithSize(u *v1alpha1.Unit) {
 	u.Spec.Parameters = []v1alpha1.UnitParameter{
-		{Name: "size", Default: ptr.To(60.0), Range: &v1alpha1.ValueRange{Low: ptr.To(10.0), High: ptr.To(80.0)}, EngineeringUnit: "l"},
+		{Name: "size", Default: new(60.0), Range: &v1alpha1.ValueRange{Low: new(10.0), High: new(80.0)}, EngineeringUnit: "l"},
 	}
 	u.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: "pump-3/dosed", AboveParameter: "size"}}
 }

@@ -21,7 +21,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/metadata/fake"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -300,7 +299,7 @@ func TestDeleteDataDeletesTheObjectsOfTheServer(t *testing.T) {
 		object("talos.fieldplane.dev/v1alpha1", "TalosMachine", "site", "m"),
 	}
 	approved := &talos.TalosMachine{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: "m"}, Spec: talos.TalosMachineSpec{Approved: ptr.To(true)},
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: "m"}, Spec: talos.TalosMachineSpec{Approved: new(true)},
 	}
 	for _, served := range []bool{true, false} {
 		c := newCluster(t, append(installed(t), ours...), approved)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -103,7 +102,7 @@ func TestRolesAreShownAndCompleted(t *testing.T) {
 	pump := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
 		UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 		Tags: []v1alpha1.Tag{
-			{Name: "speed", Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("0")},
+			{Name: "speed", Access: v1alpha1.AccessReadWrite, SafeValue: new("0")},
 			{Name: "temp", Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleSetpoint},
 			{Name: "horn", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleCommand},
 			{Name: "alive", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},

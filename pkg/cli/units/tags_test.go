@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
@@ -153,7 +152,7 @@ func TestSmallTerminalCountsHiddenTags(t *testing.T) {
 
 		window.Resize(30, 24)
 		w.Tick(0).Show()
-		for _, line := range strings.Split(w.Picture(), "\n") {
+		for line := range strings.SplitSeq(w.Picture(), "\n") {
 			assert.LessOrEqual(t, terminal.TextWidth(line), 30, "wider than the terminal: %q", line)
 		}
 		for height := range 8 {
@@ -266,7 +265,7 @@ func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		later := plugintest.Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
-			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(plugintest.Now()))
+			t.SourceTimestamp = new(metav1.NewMicroTime(plugintest.Now()))
 		})
 		w.Send(stream, watch.Modified, changedTags(later))
 		w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
@@ -280,7 +279,7 @@ func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
 		w.Until("Connection lost").Tick(time.Second)
 		all := plugintest.MixerTags()
 		all.Items = all.Items[:2]
-		all.Items[0].Value = ptr.To("0")
+		all.Items[0].Value = new("0")
 		w.Send(second, watch.Added, all)
 		w.Tick(0).End(terminal.ExitDone)
 	})
@@ -295,7 +294,7 @@ func TestSteadyValueDoesNotLookOld(t *testing.T) {
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		w.Tick(6 * time.Second)
-		w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{ObservedAt: ptr.To(metav1.NewMicroTime(s.Clock.Now()))})
+		w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{ObservedAt: new(metav1.NewMicroTime(s.Clock.Now()))})
 		w.Tick(0).Show()
 		w.End(terminal.ExitDone)
 	})

@@ -13,7 +13,6 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
@@ -165,7 +164,7 @@ func (p *Provider) request(ctx context.Context, send func(context.Context, *oaut
 		AuthTime float64 `json:"auth_time"`
 	}
 	if id.Claims(&claims) == nil && claims.AuthTime > 0 {
-		issued.age = ptr.To(id.IssuedAt.Sub(time.Unix(int64(claims.AuthTime), 0)))
+		issued.age = new(id.IssuedAt.Sub(time.Unix(int64(claims.AuthTime), 0)))
 	}
 	return issued, nil
 }

@@ -8,7 +8,6 @@ import (
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -90,7 +89,7 @@ func wire(unit string, modules ...string) *physical.ControlModule {
 		part.Spec.Tags = append(part.Spec.Tags, physical.Tag{
 			Name: module, IOModuleRef: physical.IOModuleReference{Name: module}, Address: "holding:0",
 			DataType: "uint16", Access: physical.AccessReadWrite,
-			Range: &physical.ValueRange{Low: ptr.To(0.0), High: ptr.To(100.0)}, Role: physical.TagRoleSetpoint,
+			Range: &physical.ValueRange{Low: new(0.0), High: new(100.0)}, Role: physical.TagRoleSetpoint,
 		})
 	}
 	return part

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -142,9 +141,9 @@ func TestDeclaredRangeIsInUnitsOfTag(t *testing.T) {
 	part := wire("mixing", "pump")
 	pump := device("pump", "192.0.2.1:502", physical.ModuleOnline, "Connected")
 	pump.Spec.Channels = []physical.Channel{{
-		Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, Range: &physical.ValueRange{High: ptr.To(50.0)},
+		Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, Range: &physical.ValueRange{High: new(50.0)},
 	}}
-	part.Spec.Tags[0].Scaling = &physical.Scaling{Factor: ptr.To(0.1)}
+	part.Spec.Tags[0].Scaling = &physical.Scaling{Factor: new(0.1)}
 	part.Spec.TagsFrom = []physical.TagSource{{IOModuleRef: physical.IOModuleReference{Name: "pump"}, Channels: []string{"*"}}}
 	all := plantOf(mixer("mixing"), part, pump).Declarations("mixing")
 	from := all[physical.TagReference{Tag: "mixing/speed"}]

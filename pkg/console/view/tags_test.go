@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
@@ -15,7 +14,7 @@ import (
 
 // Req: U-02
 func TestWatchdogIsTheLastDefaultKeyValue(t *testing.T) {
-	watchdog := snapshot.Declaration{Role: physical.TagRoleWatchdog, Low: ptr.To(0.0), High: ptr.To(100.0)}
+	watchdog := snapshot.Declaration{Role: physical.TagRoleWatchdog, Low: new(0.0), High: new(100.0)}
 	plainBool := snapshot.Declaration{Type: physical.DataTypeBool}
 	assert.Greater(t, snapshot.KeyRank(physical.TagValue{}, watchdog), snapshot.KeyRank(physical.TagValue{}, plainBool))
 }
@@ -26,7 +25,7 @@ func TestKeyValuesAreThoseOfTheUnit(t *testing.T) {
 	for _, tag := range plugintest.MixerTags().Items {
 		tags[physical.TagReference{Tag: tag.Tag}] = tag
 	}
-	declared := map[physical.TagReference]snapshot.Declaration{{Tag: "valve-1/open"}: {Low: ptr.To(0.0), High: ptr.To(100.0)}}
+	declared := map[physical.TagReference]snapshot.Declaration{{Tag: "valve-1/open"}: {Low: new(0.0), High: new(100.0)}}
 	for name, test := range map[string]struct {
 		chosen []string
 		want   string

@@ -2,6 +2,7 @@ package alarm
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -50,7 +51,7 @@ func summarizeTrip(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) string {
 // to it, and later: an interlock that has tripped during the hold, or "". It never names an interlock that only lacked a value.
 func summarizeHold(unit *v1alpha1.Unit, later string) string {
 	first := unit.Status.Hold.Causes[0]
-	others := ""
+	var others strings.Builder
 	for _, other := range unit.Status.Hold.Causes[1:] {
 		byValue := other.Cause == v1alpha1.HoldCauseInterlock && other.BadQualityTag == "" && other.Object != v1alpha1.ObjectCompleteWhen
 		switch {
@@ -59,11 +60,11 @@ func summarizeHold(unit *v1alpha1.Unit, later string) string {
 			// A missing value must not hide a real trip.
 			later = cmp.Or(later, other.Object)
 		case first.Cause == v1alpha1.HoldCauseInterlock && other.Simultaneous:
-			others += " and " + other.Object
+			others.WriteString(" and " + other.Object)
 		}
 	}
 	const held = "NAME is held"
-	why := summarizeCause(first) + others
+	why := summarizeCause(first) + others.String()
 	switch {
 	case later != "" && later != why:
 		return summarize(title(unit), held+": "+why+", then "+later, held+": also "+later, held)

@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -125,7 +124,7 @@ func (p *Processor) withdraw(ctx context.Context, name types.NamespacedName, mar
 		}
 	}
 	if approvalLapses {
-		desired.Spec.Approved = ptr.To(false)
+		desired.Spec.Approved = new(false)
 		desired, err = machines.UpdateApproval(ctx, desired.Name, desired, metav1.UpdateOptions{FieldManager: fieldManager})
 		if err != nil {
 			return false, err

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -25,7 +24,7 @@ func TestRestoreEndsOperationsAndConsent(t *testing.T) {
 			}))
 			// The second run is that of the next process, after a crash.
 			for range 2 {
-				w.marks.mark = ptr.To(mark)
+				w.marks.mark = new(mark)
 				require.NoError(t, w.Process(t.Context()))
 			}
 			assert.Equal(t, []string{"update talosmachines/status"}, w.writes())

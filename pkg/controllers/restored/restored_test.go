@@ -66,7 +66,7 @@ type world struct {
 }
 
 func restoredStore(objects ...runtime.Object) *world {
-	w := &world{api: fakeapi.New(objects...), marks: &marks{mark: ptr.To(mark)}, events: &kubekit.Events{}}
+	w := &world{api: fakeapi.New(objects...), marks: &marks{mark: new(mark)}, events: &kubekit.Events{}}
 	w.Processor = New(Options{
 		Client: w.api, Marks: w.marks, Recorder: w.events, Clock: clocktesting.NewFakePassiveClock(now),
 		NewID: func() string { return fmt.Sprintf("episode-%d", w.ids.Add(1)) },
@@ -155,7 +155,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 			wanted := before.DeepCopy().Status
 			wantEvents := 1
 			restored := physical.UnitHoldCause{
-				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, DetectedAt: ptr.To(metav1.NewTime(now)), Message: explained,
+				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, DetectedAt: new(metav1.NewTime(now)), Message: explained,
 			}
 			wanted.RestoreID = "restore-1"
 			switch rule {
@@ -163,10 +163,10 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				wantEvents = 0
 			case isHeld:
 				wanted.State = physical.UnitHolding
-				wanted.LastTransitionTime = ptr.To(metav1.NewTime(now))
+				wanted.LastTransitionTime = new(metav1.NewTime(now))
 				wanted.Overridden = nil
 				wanted.Hold = &physical.UnitHold{
-					StartedAt: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
+					StartedAt: new(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
 					Episode: "episode-1", Causes: []physical.UnitHoldCause{restored},
 				}
 			case staysHeld:
@@ -344,7 +344,7 @@ func TestOnlyOldCommandsAndWritesBecomeVoid(t *testing.T) {
 func approved(name string, edits ...func(*talos.TalosMachine)) *talos.TalosMachine {
 	m := &talos.TalosMachine{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name},
-		Spec:       talos.TalosMachineSpec{Approved: ptr.To(true)},
+		Spec:       talos.TalosMachineSpec{Approved: new(true)},
 		Status: talos.TalosMachineStatus{
 			Phase: talos.MachineApproved, Approval: &talos.MachineApproval{User: "ada", ApprovedAt: earlier},
 		},

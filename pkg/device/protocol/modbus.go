@@ -113,7 +113,7 @@ func modbusAccess(spec *v1alpha1.IOModuleSpec, hostPort string) any {
 	// Include only the settings that select the device and the connection. The others affect single requests, and are compared per tag.
 	return v1alpha1.ModbusConnection{
 		Endpoint:     cmp.Or(hostPort, connection.Endpoint),
-		UnitID:       ptr.To(modbusSettings(spec).UnitID),
+		UnitID:       new(modbusSettings(spec).UnitID),
 		Framing:      cmp.Or(connection.Framing, v1alpha1.ModbusFramingTCP),
 		ConnectDelay: cmp.Or(scalar.Canonical(connection.ConnectDelay), &scalar.Duration{}),
 	}

@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
@@ -109,7 +107,7 @@ func (s *unitSearch) checkWithRetry(ctx context.Context, id uint8) error {
 
 // describe reads the identity and the SunSpec models of the unit that has just responded.
 func (s *unitSearch) describe(ctx context.Context, id uint8) v1alpha1.FoundDevice {
-	device := v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolModbus, Endpoint: s.endpoint, UnitID: ptr.To(int32(id))}
+	device := v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolModbus, Endpoint: s.endpoint, UnitID: new(int32(id))}
 	device.Identity = s.identify(ctx)
 	if s.current == nil {
 		// The unit has ignored the identity request, and adaptToTimeouts has released it. A new check opens it again.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
@@ -110,7 +109,7 @@ func pointOf(declared plantconfig.Channels, info driver.ChannelInfo) (Point, *Re
 	if !info.Declared {
 		tag = plantconfig.Tag{Address: info.Address, DataType: v1alpha1.DataType(info.DataType)}
 		if info.Count > 1 {
-			tag.Count = ptr.To(int32(info.Count))
+			tag.Count = new(int32(info.Count))
 		}
 	}
 	resolved, problem := declared.Resolve(&tag)

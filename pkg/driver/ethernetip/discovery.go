@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -352,8 +353,8 @@ func (disc *discovery) add(c driver.ChannelInfo) error {
 // index returns the index of the i-th element, such as "[1,0]" for element 3 of a 2×3 array. No dimension may be 0.
 func index(dimensions []uint32, i uint64) string {
 	text := "]"
-	for d := len(dimensions) - 1; d >= 0; d-- {
-		n := uint64(dimensions[d])
+	for d, dimension := range slices.Backward(dimensions) {
+		n := uint64(dimension)
 		text = strconv.FormatUint(i%n, 10) + text
 		i /= n
 		if d > 0 {

@@ -32,8 +32,8 @@ func setTexts(value reflect.Value, text string) (count int) {
 		value.Set(reflect.ValueOf(map[string]string{"1": text}))
 		return 1
 	case kind == reflect.Struct:
-		for i := range value.NumField() {
-			count += setTexts(value.Field(i), text)
+		for _, field := range value.Fields() {
+			count += setTexts(field, text)
 		}
 	}
 	return count

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -28,7 +27,7 @@ func TestTableOfControllers(t *testing.T) {
 			controller: physical.Controller{
 				ObjectMeta: created, Spec: physical.ControllerSpec{Simulation: true, Heartbeat: physical.HeartbeatManaged},
 				Status: physical.ControllerStatus{
-					Phase: physical.ControllerSimulated, LastAlive: ptr.To(metav1.NewTime(now.Add(-8 * time.Second))),
+					Phase: physical.ControllerSimulated, LastAlive: new(metav1.NewTime(now.Add(-8 * time.Second))),
 				},
 			},
 			want: []any{"edge1", "Simulated", "<none>", "Managed", "8s", "60m"},

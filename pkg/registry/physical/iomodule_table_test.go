@@ -34,7 +34,7 @@ func TestTableOfIOModules(t *testing.T) {
 				},
 				Status: physical.IOModuleStatus{
 					State: physical.ModuleFault, Reason: "Timeout", Message: "no answer within 1s", Health: physical.HealthFailure,
-					ChannelCount: ptr.To[int32](12), LastTransitionTime: ptr.To(ago(90 * time.Second)), ProbePodName: "network-io-probe",
+					ChannelCount: ptr.To[int32](12), LastTransitionTime: new(ago(90 * time.Second)), ProbePodName: "network-io-probe",
 				},
 			},
 			want: []any{
@@ -54,7 +54,7 @@ func TestTableOfIOModules(t *testing.T) {
 					Reason:             "Timeout",
 					Message:            "no answer within 1s",
 					Health:             physical.HealthFunctionCheck,
-					LastTransitionTime: ptr.To(ago(90 * time.Second)),
+					LastTransitionTime: new(ago(90 * time.Second)),
 					TimedOverrides: []physical.TimedOverride{{
 						Type: physical.OverrideOutOfService, Actor: "ada", Reason: "new seal", Until: ago(-6 * time.Hour),
 					}},

@@ -23,7 +23,6 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/flowcontrol"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -91,7 +90,7 @@ func value(module, name, text string, status driver.StatusCode) runtimeapi.TagVa
 	return runtimeapi.TagValue{
 		ControlModule: module,
 		Name:          name,
-		Value:         ptr.To(text),
+		Value:         new(text),
 		Status:        status,
 		SourceTime:    now,
 		IOModule:      "press",
@@ -126,18 +125,18 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		{Name: "speed", Access: physical.AccessReadWrite, DataType: physical.DataTypeFloat64},
 		{Name: "level", Access: physical.AccessRead, DataType: physical.DataTypeFloat64},
 		{Name: "count", Access: physical.AccessWrite, DataType: physical.DataTypeUint16},
-		{Name: "scaled", Access: physical.AccessWrite, DataType: physical.DataTypeInt16, Scaling: &physical.Scaling{Factor: ptr.To(0.1)}},
+		{Name: "scaled", Access: physical.AccessWrite, DataType: physical.DataTypeInt16, Scaling: &physical.Scaling{Factor: new(0.1)}},
 		{Name: "on", Access: physical.AccessWrite, DataType: physical.DataTypeBool},
 		{Name: "recipe", Access: physical.AccessWrite, DataType: physical.DataTypeString},
 		{Name: "quiet"},
 		{Name: "size", Access: physical.AccessReadWrite, DataType: physical.DataTypeUint16, Role: physical.TagRoleSetpoint},
-		{Name: "limited", Access: physical.AccessWrite, Range: &physical.ValueRange{Low: ptr.To(0.), High: ptr.To(50.)}},
+		{Name: "limited", Access: physical.AccessWrite, Range: &physical.ValueRange{Low: new(0.), High: new(50.)}},
 		{Name: "flow", Access: physical.AccessWrite, Address: "holding:1", IOModuleRef: physical.IOModuleReference{Name: "press"}},
 	}}}
 	press := &physical.IOModule{
 		Spec: physical.IOModuleSpec{
 			Channels: []physical.Channel{
-				{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{High: ptr.To(80.)}},
+				{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{High: new(80.)}},
 			},
 		},
 	}
@@ -476,7 +475,7 @@ func TestInvalidWritesAreRefused(t *testing.T) {
 	long := writing("drive/speed", "1")
 	long.Reason = strings.Repeat("x", 1025)
 	read := writing()
-	read.Items = []physical.TagValue{{Tag: "drive/speed", Value: ptr.To("9")}}
+	read.Items = []physical.TagValue{{Tag: "drive/speed", Value: new("9")}}
 	for name, test := range map[string]struct {
 		unit *physical.Unit
 		sent *physical.UnitTags

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -29,7 +28,7 @@ func TestTableOfTalosClusters(t *testing.T) {
 			cluster: talos.TalosCluster{ObjectMeta: created, Spec: spec, Status: talos.TalosClusterStatus{
 				Machines: talos.MachineCounts{Total: 6, Pending: 2, Running: 3, Failed: 1},
 				Discovery: &talos.DiscoveryStatus{
-					CompletedAt: ptr.To(metav1.NewTime(now.Add(-20 * time.Second))), Candidates: 254, Answered: 6,
+					CompletedAt: new(metav1.NewTime(now.Add(-20 * time.Second))), Candidates: 254, Answered: 6,
 					Weak: make([]talos.WeakCandidate, 1), Collisions: make([]talos.IdentityCollision, 2),
 				},
 			}},
@@ -41,7 +40,7 @@ func TestTableOfTalosClusters(t *testing.T) {
 		{
 			name: "first sweep running",
 			cluster: talos.TalosCluster{ObjectMeta: created, Spec: spec, Status: talos.TalosClusterStatus{
-				Discovery: &talos.DiscoveryStatus{StartedAt: ptr.To(metav1.NewTime(now)), Candidates: 254, Asked: 12},
+				Discovery: &talos.DiscoveryStatus{StartedAt: new(metav1.NewTime(now)), Candidates: 254, Asked: 12},
 			}},
 			want: []any{
 				"line2", "https://192.0.2.1:6443", int64(0), int64(0), int64(0), int64(0), "<none>", "<none>", "12/254", "0/254",

@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/registry/rest"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -44,7 +43,7 @@ func TestApprovalRecordsInstallDisk(t *testing.T) {
 				machine := stored.DeepCopy()
 				// The hardware in the client's object must be ignored.
 				machine.Status.Hardware = &talos.MachineHardware{Disks: []talos.MachineDisk{{Path: "/dev/sdz", Transport: "forged"}}}
-				machine.Spec.Approved = ptr.To(true)
+				machine.Spec.Approved = new(true)
 				machine.Spec.Install = tc.install
 				machine.Spec.AcceptSharedHardware = true
 				strategy.PrepareForUpdate(as("ada", "update", path), machine, stored)
@@ -217,7 +216,7 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 	}
 	unapproved := func(back metav1.ConditionStatus) *talos.TalosMachine {
 		machine := installed(approvedBy("bo"), back)
-		machine.Spec.Approved = ptr.To(false)
+		machine.Spec.Approved = new(false)
 		machine.Status.Approval = nil
 		return machine
 	}
@@ -242,7 +241,7 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 			} {
 				stored := tc.stored.DeepCopy()
 				machine := tc.stored.DeepCopy()
-				machine.Spec.Approved = ptr.To(tc.approve)
+				machine.Spec.Approved = new(tc.approve)
 				// Clients cannot write conditions.
 				machine.Status.Conditions = conditions("True")
 				ctx := as("ada", "update", path)
@@ -286,7 +285,7 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 
 // Req: A-02, T-13, T-20
 func TestOnlyApprovalWithHashEndsLapse(t *testing.T) {
-	approve := func(m *talos.TalosMachine) { m.Spec.Approved = ptr.To(true) }
+	approve := func(m *talos.TalosMachine) { m.Spec.Approved = new(true) }
 	for _, tc := range []struct {
 		name  string
 		edit  func(*talos.TalosMachine)

@@ -17,7 +17,6 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/warning"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
@@ -423,7 +422,7 @@ func TestRequestsEndWithTheApproval(t *testing.T) {
 	eachOperation(t, func(t *testing.T, operation *talos.MachineOperation) {
 		stored := running(operation).machine
 		withdrawn := stored.DeepCopy()
-		withdrawn.Spec.Approved = ptr.To(false)
+		withdrawn.Spec.Approved = new(false)
 		recordApproval(t.Context(), noon, withdrawn, stored)
 		var want *talos.MachineOperation
 		if operation.Step != talos.StepWaiting {
@@ -434,7 +433,7 @@ func TestRequestsEndWithTheApproval(t *testing.T) {
 		// A new installation does not continue the operation of the previous one.
 		withdrawn.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
 		again := withdrawn.DeepCopy()
-		again.Spec.Approved = ptr.To(true)
+		again.Spec.Approved = new(true)
 		recordApproval(withHash(t.Context()), noon, again, withdrawn)
 		assert.Nil(t, again.Status.Operation)
 	})

@@ -10,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -29,7 +28,7 @@ func TestRebootNamesItsConfiguration(t *testing.T) {
 		"another configuration":           {hash: "h3", refused: "h3 neither runs nor waits for a reboot (waiting: h2)"},
 		"no configuration waits":          {edit: plain},
 		"a configuration no longer waits": {edit: plain, hash: "h2", refused: "waiting: none"},
-		"not approved":                    {edit: func(m *talos.TalosMachine) { m.Spec.Approved = ptr.To(false) }, refused: "not approved"},
+		"not approved":                    {edit: func(m *talos.TalosMachine) { m.Spec.Approved = new(false) }, refused: "not approved"},
 		"being deleted":                   {edit: func(m *talos.TalosMachine) { m.DeletionTimestamp = &earlier }, refused: "being deleted"},
 		"not configured":                  {edit: unconfigure, refused: "no configuration"},
 	} {

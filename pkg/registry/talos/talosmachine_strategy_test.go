@@ -17,7 +17,6 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/install"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -70,7 +69,7 @@ func pending() *talos.TalosMachine {
 // approvedBy returns a machine that a user approved an hour ago.
 func approvedBy(name string) *talos.TalosMachine {
 	machine := pending()
-	machine.Spec.Approved = ptr.To(true)
+	machine.Spec.Approved = new(true)
 	machine.Spec.Role = talos.RoleControlPlane
 	machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
 	machine.Spec.Trust = talos.NewFingerprintTrust(onScreen)
@@ -123,7 +122,7 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 		{
 			name: "approval records user, time, identity and fingerprint", stored: pending(),
 			write: func(spec *talos.TalosMachineSpec) {
-				spec.Approved = ptr.To(true)
+				spec.Approved = new(true)
 				spec.Trust = talos.NewFingerprintTrust(onScreen)
 			},
 			approval: given("ada", verified(onScreen), "", metav1.NewTime(now)), phase: talos.MachineApproved,
@@ -131,14 +130,14 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 		{
 			name: "approval records an unverified fingerprint", stored: pending(),
 			write: func(spec *talos.TalosMachineSpec) {
-				spec.Approved = ptr.To(true)
+				spec.Approved = new(true)
 				spec.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified}
 			},
 			approval: given("ada", unverified, "", metav1.NewTime(now)), phase: talos.MachineApproved,
 		},
 		{
 			name: "repeated approval keeps the first approver", stored: approvedBy("bo"),
-			write: func(spec *talos.TalosMachineSpec) { spec.Approved = ptr.To(true) }, approval: kept, phase: talos.MachineApproved,
+			write: func(spec *talos.TalosMachineSpec) { spec.Approved = new(true) }, approval: kept, phase: talos.MachineApproved,
 		},
 		{
 			name: "new role renews the approval", stored: approvedBy("bo"),
@@ -174,22 +173,22 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 		},
 		{
 			name: "approved: false withdraws the approval", stored: approvedBy("bo"),
-			write: func(spec *talos.TalosMachineSpec) { spec.Approved = ptr.To(false) }, phase: talos.MachinePending,
+			write: func(spec *talos.TalosMachineSpec) { spec.Approved = new(false) }, phase: talos.MachinePending,
 		},
 		{
 			name:   "withdrawal before configuration makes the machine pending",
 			stored: inPhase(approvedBy("bo"), talos.MachineConfiguring, false),
-			write:  func(spec *talos.TalosMachineSpec) { spec.Approved = ptr.To(false) },
+			write:  func(spec *talos.TalosMachineSpec) { spec.Approved = new(false) },
 			phase:  talos.MachinePending,
 		},
 		{
 			name: "withdrawal after configuration keeps the phase", stored: inPhase(approvedBy("bo"), talos.MachineRunning, true),
-			write: func(spec *talos.TalosMachineSpec) { spec.Approved = ptr.To(false) }, phase: talos.MachineRunning,
+			write: func(spec *talos.TalosMachineSpec) { spec.Approved = new(false) }, phase: talos.MachineRunning,
 		},
 		{
 			name: "new approval after configuration keeps the phase", stored: inPhase(pending(), talos.MachineRunning, true),
 			write: func(spec *talos.TalosMachineSpec) {
-				spec.Approved = ptr.To(true)
+				spec.Approved = new(true)
 				spec.Trust = talos.NewFingerprintTrust(onScreen)
 			},
 			approval: given("ada", verified(onScreen), "", metav1.NewTime(now)), phase: talos.MachineRunning,
@@ -203,7 +202,7 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 		{
 			name: "rejection withdraws the approval", stored: approvedBy("bo"),
 			write: func(spec *talos.TalosMachineSpec) {
-				spec.Approved = ptr.To(false)
+				spec.Approved = new(false)
 				spec.Rejected = &talos.MachineRejection{Reason: "not ours"}
 			}, phase: talos.MachineRejected,
 		},
@@ -261,7 +260,7 @@ func TestCreateKeepsSpecAndRecordsApproval(t *testing.T) {
 		{name: "pending, without a role", write: func(*talos.TalosMachineSpec) {}, phase: talos.MachinePending},
 		{
 			name:     "approved by its creator",
-			write:    func(spec *talos.TalosMachineSpec) { spec.Approved = ptr.To(true) },
+			write:    func(spec *talos.TalosMachineSpec) { spec.Approved = new(true) },
 			approver: "ada",
 			phase:    talos.MachineApproved,
 		},
@@ -295,7 +294,7 @@ func TestCreateKeepsSpecAndRecordsApproval(t *testing.T) {
 func TestStatusSubresourceCannotWriteApproval(t *testing.T) {
 	for name, stored := range map[string]*talos.TalosMachine{"pending": pending(), "approved": approvedBy("bo")} {
 		machine := stored.DeepCopy()
-		machine.Spec.Approved = ptr.To(true)
+		machine.Spec.Approved = new(true)
 		machine.Spec.Role = talos.RoleWorker
 		machine.Status.Approval = &talos.MachineApproval{User: "mallory", ApprovedAt: metav1.NewTime(now)}
 		machine.Status.PreviousApproval = machine.Status.Approval
@@ -340,7 +339,7 @@ func full(t *testing.T, variant string) talos.TalosMachineSpec {
 	t.Helper()
 	spec := talos.TalosMachineSpec{
 		ClusterRef: talos.ClusterReference{Name: variant}, Identity: talos.MachineIdentity{UUID: variant},
-		Role: talos.MachineRole(variant), Approved: ptr.To(variant == "a"), Rejected: &talos.MachineRejection{Reason: variant},
+		Role: talos.MachineRole(variant), Approved: new(variant == "a"), Rejected: &talos.MachineRejection{Reason: variant},
 		Endpoint: variant, NodeLabels: map[string]string{variant: "x"}, NodeTaints: []talos.NodeTaint{{Key: variant}},
 		Install: &talos.MachineInstall{Disk: variant}, DiskRoles: []talos.DiskRole{{Role: variant}},
 		Network: &talos.MachineNetwork{Hostname: variant}, ConfigPatches: []talos.ConfigPatch{{Inline: variant}},

@@ -69,7 +69,7 @@ func newMember(machine Machine, options Options) (*member, error) {
 				UUID: machine.Identity.UUID, Serial: machine.Identity.Serial, MACAddresses: machine.Identity.MACs,
 			},
 			Role:     role,
-			Approved: ptr.To(true),
+			Approved: new(true),
 			Trust:    &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt},
 			Endpoint: machine.Address.String(),
 			Install:  m.install(),

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -101,7 +100,7 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 
 			claim, who := Duplicate(summary.Claims, nil, in)
 			assert.Nil(t, who, "%v is reported although the other machine is not approved", claim)
-			other.Spec.Approved = ptr.To(true)
+			other.Spec.Approved = new(true)
 			have := ""
 			if claim, who := Duplicate(summary.Claims, nil, in); who != nil {
 				have = claim.FieldIn(&in.Machine.Spec) + " " + claim.Value

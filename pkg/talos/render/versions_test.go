@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -15,11 +14,11 @@ import (
 func running(role v1alpha1.MachineRole, kubernetes, talos string) *v1alpha1.TalosMachine {
 	return &v1alpha1.TalosMachine{
 		ObjectMeta: metav1.ObjectMeta{Name: "m-" + kubernetes},
-		Spec:       v1alpha1.TalosMachineSpec{Role: role, Approved: ptr.To(true)},
+		Spec:       v1alpha1.TalosMachineSpec{Role: role, Approved: new(true)},
 		Status: v1alpha1.TalosMachineStatus{
 			KubernetesVersion: kubernetes,
 			TalosVersion:      talos,
-			Configuration:     &v1alpha1.MachineConfiguration{AppliedAt: ptr.To(metav1.Now())},
+			Configuration:     &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.Now())},
 		},
 	}
 }

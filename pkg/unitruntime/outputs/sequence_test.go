@@ -119,7 +119,7 @@ func threeSteps() string {
 func outline(plc *FakeDevice) string {
 	var values []string
 	end := ""
-	for _, w := range strings.Fields(plc.Writes()) {
+	for w := range strings.FieldsSeq(plc.Writes()) {
 		value, isCommand := strings.CutPrefix(w, "command=")
 		switch {
 		case w == "valve=0":

@@ -44,7 +44,7 @@ func TestTrendIntervals(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var recorded trend
-			for _, sample := range strings.Fields(tc.samples) {
+			for sample := range strings.FieldsSeq(tc.samples) {
 				var at int
 				var value float64
 				_, err := fmt.Sscanf(sample, "%d:%g", &at, &value)

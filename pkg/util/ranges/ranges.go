@@ -244,10 +244,8 @@ func (s Set) Contains(endpoint string) bool {
 		}
 		addr = withPort.Addr()
 	}
-	for _, declared := range s.addresses {
-		if declared == addr {
-			return true
-		}
+	if slices.Contains(s.addresses, addr) {
+		return true
 	}
 	return slices.ContainsFunc(s.prefixes, func(prefix netip.Prefix) bool { return prefix.Contains(addr) })
 }

@@ -117,8 +117,7 @@ func decodesItself(fieldType reflect.Type) bool {
 
 // eachField visits the fields of a struct and of its inlined structs, with their names in JSON.
 func eachField(objectType reflect.Type, visit func(name string, fieldType reflect.Type)) {
-	for i := range objectType.NumField() {
-		member := objectType.Field(i)
+	for member := range objectType.Fields() {
 		switch name, _, _ := strings.Cut(member.Tag.Get("json"), ","); {
 		case name != "":
 			visit(name, member.Type)

@@ -60,10 +60,10 @@ func Longest(kind reflect.Kind, value reflect.Value) int {
 			length = max(length, Longest(kind, value.Index(i)))
 		}
 	case reflect.Struct:
-		for i := range value.NumField() {
+		for _, field := range value.Fields() {
 			// Skip unexported fields, so that the internal lists of a time.Time do not count.
-			if value.Field(i).CanInterface() {
-				length = max(length, Longest(kind, value.Field(i)))
+			if field.CanInterface() {
+				length = max(length, Longest(kind, field))
 			}
 		}
 	default:

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -15,7 +14,7 @@ import (
 // Req: U-01
 func TestAlarms(t *testing.T) {
 	const todo = "Close valve V7."
-	high := ptr.To(80.0)
+	high := new(80.0)
 	banded := func(dataType physical.DataType, low *float64, deadband float64) physical.Tag {
 		return physical.Tag{DataType: dataType, Alarm: &physical.TagAlarm{Low: low, High: high, Deadband: &deadband, Instruction: todo}}
 	}
@@ -60,9 +59,9 @@ func TestAlarms(t *testing.T) {
 		{"texts of a string", state(physical.DataTypeString, nil, "FAULT"), ""},
 		{"blank summary", changed(func(a *physical.TagAlarm) { a.Summary = " " }), "alarm.summary"},
 		{"deadband of one limit", banded("", nil, 100), ""},
-		{"deadband between limits", banded("", ptr.To(70.0), 9), ""},
+		{"deadband between limits", banded("", new(70.0), 9), ""},
 		{"no deadband between equal limits", banded("", high, 0), ""},
-		{"deadband too wide", banded("", ptr.To(70.0), 10), "alarm.deadband"},
+		{"deadband too wide", banded("", new(70.0), 10), "alarm.deadband"},
 		{"negative deadband", banded("", nil, -1), "alarm.deadband"},
 		{"infinite deadband", banded("", nil, math.Inf(1)), "alarm.deadband"},
 		{"deadband is no number", banded("", nil, math.NaN()), "alarm.deadband"},
@@ -72,7 +71,7 @@ func TestAlarms(t *testing.T) {
 		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Instruction: todo}}, "alarm.high"},
 		{"no instruction", physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: " "}}, "alarm.instruction"},
 		{
-			"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: ptr.To(81.0), High: high, Instruction: todo}},
+			"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: new(81.0), High: high, Instruction: todo}},
 			"alarm.low",
 		},
 		{

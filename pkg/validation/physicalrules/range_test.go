@@ -4,8 +4,6 @@ import (
 	"math"
 	"testing"
 
-	"k8s.io/utils/ptr"
-
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
@@ -20,18 +18,18 @@ func TestTagRange(t *testing.T) {
 		tag   physical.Tag
 		field string
 	}{
-		{"safe value inside", physical.Tag{Range: between(0, 10), SafeValue: ptr.To("10")}, ""},
-		{"safe value outside", physical.Tag{Range: between(5, 10), SafeValue: ptr.To("0")}, "safeValue"},
-		{"low only", physical.Tag{Range: &physical.ValueRange{Low: ptr.To(5.)}, SafeValue: ptr.To("0")}, "safeValue"},
-		{"high only", physical.Tag{Range: &physical.ValueRange{High: ptr.To(5.)}, SafeValue: ptr.To("-1000")}, ""},
+		{"safe value inside", physical.Tag{Range: between(0, 10), SafeValue: new("10")}, ""},
+		{"safe value outside", physical.Tag{Range: between(5, 10), SafeValue: new("0")}, "safeValue"},
+		{"low only", physical.Tag{Range: &physical.ValueRange{Low: new(5.)}, SafeValue: new("0")}, "safeValue"},
+		{"high only", physical.Tag{Range: &physical.ValueRange{High: new(5.)}, SafeValue: new("-1000")}, ""},
 		{"scaled safe value", physical.Tag{
 			Range:     between(0, 10),
 			DataType:  physical.DataTypeInt16,
-			Scaling:   &physical.Scaling{Factor: ptr.To(0.1)},
-			SafeValue: ptr.To("10"),
+			Scaling:   &physical.Scaling{Factor: new(0.1)},
+			SafeValue: new("10"),
 		}, ""},
 		{"low above high", physical.Tag{Range: between(10, 0)}, "range.low"},
-		{"NaN", physical.Tag{Range: &physical.ValueRange{High: ptr.To(math.NaN())}}, "range.high"},
+		{"NaN", physical.Tag{Range: &physical.ValueRange{High: new(math.NaN())}}, "range.high"},
 		{"bool", physical.Tag{Range: between(0, 1), DataType: physical.DataTypeBool}, "range"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -30,7 +29,7 @@ func assertOnlyError(t *testing.T, want string, errs field.ErrorList) {
 // Req: E-01, E-03
 func TestConditionsAreCheckedInEveryPlace(t *testing.T) {
 	type condition = physical.TagCondition
-	one := ptr.To(1.)
+	one := new(1.)
 	for _, tc := range []struct {
 		condition condition
 		want      string
@@ -38,8 +37,8 @@ func TestConditionsAreCheckedInEveryPlace(t *testing.T) {
 		{condition{Tag: "a/b", In: []string{"17", ""}, For: lasting(0)}, ""},
 		{condition{Tag: "a/b"}, ": Required value: set one of in, above, below, aboveParameter, belowParameter, aboveTag, belowTag"},
 		{condition{Tag: "a/b", Above: one, Below: one}, ".below: Forbidden: must be absent with above"},
-		{condition{Tag: "a/b", Above: ptr.To(math.NaN())}, ".above: Invalid"},
-		{condition{Tag: "a/b", Below: ptr.To(math.Inf(1))}, ".below: Invalid"},
+		{condition{Tag: "a/b", Above: new(math.NaN())}, ".above: Invalid"},
+		{condition{Tag: "a/b", Below: new(math.Inf(1))}, ".below: Invalid"},
 		{condition{Tag: "a/b", Below: one, For: lasting(-1)}, ".for: Invalid"},
 		{condition{Tag: "a/b", Below: one, For: lasting(25 * time.Hour)}, ".for: Invalid"},
 		{condition{Tag: "a/b", In: []string{"\x1b[2J"}}, ".in[0]: Invalid"},
@@ -66,7 +65,7 @@ func TestConditionsAreCheckedInEveryPlace(t *testing.T) {
 // Req: E-02
 func TestStepsAreChecked(t *testing.T) {
 	write := &physical.WriteStep{Tag: "a/b"}
-	low := physical.TagCondition{Tag: "a/b", Below: ptr.To(1.), For: lasting(time.Second)}
+	low := physical.TagCondition{Tag: "a/b", Below: new(1.), For: lasting(time.Second)}
 	for want, step := range map[string]physical.Step{
 		"": {Write: write},
 		"step: Required value: set one of write, wait, until": {},

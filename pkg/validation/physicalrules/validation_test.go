@@ -383,13 +383,13 @@ func TestScaling(t *testing.T) {
 	}{
 		{"none", "int16", nil, ""},
 		{"empty", "int16", &physical.Scaling{}, ""},
-		{"factor and offset", "int16", &physical.Scaling{Factor: ptr.To(0.1), Offset: ptr.To(-40.0)}, ""},
-		{"factor 0", "int16", &physical.Scaling{Factor: ptr.To(0.0)}, "scaling.factor"},
-		{"factor -0", "int16", &physical.Scaling{Factor: ptr.To(math.Copysign(0, -1))}, "scaling.factor"},
-		{"factor NaN", "int16", &physical.Scaling{Factor: ptr.To(math.NaN())}, "scaling.factor"},
-		{"factor infinite", "int16", &physical.Scaling{Factor: ptr.To(math.Inf(1))}, "scaling.factor"},
-		{"offset NaN", "int16", &physical.Scaling{Offset: ptr.To(math.NaN())}, "scaling.offset"},
-		{"offset infinite", "int16", &physical.Scaling{Offset: ptr.To(math.Inf(-1))}, "scaling.offset"},
+		{"factor and offset", "int16", &physical.Scaling{Factor: new(0.1), Offset: new(-40.0)}, ""},
+		{"factor 0", "int16", &physical.Scaling{Factor: new(0.0)}, "scaling.factor"},
+		{"factor -0", "int16", &physical.Scaling{Factor: new(math.Copysign(0, -1))}, "scaling.factor"},
+		{"factor NaN", "int16", &physical.Scaling{Factor: new(math.NaN())}, "scaling.factor"},
+		{"factor infinite", "int16", &physical.Scaling{Factor: new(math.Inf(1))}, "scaling.factor"},
+		{"offset NaN", "int16", &physical.Scaling{Offset: new(math.NaN())}, "scaling.offset"},
+		{"offset infinite", "int16", &physical.Scaling{Offset: new(math.Inf(-1))}, "scaling.offset"},
 		{"scaled bool", "bool", &physical.Scaling{}, "scaling"},
 		{"scaled string", "string", &physical.Scaling{}, "scaling"},
 	} {
@@ -408,7 +408,7 @@ func TestScaling(t *testing.T) {
 
 			control := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
-					{Name: "t", Address: "a", DataType: tc.dataType, Scaling: tc.scaling, Access: "Write", SafeValue: ptr.To("1")}}},
+					{Name: "t", Address: "a", DataType: tc.dataType, Scaling: tc.scaling, Access: "Write", SafeValue: new("1")}}},
 			}
 			check(t, ValidateControlModule(control), want("spec.tags[0]"))
 		})
@@ -517,8 +517,8 @@ func TestControllers(t *testing.T) {
 
 // Req: P-16b
 func TestSafeValues(t *testing.T) {
-	tenth := &physical.Scaling{Factor: ptr.To(0.1)}
-	celsius := &physical.Scaling{Factor: ptr.To(0.5), Offset: ptr.To(-40.0)}
+	tenth := &physical.Scaling{Factor: new(0.1)}
+	celsius := &physical.Scaling{Factor: new(0.5), Offset: new(-40.0)}
 	for _, tc := range []struct {
 		dataType physical.DataType
 		value    string
@@ -595,7 +595,7 @@ func TestSafeValues(t *testing.T) {
 		t.Run("access "+string(access), func(t *testing.T) {
 			module := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
-					{Name: "t", Address: "a", DataType: "bool", Access: access, SafeValue: ptr.To("false")}}},
+					{Name: "t", Address: "a", DataType: "bool", Access: access, SafeValue: new("false")}}},
 			}
 			want := "spec.tags[0].safeValue"
 			if valid {
@@ -728,8 +728,8 @@ func TestWatchdogTags(t *testing.T) {
 		"":                       func(*physical.Tag) {},
 		"spec.tags[0].role":      func(tag *physical.Tag) { tag.Access = "" },
 		"spec.tags[0].dataType":  func(tag *physical.Tag) { tag.DataType = physical.DataTypeFloat32 },
-		"spec.tags[0].scaling":   func(tag *physical.Tag) { tag.Scaling = &physical.Scaling{Factor: ptr.To(2.0)} },
-		"spec.tags[0].safeValue": func(tag *physical.Tag) { tag.SafeValue = ptr.To("0") },
+		"spec.tags[0].scaling":   func(tag *physical.Tag) { tag.Scaling = &physical.Scaling{Factor: new(2.0)} },
+		"spec.tags[0].safeValue": func(tag *physical.Tag) { tag.SafeValue = new("0") },
 	} {
 		tag := valid
 		change(&tag)

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
@@ -60,7 +59,7 @@ func pending() *talos.TalosMachine {
 
 func approved() *talos.TalosMachine {
 	machine := pending()
-	machine.Spec.Approved = ptr.To(true)
+	machine.Spec.Approved = new(true)
 	machine.Spec.Role = talos.RoleWorker
 	machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
 	return machine
@@ -289,7 +288,7 @@ func TestApproval(t *testing.T) {
 
 			// An incomplete machine is valid as long as it is not approved.
 			if tc.field != "spec.trust.fingerprint" {
-				for _, not := range []*bool{nil, ptr.To(false)} {
+				for _, not := range []*bool{nil, new(false)} {
 					machine.Spec.Approved = not
 					checkMachine(t, machine, "")
 				}
@@ -298,7 +297,7 @@ func TestApproval(t *testing.T) {
 	}
 	t.Run("all missing fields are reported at once", func(t *testing.T) {
 		machine := pending()
-		machine.Spec.Approved = ptr.To(true)
+		machine.Spec.Approved = new(true)
 		machine.Spec.Rejected = &talos.MachineRejection{Reason: "spare"}
 		assert.Len(t, ValidateTalosMachine(machine), 3)
 	})

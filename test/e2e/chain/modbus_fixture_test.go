@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
@@ -81,7 +80,7 @@ func (s site) addModule(t *testing.T, name string, d device, unit int32, more ..
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: v1alpha1.IOModuleSpec{
 			Protocol: v1alpha1.ProtocolModbus,
-			Modbus:   &v1alpha1.ModbusConnection{Endpoint: d.Endpoint(), UnitID: ptr.To(unit)},
+			Modbus:   &v1alpha1.ModbusConnection{Endpoint: d.Endpoint(), UnitID: new(unit)},
 			Channels: []v1alpha1.Channel{
 				{Name: "temperature", Address: "holding:0", DataType: v1alpha1.DataTypeInt16},
 				{Name: "speed", Address: "holding:1", DataType: v1alpha1.DataTypeUint16},

@@ -138,7 +138,7 @@ func TestRuntimeFollowsItsUnit(t *testing.T) {
 	s.addUnit(t, "mixing")
 	speed := registerTag("speed", "mixer", 1)
 	speed.Access = v1alpha1.AccessReadWrite
-	speed.SafeValue = ptr.To("0")
+	speed.SafeValue = new("0")
 	s.addTags(t, "drive", "mixing", registerTag("temperature", "mixer", 0), speed)
 
 	unit := s.waitForContact(t, "mixing")

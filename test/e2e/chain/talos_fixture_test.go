@@ -17,7 +17,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/talos/v1alpha1"
@@ -205,7 +204,7 @@ func (c cell) approve(t *testing.T, node *talosnode.Node, role v1alpha1.MachineR
 func (c cell) approveDirectly(t *testing.T, m *v1alpha1.TalosMachine, edit func(*v1alpha1.TalosMachineSpec)) {
 	t.Helper()
 	m = m.DeepCopy()
-	m.Spec.Approved = ptr.To(true)
+	m.Spec.Approved = new(true)
 	m.Spec.Role = v1alpha1.RoleWorker
 	m.Spec.Install = &v1alpha1.MachineInstall{Disk: talosDisk}
 	edit(&m.Spec)

@@ -35,7 +35,7 @@ func TestCauseOfUnsafeEquipmentNeedsNoClick(t *testing.T) {
 	} {
 		held := unit(name, physical.UnitHeld, 2*time.Hour)
 		held.Status.Advice = plugintest.AdviceTo(physical.CommandHold)
-		for _, tag := range strings.Fields(failure.tags) {
+		for tag := range strings.FieldsSeq(failure.tags) {
 			held.Status.UnsafeTags = append(held.Status.UnsafeTags, name+"/"+tag)
 		}
 		check := physical.AdviceStep{Action: physical.AdviceCheck, Object: held.Status.UnsafeTags[0], Message: "Find out why."}

@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -20,11 +19,11 @@ import (
 func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, level string, edit func(*physical.Unit)) {
 	condition := func(tag string) physical.TagCondition { return physical.TagCondition{Tag: name + "/" + tag} }
 	overfill := physical.Interlock{Name: "overfill", TagCondition: condition("level")}
-	overfill.Above = ptr.To(90.0)
+	overfill.Above = new(90.0)
 	dryRun := physical.Interlock{Name: "dry-run", TagCondition: condition("flow"), Armed: physical.ArmedRunning}
-	dryRun.Below = ptr.To(1.0)
+	dryRun.Below = new(1.0)
 	flows := physical.UntilStep{TagCondition: condition("flow"), Timeout: &scalar.Duration{Duration: time.Minute}}
-	flows.Above = ptr.To(5.0)
+	flows.Above = new(5.0)
 	steps := []physical.Step{
 		{Write: &physical.WriteStep{Tag: name + "/pump", Value: "60"}}, {Until: &flows},
 		{Wait: &scalar.Duration{Duration: 2 * time.Second}},
@@ -33,7 +32,7 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	batch.Spec = physical.UnitSpec{
 		KeyValues:    []string{name + "/level"},
 		Interlocks:   []physical.Interlock{overfill, dryRun},
-		CompleteWhen: &physical.CompleteWhen{TagCondition: physical.TagCondition{Tag: name + "/level", Above: ptr.To(80.0)}},
+		CompleteWhen: &physical.CompleteWhen{TagCondition: physical.TagCondition{Tag: name + "/level", Above: new(80.0)}},
 		Sequences:    &physical.Sequences{Start: steps, Stop: steps, ResetSteps: steps},
 	}
 	edit(batch)
@@ -78,7 +77,7 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	})
 	s.batchUnit(t, "done", physical.UnitComplete, "81", func(*physical.Unit) {})
 	s.batchUnit(t, "leaking", physical.UnitAborted, "40", func(u *physical.Unit) {
-		u.Spec.SafeWhen = []physical.TagCondition{{Tag: "leaking/flow", Below: ptr.To(1.0)}}
+		u.Spec.SafeWhen = []physical.TagCondition{{Tag: "leaking/flow", Below: new(1.0)}}
 		u.Status.Conditions = append(u.Status.Conditions, metav1.Condition{
 			Type: physical.ConditionSafeState, Status: metav1.ConditionFalse, Reason: physical.ReasonNotReached,
 			Message: "leaking/flow is not below 1", LastTransitionTime: *ago(time.Second),

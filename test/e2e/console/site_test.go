@@ -22,7 +22,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -84,17 +83,17 @@ func newSite(objects ...runtime.Object) *site {
 			Command:     command.Spec.Command,
 			Actor:       "alice",
 			Reason:      command.Spec.Reason,
-			RequestedAt: ptr.To(metav1.Now()),
+			RequestedAt: new(metav1.Now()),
 			Outcome:     physical.CommandDone,
 		}
 		unit.Status.State = physical.UnitState(next)
 		plugintest.Unblocked(unit)
-		unit.Status.LastTransitionTime = ptr.To(metav1.Now())
+		unit.Status.LastTransitionTime = new(metav1.Now())
 		unit.Status.LastCommand = &record
 		unit.Status.Hold = nil
 		if command.Spec.Command == physical.CommandHold {
 			unit.Status.Hold = &physical.UnitHold{
-				StartedAt: ptr.To(metav1.Now()),
+				StartedAt: new(metav1.Now()),
 				Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice"}},
 			}
 		}
@@ -251,9 +250,9 @@ func (s *site) read(tags []physical.TagValue, second int) []physical.TagValue {
 		out[i] = tag
 		var value float64
 		if tag.Quality == physical.QualityGood {
-			out[i].SourceTimestamp = ptr.To(metav1.NowMicro())
+			out[i].SourceTimestamp = new(metav1.NowMicro())
 			if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err == nil && strings.Contains(*tag.Value, ".") {
-				out[i].Value = ptr.To(fmt.Sprintf("%.1f", value+math.Sin(float64(second+i)/3)))
+				out[i].Value = new(fmt.Sprintf("%.1f", value+math.Sin(float64(second+i)/3)))
 			}
 		}
 		if change := s.change.Load(); change != nil {
@@ -263,7 +262,7 @@ func (s *site) read(tags []physical.TagValue, second int) []physical.TagValue {
 	return out
 }
 
-func ago(d time.Duration) *metav1.Time { return ptr.To(metav1.NewTime(time.Now().Add(-d))) }
+func ago(d time.Duration) *metav1.Time { return new(metav1.NewTime(time.Now().Add(-d))) }
 
 func named(name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Namespace: namespace, Name: name, Generation: 1, CreationTimestamp: *ago(48 * time.Hour)}
@@ -349,14 +348,14 @@ func (s *site) equipPart(unit, name, module string, tags ...declared) *physical.
 			Value:           &d.value,
 			EngineeringUnit: d.unit,
 			Quality:         physical.QualityGood,
-			SourceTimestamp: ptr.To(metav1.NowMicro()),
+			SourceTimestamp: new(metav1.NowMicro()),
 		}
 		if d.quality != "" {
 			value.Quality = d.quality
 			value.Status = "Bad_NoCommunication"
 			value.Reason = "Timeout"
 			value.Message = "the device does not answer"
-			value.SourceTimestamp = ptr.To(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
+			value.SourceTimestamp = new(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
 		}
 		s.tags[unit] = append(s.tags[unit], value)
 	}
@@ -423,7 +422,7 @@ func dayShift(t testing.TB) *site {
 				unit:  "°C",
 				low:   5,
 				high:  40,
-				alarm: &physical.TagAlarm{Low: ptr.To(25.0), Instruction: "Open the steam valve."},
+				alarm: &physical.TagAlarm{Low: new(25.0), Instruction: "Open the steam valve."},
 			},
 			declared{
 				name:     "mixer-speed",
@@ -433,7 +432,7 @@ func dayShift(t testing.TB) *site {
 				high:     1500,
 				writable: true,
 				alarm: &physical.TagAlarm{
-					Low: ptr.To(100.0), When: physical.AlarmWhileRunning, Instruction: "Check the drive of the mixer.",
+					Low: new(100.0), When: physical.AlarmWhileRunning, Instruction: "Check the drive of the mixer.",
 				},
 			},
 			declared{name: "pump-speed", value: "55", unit: "%", low: 0, high: 100, writable: true, quality: physical.QualityBad}, declared{
@@ -449,7 +448,7 @@ func dayShift(t testing.TB) *site {
 				high:     120,
 				writable: true,
 				alarm: &physical.TagAlarm{
-					Low: ptr.To(60.0), High: ptr.To(90.0), HighHigh: ptr.To(100.0), Priority: physical.AlarmMedium,
+					Low: new(60.0), High: new(90.0), HighHigh: new(100.0), Priority: physical.AlarmMedium,
 					Instruction: "Reduce the burner to 60 %.",
 				},
 			},

@@ -205,7 +205,7 @@ func runUnit(t *testing.T, namespace string) {
 		Address:     "holding:2",
 		DataType:    physicalv1alpha1.DataTypeUint16,
 		Access:      physicalv1alpha1.AccessReadWrite,
-		SafeValue:   ptr.To("0"),
+		SafeValue:   new("0"),
 	}}
 	_, err = client.ControlModules(namespace).Create(ctx, drive, create)
 	require.NoError(t, err)

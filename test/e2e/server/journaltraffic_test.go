@@ -116,7 +116,7 @@ func (r *traffic) createPlant(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Name: name},
 			Spec: v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: name}, Tags: []v1alpha1.Tag{{
 				Name: "speed", IOModuleRef: v1alpha1.IOModuleReference{Name: "pump"}, Address: fmt.Sprint("holding:", i),
-				DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("0"),
+				DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite, SafeValue: new("0"),
 			}}},
 		}, create)
 		require.NoError(t, err)

@@ -89,7 +89,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 			Address:     "holding:2",
 			DataType:    physicalv1alpha1.DataTypeUint16,
 			Access:      physicalv1alpha1.AccessReadWrite,
-			SafeValue:   ptr.To("5"),
+			SafeValue:   new("5"),
 		})
 	}
 	_, err = client.ControlModules(namespace).Create(ctx, drive, create)

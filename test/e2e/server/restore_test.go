@@ -287,7 +287,7 @@ func setUnitState(t *testing.T, namespace, name string, state physicalv1alpha1.U
 		}
 		unit.Status.State = state
 		unit.Status.Hold = hold
-		unit.Status.LastTransitionTime = ptr.To(metav1.Now())
+		unit.Status.LastTransitionTime = new(metav1.Now())
 		_, err = units.UpdateStatus(t.Context(), unit, metav1.UpdateOptions{})
 		return err
 	})
@@ -418,7 +418,7 @@ func createApprovedMachine(t *testing.T, namespace, machine string) {
 		ObjectMeta: metav1.ObjectMeta{Name: machine},
 		Spec: talosv1alpha1.TalosMachineSpec{
 			ClusterRef: talosv1alpha1.ClusterReference{Name: "cluster"}, Identity: talosv1alpha1.MachineIdentity{UUID: machine},
-			Role: talosv1alpha1.RoleWorker, Approved: ptr.To(true), Install: &talosv1alpha1.MachineInstall{Disk: "/dev/sda"},
+			Role: talosv1alpha1.RoleWorker, Approved: new(true), Install: &talosv1alpha1.MachineInstall{Disk: "/dev/sda"},
 		},
 	}, create)
 	require.NoError(t, err)

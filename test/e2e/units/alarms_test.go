@@ -71,7 +71,7 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 		level.EngineeringUnit = "%"
 		level.Description = "Level of the tank"
 		level.Alarm = &v1alpha1.TagAlarm{
-			High: ptr.To(80.), Delay: &scalar.Duration{}, Priority: v1alpha1.AlarmHigh, Instruction: "Close valve V7.",
+			High: new(80.), Delay: &scalar.Duration{}, Priority: v1alpha1.AlarmHigh, Instruction: "Close valve V7.",
 		}
 		tags = append(tags, level)
 	}
@@ -149,7 +149,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	tag := readOnlyTag("temperature", "tank", temperature)
 	tag.EngineeringUnit = "°C"
 	tag.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(300.), Delay: &scalar.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh,
+		High: new(300.), Delay: &scalar.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh,
 		Instruction: "Close valve V7.",
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/temperature"}}, tag)

@@ -12,7 +12,6 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -47,9 +46,9 @@ func TestOperatorRunsUnitOnConsole(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
 	setpoint := outputTag("speed", "pump", speed, "5")
-	setpoint.Range = &v1alpha1.ValueRange{Low: ptr.To(0.0), High: ptr.To(1500.0)}
+	setpoint.Range = &v1alpha1.ValueRange{Low: new(0.0), High: new(1500.0)}
 	setpoint.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(1000.0), Delay: &scalar.Duration{}, Priority: v1alpha1.AlarmMedium, Instruction: "Reduce the speed.",
+		High: new(1000.0), Delay: &scalar.Duration{}, Priority: v1alpha1.AlarmMedium, Instruction: "Reduce the speed.",
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/speed"}}, readOnlyTag("temperature", "pump", temperature),
 		setpoint)
@@ -151,7 +150,7 @@ func (s site) consoleOfOperator(t *testing.T, user string) string {
 func alarmingTag(name string, register int, priority v1alpha1.AlarmPriority) v1alpha1.Tag {
 	tag := readOnlyTag(name, "pump", fmt.Sprintf("holding:%d", register))
 	tag.Alarm = &v1alpha1.TagAlarm{
-		High:        ptr.To(2000.0),
+		High:        new(2000.0),
 		Delay:       &scalar.Duration{},
 		Priority:    priority,
 		Instruction: "Open the cooling valve.",
@@ -175,7 +174,7 @@ func TestMorningShiftSeesTheNight(t *testing.T) {
 	s.addModule(t, "pump", d, 1)
 	jacket := alarmingTag("temperature", 0, v1alpha1.AlarmMedium)
 	jacket.Description = "Jacket of the tank"
-	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: ptr.To(2000.0)}}
+	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: new(2000.0)}}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{Description: "Mixer of line 1", Interlocks: []v1alpha1.Interlock{overfill}},
 		jacket, readOnlyTag("level", "pump", "holding:1"), outputTag("speed", "pump", speed, "900"))
 	s.ready(t, "mixing")

@@ -133,7 +133,7 @@ func (s site) addModule(t *testing.T, name string, d device, unit int32, more ..
 	module := &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: v1alpha1.IOModuleSpec{
-			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: d.Endpoint(), UnitID: ptr.To(unit)},
+			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: d.Endpoint(), UnitID: new(unit)},
 			Channels: []v1alpha1.Channel{{Name: "temperature", Address: temperature, DataType: v1alpha1.DataTypeUint16}},
 			// Many tests wait for a fault.
 			FaultTime: &scalar.Duration{Duration: 2 * time.Second},
@@ -233,7 +233,7 @@ func readOnlyTag(name, module, address string) v1alpha1.Tag {
 func outputTag(name, module, address, safeValue string) v1alpha1.Tag {
 	tag := readOnlyTag(name, module, address)
 	tag.Access = v1alpha1.AccessReadWrite
-	tag.SafeValue = ptr.To(safeValue)
+	tag.SafeValue = new(safeValue)
 	return tag
 }
 

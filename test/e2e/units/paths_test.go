@@ -150,7 +150,7 @@ func ownsSocket(pid int, local net.Addr) bool {
 		return false
 	}
 	port := fmt.Sprintf(":%04X", local.(*net.TCPAddr).Port)
-	for _, line := range strings.Split(string(sockets), "\n") {
+	for line := range strings.SplitSeq(string(sockets), "\n") {
 		fields := strings.Fields(line)
 		if len(fields) < 10 || !strings.HasSuffix(fields[1], port) {
 			continue

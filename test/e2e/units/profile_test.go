@@ -55,7 +55,7 @@ func TestPatternReadsChannelsOfLaterProfile(t *testing.T) {
 					Address:         "holding:0",
 					DataType:        v1alpha1.DataTypeInt16,
 					EngineeringUnit: "°C",
-					Scaling:         &v1alpha1.Scaling{Factor: ptr.To(0.1)},
+					Scaling:         &v1alpha1.Scaling{Factor: new(0.1)},
 				},
 				{Name: "speed", Address: "holding:1", DataType: v1alpha1.DataTypeUint16},
 			},

@@ -13,7 +13,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -29,11 +28,11 @@ func TestSafeValuesAreReadBack(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1, func(spec *v1alpha1.IOModuleSpec) {
 		spec.Channels = append(spec.Channels, v1alpha1.Channel{
-			Name: "valve", Address: valve, DataType: v1alpha1.DataTypeUint16, Range: &v1alpha1.ValueRange{High: ptr.To(80.)},
+			Name: "valve", Address: valve, DataType: v1alpha1.DataTypeUint16, Range: &v1alpha1.ValueRange{High: new(80.)},
 		})
 	})
 	limited := outputTag("speed", "pump", speed, "5")
-	limited.Range = &v1alpha1.ValueRange{Low: ptr.To(0.), High: ptr.To(3000.)}
+	limited.Range = &v1alpha1.ValueRange{Low: new(0.), High: new(3000.)}
 	// The stop must not fail during this test.
 	spec := v1alpha1.UnitSpec{SafeWithin: &scalar.Duration{Duration: 5 * time.Minute}}
 	s.addUnit(t, "mixing", spec, limited, outputTag("valve", "pump", valve, "0"))

@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -377,7 +376,7 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 		spec.Probe = &v1alpha1.ProbeSettings{Timeout: &scalar.Duration{Duration: 500 * time.Millisecond}}
 	})
 	tag := outputTag("speed", "pump", speed, "5")
-	tag.Scaling = &v1alpha1.Scaling{Factor: ptr.To(1.0)}
+	tag.Scaling = &v1alpha1.Scaling{Factor: new(1.0)}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, tag, readOnlyTag("temperature", "pump", temperature))
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)

@@ -27,7 +27,7 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	d.Unit(1).SetHolding(0, 0xFFC9) // -55
 	d.Unit(1).SetHolding(10, 2345, 0xFFFF, 0x8000, 0x7FC0, 0, 4)
 	d.Unit(1).SetHolding(speedRegister, 50)
-	tenth := &v1alpha1.Scaling{Factor: ptr.To(0.1)}
+	tenth := &v1alpha1.Scaling{Factor: new(0.1)}
 	s.addModule(t, "inverter", d, 1, func(spec *v1alpha1.IOModuleSpec) {
 		spec.Modbus.WordOrder = v1alpha1.WordOrderABCD
 		spec.Channels = []v1alpha1.Channel{
@@ -58,9 +58,9 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	byAddress.Channel = ""
 	byAddress.Address = temperature
 	limit.Access = v1alpha1.AccessReadWrite
-	limit.SafeValue = ptr.To("5")
+	limit.SafeValue = new("5")
 	mode.Access = v1alpha1.AccessReadWrite
-	mode.SafeValue = ptr.To("0")
+	mode.SafeValue = new("0")
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, byAddress, limit, mode, named("power"), named("voltage"), named("frequency"),
 		named("state"))
 	s.ready(t, "mixing")

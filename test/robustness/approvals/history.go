@@ -105,22 +105,23 @@ type Write struct {
 
 func (w Write) String() string {
 	const newLine = "\n                 "
-	out := w.Title
+	var out strings.Builder
+	out.WriteString(w.Title)
 	if w.Hash != "" {
-		out += fmt.Sprintf(", with the hash %.6s", w.Hash)
+		out.WriteString(fmt.Sprintf(", with the hash %.6s", w.Hash))
 	}
 	switch {
 	case w.Refusal != "":
-		out += newLine + "refused: " + w.Refusal
+		out.WriteString(newLine + "refused: " + w.Refusal)
 	case w.Review != nil:
-		out += newLine + fmt.Sprintf("review %.6s: disk %s, medium %q, %v", w.Review.Hash, w.Review.Disk, w.Review.Medium, w.Review.Reasons)
+		out.WriteString(newLine + fmt.Sprintf("review %.6s: disk %s, medium %q, %v", w.Review.Hash, w.Review.Disk, w.Review.Medium, w.Review.Reasons))
 	case w.After.UID != "":
-		out += fmt.Sprintf("%s%s: %s", newLine, w.After.Phase, w.After.Spec)
+		out.WriteString(fmt.Sprintf("%s%s: %s", newLine, w.After.Phase, w.After.Spec))
 	}
 	for _, warning := range w.Warnings {
-		out += newLine + "warning: " + warning
+		out.WriteString(newLine + "warning: " + warning)
 	}
-	return out
+	return out.String()
 }
 
 // Listed is the TalosMachine after a change.

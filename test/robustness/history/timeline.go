@@ -140,14 +140,15 @@ func (h *History) journalLines() (lines []line) {
 
 // Describe returns the fields of a record that identify its event, without its time.
 func Describe(r v1alpha1.JournalRecord) string {
-	text := fmt.Sprintf("%s %s/%s %s %s", r.Unit, r.Type, r.Action, r.Subject, r.Outcome)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s %s/%s %s %s", r.Unit, r.Type, r.Action, r.Subject, r.Outcome))
 	for _, change := range r.Changes {
-		text += " " + change.To
+		text.WriteString(" " + change.To)
 	}
 	if r.Count > 0 {
-		text += fmt.Sprintf(" %d times", r.Count)
+		text.WriteString(fmt.Sprintf(" %d times", r.Count))
 	}
-	return strings.Join(strings.Fields(text), " ")
+	return strings.Join(strings.Fields(text.String()), " ")
 }
 
 func (h *History) statusLines() (lines []line) {
@@ -170,29 +171,30 @@ func statusOf(object Object) string {
 		return fmt.Sprint(object.Status.State, " ", object.Status.Summary)
 	case *v1alpha1.Unit:
 		status := object.Status
-		text := string(status.State) + overridesOf(status.TimedOverrides)
+		var text strings.Builder
+		text.WriteString(string(status.State) + overridesOf(status.TimedOverrides))
 		if status.Hold != nil {
-			text += fmt.Sprintf(" (%s)", status.Hold.Cause())
+			text.WriteString(fmt.Sprintf(" (%s)", status.Hold.Cause()))
 		}
 		if status.Hold != nil && status.State == v1alpha1.UnitHolding && len(status.Hold.Causes) > 0 {
-			text += " " + status.Hold.Causes[0].Message
+			text.WriteString(" " + status.Hold.Causes[0].Message)
 		}
 		if status.Sequence != nil {
-			text += fmt.Sprintf(", %s %s %d", status.Sequence.Name, status.Sequence.Phase, status.Sequence.Step)
+			text.WriteString(fmt.Sprintf(", %s %s %d", status.Sequence.Name, status.Sequence.Phase, status.Sequence.Step))
 		}
 		for _, tripped := range status.Interlocks {
-			text += ", tripped: " + tripped.Name
+			text.WriteString(", tripped: " + tripped.Name)
 		}
 		if status.FailedStop.Latched() {
-			text += ", LATCHED"
+			text.WriteString(", LATCHED")
 		}
 		if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRuntimeReady); ready != nil {
-			text += fmt.Sprintf(", runtime %.8s %s", status.RuntimePodUID, ready.Reason)
+			text.WriteString(fmt.Sprintf(", runtime %.8s %s", status.RuntimePodUID, ready.Reason))
 		}
 		if safe := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionSafeState); safe != nil {
-			text += fmt.Sprintf(", safe %s, %s: %s", safe.Status, safe.Reason, safe.Message)
+			text.WriteString(fmt.Sprintf(", safe %s, %s: %s", safe.Status, safe.Reason, safe.Message))
 		}
-		return text
+		return text.String()
 	}
 	return ""
 }

@@ -86,7 +86,7 @@ func (s *site) awaitBackup(t *testing.T, prefix string) (name string) {
 	t.Helper()
 	s.await(t, func() error {
 		list, err := s.try(t, "kubectl fieldplane backup list --settings=backup-settings")
-		for _, word := range strings.Fields(list) {
+		for word := range strings.FieldsSeq(list) {
 			if strings.HasPrefix(word, prefix) {
 				name = max(name, word)
 			}

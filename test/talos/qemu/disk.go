@@ -101,8 +101,7 @@ type Partition struct {
 // Partitions returns the entries of the disk's GPT by their names. A disk without a GPT has none.
 func (d *Disk) Partitions(t *testing.T) map[string]Partition {
 	output, err := exec.Command("sfdisk", "--json", d.image).Output()
-	var failure *exec.ExitError
-	if errors.As(err, &failure) {
+	if _, ok := errors.AsType[*exec.ExitError](err); ok {
 		// sfdisk finds no partition table.
 		return nil
 	}

@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -34,7 +33,7 @@ func activeNamespace() *corev1.Namespace {
 
 func terminatingNamespace() *corev1.Namespace {
 	ns := activeNamespace()
-	ns.DeletionTimestamp = ptr.To(metav1.NewTime(time.Unix(0, 0)))
+	ns.DeletionTimestamp = new(metav1.NewTime(time.Unix(0, 0)))
 	return ns
 }
 
@@ -80,7 +79,7 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Name: "x", Namespace: namespace}, Spec: talos.TalosMachineSpec{Approved: approved},
 		}
 	}
-	member := machine(ptr.To(true)).(*talos.TalosMachine)
+	member := machine(new(true)).(*talos.TalosMachine)
 	member.Status.Configuration = &talos.MachineConfiguration{AppliedAt: &metav1.Time{}}
 	cluster := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "x", Namespace: namespace}}
 	served := func(namespace, name, cluster string, approved *bool) runtime.Object {
@@ -105,28 +104,28 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 		listErr  error
 		code     int32 // in a namespace that stays
 	}{
-		{name: "approved machine", resource: "talosmachines", old: machine(ptr.To(true)), code: http.StatusForbidden},
+		{name: "approved machine", resource: "talosmachines", old: machine(new(true)), code: http.StatusForbidden},
 		{name: "member of a cluster", resource: "talosmachines", old: member, code: http.StatusForbidden},
-		{name: "machine with approved: false", resource: "talosmachines", old: machine(ptr.To(false)), code: http.StatusOK},
+		{name: "machine with approved: false", resource: "talosmachines", old: machine(new(false)), code: http.StatusOK},
 		{name: "machine without spec.approved", resource: "talosmachines", old: machine(nil), code: http.StatusOK},
 		{name: "cluster without machines", resource: "talosclusters", old: cluster, code: http.StatusOK},
 		{
 			name: "cluster with unapproved machines", resource: "talosclusters", old: cluster,
-			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", ptr.To(false))}, code: http.StatusOK,
+			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", new(false))}, code: http.StatusOK,
 		},
 		{
 			name: "approved machines of other clusters", resource: "talosclusters", old: cluster,
-			machines: []runtime.Object{served(namespace, "m1", "y", ptr.To(true)), served("site-b", "m2", "x", ptr.To(true))},
+			machines: []runtime.Object{served(namespace, "m1", "y", new(true)), served("site-b", "m2", "x", new(true))},
 			code:     http.StatusOK,
 		},
 		{
 			name: "cluster with an approved machine", resource: "talosclusters", old: cluster,
-			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", ptr.To(true))},
+			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", new(true))},
 			code:     http.StatusForbidden,
 		},
 		{name: "cluster with many approved machines", resource: "talosclusters", old: cluster, machines: []runtime.Object{
-			served(namespace, "m5", "x", ptr.To(true)), served(namespace, "m4", "x", ptr.To(true)),
-			served(namespace, "m2", "x", ptr.To(true)), served(namespace, "m1", "x", ptr.To(true)),
+			served(namespace, "m5", "x", new(true)), served(namespace, "m4", "x", new(true)),
+			served(namespace, "m2", "x", new(true)), served(namespace, "m1", "x", new(true)),
 		}, code: http.StatusForbidden},
 		{
 			name: "profile without users", resource: "deviceprofiles", old: profile,

@@ -16,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
@@ -43,7 +42,7 @@ func pending() *talos.TalosMachine {
 
 func approved() *talos.TalosMachine {
 	machine := pending()
-	machine.Spec.Approved = ptr.To(true)
+	machine.Spec.Approved = new(true)
 	machine.Spec.Role = talos.RoleWorker
 	machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
 	machine.Spec.DiskRoles = []talos.DiskRole{{Role: "data", MinSize: "10GiB"}}
@@ -92,14 +91,14 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"unchanged approved machine", approved(), approved(), false},
 		{"approve", pending(), approved(), true},
 		{
-			"approval after approved: false", admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }),
+			"approval after approved: false", admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = new(false) }),
 			approved(), true,
 		},
 		{
 			"approved: false on a pending machine", pending(),
-			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), false,
+			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = new(false) }), false,
 		},
-		{"un-approve", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), true},
+		{"un-approve", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = new(false) }), true},
 		{"approved removed", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = nil }), true},
 		{"approved removed and role changed", approved(), spec(func(s *talos.TalosMachineSpec) {
 			s.Approved = nil
@@ -211,7 +210,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{
 			"new machine with approved: false",
 			nil,
-			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }),
+			admissiontest.With(pending(), func(s *talos.TalosMachineSpec) { s.Approved = new(false) }),
 			false,
 		},
 		{"new machine with role, disk and network", nil, prepared, false},
@@ -368,7 +367,7 @@ func TestServerCannotApprove(t *testing.T) {
 // Req: T-13
 func TestDeletedAndRejectedMachinesCannotBeApproved(t *testing.T) {
 	deleted := func(machine *talos.TalosMachine) *talos.TalosMachine {
-		machine.DeletionTimestamp = ptr.To(metav1.NewTime(time.Unix(0, 0)))
+		machine.DeletionTimestamp = new(metav1.NewTime(time.Unix(0, 0)))
 		return machine
 	}
 	rejected := func(machine *talos.TalosMachine) *talos.TalosMachine {

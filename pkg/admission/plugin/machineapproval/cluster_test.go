@@ -16,7 +16,6 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	clienttesting "k8s.io/client-go/testing"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
@@ -42,8 +41,8 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 		return &talos.TalosMachine{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
 			Spec: talos.TalosMachineSpec{ClusterRef: talos.ClusterReference{Name: cluster}, Approved: approved}}
 	}
-	yes := ptr.To(true)
-	no := ptr.To(false)
+	yes := new(true)
+	no := new(false)
 	writes := []struct {
 		name            string
 		stored, written *talos.TalosCluster

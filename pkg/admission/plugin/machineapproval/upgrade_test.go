@@ -11,7 +11,6 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
-	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/admissiontest"
@@ -35,7 +34,7 @@ func TestUnapprovingDuringOperationWarns(t *testing.T) {
 		stored := approved()
 		stored.Status.Operation = &talos.MachineOperation{Type: talos.OperationUpgrade, Step: step}
 		machine := stored.DeepCopy()
-		machine.Spec.Approved = ptr.To(false)
+		machine.Spec.Approved = new(false)
 		var got admissiontest.Warnings
 		plugin := newApproval(&admissiontest.Authorizer{Decision: authorizer.DecisionAllow})
 		assert.NoError(t, plugin.Validate(warning.WithWarningRecorder(t.Context(), &got),

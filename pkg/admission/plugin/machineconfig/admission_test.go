@@ -16,7 +16,6 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/warning"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
@@ -51,7 +50,7 @@ func newConfigPlant(t *testing.T) *configPlant {
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name},
 			Spec: v1alpha1.TalosMachineSpec{
 				ClusterRef: v1alpha1.ClusterReference{Name: "c"}, Identity: v1alpha1.MachineIdentity{MACAddresses: []string{ownMAC}},
-				Role: role, Approved: ptr.To(true), Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
+				Role: role, Approved: new(true), Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
 			},
 			Status: v1alpha1.TalosMachineStatus{
 				Hardware: &v1alpha1.MachineHardware{}, Configuration: &v1alpha1.MachineConfiguration{AppliedAt: &now},
@@ -133,7 +132,7 @@ func (p *configPlant) patchMachine(t *testing.T, machine *v1alpha1.TalosMachine,
 
 func (p *configPlant) approve(t *testing.T, edit func(*v1alpha1.TalosMachineSpec)) error {
 	changed := p.pending.DeepCopy()
-	changed.Spec.Approved = ptr.To(true)
+	changed.Spec.Approved = new(true)
 	changed.Spec.Role = v1alpha1.RoleWorker
 	changed.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 	edit(&changed.Spec)
@@ -412,7 +411,7 @@ func TestBrokenObjectsCanBeRepairedInSteps(t *testing.T) {
 	assert.Len(t, p.warnings, 2)
 
 	withdrawn := p.worker.DeepCopy()
-	withdrawn.Spec.Approved = ptr.To(false)
+	withdrawn.Spec.Approved = new(false)
 	expect(t, p.write(t, p.worker, withdrawn), "")
 }
 

@@ -13,7 +13,6 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/warning"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
@@ -44,10 +43,10 @@ func newLine(t *testing.T) *line {
 	plc := &physical.IOModule{ObjectMeta: inSite("plc"), Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolModbus,
 		Channels: []physical.Channel{
-			{Name: "level", Address: "holding:1", DataType: physical.DataTypeUint16, Range: &physical.ValueRange{High: ptr.To(100.)}},
+			{Name: "level", Address: "holding:1", DataType: physical.DataTypeUint16, Range: &physical.ValueRange{High: new(100.)}},
 		},
 	}}
-	overfill := physical.Interlock{Name: "overfill", TagCondition: physical.TagCondition{Tag: "tank/level", Above: ptr.To(90.)}}
+	overfill := physical.Interlock{Name: "overfill", TagCondition: physical.TagCondition{Tag: "tank/level", Above: new(90.)}}
 	unit := &physical.Unit{ObjectMeta: inSite("mixer"), Spec: physical.UnitSpec{Interlocks: []physical.Interlock{overfill}}}
 	return &line{client: fake.NewSimpleClientset(tank("mixer", "level"), plc, unit)}
 }
@@ -117,7 +116,7 @@ func TestUnreadableObjectsDelayOnlyChangedReferences(t *testing.T) {
 func TestStoredUnitThatCannotStopStaysEditable(t *testing.T) {
 	broken := showing()
 	broken.Spec.Sequences = &physical.Sequences{Start: steps("1"), Hold: steps("0"), ResetSteps: steps("0")}
-	broken.Spec.Interlocks = []physical.Interlock{{Name: "a", TagCondition: physical.TagCondition{Tag: "tank/level", Below: ptr.To(0.)}}}
+	broken.Spec.Interlocks = []physical.Interlock{{Name: "a", TagCondition: physical.TagCondition{Tag: "tank/level", Below: new(0.)}}}
 	broken.Spec.Sequences.ResetSteps[0].Write.Tag = "tank/gone"
 	broken.Finalizers = []string{"a/b"}
 	l := newLine(t)

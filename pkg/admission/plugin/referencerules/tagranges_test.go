@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
@@ -23,7 +22,7 @@ func TestSafeValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 	pump := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolModbus,
 		Channels: []physical.Channel{
-			{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{Low: ptr.To(10.)}},
+			{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{Low: new(10.)}},
 		},
 	}}
 	for _, tc := range []struct {
@@ -78,7 +77,7 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
 			Protocol: physical.ProtocolModbus,
 			Channels: []physical.Channel{
-				{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{Low: ptr.To(10.)}},
+				{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{Low: new(10.)}},
 			},
 		},
 	})
@@ -87,7 +86,7 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{
 			Tags: []physical.Tag{{
 				Name: "rate", IOModuleRef: physical.IOModuleReference{Name: "pump"}, Address: "holding:1",
-				DataType: "uint16", SafeValue: ptr.To("0"),
+				DataType: "uint16", SafeValue: new("0"),
 			}},
 		},
 	}
@@ -99,7 +98,7 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 			nil, false, nil), nil)
 	}
 	assert.NoError(t, update(func(m *physical.ControlModule) { m.Finalizers = nil }), "without its finalizer")
-	err := update(func(m *physical.ControlModule) { m.Spec.Tags[0].SafeValue = ptr.To("1") })
+	err := update(func(m *physical.ControlModule) { m.Spec.Tags[0].SafeValue = new("1") })
 	assert.True(t, apierrors.IsInvalid(err), "another safe value: %v", err)
 }
 

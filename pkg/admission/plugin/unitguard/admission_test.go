@@ -22,7 +22,6 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -100,7 +99,7 @@ func (p *unitPlant) withOverrides(object runtime.Object) runtime.Object {
 func site(terminating bool) *corev1.Namespace {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}
 	if terminating {
-		ns.DeletionTimestamp = ptr.To(metav1.NewTime(time.Unix(0, 0)))
+		ns.DeletionTimestamp = new(metav1.NewTime(time.Unix(0, 0)))
 	}
 	return ns
 }
@@ -225,8 +224,8 @@ func storedControlModule() *physical.ControlModule {
 				DataType:        physical.DataTypeUint16,
 				Access:          physical.AccessReadWrite,
 				Period:          &scalar.Duration{Duration: time.Second},
-				SafeValue:       ptr.To("0"),
-				Scaling:         &physical.Scaling{Factor: ptr.To(0.1)},
+				SafeValue:       new("0"),
+				Scaling:         &physical.Scaling{Factor: new(0.1)},
 				EngineeringUnit: "1/min",
 			},
 			{
@@ -235,7 +234,7 @@ func storedControlModule() *physical.ControlModule {
 				Address:     "holding:2",
 				DataType:    physical.DataTypeUint16,
 				Access:      physical.AccessRead,
-				Scaling:     &physical.Scaling{Factor: ptr.To(0.1)},
+				Scaling:     &physical.Scaling{Factor: new(0.1)},
 			},
 		},
 	}}
@@ -246,15 +245,15 @@ func storedIOModule() *physical.IOModule {
 		Protocol: physical.ProtocolModbus,
 		Modbus: &physical.ModbusConnection{
 			Endpoint: "tcp://192.0.2.1",
-			UnitID:   ptr.To(int32(1)),
+			UnitID:   new(int32(1)),
 			ModbusSettings: physical.ModbusSettings{
-				WordOrder: physical.WordOrderABCD, Addressing: physical.ModbusAddressingZeroBased, MaxConnections: ptr.To(int32(4)),
+				WordOrder: physical.WordOrderABCD, Addressing: physical.ModbusAddressingZeroBased, MaxConnections: new(int32(4)),
 			},
 		},
 		Probe: &physical.ProbeSettings{
 			Period:           &scalar.Duration{Duration: 500 * time.Millisecond},
 			Timeout:          &scalar.Duration{Duration: 500 * time.Millisecond},
-			SuccessThreshold: ptr.To(int32(3)),
+			SuccessThreshold: new(int32(3)),
 		},
 	}}
 }
@@ -307,7 +306,7 @@ func writes() []write {
 		edit(&tag)
 		return module("new tag "+name, needs, func(c *physical.ControlModule) { c.Spec.Tags = append(c.Spec.Tags, tag) })
 	}
-	twoOutputs := changed(c, func(c *physical.ControlModule) { c.Spec.Tags[1].SafeValue = ptr.To("1") })
+	twoOutputs := changed(c, func(c *physical.ControlModule) { c.Spec.Tags[1].SafeValue = new("1") })
 	reverse := func(c *physical.ControlModule) { slices.Reverse(c.Spec.Tags) }
 	const heldFirst = "the Unit is held first, because it loses the output of tag drive/speed"
 
@@ -335,12 +334,12 @@ func writes() []write {
 		}),
 		module("output moved", heldFirst, func(c *physical.ControlModule) { c.Spec.Tags[0].Address = "holding:9" }),
 		module("safe value removed", heldFirst, func(c *physical.ControlModule) { c.Spec.Tags[0].SafeValue = nil }),
-		module("another safe value", "safeValue 0 → 100", func(c *physical.ControlModule) { c.Spec.Tags[0].SafeValue = ptr.To("100") }),
+		module("another safe value", "safeValue 0 → 100", func(c *physical.ControlModule) { c.Spec.Tags[0].SafeValue = new("100") }),
 		{"ControlModule: safe value added", c, twoOutputs, "tag drive/level: safeValue none → 1"},
 		{"ControlModule: outputs reordered", twoOutputs, changed(twoOutputs, reverse), "another order"},
 		module("inputs reordered", "", reverse),
 		newTag("that only reads", "tag drive/new: new", func(*physical.Tag) {}),
-		newTag("with a safe value", "tag drive/new: new", func(t *physical.Tag) { t.SafeValue = ptr.To("100") }),
+		newTag("with a safe value", "tag drive/new: new", func(t *physical.Tag) { t.SafeValue = new("100") }),
 		newTag("with a pulse", "tag drive/new: new", func(t *physical.Tag) { t.Pulse = &scalar.Duration{Duration: time.Second} }),
 		newTag("that users write", "tag drive/new: new", func(t *physical.Tag) { t.Access = physical.AccessWrite }),
 		{"ControlModule: new", nil, changed(c, func(c *physical.ControlModule) {
@@ -401,7 +400,7 @@ func (w write) in(state physical.UnitState) (write, []runtime.Object) {
 		}
 	}
 	valve := controlModule("valve", "mixer", "missing")
-	valve.Spec.Tags[0].SafeValue = ptr.To("0")
+	valve.Spec.Tags[0].SafeValue = new("0")
 	heated := &physical.IOModule{ObjectMeta: objectMeta("heater"), Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolSimulation, ControllerRef: &physical.ControllerReference{Name: "sim"},
 	}}
@@ -620,7 +619,7 @@ func TestSharedModuleAtRestNeedsVerbOrUnlock(t *testing.T) {
 	for i, name := range []string{"a", "b", "c"} {
 		c := controlModule(name, name, "press")
 		c.Spec.Tags[0].Address = fmt.Sprint("holding:", i)
-		c.Spec.Tags[0].SafeValue = ptr.To("0")
+		c.Spec.Tags[0].SafeValue = new("0")
 		objects = append(objects, c, servedUnit(name, physical.UnitStopped))
 	}
 	for _, tc := range []struct {
@@ -829,7 +828,7 @@ func TestLateProfileIsGuarded(t *testing.T) {
 		c.Spec.Tags[0].Address = ""
 		c.Spec.Tags[0].Channel = channel
 		c.Spec.Tags[0].Access = physical.AccessReadWrite
-		c.Spec.Tags[0].SafeValue = ptr.To("0")
+		c.Spec.Tags[0].SafeValue = new("0")
 		return c
 	}
 	profile := &physical.DeviceProfile{

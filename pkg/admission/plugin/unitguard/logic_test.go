@@ -53,7 +53,7 @@ func assertGuarded(
 
 func interlocked(tag string) *physical.Unit {
 	return changed(storedUnit(physical.UnitIdle), func(u *physical.Unit) {
-		u.Spec.Interlocks = []physical.Interlock{{Name: "overfill", TagCondition: physical.TagCondition{Tag: tag, Above: ptr.To(90.)}}}
+		u.Spec.Interlocks = []physical.Interlock{{Name: "overfill", TagCondition: physical.TagCondition{Tag: tag, Above: new(90.)}}}
 	})
 }
 
@@ -89,7 +89,7 @@ func TestSequencesAreGuardedExceptInIdle(t *testing.T) {
 
 func safeWhen(tag string) *physical.Unit {
 	return changed(storedUnit(physical.UnitIdle), func(u *physical.Unit) {
-		u.Spec.SafeWhen = []physical.TagCondition{{Tag: tag, Below: ptr.To(1.)}}
+		u.Spec.SafeWhen = []physical.TagCondition{{Tag: tag, Below: new(1.)}}
 	})
 }
 
@@ -97,7 +97,7 @@ func safeWhen(tag string) *physical.Unit {
 func TestSafeWhenIsGuardedExceptInIdle(t *testing.T) {
 	unit := safeWhen("drive/level")
 	for name, edit := range map[string]func(*physical.Unit){
-		"limit":       func(u *physical.Unit) { u.Spec.SafeWhen[0].Below = ptr.To(99.) },
+		"limit":       func(u *physical.Unit) { u.Spec.SafeWhen[0].Below = new(99.) },
 		"removed":     func(u *physical.Unit) { u.Spec.SafeWhen = nil },
 		"safeWithin":  func(u *physical.Unit) { u.Spec.SafeWithin = &scalar.Duration{Duration: time.Minute} },
 		"other nodes": func(u *physical.Unit) { u.Spec.NodeSelector = map[string]string{"a": "b"} },
@@ -123,7 +123,7 @@ func TestTagsUsedAtRestAreGuarded(t *testing.T) {
 		"tag moved":             {drive, edited(func(s *spec) { s.Tags[0].Address = "holding:9" }), true},
 		"tag scaled":            {drive, edited(func(s *spec) { s.Tags[0].Scaling = nil }), true},
 		"tag read-only":         {drive, edited(func(s *spec) { s.Tags[0].Access = physical.AccessRead }), true},
-		"range narrowed":        {drive, edited(func(s *spec) { s.Tags[0].Range = &physical.ValueRange{Low: ptr.To(5.)} }), true},
+		"range narrowed":        {drive, edited(func(s *spec) { s.Tags[0].Range = &physical.ValueRange{Low: new(5.)} }), true},
 		"tag removed":           {drive, edited(func(s *spec) { s.Tags = s.Tags[1:] }), true},
 		"another Unit":          {drive, edited(func(s *spec) { s.UnitRef.Name = "other" }), true},
 		"safe value removed":    {storedControlModule(), drive, true},
@@ -284,7 +284,7 @@ func TestRefusalNamesFieldsAsInManifests(t *testing.T) {
 	before.Status.State = physical.UnitRunning
 	before.Spec.Sequences = &physical.Sequences{ResetSteps: writeSpeed("1")}
 	after := changed(before, func(u *physical.Unit) {
-		u.Spec.Interlocks[0].Above = ptr.To(99.)
+		u.Spec.Interlocks[0].Above = new(99.)
 		u.Spec.Sequences.ResetSteps = writeSpeed("2")
 	})
 	assert.ErrorContains(t, (&unitPlant{}).write(t, before, after, "eve", true),

@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/admissiontest"
@@ -51,7 +50,7 @@ func (m skidModel) objects(state physical.UnitState) []runtime.Object {
 	unit.Spec.Sequences = &physical.Sequences{
 		Stop: []physical.Step{{Write: &physical.WriteStep{Tag: "drive/stop", Value: fmt.Sprint(m.stopValue)}}},
 	}
-	unit.Spec.SafeWhen = []physical.TagCondition{{Tag: "drive/level", Below: ptr.To(float64(m.limit))}}
+	unit.Spec.SafeWhen = []physical.TagCondition{{Tag: "drive/level", Below: new(float64(m.limit))}}
 	unit.Spec.NodeSelector = map[string]string{"zone": fmt.Sprint(m.zone)}
 
 	drive := storedControlModule()
@@ -59,8 +58,8 @@ func (m skidModel) objects(state physical.UnitState) []runtime.Object {
 	output.Address = ""
 	output.DataType = ""
 	output.Channel = "speed"
-	output.SafeValue = ptr.To(fmt.Sprint(m.safeValue))
-	output.Scaling.Factor = ptr.To(1 / float64(m.factor+1))
+	output.SafeValue = new(fmt.Sprint(m.safeValue))
+	output.Scaling.Factor = new(1 / float64(m.factor+1))
 	output.Period.Duration += time.Duration(m.period) * time.Second
 	drive.Spec.Tags[1].Address = fmt.Sprint("holding:", 10+m.inputAddress)
 	drive.Spec.Tags = append(drive.Spec.Tags, physical.Tag{
@@ -70,7 +69,7 @@ func (m skidModel) objects(state physical.UnitState) []runtime.Object {
 
 	press := storedIOModule()
 	press.Spec.Modbus.Endpoint = fmt.Sprint("tcp://192.0.2.", 1+m.host)
-	press.Spec.Modbus.UnitID = ptr.To(int32(1 + m.unitID))
+	press.Spec.Modbus.UnitID = new(int32(1 + m.unitID))
 	press.Spec.Probe.Timeout.Duration += time.Duration(m.timeout) * time.Second
 	dataTypes := []physical.DataType{physical.DataTypeUint16, physical.DataTypeInt16}
 	press.Spec.Channels = []physical.Channel{
@@ -132,7 +131,7 @@ func TestCommitsWaitForSafeWhen(t *testing.T) {
 		p := &unitPlant{objects: skidModel{}.objects(physical.UnitStopped), reviewer: reviewer{may: []string{""}}, live: site(false)}
 		unit := p.objects[0].(*physical.Unit)
 		unit.Status.Conditions = []metav1.Condition{{Type: physical.ConditionSafeState, Status: status}}
-		relaxed := changed(unit, func(u *physical.Unit) { u.Spec.SafeWhen[0].Below = ptr.To(99.) })
+		relaxed := changed(unit, func(u *physical.Unit) { u.Spec.SafeWhen[0].Below = new(99.) })
 		assert.Equal(t, want, admissiontest.Code(p.write(t, unit, relaxed, "flux", true)), "%s: safeWhen", status)
 		for _, object := range p.objects {
 			assert.Equal(t, want, admissiontest.Code(p.write(t, object, nil, "flux", true)), "%s: deletion of the %T", status, object)

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
@@ -222,7 +220,7 @@ func (e *entry) cutKepwareSize(text string) string {
 	}
 	register, stringBytes, byteOrder, arrayLength := parts[1], parts[2], parts[3], parts[4]
 	if arrayLength != "" {
-		e.channel.Count = ptr.To(int32(atoi(arrayLength)))
+		e.channel.Count = new(int32(atoi(arrayLength)))
 	} else {
 		e.registers = (atoi(stringBytes) + 1) / 2 // Two bytes per register, rounded up.
 	}

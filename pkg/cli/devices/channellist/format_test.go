@@ -27,11 +27,11 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 		case 0:
 			return nil
 		case 1:
-			return ptr.To(float64(r.IntN(2000)-1000) / 1000)
+			return new(float64(r.IntN(2000)-1000) / 1000)
 		case 2:
-			return ptr.To(float64(r.IntN(9)+1) + 0.125)
+			return new(float64(r.IntN(9)+1) + 0.125)
 		default:
-			return ptr.To(r.NormFloat64() * 1e6)
+			return new(r.NormFloat64() * 1e6)
 		}
 	}
 	c := v1alpha1.Channel{
@@ -51,7 +51,7 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 		c.Access = v1alpha1.AccessRead
 		return c
 	case v1alpha1.DataTypeString:
-		c.Count = ptr.To(int32(r.IntN(4) + 1))
+		c.Count = new(int32(r.IntN(4) + 1))
 		return c
 	case v1alpha1.DataTypeInt8, v1alpha1.DataTypeUint8:
 		c.Address += pick(".low", ".high")

@@ -111,7 +111,7 @@ func (e *entry) limit(m meaning, text string) *float64 {
 	if alreadyScaled {
 		return n
 	}
-	return ptr.To(scaleValue(*n, ptr.Deref(s.Factor, 1), ptr.Deref(s.Offset, 0)))
+	return new(scaleValue(*n, ptr.Deref(s.Factor, 1), ptr.Deref(s.Offset, 0)))
 }
 
 // setRange stores the limits in the channel. It leaves out the range 0..1 of a bool, because that range limits nothing.

@@ -113,7 +113,7 @@ func (e *entry) fitToRegisters() {
 		// A string has no fixed size, so the stated size becomes its length.
 		e.askUnitOfSize()
 		e.registers = stated
-		e.channel.Count = ptr.To(int32(stated))
+		e.channel.Count = new(int32(stated))
 	case unsizedString && !e.awaitsAnswer:
 		e.askLine(columnRegisters, "has a string without its number of registers")
 	case stated > 0 && stated != needed:

@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"slices"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
@@ -165,7 +163,7 @@ func (e *entry) readChannel(address string) {
 
 func (e *entry) readArrayLength() {
 	if text := e.cell(columnElements); atoi(text) > 0 {
-		e.channel.Count = ptr.To(int32(atoi(text)))
+		e.channel.Count = new(int32(atoi(text)))
 	} else if text != "" {
 		e.askCell(columnElements, "must be a whole number, at least 1")
 	}

@@ -100,13 +100,13 @@ func (e *entry) convertToFactor(variant meaning, text string) *float64 {
 	case variant == columnDivisor && *n == 0:
 		e.askCell(variant, "must not be 0")
 	case variant == columnDivisor:
-		return ptr.To(quotient(1, *n))
+		return new(quotient(1, *n))
 	case *n != math.Trunc(*n) || math.Abs(*n) > 20:
 		e.askCell(variant, "must be a whole number from -20 to 20")
 	case variant == columnExponent:
-		return ptr.To(math.Pow10(int(*n)))
+		return new(math.Pow10(int(*n)))
 	default: // The number of decimals.
-		return ptr.To(math.Pow10(-int(*n)))
+		return new(math.Pow10(-int(*n)))
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func (e *entry) readScaling() {
 	e.mergeFactor(&s, factorInType)
 	if s.Offset != nil && e.variant(columnOffset) == columnRawOffset {
 		// The list adds the offset before the factor, but the API adds it afterwards: (raw + 40) × 0.1 is raw × 0.1 + 4.
-		s.Offset = ptr.To(scaleValue(*s.Offset, ptr.Deref(s.Factor, 1), 0))
+		s.Offset = new(scaleValue(*s.Offset, ptr.Deref(s.Factor, 1), 0))
 	}
 	if !e.readRawSpan(&s) {
 		e.readTwoPoints(&s)
@@ -262,9 +262,9 @@ func lineThrough(raw, scaled span) v1alpha1.Scaling {
 // readNegation reverses the sign of the scaled value if the line asks for that.
 func (e *entry) readNegation(s *v1alpha1.Scaling) {
 	if negate, _ := lookUp(e, columnNegate, booleans, "must be 0 or 1"); negate {
-		s.Factor = ptr.To(-ptr.Deref(s.Factor, 1))
+		s.Factor = new(-ptr.Deref(s.Factor, 1))
 		if s.Offset != nil {
-			s.Offset = ptr.To(-*s.Offset)
+			s.Offset = new(-*s.Offset)
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
@@ -131,7 +130,7 @@ func TestDecideForControllerProbe(t *testing.T) {
 			Image:      "v1",
 			ConfigHash: "aa",
 			NodeName:   node,
-			Owner:      &metav1.OwnerReference{APIVersion: "v", Kind: "Controller", Name: "edge", UID: owner, Controller: ptr.To(true)},
+			Owner:      &metav1.OwnerReference{APIVersion: "v", Kind: "Controller", Name: "edge", UID: owner, Controller: new(true)},
 		})
 	}
 	want := build("edge-1", "u1")

@@ -214,6 +214,6 @@ func ignoreTerminating(err error) error {
 // It does not delay the deletion of the owner.
 func Owner(kind string, owner metav1.Object) *metav1.OwnerReference {
 	return &metav1.OwnerReference{
-		APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: kind, Name: owner.GetName(), UID: owner.GetUID(), Controller: ptr.To(true),
+		APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: kind, Name: owner.GetName(), UID: owner.GetUID(), Controller: new(true),
 	}
 }

@@ -22,12 +22,12 @@ func TestUrgentKeysGoFirstWithFairQueueing(t *testing.T) {
 	q := NewQueue("order", time.Millisecond, time.Millisecond, clock.RealClock{})
 	defer q.ShutDown()
 	add := func(names string) {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			q.Add(key(name))
 		}
 	}
 	urge := func(names string) {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			q.AddUrgent(key(name))
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -43,7 +42,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	}
 	updated := controlModule.DeepCopy()
 	updated.Status.ObservedGeneration = controlModule.Generation
-	updated.Status.TagCount = ptr.To(int32(tags))
+	updated.Status.TagCount = new(int32(tags))
 	conflicts := outputConflicts(controlModule.Name, c.Index.Conflicts(controlModule))
 	setConditions(&updated.Status.Conditions, references, conflicts)
 	if equality.Semantic.DeepEqual(updated.Status, controlModule.Status) {

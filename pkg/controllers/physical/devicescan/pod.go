@@ -13,7 +13,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
@@ -89,7 +88,7 @@ func (c *Controller) handleNoResponse(
 	if scan.Status.Phase == v1alpha1.ScanRunning {
 		// The pod is gone or must be replaced. The scan is not repeated automatically, because a scanned device may have made the pod fail.
 		status.Phase = v1alpha1.ScanFailed
-		status.CompletedAt = ptr.To(metav1.NewTime(c.Clock.Now()))
+		status.CompletedAt = new(metav1.NewTime(c.Clock.Now()))
 		status.Message = fmt.Sprintf("The scan was interrupted: %s. Create another DeviceScan", decision.Reason)
 		return 0, nil
 	}

@@ -326,7 +326,7 @@ func TestFoundDevicesHaveProfileAndModule(t *testing.T) {
 	}
 	module := func(name, endpoint string, unit int32) *v1alpha1.IOModule {
 		return &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: v1alpha1.IOModuleSpec{
-			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: endpoint, UnitID: ptr.To(unit)},
+			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: endpoint, UnitID: new(unit)},
 		}}
 	}
 	done := scan("a")
@@ -345,7 +345,7 @@ func TestFoundDevicesHaveProfileAndModule(t *testing.T) {
 		done.Status.Devices = append(done.Status.Devices, v1alpha1.FoundDevice{
 			Protocol: v1alpha1.ProtocolModbus,
 			Endpoint: found.endpoint,
-			UnitID:   ptr.To(found.unit),
+			UnitID:   new(found.unit),
 			Identity: found.identity,
 			Profile:  fmt.Sprintf("old-%d", i),
 		})

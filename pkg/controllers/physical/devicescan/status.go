@@ -8,7 +8,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -18,7 +17,7 @@ import (
 
 // record writes the progress of a scan into its status. used is the number of endpoints that it does not ask.
 func (c *Controller) record(status *v1alpha1.DeviceScanStatus, result *probeapi.Scan, used int) {
-	now := ptr.To(metav1.NewTime(c.Clock.Now()))
+	now := new(metav1.NewTime(c.Clock.Now()))
 	if status.StartedAt == nil {
 		status.StartedAt = now
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,9 +122,7 @@ func (f *fakeProbe) names() []string {
 
 func (f *fakeProbe) update(changed ...string) probeclient.Update {
 	u := probeclient.Update{Modules: map[string]probeapi.ModuleState{}, Changed: changed}
-	for name, m := range f.modules {
-		u.Modules[name] = m
-	}
+	maps.Copy(u.Modules, f.modules)
 	return u
 }
 

@@ -6,7 +6,6 @@ import (
 	"unicode"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -72,7 +71,7 @@ func probeChannels(c probeapi.ChannelSummary) *int32 {
 	if c.Revision == "" {
 		return nil
 	}
-	return ptr.To(int32(min(max(c.Count, 0), driver.MaxChannels)))
+	return new(int32(min(max(c.Count, 0), driver.MaxChannels)))
 }
 
 // health returns the NAMUR NE 107 signal that the probe reports. If that is invalid, it returns fallback.

@@ -5,7 +5,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -146,7 +145,7 @@ func readiness(state v1alpha1.ModuleState) metav1.ConditionStatus {
 // its channels, or a profile adds some, only the probe knows the number. Without a number from the probe, channelCount falls back to the
 // stored number if that is for the same spec, and then to the declared channels.
 func channelCount(module *v1alpha1.IOModule, result assessment) *int32 {
-	declared := ptr.To(int32(len(module.Spec.Channels)))
+	declared := new(int32(len(module.Spec.Channels)))
 	if !protocol.Of(&module.Spec).ReportsChannels && module.Spec.ProfileRef == nil {
 		return declared
 	}

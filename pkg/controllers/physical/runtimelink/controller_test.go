@@ -24,7 +24,6 @@ import (
 	"k8s.io/client-go/informers"
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	fieldplanefake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	fieldplaneinformers "github.com/fieldplane/fieldplane/generated/informers"
@@ -232,7 +231,7 @@ func at(ip string) string { return ip + ":9443" }
 func podOf(unit, ip string, uid types.UID) *corev1.Pod {
 	pod := podspec.Build(podspec.Pod{
 		Namespace: ns, Name: podspec.RuntimeName(unit), Kind: podspec.Unit,
-		Owner: &metav1.OwnerReference{Kind: "Unit", Name: unit, UID: types.UID("uid-of-" + unit), Controller: ptr.To(true)},
+		Owner: &metav1.OwnerReference{Kind: "Unit", Name: unit, UID: types.UID("uid-of-" + unit), Controller: new(true)},
 	})
 	pod.UID = uid
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, podspec.UnitAnnotation, unit)

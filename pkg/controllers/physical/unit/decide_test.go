@@ -63,13 +63,14 @@ func factsOf(unit *v1alpha1.Unit, modules ...module) facts {
 		unit: unit, modules: modules, live: true, now: *at(0), inState: 5 * time.Second, tagOf: tagByName,
 		runtime: runtime{pod: pod, inContact: true, reported: runtimeapi.ReportedState{
 			Runtime: runtimeapi.RuntimeInfo{Unit: unit.Name, UID: string(unit.UID), ConfigHash: "hash"},
-			Desired: desiredPointer(desiredStateOf(unit, runtime{})),
+			Desired: new(desiredStateOf(unit, runtime{})),
 		}},
 		newEpisode: func() string { episodes++; return fmt.Sprintf("new-%d", episodes) },
 	}
 }
 
-func desiredPointer(d runtimeapi.DesiredState) *runtimeapi.DesiredState { return &d }
+//go:fix inline
+func desiredPointer(d runtimeapi.DesiredState) *runtimeapi.DesiredState { return new(d) }
 
 func command(name v1alpha1.UnitCommandName) *v1alpha1.UnitCommandRecord {
 	return &v1alpha1.UnitCommandRecord{

@@ -39,7 +39,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		c.Runtimes.Forget(key)
 	}
 	var conflict error
-	for attempt := 0; attempt < maxAttempts; attempt++ {
+	for range maxAttempts {
 		d := decide(f)
 		// A decision from the caches can ask to be repeated with facts from the store (readLive). If that read fails, the first decision is
 		// still stored, and readErr causes a retry.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -23,7 +22,7 @@ func writerOf(unit string, registers ...int) *v1alpha1.ControlModule {
 		c.Spec.Tags = append(c.Spec.Tags, v1alpha1.Tag{
 			Name: fmt.Sprintf("t%03d", i), IOModuleRef: v1alpha1.IOModuleReference{Name: "flow"},
 			Address: fmt.Sprintf("holding:%d", register), DataType: v1alpha1.DataTypeUint16,
-			Access: v1alpha1.AccessReadWrite, SafeValue: ptr.To("0"),
+			Access: v1alpha1.AccessReadWrite, SafeValue: new("0"),
 		})
 	}
 	return c

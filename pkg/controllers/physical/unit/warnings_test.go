@@ -76,7 +76,7 @@ func TestWarningHasValueOfBypassedInterlock(t *testing.T) {
 	start := command(v1alpha1.CommandStart)
 	d.unit.Status.LastCommand = start
 	stillTrue := map[string]string{"undeclared": "tank/level was 95"}
-	for _, name := range strings.Fields("a b c d e f") {
+	for name := range strings.FieldsSeq("a b c d e f") {
 		d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, v1alpha1.Interlock{Name: name})
 		bypass := v1alpha1.TimedOverride{Type: v1alpha1.OverrideBypass, Subject: name, Until: *at(time.Hour)}
 		d.unit.Status.TimedOverrides = append(d.unit.Status.TimedOverrides, bypass)

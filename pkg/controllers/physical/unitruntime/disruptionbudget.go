@@ -49,7 +49,7 @@ func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName,
 				Name: name, Labels: podspec.Labels(podspec.Unit), OwnerReferences: []metav1.OwnerReference{*hostpods.Owner("Unit", unit)},
 			},
 			Spec: policyv1.PodDisruptionBudgetSpec{
-				MinAvailable: ptr.To(intstr.FromInt32(1)),
+				MinAvailable: new(intstr.FromInt32(1)),
 				Selector:     &metav1.LabelSelector{MatchLabels: map[string]string{podspec.UnitUIDLabel: string(unit.UID)}},
 				// Allow the eviction of a runtime that is not ready, because it protects no equipment.
 				UnhealthyPodEvictionPolicy: ptr.To(policyv1.AlwaysAllow),

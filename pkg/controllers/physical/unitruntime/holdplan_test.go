@@ -20,7 +20,7 @@ func TestPreviousHoldPlanStaysWhileItIsNeeded(t *testing.T) {
 	module := modbusModule("drive", "tcp://192.0.2.1", 0)
 	dosing := controlModule("dosing", "mixer", "drive")
 	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
-	dosing.Spec.Tags[0].SafeValue = ptr.To("0")
+	dosing.Spec.Tags[0].SafeValue = new("0")
 	editTag := func(edit func(*v1alpha1.Tag)) func(*plant) {
 		return func(p *plant) { p.put(next(dosing, func(c *v1alpha1.ControlModule) { edit(&c.Spec.Tags[0]) })) }
 	}
@@ -33,7 +33,7 @@ func TestPreviousHoldPlanStaysWhileItIsNeeded(t *testing.T) {
 		apply        func(*plant)
 	}{
 		{"renamed", "", editTag(func(tag *v1alpha1.Tag) { tag.Name = "speed" })},
-		{"another safe value", "", editTag(func(tag *v1alpha1.Tag) { tag.SafeValue = ptr.To("1") })},
+		{"another safe value", "", editTag(func(tag *v1alpha1.Tag) { tag.SafeValue = new("1") })},
 		{"no safe value", v1alpha1.ReasonOutputsRemoved, editTag(func(tag *v1alpha1.Tag) { tag.SafeValue = nil })},
 		{"another address", v1alpha1.ReasonOutputsRemoved, editTag(func(tag *v1alpha1.Tag) { tag.Address = "holding:2" })},
 		{"another device", v1alpha1.ReasonOutputsRemoved,
@@ -100,7 +100,7 @@ func TestPreviousPlanSurvivesLossOfBothProfiles(t *testing.T) {
 	dosing.Spec.Tags[0].Address = ""
 	dosing.Spec.Tags[0].Channel = "speed"
 	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
-	dosing.Spec.Tags[0].SafeValue = ptr.To("0")
+	dosing.Spec.Tags[0].SafeValue = new("0")
 	unit := unitNamed("mixer")
 	unit.Status.State = v1alpha1.UnitRunning
 	edits := []func(*plant){
@@ -140,7 +140,7 @@ func TestPreviousPlanFollowsOutOfService(t *testing.T) {
 	module := modbusModule("drive", "tcp://192.0.2.1", 0)
 	dosing := controlModule("dosing", "mixer", "drive")
 	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
-	dosing.Spec.Tags[0].SafeValue = ptr.To("0")
+	dosing.Spec.Tags[0].SafeValue = new("0")
 	unit := unitNamed("mixer")
 	unit.Status.State = v1alpha1.UnitRunning
 	outOfService := func() bool {

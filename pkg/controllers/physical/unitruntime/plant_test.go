@@ -19,7 +19,6 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -382,7 +381,7 @@ func modbusModule(name, endpoint string, connections int32) *v1alpha1.IOModule {
 	m := &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, UID: types.UID("uid-of-" + name), Generation: 1}}
 	m.Spec = v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: endpoint}}
 	if connections > 0 {
-		m.Spec.Modbus.MaxConnections = ptr.To(connections)
+		m.Spec.Modbus.MaxConnections = new(connections)
 	}
 	m.Status.ProbePodName = "network-io-probe"
 	return m

@@ -16,7 +16,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/scalar"
@@ -103,10 +102,10 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 	p := newPlant(t)
 	outlet := controlModule("outlet", "mixer", "valve", "gone")
 	outlet.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
-	outlet.Spec.Tags[0].SafeValue = ptr.To("0")
-	outlet.Spec.Tags[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(0.1)}
+	outlet.Spec.Tags[0].SafeValue = new("0")
+	outlet.Spec.Tags[0].Scaling = &v1alpha1.Scaling{Factor: new(0.1)}
 	outlet.Spec.Tags[0].EngineeringUnit = "bar"
-	outlet.Spec.Tags[0].Alarm = &v1alpha1.TagAlarm{High: ptr.To(80.), Instruction: "close V7"}
+	outlet.Spec.Tags[0].Alarm = &v1alpha1.TagAlarm{High: new(80.), Instruction: "close V7"}
 	outlet.Spec.Tags[0].Description = "Pressure"
 	outlet.Spec.Tags[1].Description = "Only alarms need it"
 	mixer := unitNamed("mixer")

@@ -24,7 +24,6 @@ import (
 	clientretry "k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
@@ -126,7 +125,7 @@ func controlPlane(n int, edits ...func(*v1alpha1.TalosMachine)) *v1alpha1.TalosM
 			ClusterRef: v1alpha1.ClusterReference{Name: "c"},
 			Identity:   v1alpha1.MachineIdentity{UUID: uuid(n), Serial: serial(n), MACAddresses: []string{"b4:45:06:00:00:01"}},
 			Role:       v1alpha1.RoleControlPlane,
-			Approved:   ptr.To(true),
+			Approved:   new(true),
 			Endpoint:   address(n),
 		},
 		Status: v1alpha1.TalosMachineStatus{
@@ -142,7 +141,7 @@ func controlPlane(n int, edits ...func(*v1alpha1.TalosMachine)) *v1alpha1.TalosM
 
 func worker(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleWorker }
 
-func unapproved(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(false) }
+func unapproved(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) }
 
 func unconfigured(m *v1alpha1.TalosMachine) {
 	m.Status.Configuration = nil

@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
@@ -282,7 +281,7 @@ func TestMachineKeepsItsCluster(t *testing.T) {
 			Spec: v1alpha1.TalosMachineSpec{
 				ClusterRef: v1alpha1.ClusterReference{Name: "other"},
 				Endpoint:   "198.51.100.1",
-				Approved:   ptr.To(true),
+				Approved:   new(true),
 				Identity: v1alpha1.MachineIdentity{
 					UUID: uuidA, Serial: "SN-0001-X", MACAddresses: []string{"b4:45:06:00:01:02", "b4:45:06:00:01:01"},
 				},
@@ -422,7 +421,7 @@ func TestConfiguredMachineBackInMaintenanceIsReported(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: uuidA},
 			Spec: v1alpha1.TalosMachineSpec{
 				ClusterRef: v1alpha1.ClusterReference{Name: "c"},
-				Approved:   ptr.To(true),
+				Approved:   new(true),
 				Identity: v1alpha1.MachineIdentity{
 					UUID: uuidA, Serial: "SN-0001-X", MACAddresses: []string{"b4:45:06:00:01:01", "b4:45:06:00:01:02"},
 				},
@@ -451,7 +450,7 @@ func TestCopiedIdentityChangesNothing(t *testing.T) {
 		p := newPlant()
 		p.put("192.0.2.8", &node{hardware: box(uuidA, 1)})
 		machine := byHand(box(uuidA, 1))
-		machine.Spec.Approved = ptr.To(true)
+		machine.Spec.Approved = new(true)
 		machine.Spec.Endpoint = "192.0.2.7"
 		machine.Status.Phase = v1alpha1.MachineRunning
 		machine.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{Time: time.Now()}}

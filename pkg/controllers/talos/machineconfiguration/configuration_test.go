@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
@@ -33,7 +32,7 @@ func TestOtherMachinesAreNotChanged(t *testing.T) {
 	data := bundleYAML(t)
 	for name, edit := range map[string]func(*v1alpha1.TalosMachine){
 		"never approved":     func(m *v1alpha1.TalosMachine) { m.Spec.Approved = nil },
-		"approval withdrawn": func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(false) },
+		"approval withdrawn": func(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) },
 		"rejected":           func(m *v1alpha1.TalosMachine) { m.Spec.Rejected = &v1alpha1.MachineRejection{Reason: "no"} },
 		"being deleted":      func(m *v1alpha1.TalosMachine) { m.DeletionTimestamp = &metav1.Time{Time: time.Now()} },
 		"already configured": func(m *v1alpha1.TalosMachine) {
@@ -426,7 +425,7 @@ func TestBusyMachineIsRetriedLessOften(t *testing.T) {
 func TestWithdrawnApprovalStopsConfiguration(t *testing.T) {
 	data := bundleYAML(t)
 	unapprove := func(w *fixture) func() {
-		return func() { w.edit(func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(false) }) }
+		return func() { w.edit(func(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) }) }
 	}
 	t.Run("before the intent is recorded", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -480,7 +479,7 @@ func TestWithdrawnApprovalStopsConfiguration(t *testing.T) {
 			assert.Equal(t, version, w.machine().ResourceVersion, "status of an unapproved machine written")
 			// After a new approval, the controller finds out the result and does not send the configuration again.
 			n.set(func(n *node) { n.onApply = nil })
-			w.edit(func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(true) })
+			w.edit(func(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(true) })
 			w.pass(10 * time.Minute)
 			w.expectSends(1)
 			w.expect(v1alpha1.ReasonApplied)

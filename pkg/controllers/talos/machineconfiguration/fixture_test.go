@@ -22,7 +22,6 @@ import (
 	clientretry "k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
@@ -94,7 +93,7 @@ func machine(edits ...func(*v1alpha1.TalosMachine)) *v1alpha1.TalosMachine {
 				UUID: uuid, Serial: "SN-1-X", MACAddresses: []string{"b4:45:06:00:00:01", "b4:45:06:00:00:02"},
 			},
 			Role:     v1alpha1.RoleWorker,
-			Approved: ptr.To(true),
+			Approved: new(true),
 			Endpoint: endpoint,
 			Install:  &v1alpha1.MachineInstall{Disk: "/dev/sda"},
 		},

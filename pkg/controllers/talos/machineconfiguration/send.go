@@ -3,6 +3,7 @@ package machineconfiguration
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -96,13 +97,14 @@ func (c *Controller) applied(ctx context.Context, a attempt, warnings []string) 
 	now := metav1.NewTime(c.Clock.Now())
 	configuration := a.machine.Status.Configuration.DeepCopy()
 	configuration.AppliedAt = &now
-	message := fmt.Sprintf("%s took the configuration", configuration.Endpoint)
+	var message strings.Builder
+	message.WriteString(fmt.Sprintf("%s took the configuration", configuration.Endpoint))
 	for _, warning := range warnings {
-		message += "; " + warning
+		message.WriteString("; " + warning)
 	}
 
 	klog.FromContext(ctx).Info("Machine took its configuration", "endpoint", configuration.Endpoint, "hash", configuration.Hash)
-	out := a.result(v1alpha1.ReasonApplied, notice.Redacted(message, a.bundle))
+	out := a.result(v1alpha1.ReasonApplied, notice.Redacted(message.String(), a.bundle))
 	out.configuration = configuration
 	return out
 }

@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -46,7 +45,7 @@ func machine(uuid string, edits ...func(*v1alpha1.TalosMachine)) *v1alpha1.Talos
 		Spec: v1alpha1.TalosMachineSpec{
 			ClusterRef: v1alpha1.ClusterReference{Name: "c"},
 			Identity:   v1alpha1.MachineIdentity{UUID: uuid},
-			Approved:   ptr.To(true),
+			Approved:   new(true),
 		},
 		Status: v1alpha1.TalosMachineStatus{Configuration: &v1alpha1.MachineConfiguration{AppliedAt: &now}},
 	}
@@ -56,7 +55,7 @@ func machine(uuid string, edits ...func(*v1alpha1.TalosMachine)) *v1alpha1.Talos
 	return m
 }
 
-func unapproved(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(false) }
+func unapproved(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) }
 
 func unconfigured(m *v1alpha1.TalosMachine) { m.Status.Configuration = nil }
 

@@ -14,6 +14,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -143,9 +144,7 @@ func New(o Options) (*Server, error) {
 		channel := &plainChannel{responder: r, conn: conn, id: id}
 		_ = channel.serve(ctx)
 	})
-	for name, password := range o.Users {
-		s.users[name] = password
-	}
+	maps.Copy(s.users, o.Users)
 	block, rest := pem.Decode(identity)
 	s.certificate = block.Bytes
 	if o.Certificate != nil {

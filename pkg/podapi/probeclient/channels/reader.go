@@ -17,7 +17,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
@@ -126,7 +125,7 @@ func (r *Reader) convertPage(
 	}
 	out.Continue = page.Continue
 	if page.Continue != "" && page.Remaining > 0 {
-		out.RemainingItemCount = ptr.To(int64(page.Remaining))
+		out.RemainingItemCount = new(int64(page.Remaining))
 	}
 	return out
 }
@@ -199,7 +198,7 @@ func (r *Reader) specOf(ctx context.Context, module *physical.IOModule) (*physic
 // addValue adds a value to its channel. A probe's texts are limited like all others.
 func addValue(c *physical.ModuleChannel, value reading.Result) {
 	if value.Value != nil {
-		c.Value = ptr.To(sanitize(*value.Value))
+		c.Value = new(sanitize(*value.Value))
 	}
 	c.Text = sanitize(value.Text)
 	c.Status = value.Status.String()

@@ -15,7 +15,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
@@ -239,7 +238,7 @@ func TestPageHasValuesOfProbe(t *testing.T) {
 			return &probeapi.ChannelPage{
 				Items: []driver.ChannelInfo{{Name: "state"}, {Name: "level"}, {Name: "old probe"}},
 				Values: []reading.Result{
-					{Value: ptr.To("1\x1b[2J"), Text: "Running", Status: 0x40900000},
+					{Value: new("1\x1b[2J"), Text: "Running", Status: 0x40900000},
 					{Status: driver.StatusBadNoData, Message: "the device has no value"},
 				},
 			}, nil
@@ -267,7 +266,7 @@ func TestSimulationHasValues(t *testing.T) {
 		m.Spec.Protocol = physical.ProtocolSimulation
 		m.Status.ProbePodName = ""
 		m.Spec.Channels = []physical.Channel{
-			{Name: "speed", Address: "a", DataType: physical.DataTypeInt16, Scaling: &physical.Scaling{Factor: ptr.To(0.001)}},
+			{Name: "speed", Address: "a", DataType: physical.DataTypeInt16, Scaling: &physical.Scaling{Factor: new(0.001)}},
 			{Name: "valve", Address: "b"},
 		}
 	})

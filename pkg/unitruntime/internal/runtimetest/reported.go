@@ -62,11 +62,12 @@ func (s *Site) TakeEvents() (lines []string, all []runtimeapi.Event) {
 			if e.Type == v1alpha1.RecordGap || e.Type == v1alpha1.RecordAlarm {
 				continue
 			}
-			line := fmt.Sprintf("%s/%s %s %s", e.Type, e.Action, e.Subject, e.Outcome)
+			var line strings.Builder
+			line.WriteString(fmt.Sprintf("%s/%s %s %s", e.Type, e.Action, e.Subject, e.Outcome))
 			for _, change := range e.Changes {
-				line += " " + change.Field + "=" + change.To
+				line.WriteString(" " + change.Field + "=" + change.To)
 			}
-			lines = append(lines, strings.Join(strings.Fields(line), " "))
+			lines = append(lines, strings.Join(strings.Fields(line.String()), " "))
 			all = append(all, e)
 		}
 	}

@@ -60,7 +60,7 @@ func TestWhichValuesUsersMayWrite(t *testing.T) {
 		u := UserWrites{Role: activeRole(), Config: c, Revision: 2}
 		tc.change(&u)
 		var allowed []string
-		for _, write := range strings.Fields(all) {
+		for write := range strings.FieldsSeq(all) {
 			tag, value, _ := strings.Cut(write, "=")
 			writes := []runtimeapi.TagWrite{{TagKey: runtimeapi.ParseTagKey("m/" + tag), Value: value}}
 			if u.Check(runtimeapi.WriteRequest{Revision: 2, Writes: writes}, testTime) == nil {

@@ -52,7 +52,7 @@ func TestCommandedValueFollowsWritesAndReadings(t *testing.T) {
 	} {
 		now := start
 		p := pointOf(t, `"safeValue":"0"`, "", now)
-		for _, event := range strings.Fields(tc.events) {
+		for event := range strings.FieldsSeq(tc.events) {
 			now = now.Add(time.Second)
 			switch event[0] {
 			case 'a', 'r', 'n':

@@ -128,12 +128,14 @@ func New(settings Settings) (*Server, error) {
 	config := genericapiserver.NewRecommendedConfig(codecs)
 	server := &Server{journal: settings.Journal, marks: restoreMarks{marks: settings.Restored, journal: settings.Journal}}
 
-	if err := settings.ServerRun.ApplyTo(&config.Config); err != nil {
+	// Use the feature gates of the Kubernetes component, because the libraries register theirs there. Only the version is fieldplane's.
+	runOptions := *settings.ServerRun
+	runOptions.ComponentName = compatibility.DefaultKubeComponent
+	if err := runOptions.ApplyTo(&config.Config); err != nil {
 		return nil, err
 	}
+	config.EffectiveVersion = settings.Components.EffectiveVersionFor(ComponentName)
 	config.JSONPatchMaxCopyBytes = maxCopyBytes
-	// Use the feature gates of the Kubernetes component, because the libraries register theirs there, not for fieldplane.
-	config.FeatureGate = settings.Components.FeatureGateFor(compatibility.DefaultKubeComponent)
 	for _, feature := range RequiredFeatures() {
 		if !config.FeatureGate.Enabled(feature) {
 			return nil, fmt.Errorf("feature gate %s is off, but the server needs it: remove it from --feature-gates", feature)

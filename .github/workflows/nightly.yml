@@ -16,7 +16,7 @@ jobs:
     container:
       image: buildpack-deps:bookworm
       options: --privileged --init --cgroupns host --volume /tmp
-    timeout-minutes: 180
+    timeout-minutes: 300
     strategy:
       fail-fast: false
       matrix:

@@ -114,7 +114,9 @@ func (w Write) String() string {
 	case w.Refusal != "":
 		out.WriteString(newLine + "refused: " + w.Refusal)
 	case w.Review != nil:
-		out.WriteString(newLine + fmt.Sprintf("review %.6s: disk %s, medium %q, %v", w.Review.Hash, w.Review.Disk, w.Review.Medium, w.Review.Reasons))
+		out.WriteString(
+			newLine + fmt.Sprintf("review %.6s: disk %s, medium %q, %v", w.Review.Hash, w.Review.Disk, w.Review.Medium, w.Review.Reasons),
+		)
 	case w.After.UID != "":
 		out.WriteString(fmt.Sprintf("%s%s: %s", newLine, w.After.Phase, w.After.Spec))
 	}

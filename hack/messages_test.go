@@ -20,7 +20,7 @@ import (
 // allowedReaders are the files and functions that may look into a message, each with the reason.
 var allowedReaders = map[string]string{
 	"pkg/talos/machine/errormessages.go":                       thirdPartyText + "Talos and etcd",
-	"pkg/talos/render/bundle.go oneLine":                       thirdPartyText + "Talos's machinery",
+	"pkg/talos/render/bundle.go errorLines":                    thirdPartyText + "Talos's machinery",
 	"pkg/talos/render/patch.go loadPatch":                      thirdPartyText + "Talos's machinery",
 	"pkg/controllers/internal/hostpods/sizes.go LacksCapacity": thirdPartyText + "the scheduler",
 	"pkg/validation/refusal/refusal.go Describe":               thirdPartyText + "Kubernetes's library",

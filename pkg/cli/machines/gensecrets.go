@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -102,7 +103,7 @@ func (g *genSecretsCommand) run(ctx context.Context) error {
 		return frontend.NewError(fmt.Sprintf("TalosCluster %s/%s is being deleted", g.Namespace, g.cluster), "It needs no secrets.")
 	}
 	label := bundle.LabelOf(cluster)
-	if problems := validation.IsValidLabelValue(label); len(problems) > 0 {
+	if problems := content.IsLabelValue(label); len(problems) > 0 {
 		return frontend.NewError(fmt.Sprintf("no Secret can carry the label %s: %s: %s", bundle.ClusterLabel, label, problems[0]),
 			"Use a shorter name for the TalosCluster.")
 	}

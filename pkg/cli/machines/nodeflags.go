@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -17,7 +17,7 @@ func parseLabels(texts []string) (map[string]string, error) {
 		if !ok {
 			return nil, fmt.Errorf("%q is not KEY=VALUE", text)
 		}
-		problems := append(validation.IsQualifiedName(key), validation.IsValidLabelValue(value)...)
+		problems := append(content.IsLabelKey(key), content.IsLabelValue(value)...)
 		if len(problems) > 0 {
 			return nil, fmt.Errorf("%q: %s", text, problems[0])
 		}
@@ -38,7 +38,7 @@ func parseTaints(texts []string) ([]v1alpha1.NodeTaint, error) {
 		if !ok {
 			return nil, fmt.Errorf("%q is not KEY[=VALUE]:EFFECT", text)
 		}
-		problems := append(validation.IsQualifiedName(key), validation.IsValidLabelValue(value)...)
+		problems := append(content.IsLabelKey(key), content.IsLabelValue(value)...)
 		if len(problems) > 0 {
 			return nil, fmt.Errorf("%q: %s", text, problems[0])
 		}

@@ -4,12 +4,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// explainImmutable replaces the generated errors about immutable fields. They report the value null, and have no advice.
+// explainImmutable replaces the generated errors about our immutable fields. They report the value null, and have no advice.
 func explainImmutable(errs field.ErrorList) {
 	for _, err := range errs {
-		if err.Origin == "immutable" {
+		if advice, ok := immutableAdvice[err.Field]; ok && err.Origin == "immutable" {
 			err.Type = field.ErrorTypeForbidden
-			err.Detail = "is immutable: " + immutableAdvice[err.Field]
+			err.Detail = "is immutable: " + advice
 		}
 	}
 }

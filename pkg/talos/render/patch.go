@@ -25,7 +25,7 @@ var (
 	errJSONPatch  = errors.New("must not be a JSON patch (RFC 6902): Talos does not apply one to a configuration of several documents; " +
 		"write the wanted part of the configuration in YAML, and $patch: delete to remove a part")
 	// errNewerTalos is the advice for an unknown name, which is either a typo or from a newer Talos.
-	errNewerTalos = errors.New("This release of fieldplane knows Talos up to " + gendata.VersionTag + //nolint:staticcheck // A sentence.
+	errNewerTalos = errors.New("This release of fieldplane knows Talos up to " + gendata.VersionTag +
 		". Check the spelling, or upgrade fieldplane")
 )
 

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
-	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apimachinery/pkg/util/version"
 
@@ -60,7 +60,7 @@ func validateClusterName(cluster *talos.TalosCluster) field.ErrorList {
 		errs = append(errs, field.Invalid(path, cluster.Name, rule))
 	}
 	// Limit the name, because NAMESPACE.NAME is the value of the label that binds a Secret to this cluster.
-	if most := kubevalidation.LabelValueMaxLength - len(cluster.Namespace) - len("."); len(cluster.Name) > most {
+	if most := content.LabelValueMaxLength - len(cluster.Namespace) - len("."); len(cluster.Name) > most {
 		errs = append(errs, field.Invalid(path, cluster.Name, fmt.Sprintf(
 			"must have at most %d characters in namespace %q: NAMESPACE.NAME must fit into the label talos.fieldplane.dev/cluster",
 			max(most, 0), cluster.Namespace)))

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
-	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -187,7 +187,7 @@ func validateNodeTaints(taints []talos.NodeTaint, path *field.Path) field.ErrorL
 		if taint.Key != "" {
 			errs = append(errs, metavalidation.ValidateLabelName(taint.Key, key)...)
 		}
-		for _, rule := range kubevalidation.IsValidLabelValue(taint.Value) {
+		for _, rule := range content.IsLabelValue(taint.Value) {
 			errs = append(errs, field.Invalid(path.Index(i).Child("value"), taint.Value, rule))
 		}
 		if keys[taint.Key] {

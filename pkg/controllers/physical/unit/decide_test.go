@@ -69,9 +69,6 @@ func factsOf(unit *v1alpha1.Unit, modules ...module) facts {
 	}
 }
 
-//go:fix inline
-func desiredPointer(d runtimeapi.DesiredState) *runtimeapi.DesiredState { return new(d) }
-
 func command(name v1alpha1.UnitCommandName) *v1alpha1.UnitCommandRecord {
 	return &v1alpha1.UnitCommandRecord{
 		ID: "1", Command: name, Actor: "alice", Reason: "batch 7", RequestedAt: at(0), Outcome: v1alpha1.CommandAccepted,

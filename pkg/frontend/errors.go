@@ -49,9 +49,14 @@ const (
 	PhysicalAPIService = "v1alpha1.physical.fieldplane.dev"
 )
 
-// NotServed reports whether the cluster does not know the path of a request.
+// NotServed reports whether the cluster does not know the path of a request. Up to 1.37, Kubernetes then responds with plain text. Later
+// versions send a Status without details, which that of a missing object always has.
 func NotServed(err error) bool {
-	return apierrors.IsNotFound(err) && apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse)
+	var status apierrors.APIStatus
+	if !apierrors.IsNotFound(err) || !errors.As(err, &status) {
+		return false
+	}
+	return status.Status().Details == nil || apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse)
 }
 
 // NotFound reports whether the object with this name is missing, and not another one that the server needs.

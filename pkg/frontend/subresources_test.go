@@ -70,7 +70,7 @@ func TestConfigurationIsReadFromSubresource(t *testing.T) {
 // Req: T-11, T-15
 func TestConfigurationErrorsKeepServerMessage(t *testing.T) {
 	const status = `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"%s","code":%d,"message":"render: ` +
-		`machine role is not set"}`
+		`machine role is not set","details":{"name":"a"}}`
 	for _, test := range []struct {
 		code   int
 		reason metav1.StatusReason
@@ -86,9 +86,14 @@ func TestConfigurationErrorsKeepServerMessage(t *testing.T) {
 		assert.EqualError(t, err, "render: machine role is not set", test.code)
 		assert.False(t, NotServed(err), "%d: %v", test.code, err)
 	}
-	_, err := newConfigurationReader(answering(http.StatusNotFound, "text/plain", "404 page not found", new(string)))(context.Background(),
-		"site-a", uuid, false)
-	assert.True(t, NotServed(err), "have %v, want an error for a path that is not served", err)
+	// Kubernetes 1.37 sends the first response for an unknown path, and 1.38 the second.
+	for mediaType, body := range map[string]string{
+		"text/plain":       "404 page not found",
+		"application/json": `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"NotFound","code":404}`,
+	} {
+		_, err := newConfigurationReader(answering(http.StatusNotFound, mediaType, body, new(string)))(t.Context(), "site-a", uuid, false)
+		assert.True(t, NotServed(err), "have %v, want an error for a path that is not served", err)
+	}
 }
 
 // Req: I-05

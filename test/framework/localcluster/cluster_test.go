@@ -289,8 +289,8 @@ func running(pid int) bool { return syscall.Kill(pid, 0) == nil }
 
 func TestControlPlaneReportsStampedVersion(t *testing.T) {
 	output := kubectl(t, "version")
-	got := strings.Count(output, "v1.37.3")
-	assert.Equal(t, 2, got, "kubectl version names v1.37.3 %d times, want client and server:\n%s", got, output)
+	got := strings.Count(output, "v1.38.0")
+	assert.Equal(t, 2, got, "kubectl version names v1.38.0 %d times, want client and server:\n%s", got, output)
 }
 
 func TestAggregatorPublishesAllRequestHeaders(t *testing.T) {

@@ -50,7 +50,7 @@ const (
 )
 
 // NotServed reports whether the cluster does not know the path of a request. Up to 1.37, Kubernetes then responds with plain text. Later
-// versions send a Status without details, which that of a missing object always has.
+// versions send a Status without details. The Status for a missing object always has details.
 func NotServed(err error) bool {
 	var status apierrors.APIStatus
 	if !apierrors.IsNotFound(err) || !errors.As(err, &status) {

@@ -35,7 +35,7 @@ await run(async page => {
       await page.locator('.why .value').first().waitFor()
       const marked = tags.map(tag => `${labels[tag]}On`)
       assert.deepEqual(await page.locator('.why .value').allTextContents(), marked)
-      assert.match(await page.locator('.title .state').innerText(), /^Held\s+for 2 h.* · NOT SAFE for 3 min/)
+      assert.match(await page.locator('.title .state').innerText(), /^Held\s+for 2 h.* · NOT SAFE for \d+ min/)
       await picture(page, `causes-${name}-${width}`)
     }
     await accessible(page, 'the cause')

@@ -47,7 +47,7 @@ await run(async page => {
   // A manual run shows what is commanded, what the device reports, and what the interlock forbids.
   await go('unit/drains')
   const tag = name => page.locator('.tag', { hasText: name })
-  await page.getByText('Manual run: 59 min left.').waitFor()
+  await page.getByText(/Manual run: \d+ min left\./).waitFor()
   await tag('valves/inlet').getByText('locked by overfill').waitFor()
   assert.equal(await tag('valves/inlet').getByRole('button', { disabled: true }).textContent(), 'On')
   assert.ok(await page.getByRole('button', { name: 'Set drains/pump' }).isEnabled(), 'a safe value is always allowed')

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // The URLs of PostgreSQL have their own syntax, such as a list of hosts. net/url refuses some, and splits others differently from pgx.
@@ -18,8 +17,12 @@ var (
 	passwordAfterUser = regexp.MustCompile(`^[a-z]+://[^@/:]*:[^@/]+@`)
 	// parameterName matches the names in a query, still percent-encoded.
 	parameterName = regexp.MustCompile(`[?&]([^?&=]*)=`)
-	// hostAndName matches "@HOST/NAME".
-	hostAndName = regexp.MustCompile(`@.*/`)
+	// misplacedAt matches a URL in which pgx may take a part of a password for a name. The error of each connection would show it.
+	misplacedAt = regexp.MustCompile(`^[a-z]+://(` + strings.Join([]string{
+		`[^@/]*@[^/=]*@`,                   // in the host or in the name of a parameter
+		`([^@/]*@)?[^/?]*/[^?]*@`,          // in the database name
+		`[^@/]*[?&](ssl)?password=[^@/]*@`, // in a query that pgx takes for the user
+	}, "|") + `)`)
 )
 
 // IsURL reports whether an address begins like the URL of a PostgreSQL database.
@@ -49,20 +52,8 @@ func parseURL(address string) (*pgx.ConnConfig, error) {
 		// Do not wrap the error, because it may contain the password.
 		return nil, errors.New("the URL of the journal is invalid or names an unreadable file: use postgres://USER:PASSWORD@HOST/NAME")
 	}
-	if splitsPassword(address, config) {
+	if misplacedAt.MatchString(address) {
 		return nil, errors.New(`the URL of the journal has a misplaced "@": in a password or a name, write "@" as %40 and "/" as %2F`)
 	}
 	return config, nil
-}
-
-// splitsPassword reports whether pgx has taken the rest of a password with "@" or "/" for a host or a database. The error of each
-// connection would show it.
-func splitsPassword(address string, config *pgx.ConnConfig) bool {
-	hasAt := func(server *pgconn.FallbackConfig) bool {
-		network, _ := pgconn.NetworkAddress(server.Host, server.Port)
-		return network != "unix" && strings.Contains(server.Host, "@")
-	}
-	inHost := hasAt(&pgconn.FallbackConfig{Host: config.Host}) || slices.ContainsFunc(config.Fallbacks, hasAt)
-	inDatabase := hostAndName.MatchString(config.Database) && strings.Contains(address, config.Database)
-	return inHost || inDatabase
 }

@@ -20,7 +20,7 @@ func TestEveryFormOfURLIsAccepted(t *testing.T) {
 		"ada:hunter2@": true, ":hunter2@": true, "ada:a#b?c:d[e,f@": true, "ada:a%40b%2Fc@": true,
 	}
 	endings := map[string]bool{
-		"": false, "/journal": false, "/a@b": false, "/a%40b%2Fc": false, "/journal?application_name=a:password@b": false,
+		"": false, "/journal": false, "/a%40b%2Fc": false, "/journal?application_name=a:password@b": false, "?application_name=/a@b": false,
 		"/journal?password=hunter2": true, "?sslmode=disable&sslpassword=hunter2": true, "/journal?pass%77ord=a;b": true,
 		"/journal? password =hunter2": true, "/journal?application_name=a#b&password=hunter2": true,
 	}
@@ -38,11 +38,18 @@ func TestEveryFormOfURLIsAccepted(t *testing.T) {
 
 // Req: R-04
 func TestUnencodedPasswordIsRefusedAndNotShown(t *testing.T) {
+	addresses := []string{"db?password=hunter2&user=ada@plant", "db?user=ada&password=a@hunter2", "db:5433?sslpassword=a@hunter2"}
 	for _, password := range []string{
-		"a@hunter2", "a@b,hunter2", "a@b:hunter2", "a@b/hunter2", "a@b?hunter2", "/hunter2", "12/hunter2", "a/hunter2", "%hunter2",
+		"a@hunter2", "a@b,hunter2", "a@b:hunter2", "a@b/hunter2", "a@b?hunter2", "/hunter2", "12/hunter2", "12/%2Bhunter2", "a/hunter2",
+		"%hunter2",
 	} {
-		_, err := Open(Options{URL: "postgres://ada:" + password + "@db/journal"})
-		require.Error(t, err, password)
+		for _, ending := range []string{"", "/journal", "?sslmode=disable"} {
+			addresses = append(addresses, "ada:"+password+"@db"+ending)
+		}
+	}
+	for _, address := range addresses {
+		err := CheckURL("postgres://" + address)
+		require.Error(t, err, address)
 		assert.NotContains(t, err.Error(), "hunter2")
 	}
 }

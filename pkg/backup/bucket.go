@@ -22,8 +22,8 @@ import (
 const (
 	// partSize is the part of a backup that is in memory. S3 allows 10,000 parts.
 	partSize = 8 << 20
-	// abortTimeout limits the removal of the parts of a failed upload.
-	abortTimeout = time.Minute
+	// abortTimeout limits the removal of the parts of a failed upload. A server that shuts down keeps its lease meanwhile.
+	abortTimeout = 5 * time.Second
 	// requestAttempts is small, because the callers repeat a failed backup.
 	requestAttempts = 3
 	// maxListed limits the response of an S3 server.

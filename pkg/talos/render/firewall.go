@@ -14,9 +14,10 @@ type Firewall struct {
 	rules           []config.NetworkRule
 	// filters limit the destinations of the packets that a link accepts.
 	filters []config.NetworkLinkIngressConfig
-	// usesDHCP has all links that a document configures, and linkOf the link of each static or virtual address in these documents.
+	// usesDHCP has all links that a document configures.
 	usesDHCP map[string]bool
-	linkOf   map[netip.Addr]string
+	// linkOf has the link of each static address in these documents, and of each virtual address. A deviceSelector leaves the name empty.
+	linkOf map[netip.Addr]string
 }
 
 func firewallOf(provider config.Config) Firewall {
@@ -40,11 +41,31 @@ func firewallOf(provider config.Config) Firewall {
 	for _, virtual := range provider.NetworkVirtualIPConfigs() {
 		f.linkOf[virtual.VIP()] = virtual.Link()
 	}
+	if main := provider.Machine(); main != nil {
+		for _, device := range main.Network().Devices() {
+			f.addVirtualAddress(device.VIPConfig(), device.Interface())
+			for _, vlan := range device.Vlans() {
+				f.addVirtualAddress(vlan.VIPConfig(), nethelpers.VLANLinkName(device.Interface(), vlan.ID()))
+			}
+		}
+	}
 	return f
 }
 
-// Serves reports whether a document gives the machine an address.
-func (f Firewall) Serves(address netip.Addr) bool { return f.linkOf[address] != "" }
+func (f Firewall) addVirtualAddress(virtual config.VIPConfig, link string) {
+	if virtual == nil {
+		return
+	}
+	if address, err := netip.ParseAddr(virtual.IP()); err == nil {
+		f.linkOf[address] = link
+	}
+}
+
+// Serves reports whether the configuration gives the machine an address.
+func (f Firewall) Serves(address netip.Addr) bool {
+	_, serves := f.linkOf[address]
+	return serves
+}
 
 // DroppingLink returns a link that may have one of the machine's addresses, but drops the packets for it. It is "" if there is none.
 func (f Firewall) DroppingLink(address netip.Addr) string {

@@ -15,7 +15,7 @@ func hdd(serial, wwid string, gigabytes int64) approvals.Nameplate {
 	return approvals.Nameplate{Serial: serial, WWID: wwid, Model: "PLATTER", Type: "hdd", Gigabytes: gigabytes}
 }
 
-// firstDisks returns the disks with which the subject begins. Talos reports no serial number for a SATA disk.
+// firstDisks returns the disks with which the subject begins. Before 1.15, Talos reports no serial number for a SATA disk.
 func (s *story) firstDisks() []approvals.Nameplate {
 	return pick(s, [][]approvals.Nameplate{
 		{ssd("SMALL", "", 120), hdd("DATA", "", 960)},

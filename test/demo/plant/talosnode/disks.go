@@ -18,21 +18,21 @@ func (n *Node) diskResourcesLocked() []resource.Resource {
 	var out []resource.Resource
 
 	for _, d := range n.hardware.Disks {
-		out = append(out, d.resource(), volumeOn(d.resource(), n.formatOfLocked(d), ""))
+		out = append(out, d.resource(n.running), volumeOn(d.resource(n.running), n.formatOfLocked(d), ""))
 	}
 
 	out = append(out, n.partitionResourcesLocked()...)
 
-	root := Disk{Path: "/dev/loop0", SizeBytes: 83e6}.resource()
+	root := Disk{Path: "/dev/loop0", SizeBytes: 83e6}.resource(n.running)
 	root.TypedSpec().Readonly = true
 	root.TypedSpec().BusPath = "/virtual"
 	out = append(out, root, volumeOn(root, "squashfs", ""))
 
-	medium := Disk{Path: "/dev/sr0", SizeBytes: 310e6, Model: "DVD-ROM", Transport: "sata"}.resource()
+	medium := Disk{Path: "/dev/sr0", SizeBytes: 310e6, Model: "DVD-ROM", Transport: "sata"}.resource(n.running)
 	medium.TypedSpec().CDROM = true
 
 	if n.hardware.Medium != nil {
-		medium = n.hardware.Medium.resource()
+		medium = n.hardware.Medium.resource(n.running)
 	}
 
 	label := "TALOS_" + strings.NewReplacer(".", "_", "-", "_").Replace(strings.ToUpper(n.medium.version))
@@ -54,7 +54,7 @@ func (n *Node) hasDiskLocked(devPath string) bool {
 	return slices.ContainsFunc(n.hardware.Disks, func(d Disk) bool { return d.Path == devPath })
 }
 
-func (d Disk) resource() *block.Disk {
+func (d Disk) resource(talos release) *block.Disk {
 	disk := block.NewDisk(block.NamespaceName, path.Base(d.Path))
 	disk.TypedSpec().DevPath = d.Path
 	disk.TypedSpec().SetSize(d.SizeBytes)
@@ -65,8 +65,11 @@ func (d Disk) resource() *block.Disk {
 	disk.TypedSpec().Rotational = d.Rotational
 
 	if d.Transport == "sata" && d.Serial != "" {
-		disk.TypedSpec().Serial = ""
 		disk.TypedSpec().WWID = cmp.Or(d.WWID, fmt.Sprintf("naa.5000c500%08x", crc32.ChecksumIEEE([]byte(d.Serial))))
+
+		if !talos.since(15) {
+			disk.TypedSpec().Serial = ""
+		}
 	}
 
 	spec := disk.TypedSpec()

@@ -142,23 +142,28 @@ func TestErasedMachineFormatsNothingAgain(t *testing.T) {
 	assert.Equal(t, []string{systemDisk, "/dev/sda"}, formatted(node))
 }
 
-func TestSATADisksReportOnlyWWID(t *testing.T) {
+func TestSATASerialNumbersNeedTalos115(t *testing.T) {
 	t.Parallel()
 
-	node := start(t, withDataDisks(talosnode.ContentNone, talosnode.ContentNone))
-	hardware, err := dial(t, node.Address()).Identity(timeoutContext(t))
-	require.NoError(t, err)
+	for version, hasSerial := range map[string]bool{"v1.14.1": false, "v1.15.0": true} {
+		node := start(t, func(o *talosnode.Options) {
+			withDataDisks(talosnode.ContentNone, talosnode.ContentNone)(o)
+			o.TalosVersion = version
+		})
+		hardware, err := dial(t, node.Address()).Identity(timeoutContext(t))
+		require.NoError(t, err)
 
-	wwids := map[string]bool{}
+		wwids := map[string]bool{}
 
-	for _, disk := range hardware.Disks {
-		if strings.HasPrefix(disk.DevPath, "/dev/sd") {
-			assert.Empty(t, disk.Serial)
-			wwids[disk.WWID] = true
+		for _, disk := range hardware.Disks {
+			if strings.HasPrefix(disk.DevPath, "/dev/sd") {
+				assert.Equal(t, hasSerial, disk.Serial != "", version)
+				wwids[disk.WWID] = true
+			}
 		}
-	}
 
-	assert.Len(t, wwids, 2)
+		assert.Len(t, wwids, 2, version)
+	}
 }
 
 func TestInstallationWithoutHostNameClosesAPI(t *testing.T) {

@@ -43,8 +43,8 @@ type Link struct {
 	Virtual bool   `json:"virtual,omitempty"`
 }
 
-// Disk is a disk of the node. Talos reports no serial number for the transport sata. The serial number of such a disk only gives it a
-// default WWID.
+// Disk is a disk of the node. The serial number of a disk with the transport sata also gives it a default WWID. Before 1.15, Talos reports
+// only that WWID.
 type Disk struct {
 	Path       string `json:"path"`
 	SizeBytes  uint64 `json:"sizeBytes"`

@@ -161,7 +161,7 @@ func (n *Node) matchingDisksLocked(selector cel.Expression) ([]Disk, error) {
 
 	for _, disk := range n.hardware.Disks {
 		spec := &blockpb.DiskSpec{}
-		if err := proto.ResourceSpecToProto(disk.resource(), spec); err != nil {
+		if err := proto.ResourceSpecToProto(disk.resource(n.running), spec); err != nil {
 			return nil, err
 		}
 

@@ -87,13 +87,14 @@ func TestWorkingFirewallBlocksNoChange(t *testing.T) {
 func TestLinkFilterThatLocksOutIsNotSent(t *testing.T) {
 	t.Parallel()
 	const device = "machine: {network: {interfaces: [{%s}]}}"
+	droppedBy := map[string]string{"10.0.0.0/8": "192.0.2.1.", "192.0.2.0/28": "192.0.2.100.", "192.0.2.0/24": ""}
 	for form, virtual := range map[string]struct{ patch, link string }{
 		"document":  {"{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 192.0.2.100, link: eth0}", "eth0"},
 		"interface": {fmt.Sprintf(device, "interface: eth0, dhcp: true, vip: {ip: 192.0.2.100}"), "eth0"},
 		"selector":  {fmt.Sprintf(device, "deviceSelector: {physical: true}, dhcp: true, vip: {ip: 192.0.2.100}"), "eth0"},
 		"VLAN":      {fmt.Sprintf(device, "interface: eth0, vlans: [{vlanId: 7, dhcp: true, vip: {ip: 192.0.2.100}}]"), "eth0.7"},
 	} {
-		for destinations, dropped := range map[string]string{"10.0.0.0/8": "192.0.2.1.", "192.0.2.0/28": "192.0.2.100.", "192.0.2.0/24": ""} {
+		for destinations, dropped := range droppedBy {
 			runCase(t, form+" "+destinations, func(t *testing.T) {
 				s := newSite(t, 1, 0, "v1.15.0")
 				s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.InstallImage = "r.example/installer:v1.15.0" })

@@ -69,8 +69,8 @@ func (m *Machine) PowerOff() {
 func (m *Machine) arguments() []string {
 	arguments := []string{
 		"-nodefaults", "-display", "none", "-serial", "stdio",
-		// Talos needs x86-64-v2. Newer instructions are slow in an emulator.
-		"-machine", "q35,smm=off", "-accel", "tcg", "-cpu", "Nehalem", "-smp", "1", "-m", "3072",
+		// Talos needs x86-64-v2. Newer instructions are slow in an emulator. On a slow computer, the idle services fill one emulated core.
+		"-machine", "q35,smm=off", "-accel", "tcg", "-cpu", "Nehalem", "-smp", "2", "-m", "3072",
 		"-drive", "if=pflash,format=raw,readonly=on,file=" + firmware + "OVMF_CODE_4M.fd",
 		"-drive", "if=pflash,format=raw,file=" + m.variables,
 		"-uuid", UUID, "-smbios", "type=1,serial=" + Serial,

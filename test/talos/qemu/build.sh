@@ -46,6 +46,7 @@ fill_root() { # MODULE
 	mv "$root/usr/libexec/runc" "$root/usr/bin"
 	cp -r root/. "$root"
 	ln -s bin "$root/usr/sbin"
+	ln -s lts_6.18.conf "$root/usr/share/xfsprogs/mkfs/lts_7.3.conf"
 	for name in poweroff reboot sandboxd; do ln -s init "$root/usr/bin/$name"; done
 	add_binaries "$root" /usr/bin nft xfs_growfs xfs_repair mkfs.vfat modprobe "$tools/bin/udevadm"
 	add_binaries "$root" /usr/libexec mkfs.xfs

@@ -84,6 +84,7 @@ func (c Checker) checkConfigurations(stored, cluster *v1alpha1.TalosCluster, mac
 // invented machines among them, which stand for the future machines of a role.
 func (c Checker) checkEach(previous, after render.Input, examples, all []*v1alpha1.TalosMachine) field.ErrorList {
 	var changes []configChange
+	ofExample := map[v1alpha1.MachineRole]configChange{}
 	for _, machine := range all {
 		previous.Machine = machine
 		after.Machine = machine
@@ -93,6 +94,7 @@ func (c Checker) checkEach(previous, after render.Input, examples, all []*v1alph
 		if slices.Contains(examples, machine) {
 			subject = "machines with the role " + string(machine.Spec.Role)
 			check = change.checkExample
+			ofExample[machine.Spec.Role] = change
 		} else {
 			changes = append(changes, change)
 		}
@@ -101,8 +103,23 @@ func (c Checker) checkEach(previous, after render.Input, examples, all []*v1alph
 			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}
 		}
 	}
+	if invalid := c.checkKubePrism(ofExample[v1alpha1.RoleControlPlane], ofExample[v1alpha1.RoleWorker]); invalid != nil {
+		return field.ErrorList{invalid}
+	}
 	c.warnOfUnnamedDisks(changes...)
 	return nil
+}
+
+// checkKubePrism refuses an edit after which a new worker would find no API server.
+func (c Checker) checkKubePrism(controlPlane, worker configChange) *field.Error {
+	if !worker.after.Readyz.IsCutOff(controlPlane.after.Readyz) || worker.before.Readyz.IsCutOff(controlPlane.before.Readyz) {
+		return nil
+	}
+	invalid := invalidPatches(render.ReadyzRefused + ". Remove the role from that patch")
+	if worker.newInput.Secrets == nil {
+		return c.warnIfSecretsMayHelp(worker.newInput, invalid)
+	}
+	return invalid
 }
 
 // warnOfSelectedMachines names the approved machines that each new patch with a selector reaches.

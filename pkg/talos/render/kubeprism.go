@@ -8,14 +8,33 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// checkKubePrism refuses a control plane that would never pass KubePrism's readiness check. No kubelet would reach the API server then.
-func checkKubePrism(c config.Config) error {
+// ReadyzRefused is the message for a machine that would be cut off.
+const ReadyzRefused = "KubePrism's readiness check needs anonymous access to /readyz, which the API server refuses. " +
+	"Allow it, or set readinessCheck: false in a KubePrismConfig for all machines, including workers"
+
+// Readyz is a configuration's part in KubePrism's readiness check, which is an anonymous request for /readyz.
+type Readyz struct{ requests, refuses bool }
+
+// IsCutOff reports whether the machine's kubelet can reach none of the control planes, because all fail the check.
+func (r Readyz) IsCutOff(controlPlanes ...Readyz) bool {
+	accepts := func(controlPlane Readyz) bool { return !controlPlane.refuses }
+	return r.requests && len(controlPlanes) > 0 && !slices.ContainsFunc(controlPlanes, accepts)
+}
+
+func readyzOf(c config.Config) Readyz {
 	prism := c.K8sKubePrismConfig()
-	if !c.Machine().Type().IsControlPlane() || prism == nil || !prism.ReadinessCheckEnabled() || hasAnonymousReadyz(c) {
-		return nil
+	return Readyz{
+		requests: prism != nil && prism.ReadinessCheckEnabled(),
+		refuses:  c.Machine().Type().IsControlPlane() && !hasAnonymousReadyz(c),
 	}
-	return secretFreeError{errors.New("KubePrism's readiness check needs anonymous access to /readyz, which the API server refuses. " +
-		"Allow it, or set readinessCheck: false in a KubePrismConfig for all machines, including workers")}
+}
+
+// checkKubePrism refuses a control plane that fails its own readiness check.
+func checkKubePrism(c config.Config) error {
+	if own := readyzOf(c); own.IsCutOff(own) {
+		return secretFreeError{errors.New(ReadyzRefused)}
+	}
+	return nil
 }
 
 // hasAnonymousReadyz reports whether the API server accepts a request for /readyz without credentials.

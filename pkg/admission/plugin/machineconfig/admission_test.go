@@ -281,6 +281,24 @@ func TestControlPlanePatchNeedsItsRole(t *testing.T) {
 	expect(t, p.patchCluster(t, patches), "")
 }
 
+// Req: L-13
+func TestWorkersMustPassTheReadinessCheck(t *testing.T) {
+	const (
+		noAnonymous = "{apiVersion: v1alpha1, kind: KubeAPIServerConfig, $patch: delete}"
+		noCheck     = "{apiVersion: v1alpha1, kind: KubePrismConfig, readinessCheck: false}"
+	)
+	for role, refused := range map[v1alpha1.MachineRole]string{
+		"": "", v1alpha1.RoleControlPlane: "Remove the role", v1alpha1.RoleWorker: "for machines with the role controlplane",
+	} {
+		p := newConfigPlant(t)
+		p.control.Spec.Approved = nil
+		p.worker.Spec.Approved = nil
+		p.cluster.Spec.VersionContract = "v1.15"
+		patches := []v1alpha1.ConfigPatch{{Role: v1alpha1.RoleControlPlane, Inline: noAnonymous}, {Role: role, Inline: noCheck}}
+		expect(t, p.patchCluster(t, patches), refused)
+	}
+}
+
 // Req: L-09
 func TestPendingMachineNeedsOnePossibleRole(t *testing.T) {
 	p := newConfigPlant(t)

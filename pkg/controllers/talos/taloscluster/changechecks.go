@@ -34,6 +34,7 @@ func changeChecks() []changeCheck {
 		{reason: v1alpha1.ReasonRoleDiskNotFound, check: checkVolumesNameDisks, needsUser: true},
 		{reason: v1alpha1.ReasonChangeRefused, check: checkSameNetworks, needsUser: true},
 		{reason: v1alpha1.ReasonChangeRefused, check: checkServicesStayOpen, needsUser: true},
+		{reason: v1alpha1.ReasonChangeRefused, check: checkKubePrismFindsServer, needsUser: true},
 		{reason: v1alpha1.ReasonChangeRefused, check: checkStoredKeyStays, needsUser: true},
 		{reason: v1alpha1.ReasonWaitingForUpgrade, check: checkVersionsAllowed, needsUser: true},
 	}

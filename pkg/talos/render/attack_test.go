@@ -80,7 +80,7 @@ func TestFlagIsRefusedOnlyIfItsTalosFails(t *testing.T) {
 			configuredWith(t, "v1.13", "v1.14.1", old),
 		} {
 			_, err := Render(in)
-			assert.ErrorContains(t, err, "Talos 1.14 does not start", program)
+			assert.ErrorContains(t, err, "Talos does not start", program)
 		}
 		// The plan of the upgrade reports the flag.
 		upgraded := configuredWith(t, "v1.13", "v1.13.9", old)

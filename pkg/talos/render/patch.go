@@ -137,11 +137,16 @@ func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
 		if header := unknownKind.FindStringSubmatch(err.Error()); header != nil {
 			return nil, fmt.Errorf("kind %s of apiVersion %s is unknown. %w", header[1], header[2], errNewerTalos)
 		}
-		if unknownName.MatchString(err.Error()) {
-			// The cause comes last, because it can be long, and callers mask the value at its end.
-			return nil, fmt.Errorf("must be a part of a Talos configuration. %w. Cause: %s", errNewerTalos, oneLine(err))
+		if before, _, found := bytes.Cut(patch, []byte("\n\ufeff")); found {
+			return nil, fmt.Errorf("must not have a byte order mark (BOM) in line %d: remove it, or use one patch for each file",
+				bytes.Count(before, []byte("\n"))+2)
 		}
-		return nil, fmt.Errorf("must be a part of a Talos configuration: %s", oneLine(err))
+		cause := oneLine(errors.New(HideValues(err.Error(), patch)))
+		if unknownName.MatchString(err.Error()) {
+			// The cause comes last, because it can be long.
+			return nil, fmt.Errorf("must be a part of a Talos configuration. %w. Cause: %s", errNewerTalos, cause)
+		}
+		return nil, fmt.Errorf("must be a part of a Talos configuration: %s", cause)
 	}
 	strategic, ok := loaded.(configpatcher.StrategicMergePatch)
 	if !ok {

@@ -41,16 +41,30 @@ func checkStarts(summary Summary, in Input, contract *config.VersionContract) er
 	return nil
 }
 
-// checkKnown checks that a minor version of Talos knows all kinds and fields. Otherwise it refuses the configuration, or does not boot.
-func checkKnown(settings []setting.Located, minor int) error {
+// checkFlagNames refuses a flag with its own dashes. Talos adds two more, and the program then does not start.
+func checkFlagNames(settings []setting.Located) error {
+	for _, s := range settings {
+		if strings.Contains(s.Field().Path, "extraArgs.-") {
+			return fmt.Errorf("%s must not begin with a dash, because Talos adds the dashes. Remove them", s.Shown())
+		}
+	}
+	return nil
+}
+
+// checkKnown checks that the machine's Talos knows all kinds and fields. Otherwise it refuses the configuration, or does not boot.
+func checkKnown(settings []setting.Located, in Input, contract *config.VersionContract) error {
+	minor := oldestTalos(in, contract)
+	advice := fmt.Sprintf("the machine has v1.%d. Upgrade Talos first", minor)
+	if in.Machine.Status.TalosVersion == "" && MediumOf(in.Machine) == nil {
+		advice = fmt.Sprintf("the cluster allows machines with v1.%d. Raise spec.upgrade.talosVersion", minor)
+	}
 	for _, s := range settings {
 		since := s.Field().Since(s.Value)
 		if growsWholeDisk(s, settings) {
 			since = config.TalosVersion1_15.Minor
 		}
 		if since > minor {
-			return fmt.Errorf("%s needs Talos v1.%d, but the machine has v1.%d. Upgrade Talos first%s",
-				s.Shown(), since, minor, orOldField(s))
+			return fmt.Errorf("%s needs Talos v1.%d, but %s%s", s.Shown(), since, advice, orOldField(s))
 		}
 	}
 	return nil

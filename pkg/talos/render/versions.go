@@ -135,7 +135,15 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 	if err != nil {
 		return fmt.Errorf("cluster spec.kubernetesVersion %q: must be a full version such as v1.36.2", kubernetesVersion)
 	}
+	if !supports(contract, kubernetes) {
+		return fmt.Errorf("cluster spec.kubernetesVersion %q: Talos %s does not support it%s",
+			kubernetesVersion, talosVersion, adviseKubernetes(talosVersion))
+	}
+	return nil
+}
 
+// supports reports whether a minor version of Talos supports a version of Kubernetes.
+func supports(contract *config.VersionContract, kubernetes *version.Version) bool {
 	// Talos's library lists the supported versions of Kubernetes only up to its own version of Talos. Each later minor version of Talos is
 	// taken to move that range up by one. So shift both versions back by the same number: if the library knows Talos 1.15, check Talos
 	// 1.17 with Kubernetes 1.39 as Talos 1.15 with Kubernetes 1.37.
@@ -144,20 +152,30 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 		minorsAhead = contract.Minor - newestContract.Minor
 		contract = &newestContract
 	}
-	talos, err := compatibility.ParseTalosVersion(&machineapi.VersionInfo{Tag: contract.String() + ".0"})
-	if err != nil {
-		return err
-	}
-
+	talos, talosErr := compatibility.ParseTalosVersion(&machineapi.VersionInfo{Tag: contract.String() + ".0"})
 	requested, err := compatibility.ParseKubernetesVersion(
 		fmt.Sprintf("%d.%d.%d", kubernetes.Major(), max(int(kubernetes.Minor())-minorsAhead, 0), kubernetes.Patch()))
+	return talosErr == nil && err == nil && requested.SupportedWith(talos) == nil
+}
+
+// adviseKubernetes returns a sentence with the versions of Kubernetes that a version of Talos supports, or "" if they are unknown.
+func adviseKubernetes(talosVersion string) string {
+	contract, err := config.ParseContractFromVersion(talosVersion)
 	if err != nil {
-		return err
+		return ""
 	}
-	if requested.SupportedWith(talos) != nil {
-		return fmt.Errorf("cluster spec.kubernetesVersion %q: Talos %s does not support it", kubernetesVersion, talosVersion)
+	// The library does not return its range.
+	const lastMinor = 99
+	var minors []uint
+	for minor := range uint(lastMinor) {
+		if supports(contract, version.MajorMinor(1, minor)) {
+			minors = append(minors, minor)
+		}
 	}
-	return nil
+	if len(minors) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". Choose v1.%d to v1.%d, or another Talos", minors[0], minors[len(minors)-1])
 }
 
 // ValidateUpgrade checks that a machine can change from one Kubernetes version to another. Its Talos must support the new version.
@@ -167,8 +185,9 @@ func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machin
 	if err != nil {
 		return errors.New("must be a full version such as v1.36.2")
 	}
-	if err := checkPairing(talosOf(cluster, machine), to); err != nil {
-		return fmt.Errorf("TalosMachine %s runs Talos %s, which does not support it", machinename.Of(machine), talosOf(cluster, machine))
+	if talos := talosOf(cluster, machine); checkPairing(talos, to) != nil {
+		return fmt.Errorf("TalosMachine %s runs Talos %s, which does not support it%s",
+			machinename.Of(machine), talos, adviseKubernetes(talos))
 	}
 	running := cmp.Or(machine.Status.KubernetesVersion, from)
 	current, err := version.ParseSemantic(running)

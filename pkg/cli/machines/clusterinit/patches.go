@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -14,7 +13,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
 // maxPatchMiB is the limit for a Secret, which a patch may go into.
@@ -57,7 +55,7 @@ func checkPatch(text []byte) (err error) {
 	if syntax, ok := errors.AsType[*yaml.LoadError](err); ok && syntax.Mark.Line > 0 {
 		return fmt.Errorf("line %d: %s: check quotes and brackets, and indent with spaces, not tabs", syntax.Mark.Line, syntax.Message)
 	}
-	return errors.New(hideValues(invalid.Error(), text))
+	return invalid
 }
 
 // patchField matches the place of a patch in an error of package render.
@@ -84,7 +82,7 @@ func (p plan) blamePatches(machine *v1alpha1.TalosMachine, hidden error) error {
 	}
 	message := patchField.ReplaceAllString(render.Explain(cause), "")
 	for _, file := range files {
-		message = hideValues(message, []byte(file.Inline))
+		message = render.HideValues(message, []byte(file.Inline))
 		// Preview skips a patch whose Secret is missing.
 		file.SecretRef = &v1alpha1.SecretKeyReference{}
 	}
@@ -102,35 +100,4 @@ func (p plan) blamePatches(machine *v1alpha1.TalosMachine, hidden error) error {
 		}
 	}
 	return hidden
-}
-
-// partOfURL matches the parts of a URL that an error quotes. If a password has a "/" or a "#", its beginning counts as the port.
-var partOfURL = regexp.MustCompile(`(://|invalid port ")[^\s"]+`)
-
-// hideValues masks the values of a patch in an error of Talos, because they may be passwords. Talos prints the values of unknown keys as
-// YAML, and quotes the beginning of a value that has the wrong type.
-func hideValues(message string, patch []byte) string {
-	// Shorter words could also be a part of the explanation.
-	const minWordLength, quotedLength = 6, 7
-	var hidden []string
-	settings, _ := setting.List(patch)
-	for _, s := range settings {
-		if s.IsPublic() || s.NamesDocument() || s.Value == "" {
-			continue
-		}
-		hidden = append(hidden, "`"+s.Value+"`", "`"+s.Value[:min(len(s.Value), quotedLength)]+"...`")
-		for line := range strings.FieldsFuncSeq(s.Value, func(r rune) bool { return r == '\n' }) {
-			hidden = append(hidden, `"`+line+`"`, "'"+line+"'", " "+line+"\n")
-		}
-		hidden = append(hidden, slices.DeleteFunc(strings.Fields(s.Value), func(word string) bool { return len(word) < minWordLength })...)
-	}
-	// Mask longer texts first, because a password may begin with the user name.
-	slices.SortFunc(hidden, func(a, b string) int { return len(b) - len(a) })
-	var pairs []string
-	for _, text := range hidden {
-		// Keep the white space around a value.
-		pairs = append(pairs, text, strings.Replace(text, strings.TrimSpace(text), "***", 1))
-	}
-	message = strings.NewReplacer(pairs...).Replace(message + "\n")
-	return partOfURL.ReplaceAllString(strings.TrimSpace(message), "${1}***")
 }

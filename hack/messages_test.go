@@ -32,6 +32,7 @@ var allowedReaders = map[string]string{
 	"pkg/util/prose/prose.go WithFullStop":   anyWording + "adds a full stop",
 
 	"pkg/controllers/physical/unit/advice_stop.go findCause": anyWording + "keeps the first sentence",
+	"pkg/talos/render/hidevalues.go withoutValues":           anyWording + "removes secrets",
 	"pkg/talos/render/hidevalues.go HideValues":              anyWording + "removes secrets",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",

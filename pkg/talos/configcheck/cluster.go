@@ -115,7 +115,7 @@ func (c Checker) checkKubePrism(controlPlane, worker configChange) *field.Error 
 	if !worker.after.Readyz.IsCutOff(controlPlane.after.Readyz) || worker.before.Readyz.IsCutOff(controlPlane.before.Readyz) {
 		return nil
 	}
-	invalid := invalidPatches(render.ReadyzRefused + ". Remove the role from that patch")
+	invalid := invalidPatches("for machines with the role worker: " + render.ReadyzRefused)
 	if worker.newInput.Secrets == nil {
 		return c.warnIfSecretsMayHelp(worker.newInput, invalid)
 	}

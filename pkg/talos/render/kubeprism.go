@@ -13,19 +13,22 @@ const ReadyzRefused = "KubePrism's readiness check needs anonymous access to /re
 	"Allow it, or set readinessCheck: false in a KubePrismConfig for all machines, including workers"
 
 // Readyz is a configuration's part in KubePrism's readiness check, which is an anonymous request for /readyz.
-type Readyz struct{ requests, refuses bool }
+type Readyz struct {
+	// Requests is true if the machine makes the check, and Refuses if its API server fails it.
+	Requests, Refuses bool
+}
 
 // IsCutOff reports whether the machine's kubelet can reach none of the control planes, because all fail the check.
 func (r Readyz) IsCutOff(controlPlanes ...Readyz) bool {
-	accepts := func(controlPlane Readyz) bool { return !controlPlane.refuses }
-	return r.requests && len(controlPlanes) > 0 && !slices.ContainsFunc(controlPlanes, accepts)
+	accepts := func(controlPlane Readyz) bool { return !controlPlane.Refuses }
+	return r.Requests && len(controlPlanes) > 0 && !slices.ContainsFunc(controlPlanes, accepts)
 }
 
 func readyzOf(c config.Config) Readyz {
 	prism := c.K8sKubePrismConfig()
 	return Readyz{
-		requests: prism != nil && prism.ReadinessCheckEnabled(),
-		refuses:  c.Machine().Type().IsControlPlane() && !hasAnonymousReadyz(c),
+		Requests: prism != nil && prism.ReadinessCheckEnabled(),
+		Refuses:  c.Machine().Type().IsControlPlane() && !hasAnonymousReadyz(c),
 	}
 }
 

@@ -141,7 +141,7 @@ func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
 			return nil, fmt.Errorf("must not have a byte order mark (BOM) in line %d: remove it, or use one patch for each file",
 				bytes.Count(before, []byte("\n"))+2)
 		}
-		cause := oneLine(errors.New(HideValues(err.Error(), patch)))
+		cause := oneLine(errors.New(withoutValues(err.Error(), patch)))
 		if unknownName.MatchString(err.Error()) {
 			// The cause comes last, because it can be long.
 			return nil, fmt.Errorf("must be a part of a Talos configuration. %w. Cause: %s", errNewerTalos, cause)

@@ -220,7 +220,8 @@ func (r *rendering) checkPatchesAllowed(in Input, contract *config.VersionContra
 	checkAfter := func(patches int) error {
 		step := r.steps[patches]
 		settings, err := setting.Locate(step)
-		err = cmp.Or(err, r.checkProtectedStep(in, generated, settings, patches), checkKnown(settings, in, contract), checkFlagNames(settings))
+		err = cmp.Or(err, r.checkProtectedStep(in, generated, settings, patches),
+			checkKnown(settings, in, contract), checkFlagNames(settings))
 		// Skip the check of the kubelet for running machines with an older contract, because they may already have such settings.
 		if contract.MultidocKubernetesConfigSupported() || isNew(in.Machine) {
 			err = cmp.Or(err, checkKubelet(settings, &in.Machine.Spec))

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -8,15 +9,23 @@ import (
 
 // Req: L-09
 func TestPatchErrorsHidePasswords(t *testing.T) {
-	for _, password := range []string{"pw1", "hunter2hunter2", "two words"} {
-		for _, patch := range []string{
-			doc("RegistryAuthConfig", "name: r.example\npasword: "+password),
-			doc("RegistryAuthConfig", "name: r.example\npasword: "+password+"\nusrname: robot"),
-			doc("RegistryAuthConfig", "name: r.example\nauht: {password: "+password+"}"),
-			"machine: {registries: {config: {r.example: {auth: {pasword: " + password + "}}}}}",
-			"machine: {registries: {config: {r.example: {auth: " + password + "}}}}",
-		} {
-			if err := ValidatePatch([]byte(patch)); assert.Error(t, err, patch) {
+	const auth = "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: r.example\n"
+	const registry = "machine: {registries: {config: {r: {auth: SECRET}}}}"
+	for patch, cause := range map[string]string{
+		auth + "pasword: SECRET":                                   "decoding: pasword",
+		auth + "pasword: SECRET\nusrname: robot":                   "decoding: pasword, usrname",
+		auth + "auht: {password: SECRET}":                          "decoding: auht.password",
+		auth + "auht:\n  # old: SECRET\n  password: a":             "decoding: auht.password",
+		auth + "pasword: SECRET\n---\nmachine: {a: [}":             "decoding: pasword",
+		doc("WireguardConfig", "name: wg0, privatKey: SECRET"):     "decoding: privatKey",
+		doc("WireguardConfig", "peers: [{presharedKy: SECRET}]"):   "decoding: peers.presharedKy",
+		"machine: {files: [{content: unknown keys, mod: SECRET}]}": "unknown keys found during decoding: machine.files.mod",
+		registry:                            "line 1",
+		registry + "\n---\nmachine: {a: [}": "line 1",
+	} {
+		for _, password := range []string{"pw1", "hunter2hunter2", "two words"} {
+			err := ValidatePatch([]byte(strings.ReplaceAll(patch, "SECRET", password)))
+			if assert.ErrorContains(t, err, cause, patch) {
 				assert.NotContains(t, err.Error(), password[:3], patch)
 			}
 		}

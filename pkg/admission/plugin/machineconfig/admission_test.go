@@ -288,7 +288,7 @@ func TestWorkersMustPassTheReadinessCheck(t *testing.T) {
 		noCheck     = "{apiVersion: v1alpha1, kind: KubePrismConfig, readinessCheck: false}"
 	)
 	for role, refused := range map[v1alpha1.MachineRole]string{
-		"": "", v1alpha1.RoleControlPlane: "Remove the role", v1alpha1.RoleWorker: "for machines with the role controlplane",
+		"": "", v1alpha1.RoleControlPlane: "role worker", v1alpha1.RoleWorker: "role controlplane",
 	} {
 		p := newConfigPlant(t)
 		p.control.Spec.Approved = nil

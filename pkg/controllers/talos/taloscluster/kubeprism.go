@@ -13,25 +13,40 @@ import (
 func checkKubePrismFindsServer(s *observedState, m *member) string {
 	before := s.cutOff(nil)
 	for _, other := range s.cutOff(m) {
-		switch {
-		case slices.Contains(before, other):
-		case other == m:
-			return "the configuration is not sent: " + render.ReadyzRefused
-		default:
-			return fmt.Sprintf("the configuration is not sent: %s. Then reboot %s first", render.ReadyzRefused, other.title())
+		if !slices.Contains(before, other) {
+			return s.explainCutOff(m, other)
 		}
 	}
 	return ""
 }
 
+// explainCutOff returns the message for a change that would cut a machine off. A pending change of another machine may be the fix.
+func (s *observedState) explainCutOff(changed, affected *member) string {
+	fixes := s.where(func(m *member) bool {
+		desired := m.desired.summary.Readyz
+		stopsCheck := m == affected && !desired.Requests
+		return m != changed && m.managed() && (stopsCheck || changed == affected && m.controlPlane() && !desired.Refuses)
+	})
+	if len(fixes) == 0 {
+		return fmt.Sprintf("the configuration is not sent, because it cuts off %s. %s", affected.title(), render.ReadyzRefused)
+	}
+	return fmt.Sprintf("the change waits: KubePrism on %s would find no API server that allows anonymous /readyz. Reboot %s first",
+		affected.title(), fixes[0].title())
+}
+
 // cutOff returns the machines whose KubePrism finds no API server after one machine has got its desired configuration. changed may be nil.
 func (s *observedState) cutOff(changed *member) []*member {
 	readyzOf := func(m *member) render.Readyz {
-		// If the server cannot read a machine's configuration, the desired one is the best information.
-		if m == changed || m.running.hash == "" {
+		readable := m.running.hash != ""
+		switch {
+		case m != changed && readable:
+			return m.running.summary.Readyz
+		case m == changed || m.Status.ConfigHash == m.desired.hash:
 			return m.desired.summary.Readyz
+		default:
+			// The machine has an older configuration that the server cannot read. Assume the worst.
+			return render.Readyz{Requests: true, Refuses: true}
 		}
-		return m.running.summary.Readyz
 	}
 	controlPlanes := xslices.Map(s.where(func(m *member) bool { return m.managed() && m.controlPlane() }), readyzOf)
 	return s.where(func(m *member) bool { return m.managed() && readyzOf(m).IsCutOff(controlPlanes...) })

@@ -20,19 +20,38 @@ func TestKubePrismKeepsAnAPIServer(t *testing.T) {
 	// patches has those of each machine. The last machine is the only worker.
 	type patches [][]v1alpha1.ConfigPatch
 	refusing := []v1alpha1.ConfigPatch{noAnonymous, noCheck}
+	const turnOff = "set readinessCheck: false"
+	rebootFirst := func(waiting, first int) map[int]string {
+		return map[int]string{waiting: "Reboot " + nodeName(first) + " first"}
+	}
 	for title, c := range map[string]struct {
 		running, desired patches
 		// refused has a part of the message for each machine that must get nothing.
 		refused map[int]string
+		// workerOff switches the worker off before the server starts.
+		workerOff bool
 	}{
-		"worker keeps its check":  {patches{nil, nil}, patches{refusing, nil}, map[int]string{1: "Then reboot " + nodeName(2)}},
-		"worker has not rebooted": {patches{nil, nil}, patches{refusing, {noCheck}}, map[int]string{1: "Then reboot " + nodeName(2)}},
-		"worker has rebooted":     {patches{nil, {noCheck}}, patches{refusing, {noCheck}}, nil},
-		"worker adds its check":   {patches{refusing, {noCheck}}, patches{refusing, nil}, map[int]string{2: "readinessCheck: false"}},
-		"already cut off":         {patches{refusing, nil}, patches{refusing, {otherChange}}, nil},
-		"first control plane":     {patches{nil, nil, nil}, patches{refusing, refusing, nil}, nil},
+		"worker keeps its check": {
+			running: patches{nil, nil}, desired: patches{refusing, nil}, refused: map[int]string{1: turnOff},
+		},
+		"worker has not rebooted": {
+			running: patches{nil, nil}, desired: patches{refusing, {noCheck}}, refused: rebootFirst(1, 2),
+		},
+		"worker has rebooted": {running: patches{nil, {noCheck}}, desired: patches{refusing, {noCheck}}},
+		"worker is off": {
+			running: patches{nil, nil}, desired: patches{refusing, {noCheck}}, refused: rebootFirst(1, 2), workerOff: true,
+		},
+		"updated worker is off": {running: patches{nil, {noCheck}}, desired: patches{refusing, {noCheck}}, workerOff: true},
+		"worker adds its check": {
+			running: patches{refusing, {noCheck}}, desired: patches{refusing, nil}, refused: map[int]string{2: turnOff},
+		},
+		"both add the check": {
+			running: patches{refusing, {noCheck}}, desired: patches{nil, nil}, refused: rebootFirst(2, 1),
+		},
+		"already cut off":     {running: patches{refusing, nil}, desired: patches{refusing, {otherChange}}},
+		"first control plane": {running: patches{nil, nil, nil}, desired: patches{refusing, refusing, nil}},
 		"last control plane": {
-			patches{refusing, nil, nil}, patches{refusing, refusing, nil}, map[int]string{2: "Then reboot " + nodeName(3)},
+			running: patches{refusing, nil, nil}, desired: patches{refusing, refusing, nil}, refused: map[int]string{2: turnOff},
 		},
 	} {
 		runCase(t, title, func(t *testing.T) {
@@ -43,11 +62,16 @@ func TestKubePrismKeepsAnAPIServer(t *testing.T) {
 				s.install(i + 1)
 				s.editSpec(i+1, func(spec *v1alpha1.TalosMachineSpec) { spec.ConfigPatches = c.desired[i] })
 			}
+			worker := len(c.running)
+			if c.workerOff {
+				s.switchOff(worker)
+			}
 			s.start()
 			s.pass(time.Second)
 			for i := range c.running {
 				upToDate := s.condition(i+1, v1alpha1.ConditionUpToDate)
 				switch message, refused := c.refused[i+1]; {
+				case c.workerOff && i+1 == worker:
 				case refused:
 					assert.Contains(t, upToDate, "False ChangeRefused")
 					assert.Contains(t, upToDate, message)

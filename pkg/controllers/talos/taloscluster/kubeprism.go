@@ -24,8 +24,10 @@ func checkKubePrismFindsServer(s *observedState, m *member) string {
 func (s *observedState) explainCutOff(changed, affected *member) string {
 	fixes := s.where(func(m *member) bool {
 		desired := m.desired.summary.Readyz
-		stopsCheck := m == affected && !desired.Requests
-		return m != changed && m.managed() && (stopsCheck || changed == affected && m.controlPlane() && !desired.Refuses)
+		if changed != affected {
+			return m == affected && !desired.Requests
+		}
+		return m != changed && m.managed() && m.controlPlane() && !desired.Refuses
 	})
 	if len(fixes) == 0 {
 		return fmt.Sprintf("the configuration is not sent, because it cuts off %s. %s", affected.title(), render.ReadyzRefused)

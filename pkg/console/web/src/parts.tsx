@@ -236,12 +236,3 @@ export const Command = ({ text }: { text: string }) => (
     <Copy text={text} />
   </div>
 )
-
-export const Manifest = ({ text, label }: { text: string; label: string }) => (
-  <div class="manifest">
-    <pre tabIndex={0} aria-label={label}>
-      {text}
-    </pre>
-    <Copy text={text} />
-  </div>
-)

@@ -1,8 +1,9 @@
 import { useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { act } from './connection'
+import { Manifest } from './manifest'
 import type { FoundDevice, ScanRow } from './model'
-import { Act, Manifest } from './parts'
+import { Act } from './parts'
 import { to } from './route'
 import { clock } from './text'
 

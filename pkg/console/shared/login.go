@@ -14,14 +14,24 @@ const (
 	maxLoginAge = 16 * time.Hour
 	// minRenewal is the shortest time between two requests for new tokens.
 	minRenewal = time.Second
+	// maxRevocationPause limits the doubling pauses between attempts to revoke a token. So the attempts end after about an hour.
+	maxRevocationPause = time.Hour
+	// releaseTimeout is how long the next login in a browser, and the shutdown, wait for a revocation.
+	releaseTimeout = 10 * time.Second
 )
 
 // login is a person who is logged in in one browser. It implements console.PersonLogin.
+//
+// A login is active until ctx ends. Pages never wait for what follows: the login revokes its refresh token, and then closes finished.
 type login struct {
 	// name is the user name that the cluster gives to the person.
 	name string
 	ctx  context.Context
 	end  context.CancelFunc
+	// release ends the login, and makes the next attempt to revoke its token the last one. retained ends with that call.
+	release  context.CancelFunc
+	retained context.Context
+	finished chan struct{}
 
 	idleTimeout time.Duration
 	idle        *time.Timer
@@ -30,8 +40,10 @@ type login struct {
 }
 
 func newLogin(ctx context.Context, name, token string, idleTimeout time.Duration) *login {
-	ctx, end := context.WithTimeout(ctx, maxLoginAge)
-	l := &login{name: name, ctx: ctx, end: end, idleTimeout: idleTimeout, idle: time.AfterFunc(idleTimeout, end)}
+	l := &login{name: name, idleTimeout: idleTimeout, finished: make(chan struct{})}
+	l.retained, l.release = context.WithCancel(ctx)
+	l.ctx, l.end = context.WithTimeout(l.retained, maxLoginAge)
+	l.idle = time.AfterFunc(idleTimeout, l.end)
 	l.token.Store(&token)
 	return l
 }
@@ -45,9 +57,20 @@ func (l *login) Token() (*oauth2.Token, error) {
 	return &oauth2.Token{AccessToken: *l.token.Load()}, nil
 }
 
-// run renews the tokens until the login ends. It ends the login when they expire, or when the provider has ended its session.
-// Only run uses the refresh token, which may work only once.
-func (l *login) run(current tokens, renew func(context.Context, tokens) (tokens, error)) {
+// run is the whole life of a login. Only run uses the refresh token, which may work only once. So it revokes the latest one.
+func (l *login) run(issued tokens, provider *Provider) {
+	defer close(l.finished)
+	defer l.release()
+	last := l.keepRenewed(issued, provider.renew)
+	klog.FromContext(l.ctx).Info("A login has ended", "person", l.name)
+	if last.refresh != "" {
+		l.revoke(last.refresh, provider)
+	}
+}
+
+// keepRenewed renews the tokens until the login ends, and returns the last ones. It ends the login when they expire, or when the provider
+// has ended its session.
+func (l *login) keepRenewed(current tokens, renew func(context.Context, tokens) (tokens, error)) tokens {
 	defer l.idle.Stop()
 	defer l.end()
 	expiry := time.AfterFunc(time.Until(current.expiry), l.end)
@@ -57,21 +80,57 @@ func (l *login) run(current tokens, renew func(context.Context, tokens) (tokens,
 		renewAfter := max(time.Until(current.expiry)/2, minRenewal)
 		select {
 		case <-l.ctx.Done():
-			return
+			return current
 		case <-time.After(renewAfter):
 		}
-		renewed, err := renew(l.ctx, current)
+		// Finish the request even if the login ends, because the response can have a new refresh token.
+		renewed, err := renew(context.WithoutCancel(l.ctx), current)
+		current = renewed
 		switch {
 		case isEnded(err):
-			return
+			return current
 		case err != nil:
 			klog.FromContext(l.ctx).Error(err, "Cannot renew a login", "person", l.name)
 		default:
-			current = renewed
 			l.token.Store(&renewed.id)
 			expiry.Reset(time.Until(current.expiry))
 		}
 	}
 	// Without a refresh token, the login lasts at most until its ID token expires.
 	<-l.ctx.Done()
+	return current
+}
+
+// revoke revokes the refresh token of a login that has ended, and retries after failures.
+func (l *login) revoke(refresh string, provider *Provider) {
+	for pause := time.Second; ; pause *= 2 {
+		isLast := l.retained.Err() != nil || pause > maxRevocationPause
+		err := provider.revoke(context.WithoutCancel(l.ctx), refresh)
+		if err == nil {
+			return
+		}
+		klog.FromContext(l.ctx).Error(err, "Cannot revoke the refresh token of a login", "person", l.name, "retry", !isLast)
+		if isLast {
+			return
+		}
+		select {
+		case <-l.retained.Done():
+		case <-time.After(pause):
+		}
+	}
+}
+
+// releaseAll releases logins, and waits at most releaseTimeout until they have finished.
+func releaseAll(ctx context.Context, logins ...*login) {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	for _, l := range logins {
+		l.release()
+	}
+	for _, l := range logins {
+		select {
+		case <-l.finished:
+		case <-ctx.Done():
+		}
+	}
 }

@@ -1,11 +1,14 @@
 package shared
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -64,6 +67,9 @@ var errPreviousSession = errors.New("the ID token comes from an earlier authenti
 // errNoAuthTime means that the provider does not report whether it has asked who logs in.
 var errNoAuthTime = errors.New("the ID token has no auth_time")
 
+// errRefused means that the provider has responded with an error status.
+var errRefused = errors.New("the provider refuses the request")
+
 // attempt is the secret of one attempt to log in. It is the code verifier, and state and nonce are derived from it. So the console stores
 // nothing for a browser that is not logged in.
 type attempt string
@@ -102,36 +108,96 @@ func (p *Provider) loginURL(ctx context.Context, a attempt) (string, error) {
 	return p.config().AuthCodeURL(a.state(), oidc.Nonce(a.nonce()), oauth2.S256ChallengeOption(string(a)), askAgain, maxAge), nil
 }
 
-// exchange returns the tokens for the code of an attempt.
+// exchange returns the tokens for the code of an attempt. It also returns the tokens that it refuses, so that the caller can revoke them.
 func (p *Provider) exchange(ctx context.Context, a attempt, code string) (tokens, error) {
 	issued, err := p.request(ctx, func(ctx context.Context, config *oauth2.Config) (*oauth2.Token, error) {
 		return config.Exchange(ctx, code, oauth2.VerifierOption(string(a)))
 	})
 	switch {
 	case err != nil:
-		return tokens{}, err
+		return issued, err
 	case issued.nonce != a.nonce():
-		return tokens{}, errors.New("the ID token belongs to another login")
+		return issued, errors.New("the ID token belongs to another login")
 	case issued.age == nil && !p.AlwaysPrompts:
-		return tokens{}, errNoAuthTime
+		return issued, errNoAuthTime
 	case issued.age != nil && *issued.age > maxAuthenticationAge:
-		return tokens{}, errPreviousSession
+		return issued, errPreviousSession
 	}
 	return issued, nil
 }
 
-// renew returns new tokens of the same person.
+// renew returns new tokens of the same person. With an error, it returns the previous ID token and the latest refresh token.
 func (p *Provider) renew(ctx context.Context, previous tokens) (tokens, error) {
 	issued, err := p.request(ctx, func(ctx context.Context, config *oauth2.Config) (*oauth2.Token, error) {
 		return config.TokenSource(ctx, &oauth2.Token{RefreshToken: previous.refresh}).Token()
 	})
 	if err == nil && issued.subject != previous.subject {
-		return tokens{}, errors.New("the new ID token belongs to another person")
+		err = errors.New("the new ID token belongs to another person")
 	}
-	return issued, err
+	if err != nil {
+		previous.refresh = cmp.Or(issued.refresh, previous.refresh)
+		return previous, err
+	}
+	return issued, nil
 }
 
-// request sends a request for tokens, and verifies the ID token of the response.
+// revoke revokes a refresh token (RFC 7009). Keycloak then ends its session, in which it would refuse the next person at that screen.
+// It does nothing if the provider has no endpoint for that, like Dex.
+func (p *Provider) revoke(ctx context.Context, refresh string) error {
+	var endpoints struct {
+		Revocation string `json:"revocation_endpoint"`
+	}
+	if err := p.discovered.Load().Claims(&endpoints); err != nil || endpoints.Revocation == "" {
+		return err
+	}
+	secret, err := p.secret()
+	if err != nil {
+		return err
+	}
+	form := url.Values{"token": {refresh}, "token_type_hint": {"refresh_token"}}
+	// A provider can restrict a client to one way of sending its secret. Try both, as package oauth2 does for tokens.
+	if secret != "" {
+		if err := p.post(ctx, endpoints.Revocation, form, secret); !errors.Is(err, errRefused) {
+			return err
+		}
+		form.Set("client_secret", secret)
+	}
+	form.Set("client_id", p.ClientID)
+	return p.post(ctx, endpoints.Revocation, form, "")
+}
+
+// post sends a form to the provider. With a secret, it uses HTTP Basic authentication.
+func (p *Provider) post(ctx context.Context, address string, form url.Values, secret string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if secret != "" {
+		request.SetBasicAuth(url.QueryEscape(p.ClientID), url.QueryEscape(secret))
+	}
+	response, err := p.client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode >= http.StatusMultipleChoices {
+		// Omit the body, which could repeat the token.
+		return fmt.Errorf("%w: %s returns %s", errRefused, address, response.Status)
+	}
+	return nil
+}
+
+// secret returns the client secret, or "" for a public client.
+func (p *Provider) secret() (string, error) {
+	if p.SecretFile == "" {
+		return "", nil
+	}
+	text, err := os.ReadFile(p.SecretFile)
+	return strings.TrimSpace(string(text)), err
+}
+
+// request sends a request for tokens, and verifies the ID token. If that is invalid, it returns the error and only the refresh token.
 func (p *Provider) request(ctx context.Context, send func(context.Context, *oauth2.Config) (*oauth2.Token, error)) (tokens, error) {
 	// loginURL normally discovers the provider, but it may have run in another replica of the console.
 	if p.discovered.Load() == nil {
@@ -139,25 +205,23 @@ func (p *Provider) request(ctx context.Context, send func(context.Context, *oaut
 			return tokens{}, err
 		}
 	}
-	config := p.config()
-	if p.SecretFile != "" {
-		secret, err := os.ReadFile(p.SecretFile)
-		if err != nil {
-			return tokens{}, err
-		}
-		config.ClientSecret = strings.TrimSpace(string(secret))
+	secret, err := p.secret()
+	if err != nil {
+		return tokens{}, err
 	}
+	config := p.config()
+	config.ClientSecret = secret
 	response, err := send(oidc.ClientContext(ctx, p.client), config)
 	if err != nil {
 		return tokens{}, err
 	}
 	text, _ := response.Extra("id_token").(string)
 	if text == "" {
-		return tokens{}, errors.New("the response has no ID token")
+		return tokens{refresh: response.RefreshToken}, errors.New("the response has no ID token")
 	}
 	id, err := p.discovered.Load().Verifier(&oidc.Config{ClientID: p.ClientID}).Verify(ctx, text)
 	if err != nil {
-		return tokens{}, err
+		return tokens{refresh: response.RefreshToken}, err
 	}
 	issued := tokens{id: text, refresh: response.RefreshToken, subject: id.Subject, nonce: id.Nonce, expiry: id.Expiry}
 	var claims struct {

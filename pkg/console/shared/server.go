@@ -61,7 +61,7 @@ type Server struct {
 	reviewer *reviewer
 	// logins has each *login by the value of its cookie.
 	logins sync.Map
-	// serving lets Serve wait for the open pages at shutdown. Each page holds a read lock while it is open.
+	// serving lets Serve wait for the open pages and callbacks at shutdown. Each holds a read lock.
 	serving sync.RWMutex
 
 	// Each roster enforces one of the limits above, by ending its oldest member.
@@ -129,6 +129,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 	// Wait until all pages have ended, so that the stop commands in progress still reach the cluster.
 	s.serving.Lock()
 	defer s.serving.Unlock()
+	s.releaseLogins(ctx)
 	return nil
 }
 

@@ -55,9 +55,9 @@ func TestLoginEndsInTime(t *testing.T) {
 					defer time.AfterFunc(at, l.Touch).Stop()
 				}
 				first := tokens{id: "first", refresh: test.refresh, expiry: began.Add(lifetime)}
-				l.run(first, func(_ context.Context, previous tokens) (tokens, error) {
+				l.keepRenewed(first, func(_ context.Context, previous tokens) (tokens, error) {
 					if time.Since(began) < test.repaired {
-						return tokens{}, test.failure
+						return previous, test.failure
 					}
 					sent, _ := l.Token()
 					assert.Equal(t, previous.id, sent.AccessToken)

@@ -44,7 +44,7 @@ await run(async (page, problems) => {
   assert.equal(await page.getByRole('link', { name: 'RESTART mixing' }).count(), 0)
   await check(page, 'station')
 
-  // The provider still has the session of the first shift, but asks the second one for its name.
+  // Log out ends the session of the first shift at the provider, which would otherwise refuse the second one.
   await logIn(page, 'alice')
   await restart(page)
   await hold(page)
@@ -83,6 +83,14 @@ await run(async (page, problems) => {
   await step('freeze')
   await actsAs(page, 'Station line-1')
   await page.getByText('No connection for').waitFor({ state: 'detached' })
+  // That replica has not revoked its token, so the provider still shows the previous user.
+  const [stale] = await Promise.all([page.context().waitForEvent('page'), button(page, 'Log in').click()])
+  await stale.getByText('Please re-authenticate to continue: bob').waitFor()
+  await stale.getByRole('link', { name: 'Restart login' }).click()
+  await Promise.all([stale.waitForEvent('close'), enterName(stale, 'alice')])
+  await actsAs(page, 'oidc:alice')
+  await button(page, 'Log out').click()
+  await actsAs(page, 'Station line-1')
 
   // A restarted browser has only the cookies that have an end.
   const cookies = (await page.context().cookies()).filter(cookie => cookie.expires > 0)

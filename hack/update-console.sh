@@ -33,6 +33,8 @@ cat "$output"/types/*.ts | node_modules/.bin/prettier --stdin-filepath src/model
 update "$output/model.ts" src/model.ts
 
 node_modules/.bin/tsc -p .
+# tsort fails and names the files if they import each other.
+grep -oP "(?<=from '\./)\w+" src/*.ts src/*.tsx | sed -E 's|^src/(\w+)\.tsx?:|\1 |' | tsort >/dev/null
 "$tools/esbuild" src/main.tsx --bundle --minify --format=esm --target=es2022 --jsx=automatic --jsx-import-source=preact \
 	--loader:.woff2=file --asset-names='[name]' \
 	--log-level=warning --banner:js='/* Contains Preact and its signals: see licenses.txt. */' --outdir="$output/page"

@@ -22,13 +22,17 @@ import (
 // nextUserAfter is how long a stop command may take with a person's credentials. After that, it is sent with the station's credentials.
 const nextUserAfter = 4 * time.Second
 
-// Action is what a user does on the page. The page sets ID, which returns in the Reply, Uptime, and one other field.
+// Action is what a user does on the page. The page sets ID, which returns in the Reply, Uptime, Site, and one other field.
 type Action struct {
 	ID int64 `json:"id"`
 	// Uptime is the last Update.Uptime that the page had received. It gives the age of the action without the browser's clock.
 	Uptime *int64 `json:"uptime,omitempty"`
+	// Site is where the user has begun the action. The default is the site that the page shows.
+	Site string `json:"site,omitempty"`
 
 	Command *struct {
+		// ID is optional. With it, the page can send the command again, or ask for its outcome.
+		ID       string                   `json:"id,omitempty"`
 		Unit     string                   `json:"unit"`
 		Name     physical.UnitCommandName `json:"name"`
 		Reason   string                   `json:"reason,omitempty"`
@@ -44,6 +48,11 @@ type Action struct {
 		// ManualMinutes is the length of the manual run that START or RESTART begins. It is absent for an automatic run.
 		ManualMinutes *int16 `json:"manualMinutes,omitempty"`
 	} `json:"command,omitempty"`
+	// Recall repeats the outcome of an earlier command, from the record in its Unit.
+	Recall *struct {
+		Unit string `json:"unit"`
+		ID   string `json:"id"`
+	} `json:"recall,omitempty"`
 	// Recover restarts a Unit if its hold is still the one that the user has seen (Recoverable.Hold).
 	Recover *struct {
 		Unit   string `json:"unit"`
@@ -117,7 +126,7 @@ func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops(
 // reads reports whether the action only gets something to show.
 func (a *Action) reads() bool {
 	readsDevice := a.Channels != nil || a.Manifest != nil
-	return readsDevice || a.Trends != nil
+	return readsDevice || a.Trends != nil || a.Recall != nil
 }
 
 // readTyped parses the typed parameters of a command, and checks their ranges. The Unit is nil if the user may not read it.
@@ -170,8 +179,10 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{
 			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
-			BatchID: strings.TrimSpace(a.Command.Batch), ID: string(uuid.NewUUID()),
+			BatchID: strings.TrimSpace(a.Command.Batch), ID: cmp.Or(a.Command.ID, string(uuid.NewUUID())),
 		}
+		// A stop that is repeated after a start needs another id. Otherwise the server would only return the first result.
+		a.Command.ID = ""
 		for _, name := range slices.Sorted(maps.Keys(a.Command.Parameters)) {
 			spec.Parameters = append(spec.Parameters, physical.ParameterValue{Name: name, Value: a.Command.Parameters[name]})
 		}
@@ -181,6 +192,8 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 		}
 		command := frontend.Command{Timers: timers, Target: t, Unit: a.Command.Unit, Spec: spec, Timeout: frontend.CommandTimeout}
 		return nil, execute(ctx, command)
+	case a.Recall != nil:
+		return nil, recall(ctx, frontend.Command{Target: t, Unit: a.Recall.Unit, Spec: physical.UnitCommandSpec{ID: a.Recall.ID}})
 	case a.Recover != nil:
 		spec := physical.UnitCommandSpec{
 			Command: physical.CommandRestart, Reason: strings.TrimSpace(a.Recover.Reason), ID: string(uuid.NewUUID()),
@@ -197,7 +210,7 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 		}
 		return nil, frontend.WriteTags(ctx, t, a.Write.Unit, strings.TrimSpace(a.Write.Reason), writes)
 	case a.Acknowledge != nil:
-		return acknowledge(ctx, t, a.Acknowledge.Alarms, strings.TrimSpace(a.Acknowledge.Reason))
+		return nil, acknowledge(ctx, t, a.Acknowledge.Alarms, strings.TrimSpace(a.Acknowledge.Reason))
 	case a.Shelve != nil:
 		return nil, shelve(ctx, t, a.Shelve.Alarm, strings.TrimSpace(a.Shelve.Reason), time.Duration(a.Shelve.Minutes)*time.Minute)
 	case a.Approve != nil:

@@ -3,6 +3,7 @@ package console
 import (
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,7 +38,7 @@ func TestPageGetsLateResultOfStart(t *testing.T) {
 	for outcome, want := range map[physical.CommandOutcome]string{
 		physical.CommandDone:     "",
 		physical.CommandRefused:  "START is refused: tank/level is Bad.",
-		physical.CommandAccepted: "The server has stored START, but has not executed it.",
+		physical.CommandAccepted: "The server has stored the command, but has not executed it.",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var sent []string
@@ -51,7 +52,9 @@ func TestPageGetsLateResultOfStart(t *testing.T) {
 			server.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 				unit := mixer("mixer")
 				if time.Now().After(decidedAt) {
-					unit.Status.LastCommand = &physical.UnitCommandRecord{ID: sent[0], Outcome: outcome, Message: "tank/level is Bad"}
+					unit.Status.LastCommand = &physical.UnitCommandRecord{
+						ID: sent[0], Command: physical.CommandStart, Outcome: outcome, Message: "tank/level is Bad",
+					}
 				}
 				return true, unit, nil
 			})
@@ -173,13 +176,31 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 	target := frontend.Target{Client: server, Namespace: "site-a"}
 
 	shown := []view.Occurrence{{Name: "again", ID: "1"}, {Name: "gone", ID: "2"}, {Name: "hot", ID: "3"}}
-	missed, err := acknowledge(t.Context(), target, shown, "seen")
-	require.NoError(t, err)
-	assert.Equal(t, Missed{BegunAgain: 1, Gone: 1}, missed)
+	require.Error(t, acknowledge(t.Context(), target, shown, "seen"))
 	assert.Equal(t, []string{"again 1 seen", "gone 2 seen", "hot 3 seen"}, sent)
 
-	_, err = acknowledge(t.Context(), target, []view.Occurrence{{Name: "secret", ID: "4"}}, "")
-	assert.True(t, apierrors.IsForbidden(err), err)
+	for _, test := range []struct {
+		alarms, note string
+		outcome      Outcome
+		problem      string
+	}{
+		{"hot", "seen", OutcomeDone, "^$"},
+		{"gone hot", "", OutcomeDone, "^$"},
+		{"gone", "seen", OutcomeRefused, "^Your note is not recorded for 1 alarm .* normal.$"},
+		{"gone hot", "seen", OutcomeRefused, "^Your note is not recorded for 1 alarm .* acknowledged 1 other alarm.$"},
+		{"again", "", OutcomeRefused, "^Still unacknowledged: 1 alarm began again"},
+		{"again gone", "seen", OutcomeRefused, "^Still unacknowledged.* Your note is not recorded"},
+		{"secret hot", "", OutcomeRefused, "."},
+		{"hot secret", "", OutcomeUnknown, "."},
+	} {
+		var seen []view.Occurrence
+		for name := range strings.FieldsSeq(test.alarms) {
+			seen = append(seen, view.Occurrence{Name: name})
+		}
+		reply := replyOf(&Action{}, nil, acknowledge(t.Context(), target, seen, test.note))
+		assert.Equal(t, test.outcome, reply.Outcome, "%+v", test)
+		assert.Regexp(t, test.problem, reply.Error, "%+v", test)
+	}
 }
 
 // Req: F-08, U-03

@@ -46,15 +46,15 @@ type actionFunc func(context.Context, frontend.Timers) (any, error)
 func (s *session) turnOf(action *Action) *turn {
 	switch {
 	case action.Command != nil:
-		return &turn{site: s.place.Site, unit: action.Command.Unit, canStart: !action.stops()}
+		return &turn{site: action.Site, unit: action.Command.Unit, canStart: !action.stops()}
 	case action.Recover != nil:
-		return &turn{site: s.place.Site, unit: action.Recover.Unit, canStart: true}
+		return &turn{site: action.Site, unit: action.Recover.Unit, canStart: true}
 	case action.Write == nil:
 		return nil
 	}
-	t := &turn{site: s.place.Site, unit: action.Write.Unit, tag: action.Write.Tag, canStart: true}
+	t := &turn{site: action.Site, unit: action.Write.Unit, tag: action.Write.Tag, canStart: true}
 	site, _ := s.reader.Snapshot()
-	if unit := site.Units[t.unit]; unit != nil {
+	if unit := site.Units[t.unit]; unit != nil && t.site == s.place.Site {
 		tag := site.Declarations(t.unit)[physical.TagReference{Tag: t.tag}]
 		moves := tag.Role == physical.TagRoleOutput || tag.Role == physical.TagRoleCommand || tag.Role == physical.TagRoleTrigger
 		write := physical.TagWrite{Tag: t.tag, Value: action.Write.Value}
@@ -119,9 +119,9 @@ func (t *turn) sendStart(ctx context.Context, timers frontend.Timers, earlier []
 	await(waiting, earlier)
 	switch {
 	case t.canceled.Load():
-		return nil, frontend.NewError("Canceled by your later stop command. Nothing was sent", "")
+		return nil, newOutcomeError(OutcomeNotSent, "Canceled by your later stop command")
 	case waiting.Err() != nil:
-		return nil, frontend.NewError("Expired: not sent within "+expiry.String()+". Send it again if you still want it", "")
+		return nil, newOutcomeError(OutcomeExpired, "Not sent within "+expiry.String()+". Send it again if you still want it")
 	case t.tag != "":
 		sending, stop := context.WithTimeout(ctx, startWriteTimeout)
 		defer stop()
@@ -140,7 +140,7 @@ func (t *turn) sendStart(ctx context.Context, timers frontend.Timers, earlier []
 	}
 	result, err := send(sending, timers)
 	if t.canceled.Load() && sending.Err() != nil {
-		return nil, frontend.NewError("Superseded by your later stop command", "")
+		return nil, newOutcomeError(OutcomeUnknown, "Superseded by your later stop command")
 	}
 	return result, err
 }

@@ -75,7 +75,7 @@ func ovenSession(t *testing.T) *session {
 // Req: U-03, U-04
 func TestActionsOfAPageKeepTheirOrder(t *testing.T) {
 	const second = time.Second
-	const expired, canceled = "Expired: not sent", "Canceled"
+	const expired, canceled = "Not sent within", "Canceled"
 	refused := apierrors.NewConflict(physical.Resource("units"), "oven", errors.New("not allowed"))
 	unavailable := apierrors.NewServiceUnavailable("failover")
 	for name, test := range map[string]struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // harmlessRefusal is the refusal of HOLD, STOP or ABORT by a Unit that needs no stop.
@@ -59,43 +61,72 @@ func execute(ctx context.Context, c frontend.Command) error {
 			response = stored
 		}
 	}
-	switch record := response.Status.Record; {
-	case record == nil || frontend.IsAccepted(response):
-		return frontend.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.Spec.Command), "Watch the Unit.")
-	case record.Outcome != physical.CommandDone:
-		return frontend.NotExecuted(c.Spec.Command, record, response.Status.State, "Its page shows the next step.")
-	default:
-		return nil
-	}
+	return errorOf(response)
 }
 
-// Missed counts the alarms that an acknowledgement has not reached.
-type Missed struct {
-	// BegunAgain still wait for a user. Gone have ended, and another user has acknowledged them.
-	BegunAgain int `json:"begunAgain"`
-	Gone       int `json:"gone"`
+// errorOf returns an error unless the server has executed a command.
+func errorOf(response *physical.UnitCommand) error {
+	record := response.Status.Record
+	if record == nil || frontend.IsAccepted(response) {
+		return frontend.NewUnfinished("the server has stored the command, but has not executed it", "Watch the Unit.")
+	}
+	if record.Outcome == physical.CommandDone {
+		return nil
+	}
+	err := frontend.NotExecuted(record.Command, record, response.Status.State, "Its page shows the next step.")
+	if record.Outcome == physical.CommandExpired {
+		return outcomeError{err, OutcomeExpired}
+	}
+	return err
+}
+
+// recall is execute for a command that was sent earlier. Without a record, the outcome stays unknown: the command may still arrive.
+func recall(ctx context.Context, c frontend.Command) error {
+	response, err := c.Stored(ctx)
+	if err != nil || response == nil {
+		return newOutcomeError(OutcomeUnknown, "no record of the command was found")
+	}
+	return errorOf(response)
 }
 
 // acknowledge acknowledges occurrences of alarms. It sends one request at a time, so that a HOLD does not queue behind a flood.
-func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence, reason string) (Missed, error) {
-	var missed Missed
-	for _, occurrence := range seen {
+// It returns an error if an alarm has begun again, or has not got the note.
+func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence, note string) error {
+	var begunAgain, gone int
+	for i, occurrence := range seen {
 		request := &physical.AlarmAcknowledgeRequest{
-			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: reason},
+			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: note},
 		}
 		attempt, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 		_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Acknowledge(attempt, occurrence.Name, request, metav1.CreateOptions{})
 		cancel()
 		switch {
 		case apierrors.IsConflict(err):
-			missed.BegunAgain++
+			begunAgain++
 		case frontend.NotFound(err, occurrence.Name):
-			missed.Gone++
+			gone++
+		case err != nil && i > 0:
+			// Earlier alarms are acknowledged.
+			return outcomeError{err, OutcomeUnknown}
 		case err != nil:
-			return missed, err
+			return err
 		}
 	}
-	return missed, nil
+	var problems []string
+	if begunAgain > 0 {
+		problems = append(problems, fmt.Sprintf("Still unacknowledged: %s began again. Look at the list again", prose.Count(begunAgain, "alarm")))
+	}
+	if gone > 0 && note != "" {
+		problems = append(problems,
+			fmt.Sprintf("Your note is not recorded for %s that another user has acknowledged after the return to normal", prose.Count(gone, "alarm")))
+	}
+	if len(problems) == 0 {
+		return nil
+	}
+	if reached := len(seen) - begunAgain - gone; reached > 0 {
+		problems = append(problems, "You have acknowledged "+prose.Count(reached, "other alarm"))
+	}
+	return frontend.NewError(strings.Join(problems, ". "), "")
 }
 
 // shelve shelves an alarm. Without a duration, it unshelves the alarm.

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -200,17 +201,23 @@ func TestChangesAreSentOnce(t *testing.T) {
 		{rows("a1", "b1"), `{}`},
 		{rows("a1", "b2"), `{"rows":{"b":"b2"}}`},
 		{rows("b2", "a1"), `{"order":["b","a"]}`},
+		{view.View{Head: "new", Rows: []view.Row{{Key: "a", Value: math.NaN()}}}, `{"head":{"failure":"json: unsupported value: NaN"},"order":[]}`},
+		{rows("a1"), `{"head":"head","rows":{"a":"a1"},"order":["a"]}`},
 		{rows(), `{"order":[]}`},
 	} {
-		news, err := s.advance("frame", test.view)
+		news, err := s.advance("frame", func() view.View { return test.view })
 		require.NoError(t, err)
 		text, _ := json.Marshal(news)
 		assert.Equal(t, test.want, string(text))
 	}
+	news, err := s.advance("alarms", func() view.View { panic("a bug") })
+	require.NoError(t, err)
+	assert.JSONEq(t, `"alarms"`, string(news.Frame))
+	assert.Contains(t, string(news.Head), "internal error")
 }
 
 func TestPageIsSmallAndComplete(t *testing.T) {
-	const limit = 85_000
+	const limit = 92_000
 	var packed bytes.Buffer
 	compressor := gzip.NewWriter(&packed)
 	require.NoError(t, fs.WalkDir(page, "page", func(path string, entry fs.DirEntry, err error) error {

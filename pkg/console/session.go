@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const (
@@ -58,6 +60,8 @@ type Place struct {
 	Filter *view.Filter `json:"filter,omitempty"`
 	// Zone is the time zone of the browser, such as Europe/Berlin.
 	Zone string `json:"zone,omitempty"`
+	// Number counts the places that the page has requested. From it, the page recognizes the view of a place that it has left.
+	Number int64 `json:"number,omitempty"`
 }
 
 // location returns the time zone of the browser. If this computer does not know it, it returns its own.
@@ -66,18 +70,6 @@ func (p Place) location() *time.Location {
 		return zone
 	}
 	return time.Local
-}
-
-// Reply is the result of an action. Error is empty if it succeeded.
-type Reply struct {
-	ID     int64  `json:"id"`
-	Error  string `json:"error,omitempty"`
-	Result any    `json:"result,omitempty"`
-	// Harmless is true if HOLD, STOP or ABORT was refused, but the Unit does not need it.
-	Harmless bool `json:"harmless,omitempty"`
-	// Outage is true if the server was not reached, and Unknown if the action may have been executed.
-	Outage  bool `json:"outage,omitempty"`
-	Unknown bool `json:"unknown,omitempty"`
 }
 
 // session serves one open page over its WebSocket. It receives Requests, and sends an Update when an object, a tag or the journal changes.
@@ -242,11 +234,12 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 
 // startAction executes an action in the background, and delivers its result on replies.
 func (s *session) startAction(ctx context.Context, action *Action, replies chan<- Reply) error {
+	action.Site = cmp.Or(action.Site, s.place.Site)
 	if action.Command != nil && len(action.Command.Typed) > 0 && !action.stops() {
 		// Use the snapshot, because a slow read could delay a start beyond its expiry.
 		site, _ := s.reader.Snapshot()
 		if err := action.readTyped(site.Units[action.Command.Unit]); err != nil {
-			return s.send(Update{Reply: &Reply{ID: action.ID, Error: snapshot.ExplainError(err)}})
+			return s.send(Update{Reply: new(replyOf(action, nil, err))})
 		}
 	}
 	waiting := &s.waitingOthers
@@ -256,29 +249,19 @@ func (s *session) startAction(ctx context.Context, action *Action, replies chan<
 	count := waiting.Add(1)
 	if count > maxActions {
 		waiting.Add(-1)
-		return s.send(Update{Reply: &Reply{ID: action.ID, Error: "Too many actions wait for the cluster. Nothing was sent."}})
+		return s.send(Update{Reply: &Reply{ID: action.ID, Outcome: OutcomeNotSent, Error: "Too many actions wait for the cluster."}})
 	}
 	// Copy these fields, because the page may switch to another site or cluster while the action runs.
 	timers := s.Timers
-	site := s.place.Site
 	users := s.visitors.usersFor(action, s.Target)
 	run := s.inOrder(action, func(ctx context.Context, timers frontend.Timers) (any, error) {
-		return action.runAs(ctx, timers, site, users)
+		return action.runAs(ctx, timers, action.Site, users)
 	})
 	s.actions.Go(func() {
 		defer waiting.Add(-1)
-		reply := Reply{ID: action.ID}
 		result, err := run(ctx, timers)
-		if err != nil {
-			reply.Error = snapshot.ExplainError(err)
-			reply.Outage = snapshot.DescribeOutage(err) != ""
-			reply.Unknown = frontend.IsUnfinished(err)
-			_, reply.Harmless = errors.AsType[harmlessRefusal](err)
-		} else {
-			reply.Result = result
-		}
 		select {
-		case replies <- reply:
+		case replies <- replyOf(action, result, err):
 		case <-ctx.Done():
 		}
 	})
@@ -289,7 +272,7 @@ func (s *session) startAction(ctx context.Context, action *Action, replies chan<
 func (s *session) show(at Place) error {
 	chosen, err := s.all.get(at.Cluster)
 	if err != nil {
-		return err
+		return errors.Join(err, s.send(Update{Refusal: prose.Sentence(frontend.FirstLine(err))}))
 	}
 	s.cluster = chosen
 	if at.Site == "" {
@@ -318,7 +301,7 @@ func (s *session) update() (<-chan struct{}, error) {
 	frame := s.frame(current, s.annunciator.Update(current))
 	frame.Abnormal = view.AbnormalUnitsOf(current, now)
 	frame.Account = s.visitors.account()
-	update, err := s.sent.advance(frame, s.view(current, now))
+	update, err := s.sent.advance(frame, func() view.View { return s.view(current, now) })
 	if err != nil {
 		return nil, err
 	}

@@ -140,7 +140,7 @@ func BenchmarkCostFailedDevices(b *testing.B) {
 func showOnce(t testing.TB, user *cluster, page view.Page) *session {
 	current := siteOf(user)
 	s := &session{cluster: user, place: Place{View: page}}
-	_, err := s.sent.advance(s.annunciator.Update(current), s.view(current, now))
+	_, err := s.sent.advance(s.annunciator.Update(current), func() view.View { return s.view(current, now) })
 	require.NoError(t, err)
 	return s
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/pkg/console/view"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // Update is a message to the page. It has only what changed since the last one.
@@ -18,6 +19,8 @@ type Update struct {
 	// Order has the keys of all rows, if one was added, removed or moved.
 	Order *[]string `json:"order,omitempty"`
 	Reply *Reply    `json:"reply,omitempty"`
+	// Refusal is the reason why the console closes the connection.
+	Refusal string `json:"refusal,omitempty"`
 	// Beat is the round-trip time to the cluster in milliseconds. It has a message of its own.
 	Beat *int64 `json:"beat,omitempty"`
 	// Uptime comes with Beat. It is the age of the connection in milliseconds, by the console's clock.
@@ -45,16 +48,31 @@ type pageState struct {
 // forgetView forgets the view, because another one begins.
 func (s *pageState) forgetView() { *s = pageState{frame: s.frame} }
 
-// advance records the frame and the view as sent, and returns the Update with their differences from the previous state.
-func (s *pageState) advance(frame any, v view.View) (Update, error) {
+// FailedView is the head of a view that the console cannot compute.
+type FailedView struct {
+	Failure string `json:"failure"`
+}
+
+// advance records the frame and the view as sent, and returns the Update with their differences from the previous state. If the view
+// fails, the page still gets the frame, which has the alarms.
+func (s *pageState) advance(frame any, compute func() view.View) (Update, error) {
 	var u Update
-	var err error
-	if u.Frame, err = replaceIfChanged(&s.frame, frame); err != nil {
-		return u, err
+	err := panics.Catch(func() (err error) {
+		u, err = s.advanceView(compute())
+		return err
+	})
+	if err != nil {
+		if u, err = s.advanceView(view.View{Head: FailedView{Failure: err.Error()}}); err != nil {
+			return u, err
+		}
 	}
-	if u.Head, err = replaceIfChanged(&s.head, v.Head); err != nil {
-		return u, err
-	}
+	u.Frame, err = replaceIfChanged(&s.frame, frame)
+	return u, err
+}
+
+// advanceView records a view as sent. After an error, it has recorded nothing.
+func (s *pageState) advanceView(v view.View) (Update, error) {
+	var u Update
 	firstUpdateOfView := s.rows == nil
 	if firstUpdateOfView {
 		s.seed = maphash.MakeSeed()
@@ -74,6 +92,10 @@ func (s *pageState) advance(frame any, v view.View) (Update, error) {
 			u.Rows[row.Key] = text
 		}
 		order[i] = row.Key
+	}
+	var err error
+	if u.Head, err = replaceIfChanged(&s.head, v.Head); err != nil {
+		return u, err
 	}
 	if firstUpdateOfView || !slices.Equal(s.order, order) {
 		u.Order = &order

@@ -29,7 +29,8 @@ await run(async page => {
     await step(`${name}-runs`)
   }
   await page.getByRole('alert').getByText('1 of 3 Units').waitFor()
-  await page.locator('.recovery li', { hasText: 'line-2' }).getByText('RESTART was not sent').waitFor()
+  await page.locator('.recovery li', { hasText: 'line-2' }).getByText('RESTART: refused.').waitFor()
+  await page.locator('.outcome', { hasText: 'RESTART line-2' }).getByText('RESTART was not sent').waitFor()
   assert.equal(await button('Restart').count(), 0)
   await check(page, 'recovery-result')
 })

@@ -38,12 +38,13 @@ await run(async page => {
   // The page has already missed 3 s of heartbeats.
   await page.waitForTimeout(2500)
   await resume()
-  await inSight(tag('drain').getByRole('alert').filter({ hasText: 'Expired' }))
+  const expired = page.getByRole('alert').filter({ hasText: 'Write On to oven/drain of oven: expired.' })
+  await inSight(expired)
   await step('only-off')
   await picture(page, 'expired')
 
   await tap('drain', 'On')
-  await tag('drain').getByRole('alert').waitFor({ state: 'detached' })
+  await expired.waitFor({ state: 'detached' })
   await page.locator('[aria-busy=true]').first().waitFor({ state: 'detached' })
   await step('drain-opens')
 
@@ -51,7 +52,7 @@ await run(async page => {
   stalled = []
   await tap('heater', 'On')
   await page.getByRole('button', { name: 'HOLD', exact: true }).click()
-  await page.getByText('HOLD is not confirmed yet').waitFor()
+  await page.getByText('The safe state is not confirmed').waitFor()
   await resume()
   await step('held')
 })

@@ -85,7 +85,7 @@ await run(async page => {
   await click(began + 0.3)
   await page.waitForTimeout(1000)
 
-  // Without the server, old data is marked, and an error is plain and ends with the outage.
+  // Without the server, old data is marked, and an outcome is plain and still true after the outage.
   await tab(other, 'Devices')
   await other.locator('.device').getByText('Online', { exact: true }).waitFor()
   await step('kill')
@@ -98,7 +98,7 @@ await run(async page => {
   await pictures(other, 'away-devices')
   await step('start')
   await other.locator('.device').getByText('Online', { exact: true }).waitFor()
-  await page.locator('.problem').waitFor({ state: 'detached' })
+  assert.match(await page.locator('.problem').innerText(), /did not respond/)
 
   // The banner counts what is shelved.
   await button(page, 'Shelve mixing mixing/d').click()

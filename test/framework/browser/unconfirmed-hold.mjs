@@ -8,7 +8,7 @@ await run(async page => {
   await page.getByRole('button', { name: 'Close' }).click()
 
   await page.getByRole('button', { name: 'HOLD dosing' }).click()
-  const warning = page.getByRole('alert').filter({ hasText: /^dosing: .*stop the equipment locally/ })
+  const warning = page.getByRole('alert').filter({ hasText: /^HOLD dosing: sent.*stop the equipment locally/ })
   await warning.waitFor()
   // The warning outlasts its button, which goes with the layout.
   await pictures(page, 'unconfirmed-hold')
@@ -17,5 +17,6 @@ await run(async page => {
   await page.setViewportSize({ width: 1440, height: 700 })
   await inSight(warning)
   await step('answer')
-  await warning.waitFor({ state: 'detached' })
+  await page.getByRole('status').getByText('HOLD dosing: done.').waitFor()
+  assert.equal(await warning.count(), 0)
 })

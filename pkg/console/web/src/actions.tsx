@@ -1,40 +1,19 @@
-// The form that asks before an action, and what an operator does with alarms: acknowledge and shelve them.
-import { type Signal, signal, useSignal } from '@preact/signals'
+// What an operator does with alarms: acknowledge and shelve them.
+import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
-import { useEffect, useRef } from 'preact/hooks'
-import { act } from './connection'
-import type { Alarm, Missed } from './model'
-import { Act, Failure, Field, Next, useFailure } from './parts'
+import type { Submit } from './attempt'
+import { Act, Next } from './buttons'
+import { Ask, Duration, Form } from './form'
+import type { Alarm } from './model'
+import { Field } from './parts'
 import { counted } from './text'
 
 // alarmsPerRequest keeps a request below the size that the plugin accepts.
 const alarmsPerRequest = 100
-const durations = { 15: '15 min', 60: '1 h', 240: '4 h', 480: '8 h', 1440: '24 h', 10080: '7 days' }
 
-// question is the open form. It keeps the alarms as they were on the screen, so that it does not acknowledge a later one.
-const question = signal<ComponentChildren>(null)
-const close = () => {
-  question.value = null
-}
-// The form must not reach another site.
-addEventListener('hashchange', close)
-
-// Question shows the open form. It is not modal: HOLD stays within reach.
-export const Question = () => <>{question.value}</>
-
-async function acknowledge(alarms: Alarm[], reason = '') {
-  let begunAgain = 0
-  let gone = 0
-  for (let first = 0; first < alarms.length; first += alarmsPerRequest) {
-    const seen = alarms.slice(first, first + alarmsPerRequest).map(({ name, id }) => ({ name, id }))
-    const missed = await act<Missed>({ acknowledge: { alarms: seen, reason } })
-    begunAgain += missed.begunAgain
-    gone += missed.gone
-  }
-  if (begunAgain) throw new Error(`Still unacknowledged: ${counted(begunAgain, 'alarm')} began again. Look at the list again.`)
-  if (reason.trim() && gone === alarms.length)
-    throw new Error('Your note is not recorded: another user was first, and the alarm has returned to normal.')
-}
+const acknowledgement = (alarms: Alarm[], reason = '') => ({
+  acknowledge: { alarms: alarms.map(({ name, id }) => ({ name, id })), reason },
+})
 
 export const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')
 
@@ -47,21 +26,21 @@ export function AlarmActions({ alarm }: { alarm: Alarm }) {
       {alarm.command && <Next unit={alarm.unit!} command={alarm.command} />}
       {alarm.mayAcknowledge && (
         <>
-          <Act label={`Acknowledge ${name}`} run={() => acknowledge([alarm])}>
+          <Act label={`Acknowledge ${name}`} title={`Acknowledge ${name}`} action={acknowledgement([alarm])}>
             Acknowledge
           </Act>
-          <Ask label={`Note for ${name}`} form={() => <Acknowledge key={Symbol()} alarms={[alarm]} />}>
+          <Ask label={`Note for ${name}`} form={() => <Acknowledge alarms={[alarm]} />}>
             Note
           </Ask>
         </>
       )}
       {alarm.mayShelve && !shelved && (
-        <Ask label={`Shelve ${name}`} form={() => <Shelve key={Symbol()} alarm={alarm} />}>
+        <Ask label={`Shelve ${name}`} form={() => <Shelve alarm={alarm} />}>
           Shelve
         </Ask>
       )}
       {alarm.mayShelve && shelved && (
-        <Act label={`Unshelve ${name}`} run={() => act({ shelve: { alarm: alarm.name, minutes: 0 } })}>
+        <Act label={`Unshelve ${name}`} title={`Unshelve ${name}`} action={{ shelve: { alarm: alarm.name, minutes: 0 } }}>
           Unshelve
         </Act>
       )}
@@ -72,21 +51,21 @@ export function AlarmActions({ alarm }: { alarm: Alarm }) {
 // AcknowledgeMany is the button for several alarms.
 export function AcknowledgeMany({ alarms, children }: { alarms: Alarm[]; children: ComponentChildren }) {
   const waiting = alarms.filter(alarm => alarm.mayAcknowledge)
-  return waiting.length ? <Ask form={() => <Acknowledge key={Symbol()} alarms={waiting} />}>{children}</Ask> : null
+  return waiting.length ? <Ask form={() => <Acknowledge alarms={waiting} />}>{children}</Ask> : null
 }
-
-// Ask is a button that opens a form.
-export const Ask = ({ form, label, children }: { form: () => ComponentChildren; label?: string; children: ComponentChildren }) => (
-  <button type="button" aria-label={label} onClick={() => (question.value = form())}>
-    {children}
-  </button>
-)
 
 function Acknowledge({ alarms }: { alarms: Alarm[] }) {
   const note = useSignal('')
-  const what = alarms.length === 1 ? nameOf(alarms[0]) : counted(alarms.length, 'alarm')
+  const title = `Acknowledge ${alarms.length === 1 ? nameOf(alarms[0]) : counted(alarms.length, 'alarm')}`
+  const submit: Submit = send => {
+    for (let first = 0; first < alarms.length; first += alarmsPerRequest) {
+      const some = alarms.slice(first, first + alarmsPerRequest)
+      const part = some.length < alarms.length ? ` (${first + 1} to ${first + some.length})` : ''
+      send(title + part, acknowledgement(some, note.value))
+    }
+  }
   return (
-    <Form verb="Acknowledge" what={what} run={() => acknowledge(alarms, note.value)}>
+    <Form verb="Acknowledge" title={title} submit={submit}>
       <p>This means "seen". This does not release holds or interlocks. Alarms raised from now on are not included.</p>
       <Field of={note} label="Note (optional)" />
     </Form>
@@ -96,91 +75,16 @@ function Acknowledge({ alarms }: { alarms: Alarm[] }) {
 function Shelve({ alarm }: { alarm: Alarm }) {
   const reason = useSignal('')
   const minutes = useSignal(60)
-  const shelve = async () => {
+  const title = `Shelve ${nameOf(alarm)}`
+  const submit: Submit = send => {
     if (!reason.value.trim()) throw new Error('Give a reason.')
-    await act({ shelve: { alarm: alarm.name, reason: reason.value, minutes: minutes.value } })
+    send(title, { shelve: { alarm: alarm.name, reason: reason.value, minutes: minutes.value } })
   }
   return (
-    <Form verb="Shelve" what={nameOf(alarm)} run={shelve}>
-      <p>A shelved alarm makes no sound and is not counted, on all screens. It is still recorded, and its cause still holds a Unit.</p>
+    <Form verb="Shelve" title={title} submit={submit}>
+      <p>A shelved alarm makes no sound and is counted apart, on all screens. It is still recorded, and its cause still holds a Unit.</p>
       <Field of={reason} label="Reason" />
       <Duration of={minutes} />
     </Form>
-  )
-}
-
-// Duration is a choice of minutes.
-export const Duration = ({ of }: { of: Signal<number> }) => (
-  <label>
-    Duration
-    <select value={of.value} onChange={event => (of.value = Number(event.currentTarget.value))}>
-      {Object.entries(durations).map(([value, text]) => (
-        <option key={value} value={value}>
-          {text}
-        </option>
-      ))}
-    </select>
-  </label>
-)
-
-type FormProps = {
-  verb: string
-  what: string
-  title?: string
-  once?: boolean
-  run: (isOpen: () => boolean) => Promise<void>
-  children: ComponentChildren
-}
-
-// Form asks before it runs an action, and closes if the action succeeds. With once, the user cannot repeat a failed action.
-export function Form({ verb, what, title = `${verb} ${what}`, once, run, children }: FormProps) {
-  const form = useRef<HTMLFormElement>(null)
-  const busy = useSignal(false)
-  const failure = useFailure()
-  const ended = useSignal(false)
-  useEffect(() => {
-    const opener = document.activeElement as HTMLElement | null
-    form.current?.querySelector<HTMLElement>('[tabindex], input, select, button[type=button]')?.focus()
-    return () => opener?.focus({ preventScroll: true })
-  }, [])
-  const send = async (event: Event) => {
-    event.preventDefault()
-    if (busy.value || ended.value) return
-    const asked = question.value
-    const isOpen = () => question.value === asked
-    busy.value = true
-    try {
-      await run(isOpen)
-      if (isOpen()) close()
-    } catch (error) {
-      failure.value = error as Error
-      ended.value = Boolean(once)
-    }
-    busy.value = false
-  }
-  return (
-    <form
-      class="panel question"
-      aria-labelledby="question"
-      ref={form}
-      onSubmit={send}
-      onKeyDown={event => {
-        if (event.key === 'Escape') close()
-      }}
-    >
-      <h2 id="question">{title}?</h2>
-      {children}
-      {failure.value && <Failure of={failure} />}
-      <div class="buttons">
-        {!ended.value && (
-          <button type="submit" class="main" aria-busy={busy.value}>
-            {verb}
-          </button>
-        )}
-        <button type="button" onClick={close}>
-          {ended.value ? 'Close' : 'Cancel'}
-        </button>
-      </div>
-    </form>
   )
 }

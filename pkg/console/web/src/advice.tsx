@@ -1,7 +1,7 @@
 // The next steps of a Unit. The server decides them.
+import { Next } from './buttons'
 import type { AdvisedStep, AllowedCommand, UnitHead } from './model'
 import { OverrideButton } from './overrides'
-import { Next } from './parts'
 import { route, to } from './route'
 
 type Props = { unit: UnitHead; site: string }

@@ -1,12 +1,15 @@
 import { signal, useSignal } from '@preact/signals'
 import { AcknowledgeMany, AlarmActions, nameOf } from './actions'
-import { frame, head, order, outage, row } from './connection'
-import { FailedHolds } from './hold'
+import { Next } from './buttons'
+import { delay, frame, head, order, outage, row } from './connection'
 import { List, useStableOrder } from './list'
 import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
-import { Cause, lookOf, Next, Priority, Search, Sentence, Sign, State } from './parts'
+import { Cause, lookOf, Priority, Search, Sentence, Sign, State } from './parts'
 import { addressOf, route, to } from './route'
 import { clock, counted, isLengthy, lastKnown, since } from './text'
+
+// slowDelay is the response time in milliseconds from which the banner reports a slow cluster.
+const slowDelay = 2000
 
 export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
 
@@ -48,7 +51,6 @@ export function Banner({ of }: { of: Frame }) {
   const lost = outage.value
   return (
     <aside class="banner" aria-label="What needs action">
-      <FailedHolds />
       <div role="alert">
         {lost && (
           <p class="outage">
@@ -62,8 +64,22 @@ export function Banner({ of }: { of: Frame }) {
         )}
       </div>
       {known(of) && (of.banner ? <First alarm={of.banner} site={of.site} /> : <p class="first dim">{quiet(of)}</p>)}
+      <Remarks of={of} />
       <Abnormal of={of} />
     </aside>
+  )
+}
+
+// Remarks has what the first alarm would otherwise hide. Without a first alarm, its place counts the shelved ones.
+function Remarks({ of }: { of: Frame }) {
+  const slow = !outage.value && delay.value >= slowDelay
+  const shelved = known(of) && of.banner && of.shelved
+  if (!slow && !shelved) return null
+  return (
+    <div class="remarks">
+      {slow && <span class="flag">Slow: a reply takes {Math.round(delay.value / 1000)} s</span>}
+      {shelved && <a href={to(of.site, 'alarms')}>{counted(shelved, 'alarm')} shelved</a>}
+    </div>
   )
 }
 

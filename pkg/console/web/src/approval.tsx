@@ -1,9 +1,10 @@
 // The approval and the rejection of a machine.
 import { useSignal } from '@preact/signals'
-import { Ask, Form } from './actions'
-import { act } from './connection'
+import { type Submit, useAttempt, useDraft } from './attempt'
+import { frame, read } from './connection'
+import { Ask, Form } from './form'
 import type { Approval, Declared, MachineReview, MachineRow } from './model'
-import { Act, Choice, Field } from './parts'
+import { Button, Choice, Field, Task } from './parts'
 import { Review } from './review'
 
 // missingChoice returns what the user must do before the review, or ''.
@@ -19,13 +20,14 @@ function missingChoice({ role, disk, hostname, fingerprint, acceptShared, keepUn
 
 // Approve is the form. A field has its declared value until the user changes it.
 export function Approve({ machine }: { machine: MachineRow }) {
-  const chosen = useSignal<Partial<Approval> | null>(null)
+  const { site } = frame.value!
+  const attempt = useAttempt(site, () => (chosen.value = reviewed.value = null))
+  const { entries: chosen } = useDraft<Partial<Approval>>(`${site} ${machine.name}`, attempt.mayHaveArrived)
   const choose = (choice: Partial<Approval>) => (chosen.value = { ...chosen.value, ...choice })
   // A review is valid only for the choices with which it was requested.
   const reviewed = useSignal<{ choices: string; review: MachineReview } | null>(null)
-  const sending = useSignal(false)
   if (machine.waitsFor !== 'approval')
-    return chosen.value && !sending.value ? (
+    return chosen.value && !attempt.busy ? (
       <p class="warning">The machine no longer waits for approval. Check whether it has your choices.</p>
     ) : null
   if (!machine.mayAct) return <p class="dim">You do not have permission to approve this machine.</p>
@@ -40,14 +42,10 @@ export function Approve({ machine }: { machine: MachineRow }) {
   const choices = JSON.stringify(approval)
   const review = reviewed.value?.choices === choices ? reviewed.value.review : null
   const requestReview = async () => {
-    reviewed.value = { choices, review: await act<MachineReview>({ approve: approval }) }
+    reviewed.value = { choices, review: await read<MachineReview>({ approve: approval }) }
   }
-  const approve = async () => {
-    sending.value = true
-    await act({ approve: { ...approval, review: review?.hash, renew: Boolean(review?.renewal) } })
-      .then(() => (chosen.value = reviewed.value = null))
-      .finally(() => (sending.value = false))
-  }
+  const approve: Submit = send =>
+    send(`Approve ${machine.title}`, { approve: { ...approval, review: review?.hash, renew: Boolean(review?.renewal) } })
   const mark = (isDeclared: boolean) => isDeclared && <b> (declared)</b>
   return (
     <form class="fields" onSubmit={event => event.preventDefault()}>
@@ -111,17 +109,15 @@ export function Approve({ machine }: { machine: MachineRow }) {
       )}
       {review && <Review of={review} />}
       <div class="buttons">
-        <Act main={!review} disabled={Boolean(missing)} run={requestReview}>
+        <Task main={!review} disabled={Boolean(missing)} run={requestReview}>
           {review ? 'Review again' : 'Review'}
-        </Act>
+        </Task>
         {review && (
-          <Act main run={approve}>
+          <Button main busy={attempt.busy} click={() => attempt.start(approve)}>
             Approve
-          </Act>
+          </Button>
         )}
-        {machine.mayReject && (
-          <Ask form={() => <Reject key={Symbol()} machine={machine} done={() => (chosen.value = null)} />}>Reject…</Ask>
-        )}
+        {machine.mayReject && <Ask form={() => <Reject machine={machine} done={() => (chosen.value = null)} />}>Reject…</Ask>}
         <span class="dim" role="status">
           {missing}
         </span>
@@ -132,8 +128,9 @@ export function Approve({ machine }: { machine: MachineRow }) {
 
 function Reject({ machine, done }: { machine: MachineRow; done: () => void }) {
   const reason = useSignal('')
+  const title = `Reject ${machine.title}`
   return (
-    <Form verb="Reject" what={machine.title} run={() => act({ reject: { machine: machine.name, reason: reason.value } }).then(done)}>
+    <Form verb="Reject" title={title} submit={send => send(title, { reject: { machine: machine.name, reason: reason.value } })} done={done}>
       <Field of={reason} label="Rejection reason" />
     </Form>
   )

@@ -1,7 +1,7 @@
 // The channels of a device: their list, their values, and a manifest that makes them tags.
 import { useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
-import { act } from './connection'
+import { read } from './connection'
 import { List } from './list'
 import { Manifest } from './manifest'
 import type { Action, ChannelList, DeviceRow, ModuleChannel } from './model'
@@ -17,16 +17,16 @@ function useRead<T>(action: Omit<Action, 'id'> | false, every: number, once = fa
   useEffect(() => {
     if (!action) return
     let ended = false
-    const read = async () => {
-      const next = await act<T>(action).then(
+    const repeat = async () => {
+      const next = await read<T>(action).then(
         result => ({ key, result }),
         (error: Error) => ({ key, problem: error.message }),
       )
       if (ended) return
       last.value = next
-      if (!once || 'problem' in next) timer = window.setTimeout(read, every)
+      if (!once || 'problem' in next) timer = window.setTimeout(repeat, every)
     }
-    let timer = window.setTimeout(read, 200) // The user may still type.
+    let timer = window.setTimeout(repeat, 200) // The user may still type.
     return () => {
       ended = true
       last.value = null

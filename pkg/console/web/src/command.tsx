@@ -1,9 +1,8 @@
-import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import { sendCommand } from './connection'
+import { type Submit, useAttempt, useDraft } from './attempt'
 import { Planned } from './logic'
 import type { Blocker, Parameter, UnitHead } from './model'
-import { Act, Failure, Field, Mark, Sentence, useFailure } from './parts'
+import { Button, Mark, Problem, Sentence, TextField } from './parts'
 import { closeReview } from './route'
 
 const manualMinutes: Parameter = { name: 'Manual run duration', unit: 'min', value: 15, default: 15, low: 1, high: 480 }
@@ -11,55 +10,62 @@ const manualMinutes: Parameter = { name: 'Manual run duration', unit: 'min', val
 function minutesOf(text: string) {
   const { name, low, high } = manualMinutes
   const minutes = Number(text)
-  if (minutes >= low! && minutes <= high!) return Math.floor(minutes)
+  if (/^\s*\d+\s*$/.test(text) && minutes >= low! && minutes <= high!) return minutes
   throw new Error(`Nothing was sent. ${name} must be a whole number from ${low} to ${high}.`)
 }
 
+// Entries is what the user has typed. typed has the text of each number that the user has changed.
+type Entries = { reason?: string; batch?: string; typed?: Map<string, string> }
+
 // Review shows what a command does, and the problems that prevent it, before it is sent. If the Unit no longer allows the command, it
-// closes, unless it has input or a result to show.
-export function Review({ unit, label }: { unit: UnitHead; label: string }) {
-  const reason = useSignal('')
-  const batch = useSignal('')
-  // typed has the text of each number that the user has changed.
-  const typed = useSignal<Map<string, string>>(new Map())
+// closes, unless it has entries or waits for a reply.
+export function Review({ site, unit, label }: { site: string; unit: UnitHead; label: string }) {
+  const opened = useRef(location.hash).current
+  const close = () => {
+    entries.value = null
+    closeReview(opened)
+  }
+  const attempt = useAttempt(site, close)
+  const { entries, restored } = useDraft<Entries>(`${site} ${unit.name} ${label}`, attempt.mayHaveArrived)
+  const enter = (changed: Entries) => (entries.value = { ...entries.value, ...changed })
+  const { reason = '', batch = '', typed = new Map<string, string>() } = entries.value ?? {}
+  const reasonField = { value: reason, set: (reason: string) => enter({ reason }) }
   const title = useRef<HTMLHeadingElement>(null)
   useEffect(() => title.current?.focus(), [])
-  const failure = useFailure()
-  const sending = useSignal(false)
-  const wasSent = useRef(false)
-  const opened = useRef(location.hash).current
-  const close = () => closeReview(opened)
   const allowed = unit.commands?.find(command => command.label === label)
   const last = useRef(allowed)
   const command = (last.current = allowed ?? last.current)
-  const keep = allowed || sending.value || failure.value || reason.value || batch.value || typed.value.size > 0
-  useEffect(() => (keep ? undefined : close()), [keep])
-  if (!keep || !command) return null
+  const keep = command && (allowed || attempt.busy || entries.value)
+  useEffect(() => (keep ? undefined : closeReview(opened)), [Boolean(keep)])
+  if (!keep) return null
   const refused = command.blocked
-  const impossible = !allowed && !sending.value
+  const impossible = !allowed && !attempt.busy
   const manualRun = command.manual && command.to === 'Running'
   // The blockers are those of the automatic command. A manual one is listed only if none of the final ones concerns it.
   const blockers = unit.blockers?.filter(found => found.overridable || !command.manual) ?? []
   const parameters = command.to === 'Running' ? (unit.parameters ?? []) : []
   const fields = manualRun ? [manualMinutes, ...parameters] : parameters
-  const textOf = (field: Parameter) => typed.value.get(field.name) ?? String(command.name === 'START' ? field.default : field.value)
-  const send = async (override: boolean) => {
-    const changed = parameters.filter(({ name }) => typed.value.has(name))
-    const sent = sendCommand({
-      unit: unit.name,
-      name: command.name,
-      reason: reason.value,
-      override,
-      batch: batch.value,
-      // RESTART keeps the values of the run.
-      parameters: command.name === 'START' ? Object.fromEntries(parameters.map(field => [field.name, field.default])) : undefined,
-      typed: Object.fromEntries(changed.map(field => [field.name, textOf(field)])),
-      manual: command.manual,
-      manualMinutes: manualRun ? minutesOf(textOf(manualMinutes)) : undefined,
-    })
-    sending.value = wasSent.current = true
-    await sent.then(close).finally(() => (sending.value = false))
-  }
+  const textOf = (field: Parameter) => typed.get(field.name) ?? String(command.name === 'START' ? field.default : field.value)
+  const submit =
+    (override: boolean): Submit =>
+    send => {
+      const changed = fields.filter(({ name }) => typed.has(name))
+      const values = [batch.trim() && `batch ${batch.trim()}`, ...changed.map(field => `${field.name} ${textOf(field)}`)].filter(Boolean)
+      send(`${label} ${unit.name}${values.length ? ` (${values.join(', ')})` : ''}`, {
+        command: {
+          unit: unit.name,
+          name: command.name,
+          reason,
+          override,
+          batch,
+          // RESTART keeps the values of the run.
+          parameters: command.name === 'START' ? Object.fromEntries(parameters.map(field => [field.name, field.default])) : undefined,
+          typed: Object.fromEntries(changed.filter(field => field !== manualMinutes).map(field => [field.name, textOf(field)])),
+          manual: command.manual,
+          manualMinutes: manualRun ? minutesOf(textOf(manualMinutes)) : undefined,
+        },
+      })
+    }
   const unsafe = command.name === 'RESET' && unit.safeState?.open
   const bypassWarnings = command.to === 'Running' ? unit.bypassWarnings : undefined
   const hasOtherBypasses = unit.bypassed?.length !== bypassWarnings?.length
@@ -80,9 +86,10 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
           <b>
             {label} is no longer possible: {unit.missing ? 'the Unit is deleted' : `the Unit is ${unit.state}`}.
           </b>{' '}
-          {!wasSent.current && 'Your entries were not sent.'}
+          {!attempt.tried && 'Your entries were not sent.'}
         </p>
       )}
+      {restored && <p class="warning">This form has entries that were typed earlier, and not sent. Check them.</p>}
       <p hidden={impossible}>
         {unit.state} → <b>{command.to}</b>.{command.manual && !manualRun && ' The reset sequence does not run, so nothing moves.'}
         {manualRun && ' No sequence runs: you switch the Outputs and Commands. At the end of the time, the Unit is held.'}
@@ -109,7 +116,7 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
             <h3>{label} is refused until these problems are solved</h3>
             <ul class="entries">
               {blockers.map(found => (
-                <Problem key={`${found.subject}${found.what}`} of={found} />
+                <BlockerEntry key={`${found.subject}${found.what}`} of={found} />
               ))}
             </ul>
             {unit.unlistedBlockers && <p>The Unit has {unit.unlistedBlockers} more problems.</p>}
@@ -126,33 +133,33 @@ export function Review({ unit, label }: { unit: UnitHead; label: string }) {
                 type="text"
                 inputMode="decimal"
                 value={textOf(field)}
-                onInput={event => (typed.value = new Map(typed.value).set(field.name, event.currentTarget.value))}
+                onInput={event => enter({ typed: new Map(typed).set(field.name, event.currentTarget.value) })}
               />
             </label>
           ))}
-          {command.name === 'START' && <Field of={batch} label="Batch id (optional)" most={64} />}
+          {command.name === 'START' && <TextField value={batch} set={batch => enter({ batch })} label="Batch id (optional)" most={64} />}
         </>
       )}
-      {(!refused || (reason.value && !overridable)) && <Field of={reason} label="Reason (optional)" />}
+      {(!refused || (reason && !overridable)) && <TextField {...reasonField} label="Reason (optional)" />}
       {overridable && (
         <details>
           <summary>Ignore these problems</summary>
-          <Field of={reason} label="Why is that safe? The reason is recorded." />
-          {reason.value.trim() && !impossible && (
+          <TextField {...reasonField} label="Why is that safe? The reason is recorded." />
+          {reason.trim() && !impossible && (
             <p>
-              <Act reportTo={failure} run={() => send(true)}>
+              <Button busy={attempt.busy} click={() => attempt.start(submit(true))}>
                 {label} anyway
-              </Act>
+              </Button>
             </p>
           )}
         </details>
       )}
-      {failure.value && <Failure of={failure} />}
+      <Problem of={attempt.problem} />
       <div class="buttons">
         {!refused && !impossible && (
-          <Act reportTo={failure} main={!bypassWarnings} run={() => send(false)}>
+          <Button busy={attempt.busy} main={!bypassWarnings} click={() => attempt.start(submit(false))}>
             {bypassWarnings ? `${label} anyway` : label}
-          </Act>
+          </Button>
         )}
         <button type="button" onClick={close}>
           {refused || impossible ? 'Close' : 'Cancel'}
@@ -171,7 +178,7 @@ export const BypassWarnings = ({ of }: { of: string[] }) => (
   </ul>
 )
 
-const Problem = ({ of }: { of: Blocker }) => (
+const BlockerEntry = ({ of }: { of: Blocker }) => (
   <li>
     {of.mark ? <Mark of={of.mark} /> : <span />}
     <Sentence subject={of.subject} what={of.what} todo={of.todo} />

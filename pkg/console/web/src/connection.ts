@@ -2,7 +2,7 @@
 import { batch, computed, signal, type Signal } from '@preact/signals'
 import { admit, onLogin, shared, unavailable } from './admission'
 import { loggedIn, login } from './login'
-import type { Action, Frame, Place, Request, Update } from './model'
+import type { Action, Frame, Place, Reply, Request, Update } from './model'
 
 // silenceTimeout is the time without a message after which the page counts as disconnected. The console sends something each second.
 const silenceTimeout = 3000
@@ -20,6 +20,8 @@ export const shown = signal<Place | null>(null)
 export const now = signal(Date.now())
 export const delay = signal(0)
 export const refused = signal(false)
+// refusal is the reason why the console does not show the requested cluster.
+export const refusal = signal('')
 
 const rows = new Map<string, Signal<unknown>>()
 const lastMessageAt = signal(0)
@@ -54,20 +56,7 @@ let visibleUnits: string[] = []
 let lastActionID = 0
 // uptime is the console's clock at its last heartbeat. Each action returns it, so that the console recognizes a late one.
 let uptime = 0
-const pendingActions = new Map<number, { resolve: (result: unknown) => void; reject: (error: Error) => void }>()
-
-// HarmlessRefusal is the refusal of HOLD, STOP or ABORT by a Unit that needs no stop.
-class HarmlessRefusal extends Error {}
-
-// OutageError is the failure of an action during an outage. afterwards replaces its message when the outage ends.
-export class OutageError extends Error {
-  afterwards: string
-  constructor(message: string, afterwards = '') {
-    super(message)
-    this.afterwards = afterwards
-  }
-}
-const wasUnknown = 'The result was unknown. Check the state before you try again.'
+const awaited = new Map<number, (reply: Reply) => void>()
 
 function send(message: Request) {
   if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message))
@@ -79,7 +68,8 @@ function apply(update: Update) {
   if (update.place) {
     // The rows stay until the new order comes, with the same message: components may follow their signals.
     head.value = null
-    shown.value = update.place
+    // On a slow link, the user may have left that place already.
+    shown.value = update.place.number === place.number ? update.place : null
   }
   if (update.head !== undefined) head.value = update.head
   for (const [key, value] of Object.entries(update.rows ?? {})) {
@@ -93,12 +83,8 @@ function apply(update: Update) {
     for (const key of rows.keys()) if (!remaining.has(key)) rows.delete(key)
   }
   if (update.reply) {
-    const { id, error, harmless, outage, unknown, result } = update.reply
-    const action = pendingActions.get(id)
-    pendingActions.delete(id)
-    if (outage) action?.reject(new OutageError(error!, unknown ? wasUnknown : ''))
-    else if (error) action?.reject(harmless ? new HarmlessRefusal(error) : new Error(error))
-    else action?.resolve(result)
+    awaited.get(update.reply.id)?.(update.reply)
+    awaited.delete(update.reply.id)
   }
 }
 
@@ -108,6 +94,7 @@ let held: Update[] | null = null
 function receive(event: MessageEvent) {
   const update: Update = JSON.parse(event.data)
   uptime = update.uptime ?? uptime
+  refusal.value = update.refusal ?? ''
   if (held && update.reply) return apply(update)
   if (held && !update.frame?.ready) {
     unavailable.value = update.frame?.outage?.message ?? unavailable.value
@@ -159,9 +146,8 @@ export async function connect() {
     clearInterval(watchdog)
     opening.onclose = null
     opening.close()
-    for (const action of pendingActions.values())
-      action.reject(new OutageError('The connection was lost. The result is unknown. Check the state before you try again.', wasUnknown))
-    pendingActions.clear()
+    for (const [id, resolve] of awaited) resolve({ id, outcome: 'unknown', error: 'The connection was lost.' })
+    awaited.clear()
     setTimeout(connect, delay)
   }
 }
@@ -185,7 +171,7 @@ export const logOut = () => send({ logOut: true })
 
 // show asks for a view.
 export function show(next: Place) {
-  place = { ...next, cluster, zone: Intl.DateTimeFormat().resolvedOptions().timeZone }
+  place = { ...next, cluster, zone: Intl.DateTimeFormat().resolvedOptions().timeZone, number: (place.number ?? 0) + 1 }
   visibleUnits = []
   shown.value = null
   send({ show: place })
@@ -207,30 +193,19 @@ export function silence() {
 // showOlder adds older records to the journal.
 export const showOlder = () => send({ older: true })
 
-// act sends an action and returns its result.
-export function act<T = void>(action: Omit<Action, 'id'>): Promise<T> {
+export type Order = Omit<Action, 'id' | 'uptime'>
+
+// request sends an action and returns its reply. The actions of the user go through life.ts.
+export function request(action: Order): Promise<Reply> {
   const id = ++lastActionID
-  return new Promise<T>((resolve, reject) => {
-    if (socket?.readyState !== WebSocket.OPEN) return reject(new OutageError('There is no connection. Nothing was sent.'))
-    pendingActions.set(id, { resolve: resolve as (result: unknown) => void, reject })
-    send({ do: { id, uptime, ...action } })
-  })
+  if (socket?.readyState !== WebSocket.OPEN) return Promise.resolve({ id, outcome: 'not sent', error: 'There was no connection.' })
+  send({ do: { id, uptime, ...action } })
+  return new Promise(resolve => awaited.set(id, resolve))
 }
 
-// confirmationTimeout is the time after which the page reports HOLD, STOP or ABORT as not confirmed. The console keeps trying.
-const confirmationTimeout = 5000
-const stopLocally = 'The safe state is not confirmed: stop the equipment locally.'
-
-// sendCommand sends a command to a Unit. A failure of HOLD, STOP or ABORT advises a local stop, unless it is known to be harmless.
-export function sendCommand(command: NonNullable<Action['command']>): Promise<void> {
-  const sent = act({ command })
-  if (!['HOLD', 'STOP', 'ABORT'].includes(command.name)) return sent
-  const timeout = new Promise<void>((_, reject) =>
-    setTimeout(reject, confirmationTimeout, new Error(`${command.name} is not confirmed yet.`)),
-  )
-  return Promise.race([sent, timeout]).catch((error: Error) => {
-    if (error instanceof HarmlessRefusal) throw error
-    const afterwards = `${command.name} was not confirmed. If the equipment still runs, send it again, or stop the equipment locally.`
-    throw new OutageError(`${error.message} ${stopLocally}`, afterwards)
-  })
+// read returns the result of an action that changes nothing.
+export async function read<T>(action: Order): Promise<T> {
+  const { outcome, error, result } = await request(action)
+  if (outcome !== 'done') throw new Error(error)
+  return result as T
 }

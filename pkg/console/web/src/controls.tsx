@@ -1,24 +1,23 @@
 // The ways to write a tag. The server decides whether a value is allowed.
 import { type Signal, useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import { Ask, Form } from './actions'
-import { act } from './connection'
+import type { Submit } from './attempt'
+import { Act } from './buttons'
 import { isBool } from './curve'
+import { Ask, Form } from './form'
 import type { TagValue, UnitHead } from './model'
-import { Act, Field } from './parts'
+import { Field } from './parts'
 import { numberOf } from './trends'
 
-type Props = { tag: TagValue; unit: UnitHead; failure?: Signal<Error | null> }
+type Props = { tag: TagValue; unit: UnitHead }
 
-// latest is the last write, until it has its result. A double click sends it only once.
-let latest: { key: string; result: Promise<void> } | undefined
-
-function write({ tag, unit }: Props, value: string, prefilled?: string, reason = '') {
-  const key = `${unit.name} ${tag.name} ${value}`
-  if (latest?.key === key) return latest.result
-  const result = act({ write: { unit: unit.name, tag: tag.name, value, reason, prefilled: value === prefilled } })
-  latest = { key, result }
-  return result.finally(() => latest?.result === result && (latest = undefined))
+// writing returns the title and the action of a write.
+function writing({ tag, unit }: Props, value: string, prefilled?: string, reason = '') {
+  const shown = tag.texts?.[isBool(tag) ? Number(value === 'true') : value] ?? [value || '""', tag.unit].join(' ').trim()
+  return {
+    title: tag.pulse && isBool(tag) ? `Press ${tag.name} of ${unit.name}` : `Write ${shown} to ${tag.name} of ${unit.name}`,
+    action: { write: { unit: unit.name, tag: tag.name, value, reason, prefilled: value === prefilled } },
+  }
 }
 
 const isReserved = ({ tag, unit }: Props) => tag.role !== 'Setpoint' && unit.reservedTags?.includes(tag.name)
@@ -48,13 +47,13 @@ export function Control(props: Props) {
   const { tag, unit } = props
   if (tag.pulse && isBool(tag))
     return (
-      <Act repeats reportTo={props.failure} label={`Press ${tag.name}`} run={() => write(props, 'true')}>
+      <Act label={`Press ${tag.name}`} {...writing(props, 'true')}>
         Press
       </Act>
     )
   if (unit.manualUntil) return isBool(tag) ? <Switch {...props} /> : <Setter {...props} />
   return (
-    <Ask label={`Write ${tag.name}`} form={() => <WriteForm key={Symbol()} {...props} />}>
+    <Ask label={`Write ${tag.name}`} form={() => <WriteForm {...props} />}>
       Write…
     </Ask>
   )
@@ -65,11 +64,9 @@ const Switch = (props: Props) => (
   <span class="switch" role="group" aria-label={`Switch ${props.tag.name}`}>
     {['false', 'true'].map((value, position) => (
       <Act
-        repeats
-        reportTo={props.failure}
         pressed={numberOf(commandedOf(props)) === position}
         disabled={Boolean(forbiddenBy(props)) && numberOf(props.tag.safeValue) !== position}
-        run={() => write(props, value)}
+        {...writing(props, value)}
       >
         {props.tag.texts?.[position]}
       </Act>
@@ -90,14 +87,7 @@ function Setter(props: Props) {
   return (
     <form class="setter" onSubmit={event => event.preventDefault()}>
       <Entry tag={props.tag} of={typed} />
-      <Act
-        submits
-        repeats
-        reportTo={props.failure}
-        label={`Set ${props.tag.name}`}
-        disabled={forbidden}
-        run={() => write(props, typed.value, untouched.current)}
-      >
+      <Act submits label={`Set ${props.tag.name}`} disabled={forbidden} {...writing(props, typed.value, untouched.current)}>
         Set
       </Act>
     </form>
@@ -139,8 +129,12 @@ function WriteForm(props: Props) {
   const prefilled = useRef(value.value).current
   const reason = useSignal('')
   const range = [tag.low !== undefined && `from ${tag.low}`, tag.high !== undefined && `to ${tag.high}`, tag.unit].filter(part => part)
+  const submit: Submit = send => {
+    const { title, action } = writing(props, value.value, prefilled, reason.value)
+    send(title, action)
+  }
   return (
-    <Form verb="Write" what={`${tag.name} of ${unit.name}`} run={() => write(props, value.value, prefilled, reason.value)}>
+    <Form verb="Write" title={`Write ${tag.name} of ${unit.name}`} submit={submit}>
       {tag.description && <p>{tag.description}</p>}
       <label>
         New value {range.length > 0 && `(${range.join(' ')})`}

@@ -1,6 +1,7 @@
 import { computed, signal, useSignalEffect } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import { Contained } from './contained'
 import { pointed } from './pointer'
 
 const top = signal(0)
@@ -120,7 +121,7 @@ export function List({ keys, size, sight, label, children }: Props) {
             aria-posinset={index + 1}
             style={{ transform: `translateY(${ends[index - 1] ?? 0}px)`, minHeight: `${size(key)}px` }}
           >
-            {children(key)}
+            <Contained>{children(key)}</Contained>
           </li>
         )
       })}

@@ -1,8 +1,9 @@
 import { Approve } from './approval'
-import { act, frame, head, order, row } from './connection'
+import { Act } from './buttons'
+import { frame, head, order, row } from './connection'
 import { Clusters, OperationDetails } from './maintenance'
 import type { MachineRow, MachinesHead } from './model'
-import { Act, reveal } from './parts'
+import { reveal } from './parts'
 import { route, to } from './route'
 import { clock, lastKnown, since } from './text'
 
@@ -123,7 +124,9 @@ function Details({ machine }: { machine: MachineRow }) {
       {machine.waitsFor === 'reboot' && machine.mayAct && (
         <>
           <p>The server drains the Node first. If an active Unit needs the machine, the reboot waits.</p>
-          <Act run={() => act({ reboot: { machine: machine.name } })}>Reboot now</Act>
+          <Act title={`Reboot ${machine.title}`} action={{ reboot: { machine: machine.name } }}>
+            Reboot now
+          </Act>
         </>
       )}
       <Approve machine={machine} />

@@ -6,17 +6,21 @@ import './journal.css'
 import './unit.css'
 import './trend.css'
 import './equipment.css'
+import './outcomes.css'
 import { computed, effect, signal } from '@preact/signals'
 import { render } from 'preact'
 import { Gate, Offer, Visitors } from './account'
 import { admission, offeredStation } from './admission'
 import { Alarms, Banner, Counts } from './alarms'
-import { Question } from './actions'
+import { Hold } from './buttons'
+import { connect, delay, frame, head, outage, refusal, refused, shown } from './connection'
+import { Contained } from './contained'
 import { Devices } from './devices'
-import { connect, delay, frame, outage, refused, shown } from './connection'
+import { Question } from './form'
 import { Journal } from './journal'
 import { Machines } from './machines'
-import type { Frame, Page } from './model'
+import type { FailedView, Frame, Page } from './model'
+import { Outcomes } from './outcomes'
 import { Plant } from './plant'
 import { follow, route, to } from './route'
 import { Sound } from './sound'
@@ -91,7 +95,7 @@ function Header({ of }: { of: Frame }) {
       </select>
       <button
         type="button"
-        class="plain"
+        class="plain theme"
         aria-label={`Use the ${next} theme`}
         title={`Use the ${next} theme`}
         onClick={() => (chosenTheme.value = next)}
@@ -107,20 +111,56 @@ function Header({ of }: { of: Frame }) {
   )
 }
 
+// View is the page that the address selects.
+function View() {
+  const failure = (head.value as Partial<FailedView> | null)?.failure
+  if (failure) throw new Error(failure)
+  const Selected = views[route.value.view]
+  return <Selected />
+}
+
+function Main({ of }: { of: Frame }) {
+  const { view, item } = route.value
+  const hold = view === 'unit' && <Hold unit={item} main />
+  if (!shown.value || !of.ready) return <p class="empty">Reading {of.site}.</p>
+  return (
+    <Contained key={shown.value.number} instead={hold}>
+      <View />
+    </Contained>
+  )
+}
+
 function Console() {
   const now = frame.value
   const lost = outage.value
   if (offeredStation.value) return <Offer />
   if (!now && admission.value?.refusal) return <Gate />
+  if (!now && refusal.value)
+    return (
+      <p class="empty">
+        {refusal.value} <a href="/">Open the default cluster.</a>
+      </p>
+    )
   if (!now) return <p class="empty">{lost && (lost.since || refused.value || admission.value) ? lost.message : 'Connecting.'}</p>
-  const View = views[route.value.view] ?? Plant
+  const { ignored } = route.value
   const hidden = Object.entries(needed).flatMap(([resource, name]) => (now.denied?.includes(resource) ? [name] : []))
-  const ready = shown.value && now.ready
   document.title = `${now.active[0] ? `(${now.active[0]}) ` : ''}${route.value.item || now.site} – fieldplane`
   return (
     <div class={lost ? 'console outdated' : 'console'}>
-      <Header of={now} />
-      <Banner of={now} />
+      <Contained>
+        <Header of={now} />
+      </Contained>
+      <div class="bars">
+        <Contained>
+          <Banner of={now} />
+        </Contained>
+        <section class="dock" aria-label="Your actions">
+          <Contained>
+            <Outcomes />
+          </Contained>
+          <Question />
+        </section>
+      </div>
       <div class="hidden" role="status">
         {now.newest}
       </div>
@@ -129,8 +169,14 @@ function Console() {
           Not shown: {hidden.join(', ')}. You do not have permission to list them in {now.site}.
         </p>
       )}
-      <main tabIndex={-1}>{ready ? <View /> : <p class="empty">Reading {now.site}.</p>}</main>
-      <Question />
+      <main tabIndex={-1}>
+        {ignored.length > 0 && (
+          <p class="warning" role="status">
+            These parts of the address are not valid, and are ignored: {ignored.join(', ')}.
+          </p>
+        )}
+        <Main of={now} />
+      </main>
     </div>
   )
 }

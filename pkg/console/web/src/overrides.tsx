@@ -1,7 +1,7 @@
 // Timed overrides: bypasses, unlocks, and devices that are out of service.
 import { useSignal } from '@preact/signals'
-import { Ask, Duration, Form } from './actions'
-import { act } from './connection'
+import type { Submit } from './attempt'
+import { Ask, Duration, Form } from './form'
 import type { Overrides, TimedOverride } from './model'
 import { Field } from './parts'
 import { clock } from './text'
@@ -41,7 +41,7 @@ type Request = { name: string; type: TimedOverride['type']; subject?: string; st
 export function OverrideButton(request: Request) {
   const { verb } = types[request.type][request.step]
   return (
-    <Ask label={`${verb}: ${request.subject ?? request.name}`} form={() => <OverrideForm key={Symbol()} {...request} />}>
+    <Ask label={`${verb}: ${request.subject ?? request.name}`} form={() => <OverrideForm {...request} />}>
       {verb}…
     </Ask>
   )
@@ -53,17 +53,18 @@ function OverrideForm({ name, type, subject, step }: Request) {
   const reason = useSignal('')
   const editor = useSignal('')
   const minutes = useSignal(step === 'end' ? 0 : types[type].minutes)
-  const send = async () => {
-    if (step === 'begin' && !reason.value.trim()) throw new Error('Give a reason.')
-    await act({ timedOverride: { name, type, subject: subject ?? editor.value.trim(), reason: reason.value, minutes: minutes.value } })
-  }
   const titles = {
     Bypass: { begin: `Bypass ${subject} of ${name}`, end: `End the bypass of ${subject} of ${name}` },
     Unlock: { begin: `Unlock ${name} for edits`, end: `Lock ${name} again for ${subject}` },
     OutOfService: { begin: `Take ${name} out of service`, end: `Put ${name} back into service` },
   }
+  const title = titles[type][step]
+  const submit: Submit = send => {
+    if (step === 'begin' && !reason.value.trim()) throw new Error('Give a reason.')
+    send(title, { timedOverride: { name, type, subject: subject ?? editor.value.trim(), reason: reason.value, minutes: minutes.value } })
+  }
   return (
-    <Form verb={verb} what={name} title={titles[type][step]} run={send}>
+    <Form verb={verb} title={title} submit={submit}>
       <p class="warning">{bypassesTag ? tagWarnings[step] : warning}</p>
       {step === 'begin' && (
         <>

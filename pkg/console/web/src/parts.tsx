@@ -1,10 +1,6 @@
 import { type Signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
-import { useEffect } from 'preact/hooks'
-import { away, frame, OutageError } from './connection'
-import { Hold } from './hold'
 import type { Mark as MarkLetter, UnitSummary } from './model'
-import { to } from './route'
 
 const marks: Record<MarkLetter, string> = {
   F: 'Failure',
@@ -115,12 +111,19 @@ export function Cause({ what, details }: { what: string; details: (string | unde
   )
 }
 
-// Field is a line of text that the user types.
-export const Field = ({ of, label, most = 1024 }: { of: Signal<string>; label: string; most?: number }) => (
+type TextProps = { label: string; most?: number }
+
+// TextField is a line of text that the user types.
+export const TextField = ({ value, set, label, most = 1024 }: TextProps & { value: string; set: (text: string) => void }) => (
   <label>
     {label}
-    <input type="text" maxLength={most} value={of.value} onInput={event => (of.value = event.currentTarget.value)} />
+    <input type="text" maxLength={most} value={value} onInput={event => set(event.currentTarget.value)} />
   </label>
+)
+
+// Field is a TextField for a signal.
+export const Field = ({ of, ...text }: TextProps & { of: Signal<string> }) => (
+  <TextField {...text} value={of.value} set={typed => (of.value = typed)} />
 )
 
 type ChoiceProps = { group?: string; checked: boolean; choose: (checked: boolean) => void; children: ComponentChildren }
@@ -137,16 +140,6 @@ export const Search = ({ of, label, hint = 'Search' }: { of: Signal<string>; lab
   <input type="search" aria-label={label} placeholder={hint} value={of} onInput={event => (of.value = event.currentTarget.value)} />
 )
 
-// Next is the command that the user would send next. HOLD is sent at once. The others first show what they do.
-export const Next = ({ unit, command, main }: { unit: string; command: string; main?: boolean }) =>
-  command === 'HOLD' ? (
-    <Hold unit={unit} main={main} label={`HOLD ${unit}`} />
-  ) : (
-    <a class={main ? 'button main' : 'button'} aria-label={`${command} ${unit}`} href={to(frame.value!.site, 'unit', unit, command)}>
-      {command}
-    </a>
-  )
-
 const revealed = new WeakSet<Element>()
 
 // reveal scrolls to details that begin above the screen or low on it.
@@ -157,66 +150,49 @@ export function reveal(details: HTMLElement | null) {
   if (top < 60 || top > innerHeight * 0.6) details.scrollIntoView()
 }
 
-export const useFailure = () => useSignal<Error | null>(null)
-
-// Failure shows what went wrong, until the user closes it. If an outage was the cause, it ends with the outage.
-export function Failure({ of, about }: { of: Signal<Error | null>; about?: string }) {
-  useEffect(() => {
-    if (!away.value) return
-    return () => {
-      if (!away.peek() && of.value instanceof OutageError) of.value = of.value.afterwards ? new Error(of.value.afterwards) : null
-    }
-  }, [away.value])
-  return (
+// Problem shows a wrong entry or a failed read, until the user closes it. It never shows the outcome of an action.
+export const Problem = ({ of }: { of: Signal<string> }) =>
+  of.value ? (
     <span class="problem" role="alert">
-      <span>
-        {about && <b>{about}</b>}
-        {of.value?.message}
-      </span>
-      <button type="button" class="plain" aria-label="Close the message" onClick={() => (of.value = null)}>
+      <span>{of.value}</span>
+      <button type="button" class="plain" aria-label="Close the message" onClick={() => (of.value = '')}>
         ×
       </button>
     </span>
-  )
-}
+  ) : null
 
-type ActProps = { run: () => Promise<unknown>; children: ComponentChildren; label?: string; reportTo?: Signal<Error | null> } & Partial<
-  Record<'main' | 'pressed' | 'disabled' | 'submits' | 'repeats', boolean>
->
+export type Look = { label?: string } & Partial<Record<'main' | 'pressed' | 'disabled' | 'submits', boolean>>
+type ButtonProps = Look & { busy: boolean; click: () => void; problem?: Signal<string>; children: ComponentChildren }
 
-// Act is a button that does something. It shows that it is busy, and then what went wrong, unless the caller does that with reportTo.
-// While it is busy, it ignores clicks. With repeats it does not, because the last of several values must win.
-export function Act({ run, children, main, label, pressed, disabled, submits, repeats, reportTo }: ActProps) {
-  const running = useSignal(0)
-  const own = useFailure()
-  const failure = reportTo ?? own
+export const Button = ({ click, busy, problem, children, main, label, pressed, disabled, submits }: ButtonProps) => (
+  <span class="act">
+    <button
+      type={submits ? 'submit' : 'button'}
+      class={main ? 'main' : ''}
+      disabled={disabled}
+      aria-pressed={pressed}
+      aria-label={label}
+      aria-busy={busy}
+      onClick={click}
+    >
+      {children}
+    </button>
+    {problem && <Problem of={problem} />}
+  </span>
+)
+
+// Task is a button for work that changes nothing in the cluster. It ignores clicks while it is busy.
+export function Task({ run, ...look }: Look & { run: () => Promise<unknown>; children: ComponentChildren }) {
+  const busy = useSignal(false)
+  const problem = useSignal('')
   const click = async () => {
-    if (running.value && !repeats) return
-    running.value++
-    failure.value = null
-    try {
-      await run()
-    } catch (error) {
-      failure.value = error as Error
-    }
-    running.value--
+    if (busy.value) return
+    busy.value = true
+    problem.value = ''
+    await run().catch((error: Error) => (problem.value = error.message))
+    busy.value = false
   }
-  return (
-    <span class="act">
-      <button
-        type={submits ? 'submit' : 'button'}
-        class={main ? 'main' : ''}
-        disabled={disabled}
-        aria-pressed={pressed}
-        aria-label={label}
-        aria-busy={running.value > 0}
-        onClick={click}
-      >
-        {children}
-      </button>
-      {own.value && <Failure of={own} />}
-    </span>
-  )
+  return <Button {...look} busy={busy.value} problem={problem} click={click} />
 }
 
 // Copy is a button that copies a text.
@@ -226,7 +202,7 @@ export function Copy({ text }: { text: string }) {
     await navigator.clipboard.writeText(text)
     copied.value = text
   }
-  return <Act run={copy}>{copied.value === text ? 'Copied' : 'Copy'}</Act>
+  return <Task run={copy}>{copied.value === text ? 'Copied' : 'Copy'}</Task>
 }
 
 // Command is a command for a terminal.

@@ -1,6 +1,8 @@
 import { useEffect } from 'preact/hooks'
 import { AlarmsInBrief, Notices, onlyAbnormal, search } from './alarms'
+import { Hold } from './buttons'
 import { frame, head, order, row, watch } from './connection'
+import { Contained } from './contained'
 import { byPlace, layoutOf, rowsOf } from './layout'
 import { List, screen, useStableOrder } from './list'
 import type { PlantHead, UnitRow } from './model'
@@ -24,7 +26,9 @@ export function Plant() {
     <>
       <div class="overview">
         <h1>{counted(units.length, 'Unit')}</h1>
-        <States of={units} plant={plant} />
+        <Contained>
+          <States of={units} plant={plant} />
+        </Contained>
         <Choice checked={onlyAbnormal.value} choose={checked => (onlyAbnormal.value = checked)}>
           Only abnormal
         </Choice>
@@ -35,13 +39,17 @@ export function Plant() {
       {plant.alarms?.length ? (
         <section class={plant.alarms[0].returned ? 'panel' : `panel urgent${plant.alarms[0].priority}`}>
           <h2>Alarms that affect no Unit</h2>
-          <AlarmsInBrief of={plant} label="Alarms that affect no Unit" />
+          <Contained>
+            <AlarmsInBrief of={plant} label="Alarms that affect no Unit" />
+          </Contained>
         </section>
       ) : null}
       {plant.notices && (
         <section class="panel">
           <h2>Machines</h2>
-          <Notices of={plant.notices} label="Notices" />
+          <Contained>
+            <Notices of={plant.notices} label="Notices" />
+          </Contained>
         </section>
       )}
     </>
@@ -106,7 +114,9 @@ function Tiles({ units }: { units: UnitRow[] }) {
                 </h2>
               )}
               {names.map(name => (
-                <Tile key={name} name={name} layout={layout} vacant={!shown.has(name)} />
+                <Contained key={name} instead={<Hold unit={name} label={`HOLD ${name}`} />}>
+                  <Tile name={name} layout={layout} vacant={!shown.has(name)} />
+                </Contained>
               ))}
             </div>
           ))

@@ -3,12 +3,35 @@ import { signal } from '@preact/signals'
 import { show } from './connection'
 import type { Filter, Page, Place } from './model'
 
-const read = () => {
-  const [path, query] = location.hash.slice(2).split('?')
-  const [site, view, ...item] = path.split('/').map(decodeURIComponent)
-  const given = new URLSearchParams(query)
-  const text = (name: string) => given.get(name) || undefined
-  const time = (name: string) => Math.trunc(Number(given.get(name))) || undefined
+const pages: Page[] = ['plant', 'unit', 'devices', 'machines', 'alarms', 'journal']
+// maxText is the length of the longest name or filter, and maxTime the last millisecond of the year 9998.
+const maxText = 512
+const maxTime = Date.UTC(9999, 0) - 1
+
+function decode(part: string) {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    return undefined
+  }
+}
+
+// read returns the valid parts of the address. ignored names the others.
+function read() {
+  const ignored: string[] = []
+  const check = (name: string, text: string | null | undefined, isValid: (text: string) => boolean = () => true) => {
+    if (text === null || text === '') return undefined
+    if (text !== undefined && text.length <= maxText && isValid(text)) return text
+    ignored.push(name)
+  }
+  const [path, ...query] = location.hash.replace(/^#\/?/, '').split('?')
+  const [first = '', second = '', ...rest] = path.split('/')
+  const given = new URLSearchParams(query.join('?'))
+  const text = (name: string) => check(name, given.get(name))
+  const time = (name: string) => Number(check(name, given.get(name), text => /^\d+$/.test(text) && Number(text) <= maxTime)) || undefined
+  const site = check('site', decode(first), text => /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/.test(text)) ?? ''
+  const page = (check('page', decode(second), text => pages.includes(text as Page)) ?? 'plant') as Page
+  const item = check('name', decode(rest.join('/')), text => page !== 'unit' || /^[a-z0-9][-.a-z0-9]*$/.test(text)) ?? ''
   const filter: Filter = {
     unit: text('unit'),
     type: text('type'),
@@ -19,7 +42,9 @@ const read = () => {
     since: time('since'),
     before: time('before'),
   }
-  return { site: site ?? '', view: (view || 'plant') as Page, item: item.join('/'), command: text('do') ?? '', filter }
+  // The same Unit of the default site is other equipment.
+  const view = page === 'unit' && (!item || ignored.includes('site')) ? 'plant' : page
+  return { site, view, item: view === page ? item : '', command: text('do') ?? '', filter, ignored }
 }
 
 export const route = signal(read())

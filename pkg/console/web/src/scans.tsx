@@ -1,9 +1,11 @@
 import { useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
-import { act } from './connection'
+import { Act } from './buttons'
+import { read } from './connection'
+import { outcomeOf } from './life'
 import { Manifest } from './manifest'
 import type { FoundDevice, ScanRow } from './model'
-import { Act } from './parts'
+import { Task } from './parts'
 import { to } from './route'
 import { clock } from './text'
 
@@ -37,7 +39,7 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
   const created = useSignal(false)
   // The scan names the new IOModule a moment later, and from then on shows whether it exists.
   useEffect(() => void (created.value = false), [device.module])
-  const add = (create: boolean) => act<string>({ add: { scan: scan.name, device: device.name, create } })
+  const add = (create: boolean) => ({ add: { scan: scan.name, device: device.name, create } })
   return (
     <li>
       <span class="name">
@@ -57,12 +59,17 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
               Close the manifest
             </button>
           ) : (
-            <Act label={`Show the manifest for ${device.name}`} run={() => add(false).then(text => (manifest.value = text))}>
+            <Task label={`Show the manifest for ${device.name}`} run={() => read<string>(add(false)).then(text => (manifest.value = text))}>
               Manifest
-            </Act>
+            </Task>
           )}
           {scan.mayAdd && (
-            <Act label={`Add ${device.name}`} run={() => add(true).then(() => (created.value = true))}>
+            <Act
+              label={`Add ${device.name}`}
+              title={`Add ${device.name}`}
+              action={add(true)}
+              sent={life => life.replied.then(() => (created.value = outcomeOf(life) === 'done'))}
+            >
               Add
             </Act>
           )}

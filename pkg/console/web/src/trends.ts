@@ -1,7 +1,7 @@
 // The last hour of the tags on the screen. The plugin reads it once, and the live values continue it.
 import { computed, effect, type Signal, signal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
-import { act, head, now, outage, row } from './connection'
+import { head, now, outage, read as readResult, row } from './connection'
 import type { Interval, TagValue, UnitHead, UnitRow } from './model'
 
 export const second = 1000
@@ -139,7 +139,7 @@ export function read() {
     const asked = missing.filter(trend => trend.unit === unit)
     requestedAt = now.peek()
     for (const trend of asked) trend.history.value = 'requested'
-    act<Record<string, Interval[]>>({ trends: { unit, tags: asked.map(trend => trend.tag) } }).then(
+    readResult<Record<string, Interval[]>>({ trends: { unit, tags: asked.map(trend => trend.tag) } }).then(
       past => addHistory(asked, past),
       () => asked.forEach(trend => (trend.history.value = 'missing')),
     )

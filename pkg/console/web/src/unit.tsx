@@ -2,16 +2,17 @@ import { useSignal } from '@preact/signals'
 import { useRef } from 'preact/hooks'
 import { NextSteps, withoutAdvice } from './advice'
 import { AlarmsInBrief, known } from './alarms'
+import { Hold } from './buttons'
 import { Review } from './command'
 import { frame, head, now, order, outage, row } from './connection'
+import { Contained } from './contained'
 import { Control, manualRemark, mayWrite } from './controls'
 import { Recent, Timeline } from './history'
-import { Hold } from './hold'
 import { List } from './list'
 import { Progress, Rules } from './logic'
 import type { DeviceChain, AllowedCommand, TagValue, UnitHead } from './model'
 import { ActiveOverrides, OverrideButton } from './overrides'
-import { Cause, Failure, Mark, Search, Sentence, State, useFailure } from './parts'
+import { Cause, Mark, Search, Sentence, State } from './parts'
 import { route, to, toJournal } from './route'
 import { age, clock, counted, lastKnown, shortName, since } from './text'
 import { Chart, mostCurves, Periods, SmallTrend, type TrendProps } from './trend'
@@ -31,8 +32,8 @@ export function Unit() {
       ) : (
         <Title unit={unit} site={site} />
       )}
-      {command && <Review key={command} unit={unit} label={command} />}
-      {!unit.missing && <Desk key={unit.name} unit={unit} site={site} />}
+      <Contained>{command && <Review key={command} site={site} unit={unit} label={command} />}</Contained>
+      <Contained>{!unit.missing && <Desk key={unit.name} unit={unit} site={site} />}</Contained>
     </>
   )
 }
@@ -306,7 +307,6 @@ const TimeLeft = ({ since, until }: { since: number; until: number }) => (
 type RowProps = { name: string; unit: UnitHead; charted: boolean; trends: TrendProps }
 
 function TagRow({ name, unit, charted, trends }: RowProps) {
-  const failure = useFailure()
   const tag = row<TagValue>(name)?.value
   if (!tag) return null
   const writes = mayWrite({ tag, unit })
@@ -325,9 +325,8 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
       {remark ? <span class="remark">{remark}</span> : hasTrend && <SmallTrend tag={tag} chosen={charted} {...trends} />}
       <Value tag={tag} old={!unit.tagsCurrent} />
       {tag.role && tag.role !== 'Watchdog' && (
-        <div class="control">{writes ? <Control tag={tag} unit={unit} failure={failure} /> : <small class="dim">{tag.role}</small>}</div>
+        <div class="control">{writes ? <Control tag={tag} unit={unit} /> : <small class="dim">{tag.role}</small>}</div>
       )}
-      {failure.value && <Failure of={failure} />}
     </div>
   )
 }

@@ -1,0 +1,85 @@
+// The list of the actions that are slow or have failed. It is the only place where the page shows an outcome.
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
+import { Hold } from './buttons'
+import { away, frame, head, row } from './connection'
+import { dismiss, type Life, lives, outcomeOf, type Status, stops } from './life'
+import type { UnitSummary } from './model'
+import { clock } from './text'
+
+// stopped has the states in which a Unit no longer needs a stop command.
+const stopped: Record<string, RegExp> = { HOLD: /^(Hold|Held|Stopp|Abort)/, STOP: /^(Stopp|Abort)/, ABORT: /^Abort/ }
+
+export function Outcomes() {
+  const list = useRef<HTMLDivElement>(null)
+  const listed = lives.value.filter(life => life.listed.value)
+  // An unconfirmed stop stays in sight. Otherwise the newest action does.
+  useLayoutEffect(() => {
+    const shown =
+      list.current!.querySelector<HTMLElement>('.unconfirmed') ?? list.current!.querySelector<HTMLElement>('.outcome:last-child')
+    list.current!.scrollTop = shown?.offsetTop ?? 0
+  }, [listed.map(outcomeOf).join(), listed.filter(isUnconfirmedStop).length])
+  return (
+    <div class="outcomes" ref={list}>
+      {listed.map(life => (
+        <Outcome key={life} of={life} />
+      ))}
+    </div>
+  )
+}
+
+const hasFailed = ({ outcome }: Status) => outcome !== 'sent' && outcome !== 'done'
+
+function isUnconfirmedStop(life: Life) {
+  const status = life.status.value
+  return stops(life) && !status.harmless && (hasFailed(status) || (status.outcome === 'sent' && Boolean(status.overdue)))
+}
+
+// showsStopped reports whether the page shows that the Unit of a stop command has stopped.
+function showsStopped({ site, action: { command } }: Life) {
+  const unit = [row<UnitSummary>(command!.unit)?.value, head.value as UnitSummary | null].find(summary => summary?.name === command!.unit)
+  return site === frame.value?.site && !away.value && unit && !unit.notSafe && stopped[command!.name].test(unit.state)
+}
+
+function adviceOf(life: Life) {
+  if (isUnconfirmedStop(life)) return 'The safe state is not confirmed: stop the equipment locally.'
+  return { sent: 'There is no reply yet.', unknown: 'Check the state before you try again.' }[outcomeOf(life) as string]
+}
+
+// textOf returns what the user has typed for the journal.
+const textOf = ({ action }: Life) =>
+  (Object.values(action) as { reason?: string }[]).map(part => part.reason?.trim()).find(reason => reason)
+
+function Outcome({ of: life }: { of: Life }) {
+  const status = life.status.value
+  const { command, recover, write } = life.action
+  const unit = (command ?? recover ?? write)?.unit
+  const failed = hasFailed(status)
+  const mayMove = !stops(life) && ['sent', 'done', 'unknown'].includes(status.outcome)
+  const unconfirmed = isUnconfirmedStop(life)
+  const needless = unconfirmed && showsStopped(life)
+  useEffect(() => void (needless && failed && dismiss(life)), [needless, failed])
+  const text = failed && textOf(life)
+  const urgent = failed || (unconfirmed && !needless)
+  return (
+    <div class={`outcome${urgent ? ' problem' : ''}${unconfirmed ? ' unconfirmed' : ''}`} data-outcome={status.outcome}>
+      <time class="dim">{clock(life.began)}</time>
+      <span key={urgent} role={urgent ? 'alert' : 'status'}>
+        <b>
+          {life.title}
+          {life.site !== frame.value?.site && ` in ${life.site}`}: {status.outcome}.
+        </b>{' '}
+        {status.error} {!needless && adviceOf(life)}
+        {text && (
+          <>
+            {' '}
+            Your text: <q>{text}</q>
+          </>
+        )}
+      </span>
+      {unit && (mayMove || (unconfirmed && failed)) && <Hold unit={unit} site={life.site} label={`HOLD ${unit} now`} />}
+      <button type="button" class="plain" aria-label="Close the message" disabled={status.outcome === 'sent'} onClick={() => dismiss(life)}>
+        ×
+      </button>
+    </div>
+  )
+}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,8 +20,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// nextUserAfter is how long a stop command may take with a person's credentials. After that, it is sent with the station's credentials.
-const nextUserAfter = 4 * time.Second
+const (
+	// nextUserAfter is how long a stop command may take with a person's credentials before it is sent with those of the station too.
+	nextUserAfter = 4 * time.Second
+	// typedValueReads is the highest number of requests of frontend.CheckTypedValue.
+	typedValueReads = 5
+)
 
 // Action is what a user does on the page. The page sets ID, which returns in the Reply, Uptime, Site, and one other field.
 type Action struct {
@@ -149,28 +154,57 @@ func (a *Action) readTyped(unit *physical.Unit) error {
 	return nil
 }
 
-// runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter. There
-// are two users only for a stop command at a station: the person who is logged in, and then the station.
-func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string, users []frontend.Target) (result any, err error) {
-	for i, user := range users {
-		attempt := ctx
-		cancel := func() {}
-		if i < len(users)-1 {
-			attempt, cancel = context.WithTimeout(ctx, nextUserAfter)
+// runAs executes the action as the first user, and as the next one if that fails or takes nextUserAfter. The first success ends all
+// attempts. There are two users only for a stop command at a station: the person who is logged in, and then the station.
+func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string, users []frontend.Target) (any, error) {
+	type outcome struct {
+		result any
+		err    error
+	}
+	var attempts sync.WaitGroup
+	defer attempts.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	action := *a
+	if a.Command != nil {
+		// All users send the same id, so that the server executes the command once.
+		action.Command = new(*a.Command)
+		action.Command.ID = cmp.Or(a.Command.ID, string(uuid.NewUUID()))
+		// A stop that is repeated after a start needs another id. Otherwise the server would only return the first result.
+		a.Command.ID = ""
+	}
+	outcomes := make(chan outcome, len(users))
+	var failed outcome
+	for begun, ended := 0, 0; ended < len(users); {
+		if begun < len(users) {
+			user := users[begun]
+			user.Namespace = site
+			begun++
+			attempts.Go(func() {
+				var one outcome
+				// Turn a panic into an error, so that one page cannot crash the console for all other pages.
+				one.err = panics.Catch(func() (err error) {
+					one.result, err = action.run(ctx, timers, user)
+					return err
+				})
+				outcomes <- one
+			})
 		}
-		user.Namespace = site
-		// Turn a panic into an error, so that one page cannot crash the console for all other pages.
-		err = panics.Catch(func() (err error) {
-			result, err = a.run(attempt, timers, user)
-			return err
-		})
-		cancel()
-		sameForAllUsers := apierrors.IsConflict(err) || apierrors.IsInvalid(err)
-		if err == nil || sameForAllUsers {
-			break
+		select {
+		case <-time.After(nextUserAfter):
+		case one := <-outcomes:
+			ended++
+			sameForAllUsers := apierrors.IsConflict(one.err) || apierrors.IsInvalid(one.err)
+			if one.err == nil || sameForAllUsers {
+				return one.result, one.err
+			}
+			// The refusal of one user does not undo what another has sent.
+			if !frontend.IsUnfinished(failed.err) {
+				failed = one
+			}
 		}
 	}
-	return result, err
+	return failed.result, failed.err
 }
 
 // run executes the action in the namespace of the target.
@@ -181,8 +215,6 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
 			BatchID: strings.TrimSpace(a.Command.Batch), ID: cmp.Or(a.Command.ID, string(uuid.NewUUID())),
 		}
-		// A stop that is repeated after a start needs another id. Otherwise the server would only return the first result.
-		a.Command.ID = ""
 		for _, name := range slices.Sorted(maps.Keys(a.Command.Parameters)) {
 			spec.Parameters = append(spec.Parameters, physical.ParameterValue{Name: name, Value: a.Command.Parameters[name]})
 		}
@@ -204,7 +236,10 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 	case a.Write != nil:
 		writes := []physical.TagWrite{{Tag: a.Write.Tag, Value: a.Write.Value}}
 		if !a.Write.Prefilled {
-			if err := frontend.CheckTypedValue(ctx, t, a.Write.Unit, writes[0]); err != nil {
+			// A stalled check must not make the write late. Without its reads, the check refuses the value.
+			checking, cancel := context.WithTimeout(ctx, frontend.LookupTimeout+typedValueReads*t.Link.Delay())
+			defer cancel()
+			if err := frontend.CheckTypedValue(checking, t, a.Write.Unit, writes[0]); err != nil {
 				return nil, err
 			}
 		}

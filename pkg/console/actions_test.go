@@ -67,7 +67,7 @@ func TestPageGetsLateResultOfStart(t *testing.T) {
 // Req: S-13
 func TestRefusedHoldIsHarmlessOnlyAtRest(t *testing.T) {
 	unsafe := []metav1.Condition{{Type: physical.ConditionSafeState, Status: metav1.ConditionFalse}}
-	waiting := &physical.UnitCommandRecord{Outcome: physical.CommandAccepted}
+	waiting := &physical.UnitCommandRecord{ID: "other", Outcome: physical.CommandAccepted}
 	for name, test := range map[string]struct {
 		status   physical.UnitStatus
 		harmless bool
@@ -177,7 +177,7 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 
 	shown := []view.Occurrence{{Name: "again", ID: "1"}, {Name: "gone", ID: "2"}, {Name: "hot", ID: "3"}}
 	require.Error(t, acknowledge(t.Context(), target, shown, "seen"))
-	assert.Equal(t, []string{"again 1 seen", "gone 2 seen", "hot 3 seen"}, sent)
+	assert.ElementsMatch(t, []string{"again 1 seen", "gone 2 seen", "hot 3 seen"}, sent)
 
 	for _, test := range []struct {
 		alarms, note string
@@ -190,7 +190,7 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 		{"gone hot", "seen", OutcomeRefused, "^Your note is not recorded for 1 alarm .* acknowledged 1 other alarm.$"},
 		{"again", "", OutcomeRefused, "^Still unacknowledged: 1 alarm began again"},
 		{"again gone", "seen", OutcomeRefused, "^Still unacknowledged.* Your note is not recorded"},
-		{"secret hot", "", OutcomeRefused, "."},
+		{"secret gone", "", OutcomeRefused, "."},
 		{"hot secret", "", OutcomeUnknown, "."},
 	} {
 		var seen []view.Occurrence

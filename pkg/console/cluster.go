@@ -16,9 +16,8 @@ import (
 )
 
 const (
-	// pingEvery and pingTimeout decide how soon the page shows that the cluster does not respond.
-	pingEvery   = time.Second
-	pingTimeout = 3 * time.Second
+	// pingEvery is the pause between two pings.
+	pingEvery = time.Second
 	// lookupEvery is the time between two lookups of the user's name and the sites.
 	lookupEvery = time.Minute
 )
@@ -45,10 +44,12 @@ type cluster struct {
 	readers map[string]*reader
 	sites   []string
 	user    string
-	// outage is nil while the cluster responds.
+	// outage is nil unless the last ping has failed.
 	outage *view.Outage
 	// delay is the time that the last response took.
 	delay time.Duration
+	// pingedAt is the beginning of the ping that has no result yet, or zero.
+	pingedAt time.Time
 }
 
 func newCluster(ctx context.Context, timers frontend.Timers, target frontend.Target) *cluster {
@@ -88,37 +89,47 @@ func (c *cluster) repeatLookup() {
 func (c *cluster) connected() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.outage == nil
+	return c.currentOutage() == nil
 }
 
+// currentOutage returns nil while the cluster responds, even slowly. The caller has the lock.
+func (c *cluster) currentOutage() *view.Outage {
+	if since, silent := c.Link.SilentSince(); silent && c.outage == nil {
+		return &view.Outage{Since: since.UnixMilli(), Message: snapshot.ExplainError(context.DeadlineExceeded)}
+	}
+	return c.outage
+}
+
+// roundTrip returns the last response time, or the age of the unanswered ping if that is longer.
 func (c *cluster) roundTrip() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.delay
+	if c.pingedAt.IsZero() {
+		return c.delay
+	}
+	return max(c.delay, c.Clock.Since(c.pingedAt))
 }
 
 // ping sends one request to the fieldplane server, and begins or ends the outage that pages show.
 func (c *cluster) ping() {
-	ctx, cancel := context.WithTimeout(c.context, pingTimeout)
-	defer cancel()
 	began := c.Clock.Now()
-	err := c.Live.Ping(ctx)
+	c.mu.Lock()
+	c.pingedAt = began
+	c.mu.Unlock()
+	err := c.Live.Ping(c.context)
 	if c.context.Err() != nil {
 		return
-	}
-	if err != nil && !frontend.Responded(err) {
-		// Close the connections, so that the watches reconnect. On a dead connection, they would be silent for up to a minute.
-		c.Live.Disconnect()
 	}
 	if apierrors.IsUnauthorized(err) {
 		// Confirm the 401 with a request that the kube-apiserver handles itself. The ping is passed on to the fieldplane server, which also
 		// returns 401 if it rejects the credentials of the kube-apiserver.
-		if _, err := c.Live.UserName(ctx); apierrors.IsUnauthorized(err) {
+		if _, err := c.Live.UserName(c.context); apierrors.IsUnauthorized(err) {
 			c.refused()
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.pingedAt = time.Time{}
 	switch {
 	// Forbidden is not an outage, because the cluster has responded and knows the user.
 	case err == nil || apierrors.IsForbidden(err):
@@ -131,19 +142,20 @@ func (c *cluster) ping() {
 
 // lookup reads the name of the user and the names of the sites. Without a response, it keeps the last ones.
 func (c *cluster) lookup() error {
-	ctx, cancel := context.WithTimeout(c.context, frontend.ReadTimeout)
-	defer cancel()
-	user, userErr := c.Live.UserName(ctx)
-	sites, sitesErr := feed.SiteNames(ctx, feed.KindsOf(c.Client, metav1.NamespaceAll), c.Namespace)
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	user, userErr := c.Live.UserName(c.context)
 	if userErr == nil {
+		// Do not wait for the sites, which need many requests.
+		c.mu.Lock()
 		c.user = user
+		c.mu.Unlock()
 	}
-	if sitesErr == nil {
+	sites, err := feed.SiteNames(c.context, feed.KindsOf(c.Client, metav1.NamespaceAll), c.Namespace)
+	if err == nil {
+		c.mu.Lock()
 		c.sites = sites
+		c.mu.Unlock()
 	}
-	return cmp.Or(userErr, sitesErr)
+	return cmp.Or(userErr, err)
 }
 
 // frame returns the Frame for a snapshot of a site. Even if the cluster responds to pings, the Frame has an Outage while the objects of the
@@ -153,7 +165,7 @@ func (c *cluster) frame(s *snapshot.Site, annunciation view.Annunciation) view.F
 	defer c.mu.Unlock()
 	f := view.Frame{
 		Site: s.Namespace, Sites: c.sites, User: c.user, Cluster: c.name, Clusters: c.names, Ready: s.Synced, Denied: s.Denied,
-		Outage: c.outage, Annunciation: annunciation, AlarmsProblem: s.AlarmsProblem,
+		Outage: c.currentOutage(), Annunciation: annunciation, AlarmsProblem: s.AlarmsProblem,
 	}
 	outOfDate := !s.LostAt.IsZero() && s.LostReason != ""
 	if f.Outage == nil && outOfDate {

@@ -25,14 +25,16 @@ import (
 const (
 	// expiry limits the time from a click until the console sends an action that can start equipment.
 	expiry = 5 * time.Second
-	// startWriteTimeout limits the request of such a write, because the connection to the cluster can stall too. It allows for a pulse.
-	startWriteTimeout = 10 * time.Second
+	// maxExtension limits how much longer such an action may wait for an earlier one while the cluster is slow.
+	maxExtension = 10 * time.Second
 )
 
 // turn is the place of an action in the order. tag and device are empty for a command.
 type turn struct {
 	site, unit, tag, device string
 	canStart, safeValue     bool
+	// roundTrip returns the response time of the cluster.
+	roundTrip func() time.Duration
 	// canceled is set by a later stop.
 	canceled atomic.Bool
 	// finished ends when the action has its result.
@@ -84,6 +86,7 @@ func (s *session) inOrder(action *Action, send actionFunc) actionFunc {
 	for _, other := range earlier {
 		other.canceled.CompareAndSwap(false, action.stops())
 	}
+	t.roundTrip = s.cluster.roundTrip
 	var finish context.CancelFunc
 	t.finished, finish = context.WithCancel(context.Background())
 	s.turns = append(s.turns, t)
@@ -116,16 +119,21 @@ func (s *session) inOrder(action *Action, send actionFunc) actionFunc {
 func (t *turn) sendStart(ctx context.Context, timers frontend.Timers, earlier []*turn, expires time.Time, send actionFunc) (any, error) {
 	waiting, stopWaiting := context.WithDeadline(ctx, expires)
 	defer stopWaiting()
+	arrivedInTime := waiting.Err() == nil
 	await(waiting, earlier)
+	if arrivedInTime && waiting.Err() != nil {
+		// Allow for one slow response. Otherwise a START could never follow its Setpoint on a slow link.
+		waiting, stopWaiting = context.WithDeadline(ctx, expires.Add(min(t.roundTrip(), maxExtension)))
+		defer stopWaiting()
+		await(waiting, earlier)
+	}
 	switch {
 	case t.canceled.Load():
 		return nil, newOutcomeError(OutcomeNotSent, "Canceled by your later stop command")
 	case waiting.Err() != nil:
 		return nil, newOutcomeError(OutcomeExpired, "Not sent within "+expiry.String()+". Send it again if you still want it")
 	case t.tag != "":
-		sending, stop := context.WithTimeout(ctx, startWriteTimeout)
-		defer stop()
-		return send(sending, timers)
+		return send(ctx, timers)
 	}
 	// A stop ends the retries of a command. It interrupts no attempt, because it must be repeated after the server has handled that.
 	sending, stop := context.WithCancel(ctx)

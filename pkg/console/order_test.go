@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"sync"
@@ -83,6 +84,8 @@ func TestActionsOfAPageKeepTheirOrder(t *testing.T) {
 		// sent has each request, with the second in which it begins.
 		sent       string
 		pageCloses bool
+		// delay is the response time of pings.
+		delay time.Duration
 	}{
 		"writes to a tag": {
 			clicks: []click{{what: "heater=1", takes: second}, {what: "heater=0", takes: second}, {what: "heater=2"}},
@@ -125,9 +128,14 @@ func TestActionsOfAPageKeepTheirOrder(t *testing.T) {
 			sent:   "heater=0 0, heater=0 20",
 		},
 		"stall between console and cluster": {
-			clicks: []click{{what: "heater=1", takes: time.Minute, reply: "The cluster"}, {what: "heater=0", takes: 20 * second}},
+			clicks: []click{{what: "heater=1", takes: 10 * second, errors: []error{io.EOF}, reply: "The cluster"}, {what: "heater=0"}},
 			sent:   "heater=1 0, heater=0 10",
 		},
+		"slow cluster": {
+			clicks: []click{{what: "target=9", takes: 8 * second}, {what: "START", takes: 8 * second}, {what: "heater=1", reply: expired}},
+			sent:   "target=9 0, START 8", delay: 8 * second,
+		},
+		"slow cluster extends no stall": {clicks: []click{{what: "START", stalled: 6 * second, reply: expired}}, delay: 8 * second},
 		"stop cancels what waits": {
 			clicks: []click{
 				{what: "heater=1", takes: second}, {what: "START", reply: canceled}, {what: "heater=2", reply: canceled},
@@ -165,6 +173,7 @@ func TestActionsOfAPageKeepTheirOrder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := ovenSession(t)
+				s.delay = test.delay
 				ctx, closePage := context.WithCancel(t.Context())
 				defer closePage()
 				began := time.Now()

@@ -1,10 +1,12 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -25,9 +27,8 @@ type harmlessRefusal struct{ error }
 func (r harmlessRefusal) Unwrap() error { return r.error }
 
 // needsNoStop reports whether a Unit is at rest or already stops, and has no unsafe equipment. In case of doubt, it returns false.
-func needsNoStop(ctx context.Context, t frontend.Target, name string) bool {
-	unit, err := frontend.GetUnit(ctx, t, name)
-	if err != nil || frontend.Unsafe(unit) != nil {
+func needsNoStop(unit *physical.Unit) bool {
+	if frontend.Unsafe(unit) != nil {
 		return false
 	}
 	// The state may be out of date while a command waits for the controller.
@@ -40,12 +41,28 @@ func needsNoStop(ctx context.Context, t frontend.Target, name string) bool {
 	return stops || state == isa88.Idle
 }
 
+// checkRefusedStop reads the Unit to find out what the refusal of a stop means. It returns nil if the stop was executed.
+func checkRefusedStop(ctx context.Context, c frontend.Command, refusal error) error {
+	unit, err := frontend.GetUnit(ctx, c.Target, c.Unit)
+	if err != nil {
+		return refusal
+	}
+	// A person and their station send the same id, and the server refuses the one that comes second.
+	switch record := unit.CommandRecord(c.Spec.ID); {
+	case record != nil && (record.Outcome == physical.CommandDone || record.Outcome == physical.CommandAccepted):
+		return errorOf(&physical.UnitCommand{Status: physical.UnitCommandStatus{Record: record}})
+	case needsNoStop(unit):
+		return harmlessRefusal{refusal}
+	default:
+		return refusal
+	}
+}
+
 // execute sends a command, and returns an error unless the server has executed it. It does not wait for the new state.
 func execute(ctx context.Context, c frontend.Command) error {
 	response, err := c.Send(ctx, func(error) {})
-	refusedStop := c.Spec.Command.Stops() && apierrors.IsConflict(err)
-	if refusedStop && needsNoStop(ctx, c.Target, c.Unit) {
-		return harmlessRefusal{err}
+	if c.Spec.Command.Stops() && apierrors.IsConflict(err) {
+		return checkRefusedStop(ctx, c, err)
 	}
 	if err != nil {
 		return err
@@ -89,36 +106,51 @@ func recall(ctx context.Context, c frontend.Command) error {
 	return errorOf(response)
 }
 
-// acknowledge acknowledges occurrences of alarms. It sends one request at a time, so that a HOLD does not queue behind a flood.
-// It returns an error if an alarm has begun again, or has not got the note.
+// acknowledgeAtOnce limits the parallel requests of one acknowledgement, so that a HOLD does not queue behind a flood.
+const acknowledgeAtOnce = 8
+
+// acknowledge acknowledges occurrences of alarms. It returns an error if an alarm has begun again, or has not got the note.
 func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence, note string) error {
 	var begunAgain, gone int
-	for i, occurrence := range seen {
-		request := &physical.AlarmAcknowledgeRequest{
-			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: note},
+	var failure error
+	// changed is true once an alarm may have been acknowledged.
+	changed := false
+	alarms := t.Client.PhysicalV1alpha1().Alarms(t.Namespace)
+	for some := range slices.Chunk(seen, acknowledgeAtOnce) {
+		results := make([]error, len(some))
+		var requests sync.WaitGroup
+		for i, occurrence := range some {
+			request := &physical.AlarmAcknowledgeRequest{
+				Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: note},
+			}
+			requests.Go(func() { _, results[i] = alarms.Acknowledge(ctx, occurrence.Name, request, metav1.CreateOptions{}) })
 		}
-		attempt, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-		_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Acknowledge(attempt, occurrence.Name, request, metav1.CreateOptions{})
-		cancel()
-		switch {
-		case apierrors.IsConflict(err):
-			begunAgain++
-		case frontend.NotFound(err, occurrence.Name):
-			gone++
-		case err != nil && i > 0:
-			// Earlier alarms are acknowledged.
-			return outcomeError{err, OutcomeUnknown}
-		case err != nil:
-			return err
+		requests.Wait()
+		for i, err := range results {
+			switch {
+			case err == nil:
+				changed = true
+			case apierrors.IsConflict(err):
+				begunAgain++
+			case frontend.NotFound(err, some[i].Name):
+				gone++
+			default:
+				failure = cmp.Or(failure, err)
+				changed = changed || frontend.OutcomeUnknown(err)
+			}
+		}
+		if failure != nil {
+			return &frontend.Error{Problem: frontend.FirstLine(failure), Cause: failure, Unfinished: changed}
 		}
 	}
 	var problems []string
 	if begunAgain > 0 {
-		problems = append(problems, fmt.Sprintf("Still unacknowledged: %s began again. Look at the list again", prose.Count(begunAgain, "alarm")))
+		problems = append(problems, "Still unacknowledged: "+prose.Count(begunAgain, "alarm")+" began again. Look at the list again")
 	}
 	if gone > 0 && note != "" {
 		problems = append(problems,
-			fmt.Sprintf("Your note is not recorded for %s that another user has acknowledged after the return to normal", prose.Count(gone, "alarm")))
+			fmt.Sprintf("Your note is not recorded for %s that another user has acknowledged after the return to normal",
+				prose.Count(gone, "alarm")))
 	}
 	if len(problems) == 0 {
 		return nil
@@ -135,13 +167,11 @@ func shelve(ctx context.Context, t frontend.Target, alarm, reason string, durati
 	if duration != 0 {
 		request.Spec = physical.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
 	}
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, alarm, request, metav1.CreateOptions{})
 	if frontend.NotFound(err, alarm) {
 		return frontend.NewError("the alarm has returned to normal, and is acknowledged. Nothing was recorded", "")
 	}
-	return err
+	return frontend.WriteError(err)
 }
 
 func reject(ctx context.Context, t frontend.Target, name, reason string) error {

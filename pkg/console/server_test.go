@@ -49,7 +49,7 @@ func startServer(t *testing.T, objects ...runtime.Object) (*server, *fake.Client
 				return authorizationv1.SubjectRulesReviewStatus{}, nil
 			},
 			UserName: func(context.Context) (string, error) { return "alice", nil },
-			Ping:     func(context.Context) error { return nil }, Disconnect: func() {},
+			Ping:     func(context.Context) error { return nil },
 		},
 	}})
 	s := newServer(c, "")

@@ -135,8 +135,6 @@ func (t *tail) addWatched(ctx context.Context, stream watch.Interface, limit int
 
 // list returns the newest records, and the version from which a watch gets all later ones.
 func (t *tail) list(ctx context.Context, limit int) (view.Records, string, error) {
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	selector := selectorsOf(t.filter)
 	selector[physical.RecordOrderField] = physical.RecordOrderNewestFirst
 	options := metav1.ListOptions{FieldSelector: selector.AsSelector().String()}

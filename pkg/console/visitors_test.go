@@ -55,6 +55,23 @@ func TestStationSendsTheStopOfAStalledPerson(t *testing.T) {
 	}
 }
 
+// Req: U-06
+func TestStationFindsTheStopOfItsPerson(t *testing.T) {
+	for outcome, want := range map[physical.CommandOutcome]string{
+		physical.CommandDone: "", physical.CommandAccepted: "The server has stored the command, but has not executed it.",
+	} {
+		unit := mixer("mixing")
+		server := fake.NewSimpleClientset()
+		server.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) { return true, unit, nil })
+		server.PrependReactor("create", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			id := action.(clienttesting.CreateAction).GetObject().(*physical.UnitCommand).Spec.ID
+			unit.Status.LastCommand = &physical.UnitCommandRecord{ID: id, Outcome: outcome}
+			return true, nil, apierrors.NewConflict(physical.Resource("units"), "mixing", assert.AnError)
+		})
+		assert.Equal(t, want, problemOf(t, `{"command":{"name":"HOLD","unit":"mixing"}}`, server))
+	}
+}
+
 func clusterWithoutRoles(ctx context.Context) *cluster {
 	noRules := func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 		return authorizationv1.SubjectRulesReviewStatus{}, nil

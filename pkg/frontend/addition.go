@@ -72,7 +72,9 @@ func (a Addition) Create(ctx context.Context, object runtime.Object) (err error)
 		_, err = a.Client.PhysicalV1alpha1().IOModules(a.Namespace).Create(ctx, object, metav1.CreateOptions{})
 	}
 	if err != nil {
-		return a.explain(err)
+		failed := a.explain(err)
+		failed.Unfinished = OutcomeUnknown(err)
+		return failed
 	}
 	return nil
 }
@@ -182,7 +184,7 @@ func isAt(device *physical.FoundDevice, address string) bool {
 	return strings.HasPrefix(name, address+":") || strings.HasPrefix(name, address+"/")
 }
 
-func (a Addition) explain(err error) error {
+func (a Addition) explain(err error) *Error {
 	advice := "Run the command again. It adds only devices without an IOModule."
 	if apierrors.IsForbidden(err) {
 		advice = "Adding devices needs list and create on iomodules and deviceprofiles, as in fieldplane-view and fieldplane-edit."

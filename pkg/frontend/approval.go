@@ -177,7 +177,8 @@ func UpdateApproval(
 	stored, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).UpdateApproval(ctx, machine.Name, machine, options)
 	if err != nil {
 		return nil, MachineRequest{
-			Operation: operation, Namespace: t.Namespace, Machine: machine.Name, Writes: true, Permission: approvePermission(),
+			Operation: operation, Namespace: t.Namespace, Machine: machine.Name, Permission: approvePermission(),
+			Writes: len(options.DryRun) == 0 || !OutcomeUnknown(err), // A dry run cannot have stored anything.
 		}.Explain(err)
 	}
 	return stored, nil

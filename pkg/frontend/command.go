@@ -3,7 +3,9 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -18,8 +20,6 @@ const (
 	CommandTimeout = 30 * time.Second
 	// sendAgainFor limits retries of commands that start equipment, so that it does not start when the user no longer expects it.
 	sendAgainFor = 10 * time.Second
-	// AttemptTimeout is the timeout of one attempt. The server responds within about 3 seconds.
-	AttemptTimeout = 5 * time.Second
 	// FollowEvery is the shortest time between two reads of the Unit.
 	FollowEvery = 250 * time.Millisecond
 )
@@ -38,6 +38,8 @@ type Command struct {
 
 	// resourceVersion is the version of the Unit in which sendIfSameHold has checked ConfirmedHold, or "".
 	resourceVersion string
+	// mayBeStored becomes true once an attempt ends without a clear refusal. The server may then have the command.
+	mayBeStored *atomic.Bool
 }
 
 // Send posts the command until the server responds or Timeout has passed. A command that stops equipment is repeated for the whole time.
@@ -56,27 +58,33 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 	if !c.Spec.Command.Stops() {
 		retryPeriod = min(retryPeriod, sendAgainFor)
 	}
-	// mayBeStored becomes true once an attempt ends without a clear response. The server may then have the command.
-	mayBeStored := false
+	c.mayBeStored = &atomic.Bool{}
 	for {
-		attempt := c.post
-		if c.Clock.Since(started) >= retryPeriod {
-			// It is too late to send the command again. Only check whether an earlier attempt has arrived.
-			attempt = c.Stored
+		// Once it is too late to send the command again, only check whether an earlier attempt has arrived.
+		sends := c.Clock.Since(started) < retryPeriod
+		attempt, cancel := context.WithTimeout(ctx, min(RequestTimeout, max(c.Timeout-c.Clock.Since(started), lateAfter)))
+		var response *physical.UnitCommand
+		var err error
+		if sends {
+			response, err = Hedge(attempt, c.Link, c.post, c.whileLate, retrying)
+		} else {
+			response, err = c.Stored(attempt)
 		}
-		response, err := attempt(ctx)
+		cancel()
+		mayBeStored := c.mayBeStored.Load()
 		denied := apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
 		switch {
 		case err == nil && response != nil:
 			return response, nil
-		case mayBeStored && denied:
+		case mayBeStored && (denied || !sends) && err != nil && !Retriable(err):
 			// Do not report a plain refusal, because an earlier attempt may have been executed.
 			return nil, c.unknownOutcome("a response was lost, and the server refuses the next attempt", err)
 		case err != nil && !Retriable(err):
 			return nil, c.explain(err)
 		}
-		mayBeStored = mayBeStored || OutcomeUnknown(err)
 		switch elapsed := c.Clock.Since(started); {
+		case !mayBeStored && (ctx.Err() != nil || elapsed+PollInterval >= retryPeriod):
+			return nil, c.explain(err)
 		case ctx.Err() != nil:
 			return nil, c.unknownOutcome("interrupted", err)
 		case elapsed >= c.Timeout && err == nil:
@@ -92,9 +100,27 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 }
 
 func (c Command) post(ctx context.Context) (*physical.UnitCommand, error) {
-	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
-	defer cancel()
-	return c.Client.PhysicalV1alpha1().Units(c.Namespace).Command(ctx, c.Unit, c.request(), metav1.CreateOptions{})
+	ctx, connected := traceConnection(withKind(ctx, kindRepeatable))
+	response, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).Command(ctx, c.Unit, c.request(), metav1.CreateOptions{})
+	// The client returns the error of a context that has already ended, without a request.
+	endedBefore := errors.Is(err, ctx.Err()) && !connected()
+	if err == nil || OutcomeUnknown(err) && !endedBefore {
+		c.mayBeStored.Store(true)
+	}
+	return response, err
+}
+
+// whileLate runs beside an attempt that is late. It repeats only a stop. A second START could be executed while the refusal of the first is
+// on its way, so for other commands it waits for their record.
+func (c Command) whileLate(ctx context.Context) (*physical.UnitCommand, error) {
+	if c.Spec.Command.Stops() {
+		return c.post(ctx)
+	}
+	if response, _ := c.Stored(ctx); response != nil {
+		return response, nil
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
 }
 
 // Stored returns the server's response, built from the record in the Unit. Without a record, it returns nil.

@@ -83,14 +83,25 @@ func Responded(err error) bool {
 }
 
 // OutcomeUnknown reports whether a failed write may have been stored.
-func OutcomeUnknown(err error) bool { return !Responded(err) || Unavailable(err) }
+func OutcomeUnknown(err error) bool {
+	_, notSent := errors.AsType[notSentError](err)
+	return !notSent && (!Responded(err) || Unavailable(err))
+}
 
-// Retriable reports whether the result of a request is unknown, or the server was too busy to handle it.
+// WriteError returns the error of a failed write, for which IsUnfinished is true if the write may have been stored.
+func WriteError(err error) error {
+	if err == nil || !OutcomeUnknown(err) {
+		return err
+	}
+	return &Error{Problem: Clean(err.Error()), Cause: err, Unfinished: true}
+}
+
+// Retriable reports whether a request got no response, or the server was unavailable or too busy to handle it.
 func Retriable(err error) bool {
 	if err == nil {
 		return false
 	}
-	return OutcomeUnknown(err) || apierrors.IsTooManyRequests(err)
+	return !Responded(err) || Unavailable(err) || apierrors.IsTooManyRequests(err)
 }
 
 // Refusal returns refusal.Describe without control characters.

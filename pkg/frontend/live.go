@@ -22,13 +22,11 @@ type Live struct {
 	Allowed func(ctx context.Context, attributes authorizationv1.ResourceAttributes) (bool, error)
 	// UserName returns the name that the cluster knows the user by.
 	UserName func(ctx context.Context) (string, error)
-	// Ping sends the smallest request that the fieldplane server itself handles.
+	// Ping sends the smallest request that the fieldplane server itself handles. With it, the Link checks its connection.
 	Ping func(ctx context.Context) error
-	// Disconnect closes all connections, so that nothing waits for a response on a dead one. Later requests open new ones.
-	Disconnect func()
 }
 
-func newLive(config *rest.Config, httpClient *http.Client, server rest.Interface, disconnect func()) (Live, error) {
+func newLive(config *rest.Config, httpClient *http.Client, server rest.Interface) (Live, error) {
 	authorization, err := authorizationv1client.NewForConfigAndClient(config, httpClient)
 	if err != nil {
 		return Live{}, err
@@ -40,7 +38,7 @@ func newLive(config *rest.Config, httpClient *http.Client, server rest.Interface
 	return Live{
 		Rules: func(ctx context.Context, namespace string) (authorizationv1.SubjectRulesReviewStatus, error) {
 			review := &authorizationv1.SelfSubjectRulesReview{Spec: authorizationv1.SelfSubjectRulesReviewSpec{Namespace: namespace}}
-			response, err := authorization.SelfSubjectRulesReviews().Create(ctx, review, metav1.CreateOptions{})
+			response, err := authorization.SelfSubjectRulesReviews().Create(withKind(ctx, kindRepeatable), review, metav1.CreateOptions{})
 			if err != nil {
 				return authorizationv1.SubjectRulesReviewStatus{}, err
 			}
@@ -50,22 +48,22 @@ func newLive(config *rest.Config, httpClient *http.Client, server rest.Interface
 			review := &authorizationv1.SelfSubjectAccessReview{
 				Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &attributes},
 			}
-			response, err := authorization.SelfSubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
+			response, err := authorization.SelfSubjectAccessReviews().Create(withKind(ctx, kindRepeatable), review, metav1.CreateOptions{})
 			if err != nil {
 				return false, err
 			}
 			return response.Status.Allowed, nil
 		},
 		UserName: func(ctx context.Context) (string, error) {
-			response, err := authentication.SelfSubjectReviews().Create(ctx, &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
+			review := &authenticationv1.SelfSubjectReview{}
+			response, err := authentication.SelfSubjectReviews().Create(withKind(ctx, kindRepeatable), review, metav1.CreateOptions{})
 			if err != nil {
 				return "", err
 			}
 			return response.Status.UserInfo.Username, nil
 		},
 		Ping: func(ctx context.Context) error {
-			return server.Get().AbsPath("/apis/" + v1alpha1.SchemeGroupVersion.String()).Do(ctx).Error()
+			return server.Get().AbsPath("/apis/" + v1alpha1.SchemeGroupVersion.String()).Do(withKind(ctx, kindPing)).Error()
 		},
-		Disconnect: disconnect,
 	}, nil
 }

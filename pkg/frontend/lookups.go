@@ -10,23 +10,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// LookupTimeout is short, because a command also works without the texts, ranges and engineering units that it looks up.
+// LookupTimeout limits the lookup of texts and engineering units. It is short, because they only adorn a result.
 const LookupTimeout = 2 * time.Second
 
 // SpecLookup reads IOModules with their profiles. It leaves out what it cannot read.
 func SpecLookup(ctx context.Context, t Target, namespace string) plantconfig.SpecLookup {
 	client := t.Client.PhysicalV1alpha1()
 	moduleOf := func(name string) *physical.IOModule {
-		ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
-		defer cancel()
 		return IfRead(client.IOModules(namespace).Get(ctx, name, metav1.GetOptions{}))
 	}
 	profileOf := func(namespace, name string) *physical.DeviceProfile {
 		if name == "" {
 			return nil
 		}
-		ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
-		defer cancel()
 		return IfRead(client.DeviceProfiles(namespace).Get(ctx, name, metav1.GetOptions{}))
 	}
 	return plantconfig.NewSpecLookup(moduleOf, profileOf)
@@ -34,8 +30,6 @@ func SpecLookup(ctx context.Context, t Target, namespace string) plantconfig.Spe
 
 // ReadTags returns some tags of a Unit by their names. It leaves out what it cannot read.
 func ReadTags(ctx context.Context, t Target, unit string, names ...string) map[string]physical.TagValue {
-	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
-	defer cancel()
 	tags := map[string]physical.TagValue{}
 	if list, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).ListTags(ctx, unit, physical.TagListOptions{Tags: names}); err == nil {
 		for _, tag := range list.Items {

@@ -93,6 +93,7 @@ func (r MachineRequest) Explain(err error) error {
 		}
 	}
 	if r.Writes && OutcomeUnknown(err) {
+		failed.Unfinished = true
 		failed.Advice = fmt.Sprintf("It is unknown whether the change was stored. Check before you try again: kubectl -n %s get %s",
 			r.Namespace, r.getArguments())
 	}

@@ -23,15 +23,15 @@ func Override(ctx context.Context, t Target, name string, spec physical.Override
 		resource = "iomodules"
 		send = t.Client.PhysicalV1alpha1().IOModules(t.Namespace).Override
 	}
-	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
-	defer cancel()
 	response, err := send(ctx, name, &physical.OverrideRequest{Spec: spec}, metav1.CreateOptions{})
 	switch {
 	case err == nil:
 		return response.Status.TimedOverrides, nil
 	case OutcomeUnknown(err):
-		return nil, NewUnfinished("it is unknown whether the override was changed: "+Clean(err.Error()),
-			"Check it with: "+prose.PluginCommand(t.Namespace, "status"))
+		return nil, &Error{
+			Problem: "it is unknown whether the override was changed: " + Clean(err.Error()),
+			Advice:  "Check it with: " + prose.PluginCommand(t.Namespace, "status"), Cause: err, Unfinished: true,
+		}
 	case NotFound(err, name) && !NotServed(err):
 		return nil, NewError(
 			fmt.Sprintf("there is no %s in namespace %s", name, t.Namespace),

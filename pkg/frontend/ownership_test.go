@@ -26,7 +26,10 @@ func TestWritesHaveFixedFieldManager(t *testing.T) {
 	}))
 	defer server.Close()
 	for _, configured := range []string{"", "kubectl-fieldplane/v1"} {
-		target, err := NewTarget(&rest.Config{Host: server.URL, UserAgent: configured}, "site-a", nil)
+		config := &rest.Config{Host: server.URL, UserAgent: configured}
+		link, err := NewLink(config)
+		require.NoError(t, err)
+		target, err := NewTarget(config, "site-a", link)
 		require.NoError(t, err)
 		modules := target.Client.PhysicalV1alpha1().IOModules("site-a")
 		_, err = modules.Patch(t.Context(), "a", types.MergePatchType, nil, metav1.PatchOptions{})

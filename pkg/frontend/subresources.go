@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
 // TagsWatcher opens the stream of the tags of a Unit that a pattern matches, or of all without patterns.
@@ -18,6 +19,9 @@ type TagsWatcher func(ctx context.Context, namespace, unit string, patterns ...s
 
 // ConfigurationReader reads talosmachines/config. It is text, so the generated client cannot read it.
 type ConfigurationReader func(ctx context.Context, namespace, machine string, diff bool) ([]byte, error)
+
+// relayTimeout limits a read that the server passes on to a device or a machine.
+const relayTimeout = probeapi.MaxDeviceTime + RequestTimeout
 
 // channelPage is the default number of channels in one request.
 const channelPage = 1000
@@ -29,6 +33,8 @@ type ChannelsReader func(
 
 func newConfigurationReader(client rest.Interface) ConfigurationReader {
 	return func(ctx context.Context, namespace, machine string, diff bool) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+		defer cancel()
 		request := client.Get().Namespace(namespace).Resource("talosmachines").Name(machine).SubResource("config")
 		if diff {
 			request = request.Param("diff", "running")
@@ -44,6 +50,8 @@ func newConfigurationReader(client rest.Interface) ConfigurationReader {
 
 func newChannelsReader(client rest.Interface) ChannelsReader {
 	return func(ctx context.Context, namespace, module string, options v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
+		ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+		defer cancel()
 		page := &v1alpha1.IOModuleChannels{}
 		request := client.Get().Namespace(namespace).Resource("iomodules").Name(module).SubResource("channels").Param("limit",
 			strconv.FormatInt(cmp.Or(options.Limit, channelPage), 10))

@@ -23,8 +23,6 @@ const (
 	StreamSilence = 12 * time.Second
 	// StreamQuiet is the shorter time without an event after which values are shown as old. The stream stays open.
 	StreamQuiet = 7 * time.Second
-	// OpenTimeout is the longest time to open a stream. The server waits up to 10 s for the first values.
-	OpenTimeout = 15 * time.Second
 	// RoutineEnd is the age from which the end of a stream is no sign of a fault. The server ends each watch after 30 to 60 minutes.
 	RoutineEnd = 10 * time.Minute
 )
@@ -129,7 +127,7 @@ type tagStream struct {
 	events  <-chan watch.Event
 	// partialList collects the initial list of tags while the server sends it in several events. Otherwise it is nil.
 	partialList *physical.UnitTags
-	// lastProgress is when the attempt began, the stream opened, or the last event came. Both timeouts count from it.
+	// lastProgress is when the stream opened, or the last event came.
 	lastProgress time.Time
 	openedAt     time.Time
 	retryAt      time.Time
@@ -141,7 +139,6 @@ func (s *tagStream) open(ctx context.Context) {
 	ctx, s.cancel = context.WithCancel(ctx)
 	results := make(chan openResult, 1)
 	s.opening = results
-	s.lastProgress = s.Clock.Now()
 	var patterns []string
 	// With more patterns than the server accepts, watch all tags. The cache then filters them.
 	if len(s.only) <= runtimeapi.MaxPatterns {
@@ -225,8 +222,6 @@ func (s *tagStream) checkTimes(ctx context.Context) {
 	closed := s.opening == nil && s.events == nil
 	now := s.Clock.Now()
 	switch {
-	case s.opening != nil && now.Sub(s.lastProgress) > OpenTimeout:
-		s.fail(errors.New("no response from the server"))
 	case s.events != nil && now.Sub(s.lastProgress) > StreamSilence:
 		s.fail(errors.New("the server stopped sending"))
 	case closed && !now.Before(s.retryAt):

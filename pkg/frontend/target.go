@@ -5,7 +5,7 @@ package frontend
 import (
 	"cmp"
 	"context"
-	"net"
+	"net/http"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,7 +14,6 @@ import (
 	rbacv1client "k8s.io/client-go/kubernetes/typed/rbac/v1"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/util/connrotation"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/util/ownership"
@@ -26,7 +25,7 @@ const PatchFlags = "--field-manager=" + ownership.FieldManager + " --type=merge"
 const (
 	// PollInterval is the time between two reads of an object that a command waits for.
 	PollInterval = 500 * time.Millisecond
-	// ReadTimeout is the longest time that one read may take.
+	// ReadTimeout limits a read from a browser or an identity provider. For the cluster, see RequestTimeout.
 	ReadTimeout = 10 * time.Second
 )
 
@@ -45,28 +44,25 @@ type Target struct {
 	Objects         metadata.Interface
 	ServerNamespace ServerNamespaceReader
 	// Live is for a long connection, and for questions about permissions.
-	Live      Live
+	Live Live
+	// Link carries the requests of all these clients. It is nil if they are fakes.
+	Link      *Link
 	Namespace string
 }
 
-// NewDialer returns a dialer that can close all its connections.
-func NewDialer() *connrotation.Dialer {
-	return connrotation.NewDialer((&net.Dialer{Timeout: ReadTimeout, KeepAlive: ReadTimeout}).DialContext)
-}
-
-// NewTarget returns the clients of a configuration. disconnect closes their connections.
-func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target, error) {
+// NewTarget returns the clients of a configuration, which send their requests over a link.
+func NewTarget(config *rest.Config, namespace string, link *Link) (Target, error) {
 	// A command that follows a Unit reads it several times a second. The client's default limits would delay these reads.
 	config = rest.CopyConfig(config)
 	config.QPS = cmp.Or(config.QPS, 50)
 	config.Burst = 100
 	// The server uses the user agent as the default field manager. So this sets it for all requests.
 	config.UserAgent = ownership.FieldManager
-	// All clients share the connections of one HTTP client.
-	httpClient, err := rest.HTTPClientFor(config)
+	authenticated, err := rest.HTTPWrappersForConfig(config, link)
 	if err != nil {
 		return Target{}, err
 	}
+	httpClient := &http.Client{Transport: sendRecorder{authenticated}, Timeout: config.Timeout}
 	client, err := versioned.NewForConfigAndClient(config, httpClient)
 	if err != nil {
 		return Target{}, err
@@ -79,7 +75,7 @@ func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target
 	if err != nil {
 		return Target{}, err
 	}
-	live, err := newLive(config, httpClient, client.Discovery().RESTClient(), disconnect)
+	live, err := newLive(config, httpClient, client.Discovery().RESTClient())
 	if err != nil {
 		return Target{}, err
 	}
@@ -102,6 +98,7 @@ func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target
 			return client.PhysicalV1alpha1().Units(namespace).WatchTags(ctx, unit, options, patterns...)
 		},
 		Live:      live,
+		Link:      link,
 		Namespace: namespace,
 	}, nil
 }

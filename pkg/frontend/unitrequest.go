@@ -11,10 +11,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// GetUnit reads a Unit within ReadTimeout.
+// GetUnit reads a Unit.
 func GetUnit(ctx context.Context, t Target, name string) (*physical.Unit, error) {
-	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
-	defer cancel()
 	return t.Client.PhysicalV1alpha1().Units(t.Namespace).Get(ctx, name, metav1.GetOptions{})
 }
 

@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"context"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,13 +11,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/refusal"
 )
 
-// writeTimeout allows for several timeouts of a device.
-const writeTimeout = 30 * time.Second
-
 // WriteTags writes values in one request.
 func WriteTags(ctx context.Context, t Target, unit, reason string, writes []physical.TagWrite) error {
 	request := &physical.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: unit, Namespace: t.Namespace}, Reason: reason, Writes: writes}
-	sending, cancel := context.WithTimeout(ctx, writeTimeout)
+	// Include the handshakes and the retries of a busy server in the limit, so that no value is sent much later than the user expects.
+	sending, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	_, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).WriteTags(sending, unit, request, metav1.UpdateOptions{})
 	seeRecords := "Check the record of each value: " + prose.PluginCommand(t.Namespace, "journal", unit, "--type Write")

@@ -156,8 +156,6 @@ func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, erro
 
 // send acknowledges the occurrence of the alarm that was read. The server returns a conflict if the alarm has begun again since then.
 func (c *acknowledgeCommand) send(ctx context.Context, alarm *v1alpha1.Alarm) error {
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	_, err := c.Client.PhysicalV1alpha1().Alarms(c.Namespace).Acknowledge(ctx, alarm.Name, &v1alpha1.AlarmAcknowledgeRequest{
 		Spec: v1alpha1.AlarmAcknowledgeRequestSpec{OccurrenceID: alarm.Status.OccurrenceID, Reason: strings.TrimSpace(c.reason)},
 	}, metav1.CreateOptions{})

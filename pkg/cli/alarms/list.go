@@ -86,8 +86,6 @@ func newListCommand(env connection.Environment) *cobra.Command {
 
 // list reads the alarms of a Unit, or all for "", the most urgent first.
 func list(ctx context.Context, t frontend.Target, unit string) ([]v1alpha1.Alarm, error) {
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	all, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, frontend.Explain(err, "read the alarms", "list on alarms, as in the ClusterRole fieldplane-view")

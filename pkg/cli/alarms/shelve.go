@@ -90,8 +90,6 @@ func sendShelf(ctx context.Context, env connection.Environment, name string, spe
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		return unknownAlarm(name, t.Namespace)
 	}
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	request := &v1alpha1.AlarmShelveRequest{Spec: spec}
 	_, err = t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, name, request, metav1.CreateOptions{})
 	switch {

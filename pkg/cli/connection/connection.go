@@ -48,9 +48,11 @@ func Open(flags *Flags, warnings rest.WarningHandler) (frontend.Target, error) {
 	restConfig.WarningHandler = warnings
 	// Turn off the client's rate limit, because it would delay a HOLD for many Units. The API servers limit requests themselves.
 	restConfig.QPS = -1
-	dialer := frontend.NewDialer()
-	restConfig.Dial = dialer.DialContext
-	target, err := frontend.NewTarget(restConfig, namespace, dialer.CloseAll)
+	link, err := frontend.NewLink(restConfig)
+	if err != nil {
+		return frontend.Target{}, frontend.NewError("cannot use the kubeconfig: "+err.Error(), check)
+	}
+	target, err := frontend.NewTarget(restConfig, namespace, link)
 	if err != nil {
 		return frontend.Target{}, frontend.NewError("cannot use the kubeconfig: "+err.Error(), check)
 	}

@@ -44,8 +44,6 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 
 // refresh reads the states of devices. If that fails, they keep the previous ones.
 func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	all, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return

@@ -189,8 +189,6 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 }
 
 func (c scanCommand) get(ctx context.Context, name string) (*v1alpha1.DeviceScan, error) {
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	return c.Client.PhysicalV1alpha1().DeviceScans(c.Namespace).Get(ctx, name, metav1.GetOptions{})
 }
 

@@ -23,9 +23,7 @@ func awaitAdoption(ctx context.Context, env connection.Environment, t frontend.T
 	for _, planned := range plan.Machines {
 		inspect := fmt.Sprintf("kubectl -n %s describe talosmachine %s", planned.Namespace, planned.Name)
 		for {
-			readCtx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-			machine, err := t.Client.TalosV1alpha1().TalosMachines(planned.Namespace).Get(readCtx, planned.Name, metav1.GetOptions{})
-			cancel()
+			machine, err := t.Client.TalosV1alpha1().TalosMachines(planned.Namespace).Get(ctx, planned.Name, metav1.GetOptions{})
 			if err != nil && !frontend.Retriable(err) {
 				return frontend.MachineRequest{
 					Operation: "follow the adoption", Namespace: planned.Namespace, Machine: planned.Name,

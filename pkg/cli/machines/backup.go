@@ -84,7 +84,7 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 		}
 		cluster, err := pollCluster(ctx, b.Target, b.cluster)
 		switch {
-		case err != nil && frontend.OutcomeUnknown(err):
+		case frontend.Retriable(err):
 			// Keep waiting: the server has stored the request, and continues with it after a restart.
 			progressLine.Show("no response from the server; retrying")
 		case err != nil:

@@ -112,7 +112,7 @@ func (d *discoverCommand) follow(
 	for {
 		cluster, err := pollCluster(ctx, d.Target, d.cluster)
 		// Keep waiting if the server does not respond: it has stored the request, and continues with it after a restart.
-		temporary := err != nil && frontend.OutcomeUnknown(err)
+		temporary := frontend.Retriable(err)
 		begun := false
 		switch {
 		case temporary:

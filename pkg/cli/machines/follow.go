@@ -50,9 +50,7 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 	lastWarning := ""
 	lastNotDeniedAt := started
 	for {
-		readCtx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-		current, err := read(readCtx)
-		cancel()
+		current, err := read(ctx)
 		now := f.Clock.Now()
 		if !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) {
 			lastNotDeniedAt = now
@@ -65,10 +63,6 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 			return "", f.request.Explain(err)
 		case err != nil:
 			progressLine.Show("no response from the server; retrying")
-			if !frontend.Responded(err) {
-				// The connection may be dead. Close it, so that the next read opens a new one.
-				f.Live.Disconnect()
-			}
 		case current.failure != nil:
 			return "", current.failure
 		case current.done:

@@ -19,10 +19,8 @@ func getCluster(ctx context.Context, t frontend.Target, name string) (*v1alpha1.
 	return cluster, nil
 }
 
-// pollCluster reads a cluster within ReadTimeout, and does not explain errors.
+// pollCluster reads a cluster, and does not explain errors.
 func pollCluster(ctx context.Context, t frontend.Target, name string) (*v1alpha1.TalosCluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	return t.Client.TalosV1alpha1().TalosClusters(t.Namespace).Get(ctx, name, metav1.GetOptions{})
 }
 

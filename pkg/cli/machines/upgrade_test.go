@@ -176,7 +176,6 @@ func TestWaitSurvivesTheLossOfTheAPI(t *testing.T) {
 				return
 			}
 			s.WantOK(t)
-			assert.Equal(t, name == "connection refused", s.Disconnects > 0)
 		})
 	}
 }

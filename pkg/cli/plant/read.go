@@ -39,8 +39,6 @@ type plant struct {
 // read reads all kinds in parallel, or only the Unit that the user named and its alarms. It fails only if no kind can be read, because a
 // user may have permissions on only some.
 func (c *statusCommand) read(ctx context.Context) (*plant, error) {
-	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	plant := &plant{unread: map[string]bool{}, now: c.Clock.Now()}
 	ofPhysical := c.Client.PhysicalV1alpha1()
 	ofTalos := c.Client.TalosV1alpha1()

@@ -86,8 +86,6 @@ type Session struct {
 	Code        int
 	// Denied reports whether the user lacks a permission. By default the user has all permissions.
 	Denied func(authorizationv1.ResourceAttributes) bool
-	// Disconnects counts how often the plugin has closed its connections.
-	Disconnects int
 	// Unregistered means that the cluster has no APIService of fieldplane.
 	Unregistered bool
 }
@@ -269,7 +267,6 @@ func (s *Session) connect(namespace string) frontend.Target {
 			Allowed: func(_ context.Context, permission authorizationv1.ResourceAttributes) (bool, error) {
 				return s.Denied == nil || !s.Denied(permission), nil
 			},
-			Disconnect: func() { s.Disconnects++ },
 		},
 		ServerNamespace: func(context.Context) (string, error) {
 			if s.Unregistered {

@@ -64,8 +64,6 @@ func (c *unitCommand) readParameters(ctx context.Context) error {
 	if len(c.assignments) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, frontend.LookupTimeout)
-	defer cancel()
 	unit := frontend.IfRead(frontend.GetUnit(ctx, c.Target, c.unit))
 	for _, assignment := range c.assignments {
 		name, text, _ := strings.Cut(assignment, "=")

@@ -138,20 +138,29 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 // listUnits asks until the server responds, as send does.
 func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha1.UnitList, error) {
 	started := c.Clock.Now()
-	for first := true; ; first = false {
-		attempt, cancel := context.WithTimeout(ctx, frontend.AttemptTimeout)
-		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector.String()})
-		cancel()
+	warned := false
+	warn := func(err error) {
+		if warned {
+			return
+		}
+		warned = true
+		fmt.Fprintf(c.ErrOut, "No response yet (%s). Retrying.\n", frontend.FirstLine(err))
+		if c.command.Stops() {
+			fmt.Fprintln(c.ErrOut, StopLocally)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(c.timeout, frontend.RequestTimeout))
+	defer cancel()
+	read := func(ctx context.Context) (*v1alpha1.UnitList, error) {
+		return c.Client.PhysicalV1alpha1().Units(namespace).List(ctx, metav1.ListOptions{LabelSelector: c.selector.String()})
+	}
+	for {
+		list, err := frontend.Hedge(ctx, c.Link, read, read, warn)
 		outOfTime := ctx.Err() != nil || c.Clock.Since(started) >= c.timeout
 		if !frontend.Retriable(err) || outOfTime {
 			return list, err
 		}
-		if first {
-			fmt.Fprintf(c.ErrOut, "No response yet (%s). Retrying.\n", frontend.FirstLine(err))
-			if c.command.Stops() {
-				fmt.Fprintln(c.ErrOut, StopLocally)
-			}
-		}
+		warn(err)
 		if c.Pause(ctx, frontend.PollInterval) != nil {
 			return nil, err
 		}

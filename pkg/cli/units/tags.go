@@ -139,9 +139,7 @@ func (c *tagsCommand) checkFlags(cmd *cobra.Command) error {
 
 // readDeclarations finds the roles and descriptions. A user who may not read ControlModules sees the values without them.
 func (c *tagsCommand) readDeclarations(ctx context.Context) {
-	listCtx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
-	controlModules, _ := controlModulesOf(listCtx, c.Target, c.unit)
+	controlModules, _ := controlModulesOf(ctx, c.Target, c.unit)
 	c.roles = map[string]v1alpha1.TagRole{}
 	c.descriptions = map[string]func(string) string{}
 	// specOf reads the spec of an IOModule, because a tag can take its description from the device's channel.

@@ -244,12 +244,17 @@ func TestUnresponsiveStreamIsRetried(t *testing.T) {
 		s := newSession(plugintest.Mixer())
 		asked := make(chan struct{})
 		hangs := make(chan struct{})
-		defer close(hangs)
-		s.Streams = append(s.Streams, func() (watch.Interface, error) { close(asked); <-hangs; return nil, errors.New("late") })
+		s.Streams = append(s.Streams, func() (watch.Interface, error) {
+			close(asked)
+			<-hangs
+			return nil, errors.New("no response from the server")
+		})
 		stream := s.Streaming()
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		<-asked
-		w.Tick(frontend.OpenTimeout + time.Second).Until("Connection lost").Tick(time.Second)
+		w.Tick(frontend.RequestTimeout)
+		close(hangs)
+		w.Until("Connection lost").Tick(time.Second)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		w.Tick(0)
 		w.End(terminal.ExitDone)

@@ -135,6 +135,8 @@ func (w *writeCommand) run(ctx context.Context) error {
 	if err := frontend.WriteTags(ctx, w.Target, w.unit, w.reason, writes); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, frontend.LookupTimeout)
+	defer cancel()
 	tags := frontend.ReadTags(ctx, w.Target, w.unit, names...)
 	var written []string
 	for _, write := range writes {
@@ -150,10 +152,8 @@ func (w *writeCommand) resolveAssignment(ctx context.Context, assignment string)
 	if err != nil || strings.Count(assignment, "=") == 1 {
 		return write, err
 	}
-	reading, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-	defer cancel()
 	name := runtimeapi.ParseTagKey(write.Tag).ControlModule
-	controlModule, err := w.Client.PhysicalV1alpha1().ControlModules(w.Namespace).Get(reading, name, metav1.GetOptions{})
+	controlModule, err := w.Client.PhysicalV1alpha1().ControlModules(w.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		// Keep the split at the first "=". If that tag does not exist, the server refuses the write.
 		return write, nil

@@ -2,8 +2,11 @@ package feed
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	authorizationv1 "k8s.io/api/authorization/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -17,6 +20,8 @@ const (
 	// accessLease is how long the shared console trusts the last successful lookup. If a lookup fails after that time, the page gets no
 	// further changes.
 	accessLease = 15 * time.Second
+	// renewalTimeout limits a lookup while the last one is trusted, so that a revoked user loses a page although the lookup hangs.
+	renewalTimeout = 20 * time.Second
 )
 
 // CheckAccess keeps the permissions of a reader up to date until the context ends. What it checks depends on the type of console.
@@ -37,9 +42,14 @@ func (r *Reader) CheckAccess(ctx context.Context, live frontend.Live, local bool
 		kindsToCheck = r.kinds
 	}
 	var confirmedAt time.Time
+	// trusted is true while the page of a shared console gets changes.
+	trusted := false
 	for ctx.Err() == nil {
 		began := r.feed.Clock.Now()
-		lookup, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
+		lookup, cancel := ctx, func() {}
+		if trusted {
+			lookup, cancel = context.WithTimeout(ctx, renewalTimeout)
+		}
 		user, err := readAccess(lookup, live, r.feed.namespace, kindsToCheck)
 		cancel()
 		unconfirmed := apierrors.IsUnauthorized(err) || r.feed.Clock.Since(confirmedAt) > accessLease
@@ -47,9 +57,11 @@ func (r *Reader) CheckAccess(ctx context.Context, live frontend.Live, local bool
 		pause := RetryEvery
 		switch {
 		case err == nil:
+			r.feed.delay.Store(int64(min(r.feed.Clock.Since(began), accessEvery)))
 			user.Readable = append(user.Readable, assumedReadable...)
 			r.permit(user)
 			confirmedAt = began
+			trusted = !local
 			pause = accessEvery
 		case local && confirmedAt.IsZero():
 			// No lookup has succeeded yet. Show the plant anyway, without buttons.
@@ -57,6 +69,7 @@ func (r *Reader) CheckAccess(ctx context.Context, live frontend.Live, local bool
 		case !local && unconfirmed:
 			// The user may have lost access, so stop showing changes from the shared feed.
 			r.freeze(err)
+			trusted = false
 		}
 		_ = r.feed.Pause(ctx, pause)
 	}
@@ -71,20 +84,30 @@ func readAccess(ctx context.Context, live frontend.Live, namespace string, kinds
 	if err != nil {
 		return access.User{}, err
 	}
-	// allowedOnAll reports whether the user has a permission on all objects. If a request fails, it stores the error in the outer err,
-	// which readAccess returns at its end, and sends no further requests.
-	allowedOnAll := func(perm access.Permission) (allowed bool) {
+	user := access.User{Permissions: access.PermissionsOf(rules.ResourceRules)}
+	needed := slices.Collect(maps.Keys(user.Permissions))
+	for _, kind := range kinds {
+		needed = append(needed, kind.permission("list"), kind.permission("watch"))
+	}
+	// Ask for all permissions at once, because each response may take seconds.
+	allowed := make([]bool, len(needed))
+	var requests errgroup.Group
+	for i, perm := range needed {
 		if !rules.Incomplete {
-			return access.GrantOf(rules.ResourceRules, perm).All
+			allowed[i] = access.GrantOf(rules.ResourceRules, perm).All
+			continue
 		}
-		if err == nil {
-			allowed, err = live.Allowed(ctx, authorizationv1.ResourceAttributes{
+		requests.Go(func() (err error) {
+			allowed[i], err = live.Allowed(ctx, authorizationv1.ResourceAttributes{
 				Namespace: namespace, Group: perm.Group, Verb: perm.Verb, Resource: perm.Resource, Subresource: perm.Subresource,
 			})
-		}
-		return allowed
+			return err
+		})
 	}
-	user := access.User{Permissions: access.PermissionsOf(rules.ResourceRules)}
+	if err := requests.Wait(); err != nil {
+		return access.User{}, err
+	}
+	allowedOnAll := func(perm access.Permission) bool { return allowed[slices.Index(needed, perm)] }
 	// For actions, accept what the rules allow even if they are incomplete. At worst, the page shows a button that the server refuses.
 	for perm, granted := range user.Permissions {
 		granted.All = granted.All || allowedOnAll(perm)
@@ -93,12 +116,15 @@ func readAccess(ctx context.Context, live frontend.Live, namespace string, kinds
 	// For reading, rely only on allowedOnAll, because a webhook may refuse what incomplete rules allow. Pages read from the console's
 	// cache, so the server has no later chance to refuse.
 	for _, kind := range kinds {
-		if allowedOnAll(access.Permission{Group: kind.group, Verb: "list", Resource: kind.resource}) &&
-			allowedOnAll(access.Permission{Group: kind.group, Verb: "watch", Resource: kind.resource}) {
+		if allowedOnAll(kind.permission("list")) && allowedOnAll(kind.permission("watch")) {
 			user.Readable = append(user.Readable, kind.resource)
 		} else {
 			user.Unreadable = append(user.Unreadable, kind.resource)
 		}
 	}
-	return user, err
+	return user, nil
+}
+
+func (k Kind) permission(verb string) access.Permission {
+	return access.Permission{Group: k.group, Verb: verb, Resource: k.resource}
 }

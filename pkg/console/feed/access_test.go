@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -58,18 +59,21 @@ func TestPermissionsFollowRules(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			requests := 0
+			var requests atomic.Int32
 			user, err := readAccess(t.Context(), frontend.Live{
 				Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 					return authorizationv1.SubjectRulesReviewStatus{ResourceRules: test.rules, Incomplete: test.asked}, nil
 				},
-				Allowed: func(context.Context, authorizationv1.ResourceAttributes) (bool, error) { requests++; return true, nil },
+				Allowed: func(context.Context, authorizationv1.ResourceAttributes) (bool, error) {
+					requests.Add(1)
+					return true, nil
+				},
 			}, "site-a", nil)
 			require.NoError(t, err)
 			p := user.Permissions
 			have := fmt.Sprint(p.Allow(access.Command, "mixing"), p.Allow(access.Command, "drying"), p.Allow(access.Command, ""))
 			assert.Equal(t, test.want, have)
-			assert.Equal(t, test.asked, requests > 0)
+			assert.Equal(t, test.asked, requests.Load() > 0)
 		})
 	}
 }

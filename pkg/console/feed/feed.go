@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -21,6 +22,8 @@ type feed struct {
 	site      *snapshot.Source
 	// stop ends the feed, and waits for that.
 	stop func()
+	// delay is the time that the last lookup of permissions has taken, in nanoseconds.
+	delay atomic.Int64
 
 	mu sync.Mutex
 	// readers are in the order in which the feed tries their credentials.

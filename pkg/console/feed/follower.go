@@ -17,13 +17,11 @@ import (
 )
 
 const (
-	// listTimeout is the longest time to read a page of a list.
-	listTimeout = 30 * time.Second
 	// RetryEvery is the time between two attempts to follow a kind.
 	RetryEvery = time.Second
 	// DeniedRetry is that time for a kind that the user may not read.
 	DeniedRetry = 10 * time.Second
-	// maxGap is the longest time without a watch in which pages show a kind as current.
+	// maxGap is the longest time without a watch in which pages show a kind as current, if the cluster responds quickly.
 	maxGap = 3 * time.Second
 )
 
@@ -119,7 +117,8 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 // timer, pages would show old objects as current until the requests of all readers have failed, which can take minutes.
 func (f *follower) beginGap() (end func()) {
 	done := make(chan struct{})
-	timer := time.AfterFunc(maxGap, func() {
+	// A gap ends after two responses: those to a list and a watch.
+	timer := time.AfterFunc(maxGap+2*time.Duration(f.delay.Load()), func() {
 		defer close(done)
 		if f.site.IsCurrent(f.resource) {
 			f.report(f.resource, context.DeadlineExceeded)
@@ -143,8 +142,6 @@ func untilEitherEnds(ctx, other context.Context, call func(context.Context) erro
 }
 
 func (f *follower) list(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
 	return f.kind.Load().list(ctx, options)
 }
 

@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,8 +24,8 @@ import (
 )
 
 const (
-	// deadAfter is the time after which a connection that does not respond is closed.
-	deadAfter = 10 * time.Second
+	// maxTrust is the longest time for which the check of a token is not repeated.
+	maxTrust = 10 * time.Second
 	// maxReviewsOfHost is the number of tokens that the cluster checks for one address at one time.
 	maxReviewsOfHost = 8
 	// maxReviewsOfIssuer is the same limit for the tokens of one issuer from one address. Behind a proxy, all browsers have the same
@@ -38,32 +40,26 @@ type Cluster struct {
 	CAFile string
 }
 
-// link is a set of connections to the cluster.
+// link is a connection to the cluster that has no credentials.
 type link struct {
-	url       string
-	transport *http.Transport
-	// close closes the connections. Later requests open new ones.
-	close func()
+	*frontend.Link
+	url string
 }
 
 func (c Cluster) newLink() (*link, error) {
-	transport, err := transportWith(c.CAFile)
+	direct := func(*http.Request) (*url.URL, error) { return nil, nil }
+	opened, err := frontend.NewLink(&rest.Config{Host: c.URL, TLSClientConfig: rest.TLSClientConfig{CAFile: c.CAFile}, Proxy: direct})
 	if err != nil {
 		return nil, err
 	}
-	dialer := frontend.NewDialer()
-	transport.DialContext = dialer.DialContext
-	// Detect dead connections with pings, because a control plane that loses power does not close them.
-	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: deadAfter / 2, PingTimeout: deadAfter / 2}
-	return &link{url: c.URL, transport: transport, close: dialer.CloseAll}, nil
+	return &link{Link: opened, url: c.URL}, nil
 }
 
 // as returns clients that send a token, and nothing that a browser has sent.
 func (l *link) as(token oauth2.TokenSource, namespace string) (frontend.Target, error) {
-	config := &rest.Config{
-		Host: l.url, Transport: &oauth2.Transport{Source: token, Base: l.transport}, WarningHandler: rest.NoWarnings{},
-	}
-	return frontend.NewTarget(config, namespace, l.close)
+	config := &rest.Config{Host: l.url, WarningHandler: rest.NoWarnings{}}
+	config.Wrap(func(base http.RoundTripper) http.RoundTripper { return &oauth2.Transport{Source: token, Base: base} })
+	return frontend.NewTarget(config, namespace, l.Link)
 }
 
 // reviewer asks the cluster which user owns a token. Anyone who reaches the console can cause such a request without logging in. To
@@ -72,6 +68,8 @@ type reviewer struct {
 	cluster        Cluster
 	hosts, issuers *semaphores
 	link           atomic.Pointer[link]
+	// recent has the user of each token that the cluster has just accepted.
+	recent sync.Map
 }
 
 func newReviewer(cluster Cluster) *reviewer {
@@ -80,7 +78,11 @@ func newReviewer(cluster Cluster) *reviewer {
 
 // userOf returns the name that the cluster gives to the owner of a token, which came with a request.
 func (r *reviewer) userOf(request *http.Request, token string) (user string, err error) {
-	ctx, cancel := context.WithTimeout(request.Context(), frontend.ReadTimeout)
+	if known, found := r.recent.Load(token); found {
+		return known.(string), nil
+	}
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(request.Context(), frontend.RequestTimeout)
 	defer cancel()
 	host := hostOf(request.RemoteAddr)
 	// Wait for a slot of the issuer first, so that requests that queue for one issuer occupy no slots of the host.
@@ -90,6 +92,11 @@ func (r *reviewer) userOf(request *http.Request, token string) (user string, err
 			return err
 		})
 	})
+	// A page needs two checks to connect, and waits only seconds for the second. So trust a slow check for as long as it has taken.
+	if took := time.Since(began); err == nil && took > time.Second {
+		r.recent.Store(token, user)
+		time.AfterFunc(min(took, maxTrust), func() { r.recent.Delete(token) })
+	}
 	return user, err
 }
 
@@ -121,7 +128,7 @@ func (r *reviewer) ask(ctx context.Context, token string) (string, error) {
 		}
 		if !r.link.CompareAndSwap(nil, current) {
 			// Another request has stored its link first. Use this one only once.
-			defer current.close()
+			defer current.Close()
 		}
 	}
 	target, err := current.as(fixed(token), "")

@@ -54,7 +54,7 @@ func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.R
 	if err != nil {
 		return err
 	}
-	defer own.close()
+	defer own.Close()
 	var visit console.Visit
 	if station != nil {
 		visit.Station = &console.Visitor{Name: station.name}

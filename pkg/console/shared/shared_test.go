@@ -148,7 +148,9 @@ func TestForgedTokensDelayNoStation(t *testing.T) {
 			cluster := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				if strings.HasSuffix(r.Header.Get("Authorization"), "forged") {
-					hanging <- struct{}{}
+					if r.Method == http.MethodPost { // A GET is the check of the connection.
+						hanging <- struct{}{}
+					}
 					<-r.Context().Done()
 					return
 				}
@@ -158,6 +160,7 @@ func TestForgedTokensDelayNoStation(t *testing.T) {
 			}))
 			defer cluster.Close()
 			r := newReviewer(Cluster{URL: cluster.URL})
+			defer func() { r.link.Load().Close() }()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			ask := func(host int, token string) (string, error) {

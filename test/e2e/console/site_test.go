@@ -177,7 +177,6 @@ func (s *site) serve(t testing.TB) string {
 					}
 					return nil
 				},
-				Disconnect: func() {},
 			},
 		},
 	}

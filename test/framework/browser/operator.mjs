@@ -83,9 +83,9 @@ await run(async page => {
   const current = page.locator('.tag', { hasText: 'mixing/temperature' }).locator('.value:not(.hatched)')
   await current.waitFor()
 
-  // A lost connection is shown at once, and old values are not shown as current.
+  // A lost connection is shown within seconds, and old values are not shown as current.
   await step('disconnect')
-  await page.getByText('No connection for').waitFor({ timeout: 10_000 })
+  await page.getByText('No connection for').waitFor({ timeout: 20_000 })
   await page.locator('.tag .hatched').first().waitFor()
   await picture(page, 'disconnected')
   await step('connect')
